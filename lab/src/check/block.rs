@@ -22,18 +22,18 @@ pub(super) const NEVER: WallTime = WallTime(u64::MAX);
 pub(super) struct Value {
     pub(super) text: ValueId,
     /// The log time at which the value expires.
-    pub(super) until: WallTime,
+    pub(super) expires_at: WallTime,
 }
 
 impl Value {
     /// Creates a value that never expires.
     pub(super) fn permanent(text: ValueId) -> Self {
-        Self { text, until: NEVER }
+        Self { text, expires_at: NEVER }
     }
 
     /// Returns the value as of `log_time`, or `NOTHING` if it has expired by then.
     pub(super) fn at(self, log_time: WallTime) -> Self {
-        if log_time >= self.until { Self::permanent(NOTHING) } else { self }
+        if log_time >= self.expires_at { Self::permanent(NOTHING) } else { self }
     }
 }
 
@@ -41,9 +41,9 @@ impl Value {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Block {
     /// The value that the first operation must observe; `None` for any value.
-    pub(super) found: Option<ValueId>,
+    pub(super) observed: Option<ValueId>,
     /// The value after the last operation; `None` if the block does not change it.
-    pub(super) leaves: Option<Value>,
+    pub(super) final_value: Option<Value>,
     /// Whether the block must be part of the linearization. Otherwise it may never have taken effect.
     pub(super) required: bool,
     /// The latest invocation, as a position in the sequence of all invocations and responses.
@@ -57,8 +57,8 @@ pub(super) struct Block {
 impl Block {
     /// The initial state: the key has no value.
     pub(super) const START: Self = Self {
-        found: None,
-        leaves: Some(Value { text: NOTHING, until: NEVER }),
+        observed: None,
+        final_value: Some(Value { text: NOTHING, expires_at: NEVER }),
         required: true,
         invoked: 0,
         responded: 0,
@@ -66,9 +66,9 @@ impl Block {
     };
 
     /// Appends operations that may run in any order. Returns whether they can follow this block.
-    fn append<'a>(&mut self, behind: impl Iterator<Item = &'a Self>) -> bool {
+    fn append<'a>(&mut self, steps: impl Iterator<Item = &'a Self>) -> bool {
         let before = *self;
-        for step in behind {
+        for step in steps {
             if step.responded < before.invoked || step.log_time.0 < before.log_time.1 {
                 return false;
             }
@@ -99,52 +99,69 @@ impl ValueUses {
     }
 }
 
-/// Joins a key's operations into blocks; `None` if they have no valid order. `texts` is the highest value id.
-pub(super) fn join(steps: &[Block], texts: usize) -> Option<Vec<Block>> {
-    let mut uses = vec![ValueUses::default(); texts + 1];
+/// Joins a key's operations into blocks; `None` if they have no valid order. `max_value_id` is the highest value id.
+pub(super) fn join(steps: &[Block], max_value_id: usize) -> Option<Vec<Block>> {
+    let mut uses = vec![ValueUses::default(); max_value_id + 1];
     for step in steps {
-        if let Some(value) = step.leaves {
+        if let Some(value) = step.final_value {
             uses[to_index(value.text)].writers += 1;
-            if value.until < NEVER {
+            if value.expires_at < NEVER {
                 uses[to_index(value.text)].expires = true;
                 uses[to_index(NOTHING)].expires = true;
             }
         }
-        if let Some(found) = step.found.filter(|_| !step.required) {
-            uses[to_index(found)].expires = true;
+        if let Some(observed) = step.observed
+            && !step.required
+        {
+            uses[to_index(observed)].expires = true;
         }
     }
-    for (at, step) in steps.iter().enumerate() {
-        let Some(found) = step.found.map(|found| &mut uses[to_index(found)]) else { continue };
-        if found.writers == 0 && !found.expires {
+
+    for (position, step) in steps.iter().enumerate() {
+        let Some(observed) = step.observed else { continue };
+        let value_uses = &mut uses[to_index(observed)];
+        if value_uses.writers == 0 && !value_uses.expires {
             return None;
         }
-        if !found.has_one_source() {
+        if !value_uses.has_one_source() {
             continue;
         }
-        if step.leaves.is_none() {
-            found.gets.push(at);
-        } else if found.replaced_by.replace(at).is_some() {
+        if step.final_value.is_none() {
+            value_uses.gets.push(position);
+        } else if value_uses.replaced_by.is_some() {
             return None;
+        } else {
+            value_uses.replaced_by = Some(position);
         }
     }
-    let source = |text: ValueId| uses.get(to_index(text)).filter(|used| used.has_one_source());
-    let (mut blocks, mut joined) = (Vec::new(), 0);
-    for step in steps.iter().filter(|step| step.found.and_then(source).is_none()) {
+
+    let source = |text: ValueId| uses.get(to_index(text)).filter(|value_uses| value_uses.has_one_source());
+    let mut blocks = Vec::new();
+    let mut joined = 0;
+    for step in steps.iter().filter(|step| step.observed.and_then(source).is_none()) {
         let mut block = *step;
         joined += 1;
-        while let Some(used) = block.leaves.and_then(|value| source(value.text)) {
-            let next = used.replaced_by.map(|at| &steps[at]);
-            if !block.append(used.gets.iter().map(|at| &steps[*at])) || !block.append(next.into_iter()) {
+        while let Some(value_uses) = block.final_value.and_then(|value| source(value.text)) {
+            if !block.append(value_uses.gets.iter().map(|position| &steps[*position])) {
                 return None;
             }
-            joined += used.gets.len() + usize::from(next.is_some());
-            block.leaves = next.map_or(Some(Value::permanent(UNSEEN)), |next| next.leaves);
+            joined += value_uses.gets.len();
+
+            let Some(position) = value_uses.replaced_by else {
+                block.final_value = Some(Value::permanent(UNSEEN));
+                continue;
+            };
+            let next_write = &steps[position];
+            if !block.append(std::iter::once(next_write)) {
+                return None;
+            }
+            joined += 1;
+            block.final_value = next_write.final_value;
         }
         blocks.push(block);
     }
     // Leftover operations form a cycle: each observed a value that another of them wrote.
-    (joined == steps.len()).then_some(blocks)
+    if joined == steps.len() { Some(blocks) } else { None }
 }
 
 /// Converts a value id to a vector index.

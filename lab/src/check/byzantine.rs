@@ -35,7 +35,7 @@ pub struct ByzantineChecks {
     /// The decided entries, starting at index 1.
     decided: Arc<Vec<Decided>>,
     /// Decided entries that are not yet reported.
-    fresh: Vec<(LogIndex, Term)>,
+    unreported: Vec<(LogIndex, Term)>,
     /// The client requests, with the hashes of their payloads. A Byzantine client may use a number for several.
     /// The number comes first, so that a new key belongs near the end.
     requested: Arc<LiteMap<(RequestNumber, ClientId, Hash256), ()>>,
@@ -50,22 +50,25 @@ impl ByzantineChecks {
     }
 
     /// Compares an honest node's entry with the decided one at its index. If there is none, the entry becomes decided.
-    fn take(&mut self, node: NodeId, entry: &Arc<Entry>) -> Option<Finding> {
-        if let Some(known) = self.decided.get(position(entry.index)) {
-            if Arc::ptr_eq(&known.entry, entry) || known.entry == *entry {
+    fn decide(&mut self, node: NodeId, entry: &Arc<Entry>) -> Option<Finding> {
+        if let Some(decided) = self.decided.get(position(entry.index)) {
+            if Arc::ptr_eq(&decided.entry, entry) || decided.entry == *entry {
                 return None;
             }
-            let (here, there) = describe_both(entry, &known.entry);
-            let detail = format!("{node} decided {here} at index {}, but {} decided {there}", entry.index, known.by);
+            let (description, decided_description) = describe_both(entry, &decided.entry);
+            let detail = format!(
+                "{node} decided {description} at index {}, but {} decided {decided_description}",
+                entry.index, decided.by
+            );
             return Some((AGREEMENT, detail));
         }
         if self.decided.len() != position(entry.index) {
             let detail = format!("{node} decided index {}, but no node has decided the previous index", entry.index);
             return Some((INTEGRITY, detail));
         }
-        let finding = self.find_unrequested(node, entry).or_else(|| self.log_time_fell(node, entry));
+        let finding = self.find_unrequested(node, entry).or_else(|| self.check_log_time(node, entry));
         Arc::make_mut(&mut self.decided).push(Decided { entry: Arc::clone(entry), by: node });
-        self.fresh.push((entry.index, entry.term));
+        self.unreported.push((entry.index, entry.term));
         finding
     }
 
@@ -74,33 +77,38 @@ impl ByzantineChecks {
         if entry.kind != EntryKind::Command || matches!(identity(entry.client), Identity::Node(_)) {
             return None;
         }
-        let same = self.requested.contains_key(&(entry.number, entry.client, Hash256::of(&entry.payload)));
+        if self.requested.contains_key(&(entry.number, entry.client, Hash256::of(&entry.payload))) {
+            return None;
+        }
         let detail =
-            || format!("{node} decided {} at index {}, which its client never sent", describe(entry), entry.index);
-        (!same).then(|| (VALIDITY, detail()))
+            format!("{node} decided {} at index {}, which its client never sent", describe(entry), entry.index);
+        Some((VALIDITY, detail))
     }
 
-    fn log_time_fell(&self, node: NodeId, entry: &Entry) -> Option<Finding> {
-        let before = self.decided.last()?.entry.log_time;
-        let detail = || {
-            let (index, at) = (entry.index, entry.log_time);
-            format!("index {index} in {node}'s log has log time {at} µs, but the previous entry has {before} µs")
-        };
-        (entry.log_time < before).then(|| (LOG_TIME, detail()))
+    fn check_log_time(&self, node: NodeId, entry: &Entry) -> Option<Finding> {
+        let previous = self.decided.last()?.entry.log_time;
+        if entry.log_time >= previous {
+            return None;
+        }
+        let detail = format!(
+            "index {} in {node}'s log has log time {} µs, but the previous entry has {previous} µs",
+            entry.index, entry.log_time
+        );
+        Some((LOG_TIME, detail))
     }
 
     /// Checks that a disk lost no entry and agrees with the decided entries.
-    fn stored(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
+    fn check_disk(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
         let last = image.last_index();
-        let held = self.durable.insert(node, last).unwrap_or_default();
-        if last < held {
-            let detail = format!("{node} had entries up to index {held} on disk, but now only up to {last}");
+        let previous_last = self.durable.insert(node, last).unwrap_or_default();
+        if last < previous_last {
+            let detail = format!("{node} had entries up to index {previous_last} on disk, but now only up to {last}");
             self.report(at, node, (DURABILITY, detail));
         }
         let from = from.0.max(image.base.index.next().0);
         let entries = (from..=last.0).filter_map(|index| image.get(LogIndex(index)));
         for entry in entries {
-            if let Some(finding) = self.take(node, entry) {
+            if let Some(finding) = self.decide(node, entry) {
                 self.report(at, node, finding);
             }
         }
@@ -115,14 +123,14 @@ impl Checks for ByzantineChecks {
         }
     }
 
-    fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
-        let AfterStep { at, node, .. } = *seen;
+    fn log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
+        let AfterStep { at, node, .. } = *step;
         if let Some(from) = truncate {
             let detail = format!("{node} removed decided entries starting at index {from}");
             self.report(at, node, (INTEGRITY, detail));
         }
         for entry in append {
-            if let Some(finding) = self.take(node, entry) {
+            if let Some(finding) = self.decide(node, entry) {
                 self.report(at, node, finding);
             }
         }
@@ -132,15 +140,15 @@ impl Checks for ByzantineChecks {
 
     fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
         // The node is about to write the entries that it considers committed, and never retracts them.
-        let ahead = LogIndex(self.decided.len() as u64).next();
-        for entry in log.entries(ahead.max(log.base().index.next()), commit).shared() {
-            if let Some(finding) = self.take(node, &entry) {
+        let first_undecided = LogIndex(self.decided.len() as u64).next();
+        for entry in log.entries(first_undecided.max(log.base().index.next()), commit).shared() {
+            if let Some(finding) = self.decide(node, &entry) {
                 self.report(at, node, finding);
             }
         }
-        let believed = log.term_at(commit);
+        let own_term = log.term_at(commit);
         let decided = self.decided.get(position(commit)).map(|decided| decided.entry.term);
-        if commit == LogIndex::ZERO || (decided.is_some() && decided == believed) {
+        if commit == LogIndex::ZERO || (decided.is_some() && decided == own_term) {
             return;
         }
         let detail =
@@ -149,11 +157,11 @@ impl Checks for ByzantineChecks {
     }
 
     fn durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
-        self.stored(at, node, image, from);
+        self.check_disk(at, node, image, from);
     }
 
     fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
-        self.stored(at, node, image, image.base.index.next());
+        self.check_disk(at, node, image, image.base.index.next());
     }
 
     fn store_lost(&mut self, node: NodeId) {
@@ -173,11 +181,11 @@ impl Checks for ByzantineChecks {
     }
 
     fn has_updates(&self) -> bool {
-        !self.fresh.is_empty() || self.execution.has_findings()
+        !self.unreported.is_empty() || self.execution.has_findings()
     }
 
     fn take_decided(&mut self) -> Vec<(LogIndex, Term)> {
-        std::mem::take(&mut self.fresh)
+        std::mem::take(&mut self.unreported)
     }
 
     fn take_findings(&mut self) -> Vec<Violation> {

@@ -11,14 +11,29 @@ use super::*;
 const AT: Time = Time(7);
 
 fn proposal(number: u64, payload: &'static [u8]) -> Proposal {
-    let (client, number) = (ClientId(1), RequestNumber(number));
-    Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() }
+    Proposal {
+        client: ClientId(1),
+        number: RequestNumber(number),
+        class: DurabilityClass::Critical,
+        tags: Tags::new(),
+        payload: payload.into(),
+    }
 }
 
 fn entry(index: u64, number: u64, payload: &'static [u8]) -> Arc<Entry> {
     let Proposal { client, number, class, tags, payload } = proposal(number, payload);
-    let (index, term, log_time, kind) = (LogIndex(index), Term(0), WallTime(index * 10), EntryKind::Command);
-    Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload })
+    let log_time = WallTime(index * 10);
+    Arc::new(Entry {
+        index: LogIndex(index),
+        term: Term(0),
+        kind: EntryKind::Command,
+        log_time,
+        client,
+        number,
+        class,
+        tags,
+        payload,
+    })
 }
 
 /// A test fixture in which a client has sent `a` as request 1 and `b` as request 2.
@@ -34,9 +49,9 @@ impl Fixture {
 
     fn decides(&mut self, node: u32, entries: &[Arc<Entry>]) -> &mut Self {
         let log = Log::new(entries);
-        let (node, term) = (NodeId(node), Term(0));
-        let seen = AfterStep { at: AT, node, leads: false, term, log: &log, members: None };
-        self.0.log_changed(&seen, None, entries);
+        let node = NodeId(node);
+        let step = AfterStep { at: AT, node, leads: false, term: Term(0), log: &log, members: None };
+        self.0.log_changed(&step, None, entries);
         self
     }
 
@@ -47,14 +62,14 @@ impl Fixture {
         self
     }
 
-    fn breaks_only(&mut self, property: &str, word: &str) {
-        let found = self.0.take_findings();
-        assert_eq!(found.len(), 1, "{found:?}");
-        assert_eq!(found[0].property, property);
-        assert!(found[0].detail.contains(word), "{}", found[0].detail);
+    fn assert_violates(&mut self, property: &str, phrase: &str) {
+        let violations = self.0.take_findings();
+        assert_eq!(violations.len(), 1, "{violations:?}");
+        assert_eq!(violations[0].property, property);
+        assert!(violations[0].detail.contains(phrase), "{}", violations[0].detail);
     }
 
-    fn holds(&mut self) {
+    fn assert_no_violation(&mut self) {
         assert_eq!(self.0.take_findings(), []);
     }
 }
@@ -62,52 +77,54 @@ impl Fixture {
 #[test]
 fn checker_accepts_matching_logs() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b"), entry(3, 1, b"a")];
-    let mut analysis = Fixture::new();
-    analysis.decides(1, &log).decides(2, &log[..2]).stores(1, &log[..1]).stores(1, &log).holds();
-    assert_eq!(analysis.0.take_decided(), [1, 2, 3].map(|index| (LogIndex(index), Term(0))));
+    let mut fixture = Fixture::new();
+    fixture.decides(1, &log).decides(2, &log[..2]).stores(1, &log[..1]).stores(1, &log).assert_no_violation();
+    assert_eq!(fixture.0.take_decided(), [1, 2, 3].map(|index| (LogIndex(index), Term(0))));
 }
 
 #[test]
 fn conflicting_entries_violate_agreement() {
-    let mut analysis = Fixture::new();
-    analysis.decides(1, &[entry(1, 1, b"a")]).decides(2, &[entry(1, 2, b"b")]);
-    analysis.breaks_only(AGREEMENT, "n2 decided c1 #2 (t0) at index 1, but n1 decided c1 #1 (t0)");
+    let mut fixture = Fixture::new();
+    fixture.decides(1, &[entry(1, 1, b"a")]).decides(2, &[entry(1, 2, b"b")]);
+    fixture.assert_violates(AGREEMENT, "n2 decided c1 #2 (t0) at index 1, but n1 decided c1 #1 (t0)");
 }
 
 #[test]
 fn unsent_or_altered_request_violates_validity() {
-    Fixture::new().decides(1, &[entry(1, 3, b"c")]).breaks_only(VALIDITY, "never sent");
-    Fixture::new().decides(1, &[entry(1, 1, b"x")]).breaks_only(VALIDITY, "never sent");
+    Fixture::new().decides(1, &[entry(1, 3, b"c")]).assert_violates(VALIDITY, "never sent");
+    Fixture::new().decides(1, &[entry(1, 1, b"x")]).assert_violates(VALIDITY, "never sent");
 }
 
 #[test]
 fn gap_or_truncation_violates_integrity() {
-    Fixture::new().decides(1, &[entry(2, 1, b"a")]).breaks_only(INTEGRITY, "no node has decided the previous index");
-    let mut analysis = Fixture::new();
+    Fixture::new()
+        .decides(1, &[entry(2, 1, b"a")])
+        .assert_violates(INTEGRITY, "no node has decided the previous index");
+    let mut fixture = Fixture::new();
     let log = Log::default();
-    let seen = AfterStep { at: AT, node: NodeId(1), leads: false, term: Term(0), log: &log, members: None };
-    analysis.0.log_changed(&seen, Some(LogIndex(1)), &[]);
-    analysis.breaks_only(INTEGRITY, "removed");
+    let step = AfterStep { at: AT, node: NodeId(1), leads: false, term: Term(0), log: &log, members: None };
+    fixture.0.log_changed(&step, Some(LogIndex(1)), &[]);
+    fixture.assert_violates(INTEGRITY, "removed");
 }
 
 #[test]
 fn lost_entry_violates_durability_unless_disk_lost() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b")];
-    let mut analysis = Fixture::new();
-    analysis.decides(1, &log).stores(1, &log).stores(1, &log[..1]);
-    analysis.breaks_only(DURABILITY, "now only up to 1");
-    analysis.stores(1, &log).0.store_lost(NodeId(1));
-    analysis.stores(1, &[]).holds();
+    let mut fixture = Fixture::new();
+    fixture.decides(1, &log).stores(1, &log).stores(1, &log[..1]);
+    fixture.assert_violates(DURABILITY, "now only up to 1");
+    fixture.stores(1, &log).0.store_lost(NodeId(1));
+    fixture.stores(1, &[]).assert_no_violation();
 }
 
 #[test]
 fn commit_decides_entries_only_within_log() {
-    let mut analysis = Fixture::new();
+    let mut fixture = Fixture::new();
     let log = Log::new(&[entry(1, 1, b"a")]);
-    analysis.0.commit_changed(AT, NodeId(1), LogIndex(1), &log);
-    analysis.holds();
-    analysis.0.commit_changed(AT, NodeId(1), LogIndex(2), &log);
-    analysis.breaks_only(COMMIT_IS_DECIDED, "does not match a decided entry");
-    analysis.decides(2, &[entry(1, 2, b"b")]);
-    analysis.breaks_only(AGREEMENT, "but n1 decided");
+    fixture.0.commit_changed(AT, NodeId(1), LogIndex(1), &log);
+    fixture.assert_no_violation();
+    fixture.0.commit_changed(AT, NodeId(1), LogIndex(2), &log);
+    fixture.assert_violates(COMMIT_IS_DECIDED, "does not match a decided entry");
+    fixture.decides(2, &[entry(1, 2, b"b")]);
+    fixture.assert_violates(AGREEMENT, "but n1 decided");
 }

@@ -12,7 +12,10 @@ pub(crate) fn honest_conviction(
     is_honest: impl Fn(NodeId) -> bool,
 ) -> Option<String> {
     let Conviction { culprit, offence, .. } = conviction;
-    is_honest(*culprit).then(|| format!("{node} records the honest node {culprit} as convicted ({})", offence.name()))
+    if !is_honest(*culprit) {
+        return None;
+    }
+    Some(format!("{node} records the honest node {culprit} as convicted ({})", offence.name()))
 }
 
 #[cfg(test)]

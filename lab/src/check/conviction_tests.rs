@@ -19,9 +19,10 @@ use crate::view::View;
 fn only_conviction_of_honest_node_is_violation() {
     let evidence = Hash256::of(b"two words");
     let conviction = Conviction { culprit: NodeId(2), offence: Offence::TwoValues, evidence, instance: 0 };
-    let judged = |liar: u32| honest_conviction(NodeId(1), &conviction, |node| node != NodeId(liar));
-    assert_eq!(judged(2), None);
-    assert_eq!(judged(3).as_deref(), Some("n1 records the honest node n2 as convicted (two-values)"));
+    let violation_if_byzantine =
+        |byzantine: u32| honest_conviction(NodeId(1), &conviction, |node| node != NodeId(byzantine));
+    assert_eq!(violation_if_byzantine(2), None);
+    assert_eq!(violation_if_byzantine(3).as_deref(), Some("n1 records the honest node n2 as convicted (two-values)"));
 }
 
 /// A verifier that accepts every signature.
@@ -64,11 +65,12 @@ fn checker_detects_framing_without_signature_checks() {
         };
         let mut run = Run::by(deceived, &scenario).expect("valid scenario");
         run.run_to_end();
-        let mut found = run.simulation().violations().iter();
-        let found = found.find(|violation| violation.property == NO_HONEST_CONVICTED);
-        let found = found.unwrap_or_else(|| panic!("{protocol}: {:?}", run.simulation().violations()));
-        assert!(found.detail.contains("records the honest node"), "{protocol}: {}", found.detail);
-        assert!(!found.detail.contains("honest node n2"), "{protocol}: n2 is Byzantine: {}", found.detail);
+        let violations = run.simulation().violations();
+        let Some(violation) = violations.iter().find(|violation| violation.property == NO_HONEST_CONVICTED) else {
+            panic!("{protocol}: {violations:?}");
+        };
+        assert!(violation.detail.contains("records the honest node"), "{protocol}: {}", violation.detail);
+        assert!(!violation.detail.contains("honest node n2"), "{protocol}: n2 is Byzantine: {}", violation.detail);
     }
 }
 
@@ -83,7 +85,9 @@ fn folded_convictions_match_simulator_state() {
         let mut run = Run::new(&Scenario::from_toml(text).expect("valid scenario")).expect("valid scenario");
         let mut view = View::default();
         loop {
-            run.take_records().iter().for_each(|record| view.fold(record));
+            for record in run.take_records() {
+                view.fold(&record);
+            }
             assert_eq!(view.convicted, run.simulation().view().convicted, "{} at {}", view.name, view.at);
             if !run.step() {
                 break;

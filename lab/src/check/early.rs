@@ -61,8 +61,8 @@ impl EarlyAcks {
         committed: &dyn CommittedLog,
     ) -> Option<EarlyOutcome> {
         self.open.insert(name, (index, term));
-        let there = committed.request_at(index)?;
-        self.settle(name, there, committed)
+        let committed_request = committed.request_at(index)?;
+        self.settle(name, committed_request, committed)
     }
 
     /// Returns the outcomes that the commit at `index` determines.
@@ -70,26 +70,43 @@ impl EarlyAcks {
         if self.open.is_empty() && self.lost.is_empty() {
             return Vec::new();
         }
-        let Some(there) = committed.request_at(index) else { return Vec::new() };
-        let found = self.lost.remove(&there).map(|place| judged(there, place, EarlyAckOutcome::Safe));
-        let meant =
-            |(name, place): (&RequestKey, &(LogIndex, Term))| (*name == there || place.0 == index).then_some(*name);
-        let names: Vec<RequestKey> = self.open.iter().filter_map(meant).collect();
-        found.into_iter().chain(names.into_iter().filter_map(|name| self.settle(name, there, committed))).collect()
+        let Some(committed_request) = committed.request_at(index) else { return Vec::new() };
+        let mut outcomes = Vec::new();
+        if let Some(position) = self.lost.remove(&committed_request) {
+            outcomes.push(outcome_of(committed_request, position, EarlyAckOutcome::Safe));
+        }
+
+        let mut resolved = Vec::new();
+        for (name, (acknowledged_index, _)) in self.open.iter() {
+            if *name == committed_request || *acknowledged_index == index {
+                resolved.push(*name);
+            }
+        }
+        for name in resolved {
+            if let Some(outcome) = self.settle(name, committed_request, committed) {
+                outcomes.push(outcome);
+            }
+        }
+        outcomes
     }
 
-    /// Resolves an open request. `there` is the request committed at its index, or the request itself.
-    fn settle(&mut self, name: RequestKey, there: RequestKey, committed: &dyn CommittedLog) -> Option<EarlyOutcome> {
-        let place = self.open.remove(&name)?;
-        if name == there || committed.holds(name) {
-            return Some(judged(name, place, EarlyAckOutcome::Safe));
+    /// Resolves an open request. `committed_request` is the request committed at its index, or the request itself.
+    fn settle(
+        &mut self,
+        name: RequestKey,
+        committed_request: RequestKey,
+        committed: &dyn CommittedLog,
+    ) -> Option<EarlyOutcome> {
+        let position = self.open.remove(&name)?;
+        if name == committed_request || committed.holds(name) {
+            return Some(outcome_of(name, position, EarlyAckOutcome::Safe));
         }
-        self.lost.insert(name, place);
-        Some(judged(name, place, EarlyAckOutcome::Lost))
+        self.lost.insert(name, position);
+        Some(outcome_of(name, position, EarlyAckOutcome::Lost))
     }
 }
 
-fn judged((client, number): RequestKey, (index, term): (LogIndex, Term), fate: EarlyAckOutcome) -> EarlyOutcome {
+fn outcome_of((client, number): RequestKey, (index, term): (LogIndex, Term), fate: EarlyAckOutcome) -> EarlyOutcome {
     EarlyOutcome { client, number, index, term, fate }
 }
 
@@ -113,8 +130,8 @@ mod tests {
         (ClientId(1), RequestNumber(number))
     }
 
-    fn fates(judged: impl IntoIterator<Item = EarlyOutcome>) -> Vec<(u64, EarlyAckOutcome)> {
-        judged.into_iter().map(|judged| (judged.number.0, judged.fate)).collect()
+    fn fates(outcomes: impl IntoIterator<Item = EarlyOutcome>) -> Vec<(u64, EarlyAckOutcome)> {
+        outcomes.into_iter().map(|outcome| (outcome.number.0, outcome.fate)).collect()
     }
 
     /// Commits `entries` in order. Returns the outcomes of requests acknowledged early at indexes 2 and 3 of term 1.
@@ -123,12 +140,12 @@ mod tests {
         let mut committed = vec![NO_REQUEST];
         assert_eq!(early.record_ack(request(7), LogIndex(2), Term(1), &committed), None);
         assert_eq!(early.record_ack(request(8), LogIndex(3), Term(1), &committed), None);
-        let mut found = Vec::new();
+        let mut outcomes = Vec::new();
         for entry in entries {
             committed.push(*entry);
-            found.extend(fates(early.committed(committed.through(), &committed)));
+            outcomes.extend(fates(early.committed(committed.through(), &committed)));
         }
-        found
+        outcomes
     }
 
     #[test]

@@ -37,9 +37,10 @@ impl ReferenceState {
 
     /// Applies the committed entries up to `through`. Returns false if the oracle lacks some.
     pub(super) fn advance(&mut self, decided: &[Decided], through: LogIndex) -> bool {
-        let ahead = decided.get(position(self.through.next())..position(through.next()));
-        let Some(ahead) = ahead else { return false };
-        for entry in ahead.iter().map(|decided| &decided.entry) {
+        let Some(unapplied) = decided.get(position(self.through.next())..position(through.next())) else {
+            return false;
+        };
+        for entry in unapplied.iter().map(|decided| &decided.entry) {
             match entry.kind {
                 EntryKind::Command => {
                     self.machine.apply(entry.index, entry.log_time, entry.client, entry.number, &entry.payload);
@@ -62,16 +63,14 @@ impl ReferenceState {
         if part.digest() == state.digest() {
             return None;
         }
-        let what = if part.machine() == state.machine() { "sessions" } else { "state" };
-        let (through, whole) = (self.through, part.digest());
-        let found = state.digest();
-        Some((
-            EDGE_STATE,
-            format!(
-                "the {what} of {node} at index {through} is {found}, but its subscribed part of the full state is \
-                 {whole}"
-            ),
-        ))
+        let component = if part.machine() == state.machine() { "sessions" } else { "state" };
+        let detail = format!(
+            "the {component} of {node} at index {} is {}, but its subscribed part of the full state is {}",
+            self.through,
+            state.digest(),
+            part.digest()
+        );
+        Some((EDGE_STATE, detail))
     }
 }
 
@@ -111,16 +110,21 @@ mod tests {
     #[test]
     fn edge_state_must_equal_its_projection() {
         let committed = committed();
-        let mut shadow = ReferenceState::new(Sessions::default());
-        assert!(!shadow.advance(&committed, LogIndex(5)), "entries unknown to the oracle are not compared");
-        assert!(shadow.advance(&committed, LogIndex(4)));
-        let whole = shadow.machine.clone();
-        let found = |ranges: &[u64]| shadow.compare(EDGE, &whole.project(ranges)).map(|(property, _)| property);
-        assert_eq!(found(&[range_of("x")]), None);
-        assert_eq!(found(&[range_of("y")]), Some(EDGE_STATE));
-        assert_eq!(found(&[range_of("x"), range_of("y")]), Some(EDGE_STATE), "the edge holds keys outside its range");
-        assert_eq!(found(&[]), Some(EDGE_STATE));
-        assert_eq!(shadow.compare(NodeId(5), &whole).map(|(property, _)| property), None, "n5 is not an edge");
-        assert!(shadow.is_before(LogIndex(4)) && !shadow.is_before(LogIndex(3)));
+        let mut reference = ReferenceState::new(Sessions::default());
+        assert!(!reference.advance(&committed, LogIndex(5)), "entries unknown to the oracle are not compared");
+        assert!(reference.advance(&committed, LogIndex(4)));
+        let full_state = reference.machine.clone();
+        let violation =
+            |ranges: &[u64]| reference.compare(EDGE, &full_state.project(ranges)).map(|(property, _)| property);
+        assert_eq!(violation(&[range_of("x")]), None);
+        assert_eq!(violation(&[range_of("y")]), Some(EDGE_STATE));
+        assert_eq!(
+            violation(&[range_of("x"), range_of("y")]),
+            Some(EDGE_STATE),
+            "the edge holds keys outside its range"
+        );
+        assert_eq!(violation(&[]), Some(EDGE_STATE));
+        assert_eq!(reference.compare(NodeId(5), &full_state).map(|(property, _)| property), None, "n5 is not an edge");
+        assert!(reference.is_before(LogIndex(4)) && !reference.is_before(LogIndex(3)));
     }
 }

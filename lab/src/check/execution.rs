@@ -50,8 +50,9 @@ impl Execution {
             if Arc::ptr_eq(first, entry) || first == entry {
                 return;
             }
-            let (here, there) = describe_both(entry, first);
-            let detail = format!("{node} applied {here} at index {}, but {by} applied {there}", entry.index);
+            let (description, first_description) = describe_both(entry, first);
+            let detail =
+                format!("{node} applied {description} at index {}, but {by} applied {first_description}", entry.index);
             self.report(at, Some(node), (STATE_MACHINE_SAFETY, detail));
             return;
         }
@@ -121,20 +122,24 @@ fn command(entry: &Entry) -> Option<String> {
 
 /// Describes an entry by its content and its term.
 pub(crate) fn describe(entry: &Entry) -> String {
-    let what = describe_content(entry);
-    let (own, instance) = (entry.term.within_instance(), entry.term.instance());
-    if instance == 0 { format!("{what} ({own})") } else { format!("{what} ({own} of instance {instance})") }
+    let content = describe_content(entry);
+    let term = entry.term.within_instance();
+    match entry.term.instance() {
+        0 => format!("{content} ({term})"),
+        instance => format!("{content} ({term} of instance {instance})"),
+    }
 }
 
 /// Describes two entries with enough detail to tell them apart.
-pub(crate) fn describe_both(one: &Entry, other: &Entry) -> (String, String) {
-    let (first, second) = (describe(one), describe(other));
-    if first != second {
-        return (first, second);
+pub(crate) fn describe_both(first: &Entry, second: &Entry) -> (String, String) {
+    let first_text = describe(first);
+    let second_text = describe(second);
+    if first_text != second_text {
+        return (first_text, second_text);
     }
-    let dated = |text: String, entry: &Entry| format!("{text} with log time {} µs", entry.log_time);
-    if one.log_time != other.log_time {
-        return (dated(first, one), dated(second, other));
+    let with_log_time = |text: String, entry: &Entry| format!("{text} with log time {} µs", entry.log_time);
+    if first.log_time != second.log_time {
+        return (with_log_time(first_text, first), with_log_time(second_text, second));
     }
-    (first, format!("a different entry for {second}"))
+    (first_text, format!("a different entry for {second_text}"))
 }

@@ -47,31 +47,29 @@ pub struct History {
 impl History {
     /// Records the invocation of an operation. Do not call this for retries of the same request number.
     pub fn invoke(&mut self, at: Time, client: ClientId, number: RequestNumber, operation: AnyCommand) {
-        let order = self.next();
-        let (log_time, heard, response) = (None, None, None);
-        let invoked = Invocation {
+        let order = self.next_order();
+        Arc::make_mut(&mut self.operations).push(Invocation {
             client,
             number,
             operation,
             order,
             at,
-            log_time,
-            notified: heard,
+            log_time: None,
+            notified: None,
             outcome: Outcome::Open,
-            response,
-        };
-        Arc::make_mut(&mut self.operations).push(invoked);
+            response: None,
+        });
     }
 
     /// Records the log time at which the operation took effect or was read, unless one is already recorded. Returns
     /// whether one was already recorded, or `None` if no client invoked the operation.
     pub fn executed(&mut self, client: ClientId, number: RequestNumber, log_time: WallTime) -> Option<bool> {
-        let asked = self.find(client, number)?;
-        let known = self.operations.get(asked)?.log_time.is_some();
-        if !known {
-            Arc::make_mut(&mut self.operations)[asked].log_time = Some(log_time);
+        let position = self.find(client, number)?;
+        let was_recorded = self.operations.get(position)?.log_time.is_some();
+        if !was_recorded {
+            Arc::make_mut(&mut self.operations)[position].log_time = Some(log_time);
         }
-        Some(known)
+        Some(was_recorded)
     }
 
     /// Records the log time of the execution whose result the client accepted. Only a `Get` is affected: sessions do
@@ -86,22 +84,23 @@ impl History {
 
     /// Records that the client learned that its entry was applied, regardless of the result.
     pub fn notified(&mut self, at: Time, client: ClientId, number: RequestNumber) {
-        if let Some(asked) = self.find(client, number) {
-            Arc::make_mut(&mut self.operations)[asked].notified = Some(at);
+        if let Some(position) = self.find(client, number) {
+            Arc::make_mut(&mut self.operations)[position].notified = Some(at);
         }
     }
 
     /// Records a response. `before` is the key's value, or its previous value for a set or delete.
     pub fn respond(&mut self, at: Time, client: ClientId, number: RequestNumber, before: Option<&str>) {
-        let order = self.next();
+        let order = self.next_order();
         self.settle(client, number, Outcome::Completed { order, at, before: before.map(str::to_owned) });
     }
 
     /// Records the response to a conditional update or a revision read.
     pub fn respond_with(&mut self, at: Time, client: ClientId, number: RequestNumber, response: CommandResult) {
-        if let Some(asked) = self.find(client, number).filter(|asked| self.operations[*asked].outcome == Outcome::Open)
+        if let Some(position) = self.find(client, number)
+            && self.operations[position].outcome == Outcome::Open
         {
-            Arc::make_mut(&mut self.operations)[asked].response = Some(response);
+            Arc::make_mut(&mut self.operations)[position].response = Some(response);
             self.respond(at, client, number, None);
         }
     }
@@ -119,8 +118,8 @@ impl History {
 
     /// Returns whether any key-value operation has a response. The linearizability check judges only those.
     pub(crate) fn has_checkable_response(&self) -> bool {
-        self.operations.iter().any(|invoked| {
-            matches!((&invoked.operation, &invoked.outcome), (AnyCommand::Kv(_), Outcome::Completed { .. }))
+        self.operations.iter().any(|invocation| {
+            matches!((&invocation.operation, &invocation.outcome), (AnyCommand::Kv(_), Outcome::Completed { .. }))
         })
     }
 
@@ -133,45 +132,47 @@ impl History {
     /// Yields the operations invoked at or after `since`, in order, with their response time (`None` if pending). Skips
     /// rejected operations.
     pub fn completed_since(&self, since: Time) -> impl Iterator<Item = (&AnyCommand, Option<Time>)> {
-        self.operations.iter().filter(move |invoked| invoked.at >= since).filter_map(|invoked| match invoked.outcome {
-            Outcome::Open => Some((&invoked.operation, None)),
-            Outcome::Completed { at, .. } => Some((&invoked.operation, Some(at))),
-            Outcome::Rejected => None,
-        })
+        self.operations.iter().filter(move |invocation| invocation.at >= since).filter_map(
+            |invocation| match invocation.outcome {
+                Outcome::Open => Some((&invocation.operation, None)),
+                Outcome::Completed { at, .. } => Some((&invocation.operation, Some(at))),
+                Outcome::Rejected => None,
+            },
+        )
     }
 
     /// For each operation invoked at or after `since`, yields the time at which its client learned that it was applied.
     /// Skips rejected operations.
     pub fn notified_since(&self, since: Time) -> impl Iterator<Item = Option<Time>> {
-        let asked = self.operations.iter().filter(move |invoked| invoked.at >= since);
-        asked.filter(|invoked| invoked.outcome != Outcome::Rejected).map(|invoked| match invoked.outcome {
+        let recent = self.operations.iter().filter(move |invocation| invocation.at >= since);
+        recent.filter(|invocation| invocation.outcome != Outcome::Rejected).map(|invocation| match invocation.outcome {
             Outcome::Completed { at, .. } => Some(at),
-            Outcome::Open | Outcome::Rejected => invoked.notified,
+            Outcome::Open | Outcome::Rejected => invocation.notified,
         })
     }
 
     /// Yields each completed request with the value that its client received.
     pub(crate) fn responses(&self) -> impl Iterator<Item = ((ClientId, RequestNumber), Option<&str>)> {
-        self.operations.iter().filter_map(|invoked| match &invoked.outcome {
-            Outcome::Completed { before, .. } => Some(((invoked.client, invoked.number), before.as_deref())),
+        self.operations.iter().filter_map(|invocation| match &invocation.outcome {
+            Outcome::Completed { before, .. } => Some(((invocation.client, invocation.number), before.as_deref())),
             Outcome::Open | Outcome::Rejected => None,
         })
     }
 
     fn find(&self, client: ClientId, number: RequestNumber) -> Option<usize> {
-        self.operations.iter().rposition(|asked| asked.client == client && asked.number == number)
+        self.operations.iter().rposition(|invocation| invocation.client == client && invocation.number == number)
     }
 
-    fn next(&mut self) -> u64 {
+    fn next_order(&mut self) -> u64 {
         self.events += 1;
         self.events
     }
 
     fn settle(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
-        let Some(asked) = self.find(client, number) else { return };
-        let asked = &mut Arc::make_mut(&mut self.operations)[asked];
-        if asked.outcome == Outcome::Open {
-            asked.outcome = outcome;
+        let Some(position) = self.find(client, number) else { return };
+        let invocation = &mut Arc::make_mut(&mut self.operations)[position];
+        if invocation.outcome == Outcome::Open {
+            invocation.outcome = outcome;
         }
     }
 }

@@ -52,24 +52,24 @@ pub enum Verdict {
 #[must_use]
 pub fn check(history: &History, budget: u64) -> Verdict {
     let mut keys: BTreeMap<&str, Vec<&Invocation>> = BTreeMap::new();
-    for invoked in history.operations.iter().filter(|invoked| invoked.outcome != Outcome::Rejected) {
-        if let AnyCommand::Kv(operation) = &invoked.operation {
-            keys.entry(operation.key()).or_default().push(invoked);
+    for invocation in history.operations.iter().filter(|invocation| invocation.outcome != Outcome::Rejected) {
+        if let AnyCommand::Kv(operation) = &invocation.operation {
+            keys.entry(operation.key()).or_default().push(invocation);
         }
     }
-    let mut left = budget;
+    let mut steps_left = budget;
     let mut undecided = false;
     for (name, operations) in keys {
-        if operations.iter().any(|invoked| swap::has_revision(invoked)) {
-            match swap::check(name, &operations, &mut left) {
+        if operations.iter().any(|invocation| swap::has_revision(invocation)) {
+            match swap::check(name, &operations, &mut steps_left) {
                 Verdict::Linearizable => {}
                 Verdict::Undecided => undecided = true,
-                wrong @ Verdict::NotLinearizable(_) => return wrong,
+                verdict @ Verdict::NotLinearizable(_) => return verdict,
             }
             continue;
         }
         let key = KeyHistory::new(name, operations);
-        match key.has_order(Prefix::ALL, &mut left) {
+        match key.has_order(Prefix::ALL, &mut steps_left) {
             Some(true) => {}
             Some(false) => return Verdict::NotLinearizable(key.explain(budget)),
             None => undecided = true,
@@ -79,8 +79,8 @@ pub fn check(history: &History, budget: u64) -> Verdict {
 }
 
 /// The value that an operation writes; `None` if it only reads.
-fn written(invoked: &Invocation) -> Option<Option<&str>> {
-    match &invoked.operation {
+fn written(invocation: &Invocation) -> Option<Option<&str>> {
+    match &invocation.operation {
         AnyCommand::Kv(Operation::Set { value, .. } | Operation::SetFor { value, .. }) => Some(Some(value)),
         AnyCommand::Kv(Operation::Delete { .. }) => Some(None),
         AnyCommand::Kv(Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_))
@@ -92,8 +92,8 @@ fn written(invoked: &Invocation) -> Option<Option<&str>> {
 }
 
 /// The value and time to live of a write that expires.
-fn expiring_write(invoked: &Invocation) -> Option<(&str, TimeDelta)> {
-    match &invoked.operation {
+fn expiring_write(invocation: &Invocation) -> Option<(&str, TimeDelta)> {
+    match &invocation.operation {
         AnyCommand::Kv(Operation::SetFor { value, ttl, .. }) => Some((value, *ttl)),
         AnyCommand::Kv(
             Operation::Set { .. }
@@ -111,9 +111,9 @@ fn expiring_write(invoked: &Invocation) -> Option<(&str, TimeDelta)> {
 
 /// Whether some values expire and every completed operation has a log time.
 fn knows_log_time(operations: &[&Invocation]) -> bool {
-    let answered = |invoked: &&&Invocation| matches!(invoked.outcome, Outcome::Completed { .. });
-    operations.iter().any(|invoked| expiring_write(invoked).is_some())
-        && operations.iter().filter(answered).all(|invoked| invoked.log_time.is_some())
+    let is_completed = |invocation: &&&Invocation| matches!(invocation.outcome, Outcome::Completed { .. });
+    operations.iter().any(|invocation| expiring_write(invocation).is_some())
+        && operations.iter().filter(is_completed).all(|invocation| invocation.log_time.is_some())
 }
 
 /// The prefix of the history that a search considers.
@@ -143,70 +143,80 @@ struct KeyHistory<'a> {
 
 impl<'a> KeyHistory<'a> {
     fn new(name: &'a str, operations: Vec<&'a Invocation>) -> Self {
-        let mut texts: Vec<&'a str> = operations.iter().flat_map(|invoked| texts_of(invoked)).collect();
+        let mut texts: Vec<&'a str> = operations.iter().flat_map(|invocation| texts_of(invocation)).collect();
         texts.sort_unstable();
         texts.dedup();
-        let expires = operations.iter().any(|invoked| expiring_write(invoked).is_some());
+        let expires = operations.iter().any(|invocation| expiring_write(invocation).is_some());
         let has_log_time = knows_log_time(&operations);
         Self { name, operations, texts, expires, has_log_time }
     }
 
-    /// Returns whether the prefix `seen` is linearizable, or `None` if the budget runs out.
-    fn has_order(&self, seen: Prefix, left: &mut u64) -> Option<bool> {
-        let Some(blocks) = block::join(&self.steps(seen), self.texts.len()) else { return Some(false) };
-        order::exists(&blocks, self.texts.len(), left)
+    /// Returns whether the prefix `prefix` is linearizable, or `None` if the budget runs out.
+    fn has_order(&self, prefix: Prefix, steps_left: &mut u64) -> Option<bool> {
+        let Some(blocks) = block::join(&self.steps(prefix), self.texts.len()) else { return Some(false) };
+        order::exists(&blocks, self.texts.len(), steps_left)
     }
 
-    fn number(&self, text: Option<&str>) -> ValueId {
+    fn value_id(&self, text: Option<&str>) -> ValueId {
         let index = text.and_then(|text| self.texts.binary_search(&text).ok());
         index.and_then(|index| ValueId::try_from(index + 1).ok()).unwrap_or(NOTHING)
     }
 
-    fn text(&self, number: ValueId) -> String {
-        match block::to_index(number).checked_sub(1).and_then(|index| self.texts.get(index)) {
+    fn describe_value(&self, id: ValueId) -> String {
+        match block::to_index(id).checked_sub(1).and_then(|index| self.texts.get(index)) {
             Some(text) => format!("\"{text}\""),
             None => "nothing".into(),
         }
     }
 
     /// One block for each operation, as input for the search.
-    fn steps(&self, seen: Prefix) -> Vec<Block> {
+    fn steps(&self, prefix: Prefix) -> Vec<Block> {
         let mut steps = Vec::new();
-        for invoked in self.operations.iter().take_while(|invoked| invoked.order <= seen.through) {
-            let log_time = invoked.log_time.filter(|_| self.has_log_time);
-            if self.has_log_time && log_time.is_none() {
-                continue; // Never committed, so no client can have observed it.
-            }
-            let log_time = log_time.unwrap_or(WallTime(0));
-            let mut leaves = written(invoked).map(|value| Value::permanent(self.number(value)));
-            let (mut found, mut answered) = (None, u64::MAX);
-            if let Outcome::Completed { order, before, .. } = &invoked.outcome
-                && *order <= seen.through
+        for invocation in self.operations.iter().take_while(|invocation| invocation.order <= prefix.through) {
+            let log_time = match invocation.log_time {
+                _ if !self.has_log_time => WallTime(0),
+                Some(log_time) => log_time,
+                None => continue, // Never committed, so no client can have observed it.
+            };
+
+            let mut observed = None;
+            let mut responded = u64::MAX;
+            if let Outcome::Completed { order, before, .. } = &invocation.outcome
+                && *order <= prefix.through
             {
-                let instead = seen.substitute.filter(|_| *order == seen.through);
-                found = Some(instead.unwrap_or_else(|| self.number(before.as_deref())));
-                answered = *order;
+                observed = match prefix.substitute {
+                    Some(substitute) if *order == prefix.through => Some(substitute),
+                    _ => Some(self.value_id(before.as_deref())),
+                };
+                responded = *order;
             }
-            let mortal = expiring_write(invoked).map(|(value, ttl)| (self.number(Some(value)), ttl));
-            if let Some((text, ttl)) = mortal.filter(|_| self.has_log_time) {
-                leaves = Some(Value { text, until: log_time + ttl });
-            } else if !self.expires && found.is_some() && found == leaves.map(|value| value.text) {
-                leaves = None; // The write did not change the value.
+
+            let mut final_value = written(invocation).map(|value| Value::permanent(self.value_id(value)));
+            let expiring = expiring_write(invocation).map(|(value, ttl)| (self.value_id(Some(value)), ttl));
+            if let Some((text, ttl)) = expiring
+                && self.has_log_time
+            {
+                final_value = Some(Value { text, expires_at: log_time + ttl });
+            } else if !self.expires && observed.is_some() && observed == final_value.map(|value| value.text) {
+                final_value = None; // The write did not change the value.
             }
-            let (must, asked) = (found.is_some(), invoked.order);
+
             let step = Block {
-                found,
-                leaves,
-                required: must,
-                invoked: asked,
-                responded: answered,
+                observed,
+                final_value,
+                required: observed.is_some(),
+                invoked: invocation.order,
+                responded,
                 log_time: (log_time, log_time),
             };
             steps.push(step);
+
             // Without log time, a value may expire at any time or never. Model this as a pending delete of that value.
-            if let Some((text, _)) = mortal.filter(|_| !self.has_log_time) {
-                let leaves = Some(Value::permanent(NOTHING));
-                steps.push(Block { found: Some(text), leaves, required: false, responded: u64::MAX, ..step });
+            if let Some((text, _)) = expiring
+                && !self.has_log_time
+            {
+                let final_value = Some(Value::permanent(NOTHING));
+                steps.push(Block { observed: Some(text), final_value, required: false, responded: u64::MAX, ..step });
             }
         }
         drop_unseen(&mut steps, self.texts.len());
@@ -214,75 +224,90 @@ impl<'a> KeyHistory<'a> {
         steps
     }
 
-    fn explain(&self, mut left: u64) -> String {
-        let contradiction = self.first_contradiction(&mut left);
+    fn explain(&self, mut steps_left: u64) -> String {
+        let contradiction = self.first_contradiction(&mut steps_left);
         contradiction.unwrap_or_else(|| format!("the operations on {} have no valid linearization", self.name))
     }
 
     /// Describes the first response that no linearization explains, and the values that would have been valid.
-    fn first_contradiction(&self, left: &mut u64) -> Option<String> {
-        let response = |invoked: &Invocation| match invoked.outcome {
+    fn first_contradiction(&self, steps_left: &mut u64) -> Option<String> {
+        let response = |invocation: &Invocation| match invocation.outcome {
             Outcome::Completed { order, .. } => Some(order),
             Outcome::Open | Outcome::Rejected => None,
         };
+
         // Binary search works because every prefix of a linearizable history is linearizable.
-        let (mut from, mut through) = (0, self.operations.iter().filter_map(|invoked| response(invoked)).max()?);
+        let mut from = 0;
+        let mut through = self.operations.iter().filter_map(|invocation| response(invocation)).max()?;
         while from < through {
             let middle = u64::midpoint(from, through);
-            let fits = self.has_order(Prefix { through: middle, substitute: None }, left)?;
-            if fits { from = middle + 1 } else { through = middle }
-        }
-        let culprit = self.operations.iter().find(|invoked| response(invoked) == Some(through))?;
-        let Invocation { client, number, operation, order: asked, outcome: Outcome::Completed { before, .. }, .. } =
-            culprit
-        else {
-            return None;
-        };
-        let found = self.number(before.as_deref());
-        // Skip the values that were certainly overwritten before the invocation.
-        let writes = || self.operations.iter().filter(|invoked| written(invoked).is_some());
-        let replacing = writes().filter(|invoked| response(invoked).is_some_and(|order| order < *asked));
-        let since = replacing.map(|invoked| invoked.order).max().unwrap_or(0);
-        let beside = writes().filter(|invoked| invoked.order < through && invoked.order != *asked);
-        let beside = beside.filter(|invoked| response(invoked).is_none_or(|order| order > since));
-        let texts =
-            small_sort::distinct(beside.filter_map(|invoked| written(invoked)?).map(|text| self.number(Some(text))));
-        let answered = format!("{client}{number} {operation} returned {}", self.text(found));
-        if texts.len() > MAX_TRIED {
-            return Some(format!("{answered}, which no linearization of the operations on {} allows", self.name));
-        }
-        let mut held = Vec::new();
-        for text in [NOTHING].iter().chain(&texts).filter(|text| **text != found) {
-            if self.has_order(Prefix { through, substitute: Some(*text) }, left)? {
-                held.push(self.text(*text));
+            if self.has_order(Prefix { through: middle, substitute: None }, steps_left)? {
+                from = middle + 1;
+            } else {
+                through = middle;
             }
         }
-        let reason = if held.is_empty() {
+        let culprit = self.operations.iter().find(|invocation| response(invocation) == Some(through))?;
+        let Invocation { client, number, operation, outcome: Outcome::Completed { before, .. }, .. } = culprit else {
+            return None;
+        };
+        let returned = self.value_id(before.as_deref());
+        let summary = format!("{client}{number} {operation} returned {}", self.describe_value(returned));
+
+        // Skip the values that were certainly overwritten before the invocation.
+        let writes = || self.operations.iter().filter(|write| written(write).is_some());
+        let completed_writes = writes().filter(|write| response(write).is_some_and(|order| order < culprit.order));
+        let last_overwrite = completed_writes.map(|write| write.order).max().unwrap_or(0);
+        let visible_writes = writes()
+            .filter(|write| write.order < through && write.order != culprit.order)
+            .filter(|write| response(write).is_none_or(|order| order > last_overwrite));
+        let candidates = small_sort::distinct(
+            visible_writes.filter_map(|write| written(write)?).map(|text| self.value_id(Some(text))),
+        );
+        if candidates.len() > MAX_TRIED {
+            return Some(format!("{summary}, which no linearization of the operations on {} allows", self.name));
+        }
+
+        let mut valid_values = Vec::new();
+        for candidate in [NOTHING].iter().chain(&candidates).filter(|candidate| **candidate != returned) {
+            if self.has_order(Prefix { through, substitute: Some(*candidate) }, steps_left)? {
+                valid_values.push(self.describe_value(*candidate));
+            }
+        }
+        let reason = if valid_values.is_empty() {
             format!("which leaves no linearization for what other clients read from {}", self.name)
         } else {
-            format!("but in every linearization of the earlier operations, {} held {}", self.name, held.join(" or "))
+            format!(
+                "but in every linearization of the earlier operations, {} held {}",
+                self.name,
+                valid_values.join(" or ")
+            )
         };
-        Some(format!("{answered}, {reason}"))
+        Some(format!("{summary}, {reason}"))
     }
 }
 
-fn texts_of(invoked: &Invocation) -> impl Iterator<Item = &str> {
-    let read = match &invoked.outcome {
+fn texts_of(invocation: &Invocation) -> impl Iterator<Item = &str> {
+    let read = match &invocation.outcome {
         Outcome::Completed { before, .. } => before.as_deref(),
         Outcome::Open | Outcome::Rejected => None,
     };
-    written(invoked).flatten().into_iter().chain(read)
+    written(invocation).flatten().into_iter().chain(read)
 }
 
 /// Drops pending operations that no client can have observed: gets, and sets or deletes whose value appears in no
 /// response. Any linearization remains valid without them, because the next completed operation either follows another
 /// pending one or would have returned their value.
 fn drop_unseen(steps: &mut Vec<Block>, texts: usize) {
-    let mut seen = vec![false; texts + 1];
-    steps.iter().filter_map(|step| step.found).for_each(|found| seen[block::to_index(found)] = true);
+    let mut is_observed = vec![false; texts + 1];
+    for value in steps.iter().filter_map(|step| step.observed) {
+        is_observed[block::to_index(value)] = true;
+    }
     // A write with a TTL can be observed through its value or, after expiry, through the key's absence.
-    let is_seen = |value: Value| seen[block::to_index(value.text)] || value.until < NEVER && seen[0];
-    steps.retain(|step| step.found.is_some() || step.leaves.is_some_and(is_seen));
+    let is_absence_observed = is_observed[block::to_index(NOTHING)];
+    let is_seen =
+        |value: Value| is_observed[block::to_index(value.text)] || (value.expires_at < NEVER && is_absence_observed);
+    steps.retain(|step| step.observed.is_some() || step.final_value.is_some_and(is_seen));
 }
 
 #[cfg(test)]

@@ -19,29 +19,30 @@ struct Script {
 impl Script {
     fn begin(&mut self, client: u64, operation: &Operation) -> (ClientId, RequestNumber) {
         self.last += 1;
-        let name = (ClientId(client), RequestNumber(self.last));
-        self.history.invoke(Time(self.last), name.0, name.1, operation.clone().into());
-        name
+        let client = ClientId(client);
+        let number = RequestNumber(self.last);
+        self.history.invoke(Time(self.last), client, number, operation.clone().into());
+        (client, number)
     }
 
     fn end(&mut self, (client, number): (ClientId, RequestNumber), before: Option<&str>) {
         self.history.respond(Time(self.last), client, number, before);
     }
 
-    fn whole(&mut self, client: u64, operation: &Operation, before: Option<&str>) -> &mut Self {
+    fn complete(&mut self, client: u64, operation: &Operation, before: Option<&str>) -> &mut Self {
         let name = self.begin(client, operation);
         self.end(name, before);
         self
     }
 
     #[track_caller]
-    fn fails_with(&self, words: &str) {
+    fn assert_fails_with(&self, words: &str) {
         let verdict = check(&self.history, BUDGET);
         assert!(matches!(&verdict, Verdict::NotLinearizable(detail) if detail.contains(words)), "{verdict:?}");
     }
 
     #[track_caller]
-    fn holds(&self) {
+    fn assert_linearizable(&self) {
         assert_eq!(check(&self.history, BUDGET), Verdict::Linearizable);
     }
 }
@@ -66,25 +67,27 @@ fn delete() -> Operation {
 #[test]
 fn sequential_history_is_linearizable() {
     let mut script = Script::default();
-    script.whole(1, &set("1"), None).whole(2, &set("2"), Some("1")).whole(1, &get(), Some("2"));
-    script.whole(1, &delete(), Some("2")).whole(2, &get(), None).holds();
+    script.complete(1, &set("1"), None).complete(2, &set("2"), Some("1")).complete(1, &get(), Some("2"));
+    script.complete(1, &delete(), Some("2")).complete(2, &get(), None).assert_linearizable();
 }
 
 #[test]
 fn stale_read_is_detected_and_explained() {
     let mut script = Script::default();
-    script.whole(1, &set("1"), None).whole(1, &set("2"), Some("1")).whole(2, &get(), Some("1"));
-    script.fails_with("c2#3 get x returned \"1\", but in every linearization of the earlier operations, x held \"2\"");
+    script.complete(1, &set("1"), None).complete(1, &set("2"), Some("1")).complete(2, &get(), Some("1"));
+    script.assert_fails_with(
+        "c2#3 get x returned \"1\", but in every linearization of the earlier operations, x held \"2\"",
+    );
 }
 
 #[test]
 fn concurrent_read_may_see_old_or_new_value() {
-    for seen in [None, Some("1")] {
+    for value in [None, Some("1")] {
         let mut script = Script::default();
         let write = script.begin(1, &set("1"));
-        script.whole(2, &get(), seen);
+        script.complete(2, &get(), value);
         script.end(write, None);
-        script.holds();
+        script.assert_linearizable();
     }
 }
 
@@ -92,25 +95,26 @@ fn concurrent_read_may_see_old_or_new_value() {
 fn read_inversion_during_write_is_detected() {
     let mut script = Script::default();
     let write = script.begin(1, &set("1"));
-    script.whole(2, &get(), Some("1")).whole(3, &get(), None);
+    script.complete(2, &get(), Some("1")).complete(3, &get(), None);
     script.end(write, None);
-    script.fails_with("c3#3 get x returned nothing");
+    script.assert_fails_with("c3#3 get x returned nothing");
 }
 
 #[test]
 fn lost_update_is_detected() {
     let mut script = Script::default();
-    let (a, b) = (script.begin(1, &set("1")), script.begin(2, &set("2")));
-    script.end(a, None);
-    script.end(b, None);
-    script.fails_with("returned nothing");
+    let first = script.begin(1, &set("1"));
+    let second = script.begin(2, &set("2"));
+    script.end(first, None);
+    script.end(second, None);
+    script.assert_fails_with("returned nothing");
 }
 
 #[test]
 fn double_apply_is_detected() {
     let mut script = Script::default();
-    script.whole(1, &set("1"), Some("1"));
-    script.fails_with(
+    script.complete(1, &set("1"), Some("1"));
+    script.assert_fails_with(
         "c1#1 set x = 1 returned \"1\", but in every linearization of the earlier operations, x held nothing",
     );
 }
@@ -119,10 +123,10 @@ fn double_apply_is_detected() {
 fn pending_write_may_apply_late_but_only_once() {
     let mut script = Script::default();
     script.begin(1, &set("1"));
-    script.whole(2, &get(), None).whole(2, &set("2"), None).whole(2, &get(), Some("1"));
-    script.holds();
-    script.whole(2, &set("3"), Some("1")).whole(2, &get(), Some("1"));
-    script.fails_with("returned \"1\"");
+    script.complete(2, &get(), None).complete(2, &set("2"), None).complete(2, &get(), Some("1"));
+    script.assert_linearizable();
+    script.complete(2, &set("3"), Some("1")).complete(2, &get(), Some("1"));
+    script.assert_fails_with("returned \"1\"");
 }
 
 #[test]
@@ -130,7 +134,7 @@ fn pending_write_may_never_apply() {
     let mut script = Script::default();
     script.begin(1, &set("1"));
     script.begin(1, &delete());
-    script.whole(2, &set("2"), None).whole(2, &get(), Some("2")).holds();
+    script.complete(2, &set("2"), None).complete(2, &get(), Some("2")).assert_linearizable();
 }
 
 #[test]
@@ -138,23 +142,28 @@ fn rejected_write_must_not_be_visible() {
     let mut script = Script::default();
     let (client, number) = script.begin(1, &set("1"));
     script.history.reject(client, number);
-    script.whole(2, &get(), Some("1"));
-    script
-        .fails_with("c2#2 get x returned \"1\", but in every linearization of the earlier operations, x held nothing");
+    script.complete(2, &get(), Some("1"));
+    script.assert_fails_with(
+        "c2#2 get x returned \"1\", but in every linearization of the earlier operations, x held nothing",
+    );
 }
 
 #[test]
 fn keys_are_checked_independently() {
     let mut script = Script::default();
     let other = |value: &str| Operation::Set { key: "y".into(), value: value.into() };
-    script.whole(1, &set("1"), None).whole(1, &other("2"), None).whole(2, &get(), Some("1")).holds();
-    script.whole(1, &other("3"), None).fails_with("set y = 3 returned nothing");
+    script
+        .complete(1, &set("1"), None)
+        .complete(1, &other("2"), None)
+        .complete(2, &get(), Some("1"))
+        .assert_linearizable();
+    script.complete(1, &other("3"), None).assert_fails_with("set y = 3 returned nothing");
 }
 
 #[test]
 fn exhausted_budget_is_undecided() {
     let mut script = Script::default();
-    script.whole(1, &set("1"), None).whole(2, &get(), Some("1"));
+    script.complete(1, &set("1"), None).complete(2, &get(), Some("1"));
     assert_eq!(check(&script.history, 0), Verdict::Undecided);
 }
 
@@ -163,74 +172,77 @@ fn ttl_expires_once_and_only_its_own_value() {
     let verdict = |moves: &[(Operation, Option<&str>)]| {
         let mut script = Script::default();
         for (operation, before) in moves {
-            script.whole(1, operation, *before);
+            script.complete(1, operation, *before);
         }
         check(&script.history, 10_000)
     };
-    let good = |moves: &[(Operation, Option<&str>)]| verdict(moves) == Verdict::Linearizable;
-    assert!(good(&[(set_for("1"), None), (get(), Some("1")), (get(), None)]));
-    assert!(!good(&[(set("1"), None), (get(), None)]));
-    assert!(!good(&[(set_for("1"), None), (get(), None), (get(), Some("1"))]));
-    assert!(!good(&[(set_for("1"), None), (set("2"), Some("1")), (get(), None)]));
-    assert!(good(&[(set_for("1"), None), (set("2"), None), (get(), Some("2"))]));
+    let is_valid = |moves: &[(Operation, Option<&str>)]| verdict(moves) == Verdict::Linearizable;
+    assert!(is_valid(&[(set_for("1"), None), (get(), Some("1")), (get(), None)]));
+    assert!(!is_valid(&[(set("1"), None), (get(), None)]));
+    assert!(!is_valid(&[(set_for("1"), None), (get(), None), (get(), Some("1"))]));
+    assert!(!is_valid(&[(set_for("1"), None), (set("2"), Some("1")), (get(), None)]));
+    assert!(is_valid(&[(set_for("1"), None), (set("2"), None), (get(), Some("2"))]));
 }
 
 #[test]
 fn pending_ttl_write_may_apply_and_expire() {
     let mut script = Script::default();
-    script.whole(1, &set("1"), None);
+    script.complete(1, &set("1"), None);
     script.begin(2, &set_for("2"));
-    script.whole(1, &get(), Some("1")).whole(1, &get(), None);
+    script.complete(1, &get(), Some("1")).complete(1, &get(), None);
     assert_eq!(check(&script.history, 10_000), Verdict::Linearizable);
 }
 
 /// Adds a non-overlapping operation at log time `at` (microseconds). Any TTL is replaced with 5 µs.
-fn dated(script: &mut Script, at: u64, operation: &Operation, before: Option<&str>) {
+fn complete_at(script: &mut Script, at: u64, operation: &Operation, before: Option<&str>) {
     let operation = match operation.clone() {
         Operation::SetFor { key, value, .. } => Operation::SetFor { key, value, ttl: TimeDelta(5) },
         other => other,
     };
-    let name = script.begin(1, &operation);
-    script.history.executed(name.0, name.1, WallTime(at));
-    script.end(name, before);
+    let (client, number) = script.begin(1, &operation);
+    script.history.executed(client, number, WallTime(at));
+    script.end((client, number), before);
 }
 
-fn dated_verdict(operations: &[(u64, Operation, Option<&str>)]) -> Verdict {
+fn verdict_with_log_time(operations: &[(u64, Operation, Option<&str>)]) -> Verdict {
     let mut script = Script::default();
-    operations.iter().for_each(|(at, operation, before)| dated(&mut script, *at, operation, *before));
+    for (at, operation, before) in operations {
+        complete_at(&mut script, *at, operation, *before);
+    }
     check(&script.history, BUDGET)
 }
 
 #[test]
 fn value_expires_exactly_at_known_log_time() {
-    let good = |at, found| dated_verdict(&[(10, set_for("1"), None), (at, get(), found)]) == Verdict::Linearizable;
-    assert!(good(14, Some("1")) && !good(14, None), "the key lives for 5 µs");
-    assert!(good(15, None) && !good(15, Some("1")), "the key then expires");
+    let is_valid =
+        |at, value| verdict_with_log_time(&[(10, set_for("1"), None), (at, get(), value)]) == Verdict::Linearizable;
+    assert!(is_valid(14, Some("1")) && !is_valid(14, None), "the key lives for 5 µs");
+    assert!(is_valid(15, None) && !is_valid(15, Some("1")), "the key then expires");
     let set_again = |at, before| {
         let operations = [(10, set_for("1"), None), (at, set("2"), before), (99, get(), Some("2"))];
-        dated_verdict(&operations) == Verdict::Linearizable
+        verdict_with_log_time(&operations) == Verdict::Linearizable
     };
     assert!(set_again(14, Some("1")) && set_again(15, None) && !set_again(14, None) && !set_again(15, Some("1")));
 }
 
 #[test]
 fn decreasing_log_time_is_not_linearizable() {
-    let forth = [(1, set("1"), None), (2, get(), Some("1")), (30, set_for("2"), Some("1"))];
-    assert_eq!(dated_verdict(&forth), Verdict::Linearizable);
-    let back = [(1, set("1"), None), (30, get(), Some("1")), (29, set_for("2"), Some("1"))];
-    assert!(matches!(dated_verdict(&back), Verdict::NotLinearizable(_)));
+    let increasing = [(1, set("1"), None), (2, get(), Some("1")), (30, set_for("2"), Some("1"))];
+    assert_eq!(verdict_with_log_time(&increasing), Verdict::Linearizable);
+    let decreasing = [(1, set("1"), None), (30, get(), Some("1")), (29, set_for("2"), Some("1"))];
+    assert!(matches!(verdict_with_log_time(&decreasing), Verdict::NotLinearizable(_)));
 }
 
 #[test]
 fn pending_ttl_write_applies_only_if_executed() {
     for executed in [true, false] {
         let mut script = Script::default();
-        dated(&mut script, 10, &set("1"), None);
-        let open = script.begin(2, &set_for("2"));
+        complete_at(&mut script, 10, &set("1"), None);
+        let (client, number) = script.begin(2, &set_for("2"));
         if executed {
-            script.history.executed(open.0, open.1, WallTime(20));
+            script.history.executed(client, number, WallTime(20));
         }
-        dated(&mut script, 30, &get(), None);
+        complete_at(&mut script, 30, &get(), None);
         assert_eq!(check(&script.history, BUDGET) == Verdict::Linearizable, executed);
     }
 }
@@ -238,13 +250,13 @@ fn pending_ttl_write_applies_only_if_executed() {
 #[test]
 fn repeated_execution_keeps_first_log_time() {
     let mut script = Script::default();
-    let name = script.begin(1, &set_for("1"));
-    let executed = |script: &mut Script, at| script.history.executed(name.0, name.1, WallTime(at));
-    assert_eq!([10, 90].map(|at| executed(&mut script, at)), [Some(false), Some(true)]);
+    let (client, number) = script.begin(1, &set_for("1"));
+    assert_eq!(script.history.executed(client, number, WallTime(10)), Some(false));
+    assert_eq!(script.history.executed(client, number, WallTime(90)), Some(true));
     assert_eq!(script.history.executed(ClientId(9), RequestNumber(9), WallTime(1)), None);
-    script.end(name, None);
-    dated(&mut script, 90, &get(), Some("1"));
-    script.fails_with("returned \"1\"");
+    script.end((client, number), None);
+    complete_at(&mut script, 90, &get(), Some("1"));
+    script.assert_fails_with("returned \"1\"");
 }
 
 /// Checks 10,000 continuously overlapping operations from three clients.
@@ -258,7 +270,9 @@ fn long_history_needs_few_steps_per_operation() {
         let name = script.begin(number % 3, &set(&text));
         open.push((name, value.replace(text)));
         if open.len() == 3 {
-            open.rotate_left(usize::from(number % 2 == 0));
+            if number % 2 == 0 {
+                open.rotate_left(1);
+            }
             let (name, before) = open.remove(0);
             script.end(name, before.as_deref());
         }
@@ -280,7 +294,7 @@ fn fully_concurrent_history_fits_small_budget() {
             let before = if is_set { value.replace(number.to_string()) } else { value.clone() };
             script.end(names[usize::try_from(number).expect("the number is small")], before.as_deref());
         }
-        script.whole(1, &get(), if is_stale { Some("0") } else { value.as_deref() });
+        script.complete(1, &get(), if is_stale { Some("0") } else { value.as_deref() });
         assert_eq!(matches!(check(&script.history, 2_000), Verdict::Linearizable), !is_stale);
     }
 }
@@ -290,7 +304,9 @@ fn fully_concurrent_history_fits_small_budget() {
 fn valid_history_with_repeated_values_is_linearizable() {
     for seed in crate::sweep::seeds(0..50) {
         let mut rng = quorumscope_core::rng::Rng::new(seed, 1);
-        let (mut script, mut value, mut open) = (Script::default(), None, Vec::new());
+        let mut script = Script::default();
+        let mut value = None;
+        let mut open = Vec::new();
         for client in 0..300 {
             let operation = match rng.below(4) {
                 0 => delete(),
@@ -319,85 +335,139 @@ fn valid_history_with_repeated_values_is_linearizable() {
 
 /// Tries every order of every subset of pending operations. Takes log time into account if `has_log_time` is set.
 fn brute_force(operations: &[Invocation], has_log_time: bool) -> bool {
-    type Held<'a> = (Option<&'a str>, WallTime);
-    fn extend<'a>(operations: &'a [Invocation], done: &mut Vec<usize>, held: Held<'a>, clock: WallTime) -> bool {
-        let is_open = |invoked: &Invocation| invoked.outcome == Outcome::Open;
-        let left: Vec<usize> = (0..operations.len()).filter(|at| !done.contains(at)).collect();
-        if left.iter().all(|at| is_open(&operations[*at])) {
-            return true;
-        }
-        let must_come_first = |at: usize| {
-            left.iter().any(|other| {
-                matches!(operations[*other].outcome, Outcome::Completed { order, .. } if order < operations[at].order)
-            })
-        };
-        left.iter().any(|at| {
-            let invoked = &operations[*at];
-            let now = invoked.log_time.unwrap_or(clock);
-            let held = if now >= held.1 { (None, NEVER) } else { held };
-            let fits = match &invoked.outcome {
-                Outcome::Completed { before, .. } => before.as_deref() == held.0,
-                Outcome::Open | Outcome::Rejected => true,
-            };
-            if !fits || now < clock || must_come_first(*at) {
-                return false;
-            }
-            let until = expiring_write(invoked).map_or(NEVER, |(_, ttl)| now + ttl);
-            let after = written(invoked).map_or(held, |text| (text, until));
-            done.push(*at);
-            let found = extend(operations, done, after, now);
-            done.pop();
-            found
-        })
-    }
     let mut executed = operations.to_vec();
-    executed.retain(|invoked| !has_log_time || invoked.log_time.is_some());
-    executed.iter_mut().for_each(|invoked| invoked.log_time = invoked.log_time.filter(|_| has_log_time));
-    extend(&executed, &mut Vec::new(), (None, NEVER), WallTime(0))
+    if has_log_time {
+        executed.retain(|invocation| invocation.log_time.is_some());
+    } else {
+        for invocation in &mut executed {
+            invocation.log_time = None;
+        }
+    }
+    can_extend(&executed, &mut Vec::new(), Register::EMPTY, WallTime(0))
 }
 
-/// Random moves. Each has a client, a kind, a value, an outcome and a delay.
-fn moves(kinds: u8, values: u8) -> impl Strategy<Value = Vec<(u64, u8, u8, u8, u8)>> {
-    proptest::collection::vec((1..4_u64, 0..kinds, 1..=values, 0..5_u8, 0..4_u8), 1..8)
+/// The state of the key in the brute-force search.
+#[derive(Clone, Copy)]
+struct Register<'a> {
+    value: Option<&'a str>,
+    expires_at: WallTime,
+}
+
+impl Register<'_> {
+    const EMPTY: Self = Self { value: None, expires_at: NEVER };
+}
+
+/// Whether the partial linearization `order`, which ends in `register` at log time `clock`, can be completed.
+fn can_extend<'a>(
+    operations: &'a [Invocation],
+    order: &mut Vec<usize>,
+    register: Register<'a>,
+    clock: WallTime,
+) -> bool {
+    let remaining: Vec<usize> = (0..operations.len()).filter(|index| !order.contains(index)).collect();
+    if remaining.iter().all(|index| operations[*index].outcome == Outcome::Open) {
+        return true;
+    }
+    for index in &remaining {
+        let invocation = &operations[*index];
+        let now = invocation.log_time.unwrap_or(clock);
+        let current = if now >= register.expires_at { Register::EMPTY } else { register };
+        let matches_response = match &invocation.outcome {
+            Outcome::Completed { before, .. } => before.as_deref() == current.value,
+            Outcome::Open | Outcome::Rejected => true,
+        };
+        let has_predecessor = remaining.iter().any(|other| match operations[*other].outcome {
+            Outcome::Completed { order: response, .. } => response < invocation.order,
+            Outcome::Open | Outcome::Rejected => false,
+        });
+        if !matches_response || now < clock || has_predecessor {
+            continue;
+        }
+
+        let expires_at = expiring_write(invocation).map_or(NEVER, |(_, ttl)| now + ttl);
+        let next = written(invocation).map_or(current, |value| Register { value, expires_at });
+        order.push(*index);
+        let is_complete = can_extend(operations, order, next, now);
+        order.pop();
+        if is_complete {
+            return true;
+        }
+    }
+    false
+}
+
+/// A randomly generated operation.
+#[derive(Clone, Copy, Debug)]
+struct Move {
+    client: u64,
+    /// 0 is a get, 1 a delete, 2 and 3 a set, and any higher number a set with a TTL.
+    kind: u8,
+    value: u8,
+    /// One of the constants below. Any other number means a correct response.
+    fate: u8,
+    /// The number of moves between the invocation and the response.
+    delay: u8,
+}
+
+const RESPONSE_LOST: u8 = 0;
+const RESPONSE_ARBITRARY: u8 = 1;
+const REQUEST_LOST: u8 = 3;
+
+fn moves(kinds: u8, values: u8) -> impl Strategy<Value = Vec<Move>> {
+    let fields = (1..4_u64, 0..kinds, 1..=values, 0..5_u8, 0..4_u8);
+    let one_move = fields.prop_map(|(client, kind, value, fate, delay)| Move { client, kind, value, fate, delay });
+    proptest::collection::vec(one_move, 1..8)
 }
 
 /// Builds a history of overlapping operations. Each completes `delay` moves after its invocation, usually with the
 /// correct response.
-fn history_of(moves: &[(u64, u8, u8, u8, u8)], has_log_time: bool) -> History {
+fn history_of(moves: &[Move], has_log_time: bool) -> History {
     let mut script = Script::default();
     let mut waiting: Vec<(usize, (ClientId, RequestNumber), Option<String>)> = Vec::new();
-    let mut held: (Option<String>, WallTime) = (None, NEVER);
-    for (at, (client, kind, text, fate, delay)) in moves.iter().enumerate() {
-        let now = WallTime(at as u64 / 2);
-        let (key, value) = ("x".to_owned(), text.to_string());
+    let mut stored: Option<String> = None;
+    let mut expires_at = NEVER;
+    for (position, &Move { client, kind, value, fate, delay }) in moves.iter().enumerate() {
+        let now = WallTime(position as u64 / 2);
+        let value = value.to_string();
         let operation = match kind {
             0 => get(),
             1 => delete(),
             2 | 3 => set(&value),
-            _ => Operation::SetFor { key, value, ttl: TimeDelta(2) },
+            _ => Operation::SetFor { key: "x".into(), value: value.clone(), ttl: TimeDelta(2) },
         };
-        let name = script.begin(*client, &operation);
-        if has_log_time && *fate != 3 {
-            script.history.executed(name.0, name.1, now);
+        let (client, number) = script.begin(client, &operation);
+        if has_log_time && fate != REQUEST_LOST {
+            script.history.executed(client, number, now);
         }
-        if now >= held.1 {
-            held = (None, NEVER);
+
+        if now >= expires_at {
+            stored = None;
         }
-        let response = if *fate == 1 { Some(text.to_string()) } else { held.0.clone() };
-        match &operation {
-            _ if *fate == 3 => {}
-            Operation::Set { value: new, .. } => held = (Some(new.clone()), NEVER),
-            Operation::SetFor { value: new, ttl, .. } => held = (Some(new.clone()), now + *ttl),
-            Operation::Delete { .. } => held = (None, NEVER),
+        let response = if fate == RESPONSE_ARBITRARY { Some(value) } else { stored.clone() };
+        match operation {
+            _ if fate == REQUEST_LOST => {}
+            Operation::Set { value, .. } => {
+                stored = Some(value);
+                expires_at = NEVER;
+            }
+            Operation::SetFor { value, ttl, .. } => {
+                stored = Some(value);
+                expires_at = now + ttl;
+            }
+            Operation::Delete { .. } => stored = None,
             Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_) => {}
         }
-        if *fate != 0 && *fate != 3 {
-            waiting.push((at + usize::from(*delay), name, response));
+
+        if fate != RESPONSE_LOST && fate != REQUEST_LOST {
+            waiting.push((position + usize::from(delay), (client, number), response));
         }
-        let due: Vec<_> = waiting.extract_if(.., |(when, ..)| *when <= at).collect();
-        due.into_iter().for_each(|(_, name, response)| script.end(name, response.as_deref()));
+        for (_, name, response) in waiting.extract_if(.., |(due, ..)| *due <= position) {
+            script.end(name, response.as_deref());
+        }
     }
-    waiting.into_iter().for_each(|(_, name, response)| script.end(name, response.as_deref()));
+    for (_, name, response) in waiting {
+        script.end(name, response.as_deref());
+    }
     script.history
 }
 
@@ -433,10 +503,12 @@ proptest! {
 #[test]
 fn generator_yields_valid_and_invalid_histories() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
-    let mut good = 0;
+    let mut valid = 0;
     for _ in 0..500 {
         let moves = moves(4, 3).new_tree(&mut runner).expect("a tree").current();
-        good += u32::from(brute_force(&history_of(&moves, false).operations, false));
+        if brute_force(&history_of(&moves, false).operations, false) {
+            valid += 1;
+        }
     }
-    assert!((100..400).contains(&good), "{good} of 500 are linearizable");
+    assert!((100..400).contains(&valid), "{valid} of 500 are linearizable");
 }

@@ -82,28 +82,33 @@ impl FaultFreePeriod {
     /// pending, liveness was not tested, and the violation names `CLIENT_REQUEST` instead.
     #[must_use]
     pub fn check(&self, leader: Option<NodeId>, history: &History, waiting: usize) -> Option<Violation> {
-        let (begins, deadline) = (millis(self.begins), millis(self.deadline()));
-        let mut asked = 0;
-        let mut in_time = 0;
-        for heard in history.notified_since(self.begins) {
-            asked += 1;
-            in_time += u64::from(heard.is_some_and(|at| at <= self.deadline()));
+        let begins = millis(self.begins);
+        let deadline = millis(self.deadline());
+        let mut requests = 0;
+        let mut timely_responses = 0;
+        for response_time in history.notified_since(self.begins) {
+            requests += 1;
+            if response_time.is_some_and(|at| at <= self.deadline()) {
+                timely_responses += 1;
+            }
         }
-        let leads = leader.map_or_else(String::new, |leader| format!(" {leader} is leader,"));
+
+        let leader_text = leader.map_or_else(String::new, |leader| format!(" {leader} is leader,"));
         let mut property = LIVENESS;
         let detail = if leader.is_none() && self.transfer.is_some() {
             format!("fault-free since {begins} ms, but there is no leader at {deadline} ms")
-        } else if asked == 0 && waiting > 0 {
+        } else if requests == 0 && waiting > 0 {
             format!(
-                "fault-free since {begins} ms,{leads} but the pending requests ({waiting}) got no response by \
+                "fault-free since {begins} ms,{leader_text} but the pending requests ({waiting}) got no response by \
                  {deadline} ms"
             )
-        } else if asked == 0 {
+        } else if requests == 0 {
             property = CLIENT_REQUEST;
-            format!("fault-free since {begins} ms,{leads} but no client sent a request by {deadline} ms")
-        } else if in_time == 0 {
+            format!("fault-free since {begins} ms,{leader_text} but no client sent a request by {deadline} ms")
+        } else if timely_responses == 0 {
             format!(
-                "fault-free since {begins} ms,{leads} but none of {asked} new requests got a response by {deadline} ms"
+                "fault-free since {begins} ms,{leader_text} but none of {requests} new requests got a response by \
+                 {deadline} ms"
             )
         } else {
             return None;
@@ -123,40 +128,39 @@ mod tests {
 
     use super::*;
 
-    const CALM: FaultFreePeriod =
+    const PERIOD: FaultFreePeriod =
         FaultFreePeriod { begins: Time(1_000_000), within: TimeDelta(3_000_000), transfer: Some(TimeDelta(300_000)) };
     const LEADER: Option<NodeId> = Some(NodeId(2));
 
-    fn asked_and_answered(asked: u64, answered: Option<u64>) -> History {
+    fn history_of(invoked_us: u64, responded_us: Option<u64>) -> History {
         let mut history = History::default();
-        let name = (ClientId(1), RequestNumber(1));
-        history.invoke(Time(asked), name.0, name.1, Operation::Get { key: "x".into() }.into());
-        if let Some(at) = answered {
-            history.respond(Time(at), name.0, name.1, None);
+        history.invoke(Time(invoked_us), ClientId(1), RequestNumber(1), Operation::Get { key: "x".into() }.into());
+        if let Some(at) = responded_us {
+            history.respond(Time(at), ClientId(1), RequestNumber(1), None);
         }
         history
     }
 
-    fn broken(leader: Option<NodeId>, history: &History) -> String {
-        CALM.check(leader, history, 0).map(|found| found.detail).unwrap_or_default()
+    fn violation_detail(leader: Option<NodeId>, history: &History) -> String {
+        PERIOD.check(leader, history, 0).map(|violation| violation.detail).unwrap_or_default()
     }
 
     #[test]
     fn liveness_holds_with_leader_and_timely_response() {
-        assert_eq!(CALM.check(LEADER, &asked_and_answered(1_000_000, Some(4_000_000)), 0), None);
+        assert_eq!(PERIOD.check(LEADER, &history_of(1_000_000, Some(4_000_000)), 0), None);
     }
 
     #[test]
     fn liveness_fails_without_leader() {
-        let history = asked_and_answered(1_000_000, Some(1_100_000));
-        assert_eq!(broken(None, &history), "fault-free since 1000 ms, but there is no leader at 4000 ms");
+        let history = history_of(1_000_000, Some(1_100_000));
+        assert_eq!(violation_detail(None, &history), "fault-free since 1000 ms, but there is no leader at 4000 ms");
     }
 
     #[test]
     fn response_suffices_if_no_leader_required() {
-        let fault_free = FaultFreePeriod { transfer: None, ..CALM };
-        assert_eq!(fault_free.check(None, &asked_and_answered(1_000_000, Some(4_000_000)), 0), None);
-        assert!(fault_free.check(None, &asked_and_answered(1_000_000, None), 1).is_some());
+        let fault_free = FaultFreePeriod { transfer: None, ..PERIOD };
+        assert_eq!(fault_free.check(None, &history_of(1_000_000, Some(4_000_000)), 0), None);
+        assert!(fault_free.check(None, &history_of(1_000_000, None), 1).is_some());
     }
 
     #[test]
@@ -167,18 +171,20 @@ mod tests {
 
     #[test]
     fn liveness_fails_on_late_or_missing_response() {
-        for answered in [None, Some(4_000_001)] {
-            assert!(broken(LEADER, &asked_and_answered(1_000_000, answered)).contains("new requests got a response"));
+        for responded_us in [None, Some(4_000_001)] {
+            assert!(
+                violation_detail(LEADER, &history_of(1_000_000, responded_us)).contains("new requests got a response")
+            );
         }
     }
 
     #[test]
     fn liveness_distinguishes_idle_from_waiting_clients() {
-        let before = asked_and_answered(999_999, Some(1_100_000));
-        let judged = |waiting| CALM.check(LEADER, &before, waiting).expect("no progress was seen");
-        assert_eq!(judged(0).property, CLIENT_REQUEST);
-        assert!(judged(0).detail.contains("no client sent a request"));
-        assert_eq!(judged(2).property, LIVENESS);
-        assert!(judged(2).detail.contains("the pending requests (2) got no response by 4000 ms"));
+        let before = history_of(999_999, Some(1_100_000));
+        let violation_with = |waiting| PERIOD.check(LEADER, &before, waiting).expect("no progress was seen");
+        assert_eq!(violation_with(0).property, CLIENT_REQUEST);
+        assert!(violation_with(0).detail.contains("no client sent a request"));
+        assert_eq!(violation_with(2).property, LIVENESS);
+        assert!(violation_with(2).detail.contains("the pending requests (2) got no response by 4000 ms"));
     }
 }

@@ -13,14 +13,22 @@ use quorumscope_core::types::{TimeDelta, WallTime};
 /// An upper bound on log time, derived from the nodes' clocks.
 #[derive(Clone, Debug)]
 pub(crate) struct TimeBound {
-    /// For each node: the last observed clock reading excluding jumps, and the largest forward offset from jumps.
-    nodes: Vec<(WallTime, TimeDelta)>,
+    nodes: Vec<NodeClock>,
     /// The time excluding jumps, advanced at the rate of the fastest clock in each interval.
     fastest: WallTime,
     /// The smallest majority of any configuration so far.
     majority: u32,
     /// How far log time may be ahead of a majority's clocks.
     pub(crate) tolerance: TimeDelta,
+}
+
+/// The observations of one node's wall clock.
+#[derive(Clone, Copy, Debug, Default)]
+struct NodeClock {
+    /// The last reading, excluding jumps.
+    steady: WallTime,
+    /// The largest forward offset from jumps.
+    max_jump: TimeDelta,
 }
 
 /// The inputs of the lower bound at one instant.
@@ -58,22 +66,28 @@ impl TimeBound {
     /// Records each node's clock reading excluding jumps, and its forward offset from jumps. Clock rates must stay
     /// constant between two calls.
     pub(crate) fn observe(&mut self, clocks: &mut dyn Iterator<Item = (WallTime, TimeDelta)>) {
-        let mut longest = TimeDelta(0);
-        for (known, (steady, ahead)) in self.nodes.iter_mut().zip(clocks) {
-            longest = longest.max(steady - known.0);
-            *known = (steady, known.1.max(ahead));
+        let mut max_elapsed = TimeDelta(0);
+        for (clock, (steady, jump)) in self.nodes.iter_mut().zip(clocks) {
+            max_elapsed = max_elapsed.max(steady - clock.steady);
+            clock.steady = steady;
+            clock.max_jump = clock.max_jump.max(jump);
         }
-        self.fastest = self.fastest + longest;
+        self.fastest = self.fastest + max_elapsed;
     }
 
     /// Describes the violation if a committed entry's log time exceeds the bound as of the last call to `observe`.
     pub(crate) fn check(&self, entry: &Entry) -> Option<String> {
-        let mut jumps: Vec<_> = self.nodes.iter().map(|(_, ahead)| *ahead).collect();
+        let mut jumps: Vec<_> = self.nodes.iter().map(|clock| clock.max_jump).collect();
         small_sort::sort(&mut jumps, |a, b| a > b);
-        let shown = self.fastest + jumps.get(self.majority as usize - 1).copied().unwrap_or_default();
-        let (index, beyond) = (entry.index, entry.log_time - shown);
-        (beyond > self.tolerance).then(|| {
-            format!("the log time of index {index} is {} ms ahead of the clocks of a majority", beyond.0 / 1_000)
-        })
+        let majority_time = self.fastest + jumps.get(self.majority as usize - 1).copied().unwrap_or_default();
+        let excess = entry.log_time - majority_time;
+        if excess <= self.tolerance {
+            return None;
+        }
+        Some(format!(
+            "the log time of index {} is {} ms ahead of the clocks of a majority",
+            entry.index,
+            excess.0 / 1_000
+        ))
     }
 }

@@ -100,12 +100,10 @@ dyn_clone::clone_trait_object!(Checks);
 /// The safety checkers of a protocol. The simulator calls these hooks as events occur.
 pub trait Checks: dyn_clone::DynClone + early::CommittedLog + Send + Sync {
     /// Records a client's request or retry. The default ignores it, for protocols that trust clients.
-    fn requested(&mut self, proposal: &Proposal) {
-        let _ = proposal;
-    }
+    fn requested(&mut self, _proposal: &Proposal) {}
 
     /// Called after a step that changed the node's in-memory log, with the truncation point and the appended entries.
-    fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]);
+    fn log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]);
 
     /// Called after a step that changed the node's role or term.
     fn status_changed(&mut self, at: Time, node: NodeId, role: Role, term: Term, log: &Log);
@@ -118,9 +116,7 @@ pub trait Checks: dyn_clone::DynClone + early::CommittedLog + Send + Sync {
 
     /// Called for each write whose hard state became durable, through a sync or by surviving a crash. Calls are in
     /// write order and precede [`durable`](Self::durable) or [`crashed`](Self::crashed).
-    fn hard_state_durable(&mut self, at: Time, node: NodeId, hard: &AnyHard) {
-        let _ = (at, node, hard);
-    }
+    fn hard_state_durable(&mut self, _at: Time, _node: NodeId, _hard: &AnyHard) {}
 
     /// Called after the node crashed. `image` is the data that survived on its disk.
     fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>);
@@ -138,19 +134,16 @@ pub trait Checks: dyn_clone::DynClone + early::CommittedLog + Send + Sync {
     /// machine.
     fn edge(
         &mut self,
-        at: Time,
-        node: NodeId,
-        through: LogIndex,
-        state: &Sessions<AnyMachine>,
-        empty: &dyn Fn() -> Sessions<AnyMachine>,
+        _at: Time,
+        _node: NodeId,
+        _through: LogIndex,
+        _state: &Sessions<AnyMachine>,
+        _empty: &dyn Fn() -> Sessions<AnyMachine>,
     ) {
-        let _ = (at, node, through, state, empty);
     }
 
     /// Declares the entries, starting at index 1, that were committed before the run began.
-    fn initial_entries(&mut self, committed: &[Arc<Entry>]) {
-        let _ = committed;
-    }
+    fn initial_entries(&mut self, _committed: &[Arc<Entry>]) {}
 
     /// Returns the entry that the checkers consider committed at `index`.
     fn decided_entry(&self, index: LogIndex) -> Option<&Entry>;

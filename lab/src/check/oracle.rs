@@ -11,18 +11,16 @@
 //! it is durable never counts.
 
 use std::ops::Range;
-
-use litemap::LiteMap;
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::{Majority, QuorumSystem as _};
 use quorumscope_core::snapshot::LogBase;
-use smallvec::SmallVec;
-
 use quorumscope_core::types::{LogIndex, NodeId, Term};
+use smallvec::SmallVec;
 
 use super::StoredLog;
 use super::execution::describe_content;
@@ -40,11 +38,11 @@ pub(super) struct Decided {
 #[derive(Clone, Debug, Default)]
 struct VoterRecord {
     /// Entries that the node appended in their own term and that are not yet durable.
-    taken: Vec<(LogIndex, Term)>,
+    unsynced: Vec<(LogIndex, Term)>,
     /// Terms of the durable log. Compacted entries keep their earlier term, or take the committed one.
-    held: Arc<Vec<Term>>,
+    disk_terms: Arc<Vec<Term>>,
     /// Terms of the log in memory. An entry truncated here before it committed elsewhere may leave the disk later.
-    memory: Arc<Vec<Term>>,
+    memory_terms: Arc<Vec<Term>>,
     /// The last index covered by the durable snapshot.
     snapshot: LogIndex,
 }
@@ -54,13 +52,13 @@ struct VoterRecord {
 pub(super) struct Oracle {
     /// The quorum system of each term, from its leader's active configuration.
     quorums: LiteMap<Term, Majority>,
-    first: Majority,
+    initial_quorum: Majority,
     members: LiteMap<NodeId, VoterRecord>,
     /// For each undecided entry, the nodes that appended it in its term and made it durable.
     attested: LiteMap<(LogIndex, Term), Vec<NodeId>>,
     decided: Arc<Vec<Decided>>,
     /// Decided entries that are not yet reported.
-    fresh: Vec<(LogIndex, Term)>,
+    unreported: Vec<(LogIndex, Term)>,
 }
 
 /// A violation: the property and a description.
@@ -75,11 +73,11 @@ impl Oracle {
     pub(super) fn new(voters: &[NodeId]) -> Self {
         Self {
             quorums: LiteMap::new(),
-            first: Majority::of(&Membership::of(voters.to_vec()), false),
+            initial_quorum: Majority::of(&Membership::of(voters.to_vec()), false),
             members: LiteMap::new(),
             attested: LiteMap::new(),
             decided: Arc::default(),
-            fresh: Vec::new(),
+            unreported: Vec::new(),
         }
     }
 
@@ -88,24 +86,24 @@ impl Oracle {
         &self.decided
     }
 
-    pub(super) fn has_fresh(&self) -> bool {
-        !self.fresh.is_empty()
+    pub(super) fn has_unreported(&self) -> bool {
+        !self.unreported.is_empty()
     }
 
-    pub(super) fn take_fresh(&mut self) -> Vec<(LogIndex, Term)> {
-        std::mem::take(&mut self.fresh)
+    pub(super) fn take_unreported(&mut self) -> Vec<(LogIndex, Term)> {
+        std::mem::take(&mut self.unreported)
     }
 
     /// Records the entries committed before the run began, as committed in the last one's term.
     pub(super) fn initial_entries(&mut self, committed: &[Arc<Entry>]) {
         let in_term = committed.last().map(|last| last.term).unwrap_or_default();
-        self.fresh.extend(committed.iter().map(|entry| (entry.index, entry.term)));
+        self.unreported.extend(committed.iter().map(|entry| (entry.index, entry.term)));
         let decided = committed.iter().map(|entry| Decided { entry: Arc::clone(entry), in_term });
         Arc::make_mut(&mut self.decided).extend(decided);
     }
 
     /// Records that a node in `term`, whose log starts after `base`, truncated it at `truncate` and appended `entries`.
-    pub(super) fn taken(
+    pub(super) fn appended(
         &mut self,
         node: NodeId,
         term: Term,
@@ -113,73 +111,92 @@ impl Oracle {
         truncate: Option<LogIndex>,
         entries: &[Arc<Entry>],
     ) -> Option<Finding> {
-        let member = known(&mut self.members, node);
-        let memory = Arc::make_mut(&mut member.memory);
+        let member = record_of(&mut self.members, node);
+        let terms = Arc::make_mut(&mut member.memory_terms);
         let compacted = position(base.index.next());
-        if compacted > 0 && memory.get(compacted - 1) != Some(&base.term) {
+        if compacted > 0 && terms.get(compacted - 1) != Some(&base.term) {
             // A snapshot replaced a log that lacked the snapshot's last entry.
-            *memory = covered(&self.decided, 0..compacted).collect();
+            *terms = covered(&self.decided, 0..compacted).collect();
         }
-        let cut = truncate.map_or(Vec::new(), |from| memory.split_off(position(from).min(memory.len())));
-        let first = LogIndex(memory.len() as u64).next();
-        memory.extend(entries.iter().map(|entry| entry.term));
-        let mut committed = self.decided.iter().skip(position(first)).zip(&cut);
-        // A leader from a term before the commit may not know about it, and may still overwrite follower entries.
-        let finding = committed.find(|(decided, cut)| {
-            let known = decided.in_term <= term;
-            known && decided.entry.term == **cut && memory.get(position(decided.entry.index)) != Some(*cut)
-        });
-        let finding = finding.map(|(decided, _)| lost(decided, "the node has removed it"));
-        let own = entries.iter().filter(|entry| entry.term == term);
-        member.taken.extend(own.map(|entry| (entry.index, entry.term)));
-        finding
+        let removed_terms = match truncate {
+            Some(from) => terms.split_off(position(from).min(terms.len())),
+            None => Vec::new(),
+        };
+        let first_removed = terms.len();
+        terms.extend(entries.iter().map(|entry| entry.term));
+
+        let current_entries = entries.iter().filter(|entry| entry.term == term);
+        member.unsynced.extend(current_entries.map(|entry| (entry.index, entry.term)));
+
+        for (decided, removed_term) in self.decided.iter().skip(first_removed).zip(&removed_terms) {
+            // A leader from a term before the commit may not know about it, and may still overwrite follower entries.
+            let is_known = decided.in_term <= term;
+            let is_appended_again = terms.get(position(decided.entry.index)) == Some(removed_term);
+            if is_known && decided.entry.term == *removed_term && !is_appended_again {
+                return Some(lost(decided, "the node has removed it"));
+            }
+        }
+        None
     }
 
     /// Records the active configuration of the leader of `term`, whose log is `log`. Decides the entries that a quorum
     /// of the new configuration already holds.
     pub(super) fn configured(&mut self, term: Term, members: &Membership, log: &Log) -> Vec<Finding> {
         let quorum = Majority::of(members, false);
-        if self.quorums.get(&term).unwrap_or(&self.first) == &quorum {
+        if self.quorums.get(&term).unwrap_or(&self.initial_quorum) == &quorum {
             return Vec::new();
         }
-        let enough = |(index, of): &(LogIndex, Term), by: &[NodeId]| {
-            *of == term && log.term_at(*index) == Some(term) && quorum.is_quorum(|voter| by.contains(&voter))
+        let has_quorum = |(index, entry_term): &(LogIndex, Term), holders: &[NodeId]| {
+            let is_own_entry = *entry_term == term && log.term_at(*index) == Some(term);
+            is_own_entry && quorum.is_quorum(|voter| holders.contains(&voter))
         };
-        let last = self.attested.iter().rev().find(|(key, by)| enough(key, by)).map(|((index, _), _)| *index);
+        let last = self.attested.iter().rev().find(|(key, holders)| has_quorum(key, holders));
+        let last_index = last.map(|((index, _), _)| *index);
         self.quorums.insert(term, quorum);
-        let held = |index| log.entries(index, index).shared().next();
-        last.and_then(held).and_then(|entry| self.decide(&entry, log.base(), held)).into_iter().collect()
+
+        let entry_at = |index| log.entries(index, index).shared().next();
+        let Some(entry) = last_index.and_then(entry_at) else { return Vec::new() };
+        self.decide(&entry, log.base(), entry_at).into_iter().collect()
     }
 
     /// Records that a node's disk now holds `image`. `from` is the lowest index that may have changed.
     pub(super) fn durable(&mut self, node: NodeId, image: StoredLog<'_>, from: LogIndex) -> Vec<Finding> {
         let mut findings = Vec::new();
-        let member = known(&mut self.members, node);
-        findings.extend(lost_decided(&self.decided, member, image, from));
+        let member = record_of(&mut self.members, node);
+        if let Some(finding) = lost_decided(&self.decided, member, image, from) {
+            findings.push(finding);
+        }
         let snapshot = image.snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
         if snapshot != member.snapshot || image.base.index > snapshot {
             member.snapshot = snapshot;
-            findings.extend(false_snapshot(&self.decided, image));
+            if let Some(finding) = false_snapshot(&self.decided, image) {
+                findings.push(finding);
+            }
         }
+
+        // Update the terms on disk, and find the entries that now count as copies.
         let base = position(image.base.index.next());
-        let held = Arc::make_mut(&mut member.held);
-        held.extend(covered(&self.decided, held.len()..base));
-        let start = position(from).min(held.len()).max(base);
-        held.truncate(start);
-        let mut counted = SmallVec::<[_; 1]>::new();
+        let terms = Arc::make_mut(&mut member.disk_terms);
+        terms.extend(covered(&self.decided, terms.len()..base));
+        let start = position(from).min(terms.len()).max(base);
+        terms.truncate(start);
+        let mut copies = SmallVec::<[_; 1]>::new();
         for entry in image.log.iter().skip(start - base) {
-            held.push(entry.term);
-            let waiting = member.taken.len();
-            member.taken.retain(|taken| *taken != (entry.index, entry.term));
-            if member.taken.len() < waiting {
-                counted.push(Arc::clone(entry));
+            terms.push(entry.term);
+            let unsynced_count = member.unsynced.len();
+            member.unsynced.retain(|unsynced| *unsynced != (entry.index, entry.term));
+            if member.unsynced.len() < unsynced_count {
+                copies.push(Arc::clone(entry));
             }
         }
         if image.snapshot.is_some_and(|snapshot| snapshot.meta.subscription.is_some()) {
-            counted.clear(); // An edge node's partial log does not count as a copy.
+            copies.clear(); // An edge node's partial log does not count as a copy.
         }
-        for entry in &counted {
-            findings.extend(self.attest(node, entry, image));
+
+        for entry in &copies {
+            if let Some(finding) = self.attest(node, entry, image) {
+                findings.push(finding);
+            }
         }
         findings
     }
@@ -188,14 +205,14 @@ impl Oracle {
     pub(super) fn crashed(&mut self, node: NodeId, image: StoredLog<'_>) -> Vec<Finding> {
         let Some(member) = self.members.get(&node) else { return Vec::new() };
         let base = position(image.base.index.next());
-        let pairs = image.log.iter().zip(member.held.iter().skip(base));
-        let same = pairs.take_while(|(entry, term)| entry.term == **term).count();
-        let changed = same < image.log.len() || base + same != member.held.len();
-        let from = LogIndex((base + same) as u64).next();
-        let findings = if changed { self.durable(node, image, from) } else { Vec::new() };
+        let pairs = image.log.iter().zip(member.disk_terms.iter().skip(base));
+        let matching = pairs.take_while(|(entry, term)| entry.term == **term).count();
+        let has_changed = matching < image.log.len() || base + matching != member.disk_terms.len();
+        let from = LogIndex((base + matching) as u64).next();
+        let findings = if has_changed { self.durable(node, image, from) } else { Vec::new() };
         if let Some(member) = self.members.get_mut(&node) {
-            member.taken.clear();
-            member.memory = Arc::clone(&member.held);
+            member.unsynced.clear();
+            member.memory_terms = Arc::clone(&member.disk_terms);
         }
         findings
     }
@@ -209,15 +226,15 @@ impl Oracle {
 
     /// Counts one more durable copy that was appended in the entry's term. Decides the entry at a quorum.
     fn attest(&mut self, node: NodeId, entry: &Arc<Entry>, image: StoredLog<'_>) -> Option<Finding> {
-        let known = self.decided.get(position(entry.index));
-        if known.is_some_and(|known| known.entry.term == entry.term) {
+        let decided = self.decided.get(position(entry.index));
+        if decided.is_some_and(|decided| decided.entry.term == entry.term) {
             return None;
         }
-        let by = self.attested.entry((entry.index, entry.term)).or_default();
-        if !by.contains(&node) {
-            by.push(node);
+        let holders = self.attested.entry((entry.index, entry.term)).or_default();
+        if !holders.contains(&node) {
+            holders.push(node);
         }
-        if !self.quorums.get(&entry.term).unwrap_or(&self.first).is_quorum(|voter| by.contains(&voter)) {
+        if !self.quorums.get(&entry.term).unwrap_or(&self.initial_quorum).is_quorum(|voter| holders.contains(&voter)) {
             return None;
         }
         self.decide(entry, image.base, |index| image.get(index).cloned())
@@ -228,35 +245,42 @@ impl Oracle {
         &mut self,
         entry: &Arc<Entry>,
         base: LogBase,
-        held: impl Fn(LogIndex) -> Option<Arc<Entry>>,
+        entry_at: impl Fn(LogIndex) -> Option<Arc<Entry>>,
     ) -> Option<Finding> {
-        let (count, start) = (self.decided.len(), position(base.index.next()));
-        if count < start {
+        let decided_count = self.decided.len();
+        let start = position(base.index.next());
+        if decided_count < start {
             return None; // A snapshot of uncommitted entries was reported when it was written.
         }
-        let term_at = |index| if index == base.index { Some(base.term) } else { held(index).map(|held| held.term) };
+
         // By Log Matching, comparing the last decided entry is enough to compare the whole prefix.
-        let last_matches = self.decided.last().is_none_or(|known| term_at(known.entry.index) == Some(known.entry.term));
+        let term_at =
+            |index| if index == base.index { Some(base.term) } else { entry_at(index).map(|entry| entry.term) };
+        let last_matches = self.decided.last().is_none_or(|last| term_at(last.entry.index) == Some(last.entry.term));
         if !last_matches {
-            let known = self.decided.iter().skip(start);
-            let mut pairs = known.map_while(|known| Some((known, held(known.entry.index)?)));
-            let (known, held) = pairs.find(|(known, held)| known.entry.term != held.term)?;
-            let detail = format!(
-                "{} was committed at index {} in {}, but {} is committed there in {}",
-                describe_content(&known.entry),
-                held.index,
-                known.in_term,
-                describe_content(&held),
-                entry.term
-            );
-            return Some((DECIDED_IS_FINAL, detail));
+            for decided in self.decided.iter().skip(start) {
+                let local_entry = entry_at(decided.entry.index)?;
+                if decided.entry.term != local_entry.term {
+                    let detail = format!(
+                        "{} was committed at index {} in {}, but {} is committed there in {}",
+                        describe_content(&decided.entry),
+                        local_entry.index,
+                        decided.in_term,
+                        describe_content(&local_entry),
+                        entry.term
+                    );
+                    return Some((DECIDED_IS_FINAL, detail));
+                }
+            }
+            return None;
         }
+
         let decided = Arc::make_mut(&mut self.decided);
-        let next = LogIndex(count as u64).next();
-        for held in (next.0..=entry.index.0).map_while(|index| held(LogIndex(index))) {
-            self.attested.remove(&(held.index, held.term));
-            self.fresh.push((held.index, held.term));
-            decided.push(Decided { entry: held, in_term: entry.term });
+        let next = LogIndex(decided_count as u64).next();
+        for new_entry in (next.0..=entry.index.0).map_while(|index| entry_at(LogIndex(index))) {
+            self.attested.remove(&(new_entry.index, new_entry.term));
+            self.unreported.push((new_entry.index, new_entry.term));
+            decided.push(Decided { entry: new_entry, in_term: entry.term });
         }
         None
     }
@@ -277,10 +301,10 @@ fn term_in(image: StoredLog<'_>, index: LogIndex) -> Option<Term> {
 
 /// Checks that a snapshot covers only committed entries, and that there is no gap between it and the log.
 fn false_snapshot(decided: &[Decided], image: StoredLog<'_>) -> Option<Finding> {
-    let (index, term) = image.snapshot.map_or_else(Default::default, |snapshot| {
-        let meta = &snapshot.meta;
-        (meta.index, meta.term)
-    });
+    let (index, term) = match image.snapshot {
+        Some(snapshot) => (snapshot.meta.index, snapshot.meta.term),
+        None => (LogIndex::ZERO, Term(0)),
+    };
     if image.base.index > index {
         let base = image.base.index;
         return Some((DURABILITY, format!("the log starts after index {base}, but the snapshot ends at {index}")));
@@ -296,29 +320,34 @@ fn false_snapshot(decided: &[Decided], image: StoredLog<'_>) -> Option<Finding> 
 /// Finds the first committed entry that vanished from the disk although it is still in the node's in-memory log.
 fn lost_decided(decided: &[Decided], member: &VoterRecord, image: StoredLog<'_>, from: LogIndex) -> Option<Finding> {
     let start = position(from);
-    let terms = member.held.get(start..)?.iter().zip(member.memory.get(start..)?);
-    let before = decided.get(start..)?.iter().zip(terms);
-    let mut kept = before.filter(|(decided, (held, memory))| decided.entry.term == **held && held == memory);
-    let is_lost = |decided: &Decided| {
+    let terms = member.disk_terms.get(start..)?.iter().zip(member.memory_terms.get(start..)?);
+    for (committed, (disk_term, memory_term)) in decided.get(start..)?.iter().zip(terms) {
+        let entry = &committed.entry;
+        let must_be_on_disk = entry.term == *disk_term && entry.term == *memory_term;
         // Entries before the base are in the snapshot, which is checked separately.
-        decided.entry.index >= image.base.index && term_in(image, decided.entry.index) != Some(decided.entry.term)
-    };
-    let (found, _) = kept.find(|(decided, _)| is_lost(decided))?;
-    let now = match term_in(image, found.entry.index) {
-        Some(term) => format!("the store now holds {term} there"),
-        None => format!("the store now ends at index {}", image.last_index()),
-    };
-    Some(lost(found, &now))
+        if !must_be_on_disk || entry.index < image.base.index {
+            continue;
+        }
+        let cause = match term_in(image, entry.index) {
+            Some(term) if term == entry.term => continue,
+            Some(term) => format!("the store now holds {term} there"),
+            None => format!("the store now ends at index {}", image.last_index()),
+        };
+        return Some(lost(committed, &cause));
+    }
+    None
 }
 
-fn lost(decided: &Decided, now: &str) -> Finding {
-    let (index, term) = (decided.entry.index, decided.entry.term);
-    (DURABILITY, format!("index {index} ({term}) was committed in {} and durable on this node; {now}", decided.in_term))
+fn lost(decided: &Decided, cause: &str) -> Finding {
+    let Decided { entry, in_term } = decided;
+    let detail =
+        format!("index {} ({}) was committed in {in_term} and durable on this node; {cause}", entry.index, entry.term);
+    (DURABILITY, detail)
 }
 
 /// Returns the state of `node`, creating it on first use.
 #[expect(clippy::unwrap_or_default, reason = "litemap's `or_default` builds a value even where there is one")]
-fn known(members: &mut LiteMap<NodeId, VoterRecord>, node: NodeId) -> &mut VoterRecord {
+fn record_of(members: &mut LiteMap<NodeId, VoterRecord>, node: NodeId) -> &mut VoterRecord {
     members.entry(node).or_insert_with(VoterRecord::default)
 }
 

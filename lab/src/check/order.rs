@@ -15,10 +15,10 @@ use quorumscope_core::types::WallTime;
 
 use super::block::{Block, NEVER, NOTHING, UNSEEN, Value, to_index};
 
-/// Returns whether a linearization exists, or `None` if the budget `left` runs out. Each visit to a block costs one
-/// step. `texts` is the highest value id.
-pub(super) fn exists(blocks: &[Block], texts: usize, left: &mut u64) -> Option<bool> {
-    Search::new(blocks, texts).run(left)
+/// Returns whether a linearization exists, or `None` if the budget `steps_left` runs out. Each visit to a block costs
+/// one step. `max_value_id` is the highest value id.
+pub(super) fn exists(blocks: &[Block], max_value_id: usize, steps_left: &mut u64) -> Option<bool> {
+    Search::new(blocks, max_value_id).run(steps_left)
 }
 
 /// A doubly linked list of blocks, sorted by a key. Removed blocks must be reinserted in reverse order. Index 0 is the
@@ -31,36 +31,39 @@ struct SortedList {
 impl SortedList {
     fn new(blocks: &[Block], key: fn(&Block) -> u64) -> Self {
         let mut order: Vec<usize> = (0..blocks.len()).collect();
-        order.sort_by_key(|at| key(&blocks[*at]));
+        order.sort_by_key(|block_index| key(&blocks[*block_index]));
         let mut list = Self { next: vec![0; blocks.len() + 1], previous: vec![0; blocks.len() + 1] };
         let mut last = 0;
-        for at in order {
-            (list.next[last], list.previous[at + 1]) = (at + 1, last);
-            last = at + 1;
+        for block_index in order {
+            list.next[last] = block_index + 1;
+            list.previous[block_index + 1] = last;
+            last = block_index + 1;
         }
         list.previous[0] = last;
         list
     }
 
-    fn take(&mut self, at: usize) {
-        let (previous, next) = (self.previous[at + 1], self.next[at + 1]);
+    fn remove(&mut self, block_index: usize) {
+        let previous = self.previous[block_index + 1];
+        let next = self.next[block_index + 1];
         self.next[previous] = next;
         self.previous[next] = previous;
     }
 
-    fn put_back(&mut self, at: usize) {
-        let (previous, next) = (self.previous[at + 1], self.next[at + 1]);
-        self.next[previous] = at + 1;
-        self.previous[next] = at + 1;
+    fn reinsert(&mut self, block_index: usize) {
+        let previous = self.previous[block_index + 1];
+        let next = self.next[block_index + 1];
+        self.next[previous] = block_index + 1;
+        self.previous[next] = block_index + 1;
     }
 
     fn iter(&self) -> impl Iterator<Item = usize> {
-        core::iter::successors(self.next[0].checked_sub(1), |at| self.next[at + 1].checked_sub(1))
+        core::iter::successors(self.next[0].checked_sub(1), |block_index| self.next[block_index + 1].checked_sub(1))
     }
 
     /// The first block other than `block`.
     fn first_except(&self, block: usize) -> Option<usize> {
-        self.iter().find(|at| *at != block)
+        self.iter().find(|block_index| *block_index != block)
     }
 }
 
@@ -68,13 +71,13 @@ impl SortedList {
 #[derive(Clone, Copy, Default)]
 struct Demand {
     /// Blocks that observe the value.
-    find: usize,
+    observers: usize,
     /// Required blocks that observe the value.
-    must_find: usize,
+    required_observers: usize,
     /// Required blocks that observe and then overwrite the value.
-    replace: usize,
+    replacers: usize,
     /// Blocks that write the value.
-    leave: usize,
+    writers: usize,
 }
 
 /// A candidate for the next block.
@@ -88,8 +91,8 @@ struct Choice {
 /// A backtracking point: the choice made, the previous value and the untried alternatives.
 struct Decision {
     choice: Choice,
-    before: Value,
-    others: Vec<Choice>,
+    previous_value: Value,
+    alternatives: Vec<Choice>,
 }
 
 struct Search<'a> {
@@ -100,22 +103,22 @@ struct Search<'a> {
     has_log_time: bool,
     demand: Vec<Demand>,
     /// The number of required blocks that are not yet linearized.
-    must: usize,
+    required_left: usize,
     value: Value,
     /// A random number for each block. The XOR over the settled blocks identifies their set (Zobrist hashing): 128 bits
     /// never collide in practice.
-    names: Vec<[u64; 2]>,
+    block_hashes: Vec<[u64; 2]>,
     settled: [u64; 2],
 }
 
 impl<'a> Search<'a> {
-    fn new(blocks: &'a [Block], texts: usize) -> Self {
+    fn new(blocks: &'a [Block], max_value_id: usize) -> Self {
         let mut rng = Rng::new(0, 0);
-        let mut demand = vec![Demand::default(); texts + 1];
+        let mut demand = vec![Demand::default(); max_value_id + 1];
         for block in blocks {
             count(&mut demand, block, |number| *number += 1);
-            if block.leaves.is_some_and(|value| value.until < NEVER) {
-                demand[to_index(NOTHING)].leave = blocks.len(); // Expiry can empty the key without a write.
+            if block.final_value.is_some_and(|value| value.expires_at < NEVER) {
+                demand[to_index(NOTHING)].writers = blocks.len(); // Expiry can empty the key without a write.
             }
         }
         Self {
@@ -125,90 +128,96 @@ impl<'a> Search<'a> {
             by_log_time: SortedList::new(blocks, |block| block.log_time.0.0),
             has_log_time: blocks.iter().any(|block| block.log_time.1 > WallTime(0)),
             demand,
-            must: blocks.iter().filter(|block| block.required).count(),
+            required_left: blocks.iter().filter(|block| block.required).count(),
             value: Value::permanent(UNSEEN),
-            names: blocks.iter().map(|_| [rng.bits(), rng.bits()]).collect(),
+            block_hashes: blocks.iter().map(|_| [rng.bits(), rng.bits()]).collect(),
             settled: [0; 2],
         }
     }
 
-    fn run(mut self, left: &mut u64) -> Option<bool> {
-        let is_short = |text: &Demand| text.replace > text.leave || text.leave == 0 && text.must_find > 0;
-        if self.demand.iter().any(is_short) {
+    fn run(mut self, steps_left: &mut u64) -> Option<bool> {
+        let lacks_writers = |demand: &Demand| {
+            demand.replacers > demand.writers || (demand.writers == 0 && demand.required_observers > 0)
+        };
+        if self.demand.iter().any(lacks_writers) {
             return Some(false);
         }
         let mut order: Vec<Decision> = Vec::new();
-        let mut led_nowhere: BTreeSet<([u64; 2], Value)> = BTreeSet::new();
-        let mut choices = self.choices(left)?;
-        while self.must > 0 {
+        let mut dead_ends: BTreeSet<([u64; 2], Value)> = BTreeSet::new();
+        let mut choices = self.choices(steps_left)?;
+        while self.required_left > 0 {
             if let Some(choice) = choices.pop() {
-                let before = self.value;
+                let previous_value = self.value;
                 self.settle(choice);
-                let next = self.choices(left)?;
-                order.push(Decision { choice, before, others: core::mem::replace(&mut choices, next) });
+                let next = self.choices(steps_left)?;
+                order.push(Decision { choice, previous_value, alternatives: core::mem::replace(&mut choices, next) });
                 // Cache only configurations with several choices.
-                if choices.len() > 1 && !led_nowhere.insert((self.settled, self.value)) {
+                if choices.len() > 1 && !dead_ends.insert((self.settled, self.value)) {
                     choices.clear();
                 }
             } else {
-                let Some(Decision { choice, before, others }) = order.pop() else { return Some(false) };
-                self.undo(choice, before);
-                choices = others;
+                let Some(Decision { choice, previous_value, alternatives }) = order.pop() else { return Some(false) };
+                self.undo(choice, previous_value);
+                choices = alternatives;
             }
         }
         Some(true)
     }
 
     /// Returns the candidates for the next block, with the most promising one last.
-    fn choices(&self, left: &mut u64) -> Option<Vec<Choice>> {
+    fn choices(&self, steps_left: &mut u64) -> Option<Vec<Choice>> {
         let mut choices: Vec<Choice> = Vec::new();
-        for at in self.by_invocation.iter() {
-            *left = left.checked_sub(1)?;
-            let block = &self.blocks[at];
-            let others_answered =
-                self.by_response.first_except(at).map_or(u64::MAX, |other| self.blocks[other].responded);
-            if others_answered < block.invoked {
+        for index in self.by_invocation.iter() {
+            *steps_left = steps_left.checked_sub(1)?;
+            let block = &self.blocks[index];
+            let first_other_response =
+                self.by_response.first_except(index).map_or(u64::MAX, |other| self.blocks[other].responded);
+            if first_other_response < block.invoked {
                 // Only the block with the earliest response is not constrained by that response.
                 if self.by_response.iter().nth(1).is_none_or(|other| self.blocks[other].responded < block.invoked) {
                     break;
                 }
                 continue;
             }
-            let others_from = self.by_log_time.first_except(at).map_or(NEVER, |other| self.blocks[other].log_time.0);
-            if others_from < block.log_time.1 {
+            let first_other_log_time =
+                self.by_log_time.first_except(index).map_or(NEVER, |other| self.blocks[other].log_time.0);
+            if first_other_log_time < block.log_time.1 {
                 continue;
             }
-            let held = self.value.at(block.log_time.0);
-            let leaves = block.leaves.map_or(held, |left| self.as_seen(left));
-            if block.found.is_some_and(|found| found != held.text) || !self.may_replace(held, leaves, block) {
+            let current = self.value.at(block.log_time.0);
+            let final_value = block.final_value.map_or(current, |value| self.as_seen(value));
+            if block.observed.is_some_and(|observed| observed != current.text)
+                || !self.may_replace(current, final_value, block)
+            {
                 continue;
             }
             // Writing the same value again may extend its lifetime.
-            let is_found = block.found.is_some() && (block.leaves.is_none() || !self.has_log_time);
-            let changes_nothing = leaves == held && (is_found || held.text == UNSEEN);
+            let is_plain_read = block.observed.is_some() && (block.final_value.is_none() || !self.has_log_time);
+            let changes_nothing = final_value == current && (is_plain_read || current.text == UNSEEN);
             if block.required && changes_nothing {
-                return Some(vec![Choice { block: at, happens: true }]);
+                return Some(vec![Choice { block: index, happens: true }]);
             }
-            if !block.required && (leaves == held || leaves.text == UNSEEN) {
+            if !block.required && (final_value == current || final_value.text == UNSEEN) {
                 continue;
             }
-            let alike = |other: &&mut Choice| {
+            let is_alike = |other: &&mut Choice| {
                 let other = &self.blocks[other.block];
-                other.found == block.found && other.leaves.map(|left| self.as_seen(left)) == Some(leaves)
+                other.observed == block.observed
+                    && other.final_value.map(|value| self.as_seen(value)) == Some(final_value)
             };
-            match choices.iter_mut().find(alike) {
+            match choices.iter_mut().find(is_alike) {
                 Some(other) if self.blocks[other.block].responded <= block.responded => {}
-                Some(other) => other.block = at,
-                None => choices.push(Choice { block: at, happens: true }),
+                Some(other) => other.block = index,
+                None => choices.push(Choice { block: index, happens: true }),
             }
         }
+
         if choices.len() > 1 {
-            *left = left.checked_sub(choices.len() as u64 * self.by_invocation.iter().count() as u64)?;
+            let feasibility_cost = choices.len() as u64 * self.by_invocation.iter().count() as u64;
+            *steps_left = steps_left.checked_sub(feasibility_cost)?;
             choices.retain(|choice| self.is_feasible(choice.block));
         }
-        small_sort::sort(&mut choices, |one, other| {
-            self.blocks[one.block].responded > self.blocks[other.block].responded
-        });
+        small_sort::sort(&mut choices, |a, b| self.blocks[a.block].responded > self.blocks[b.block].responded);
         // A pending operation with an earlier log time can block the search, so also try dropping it.
         if let Some(block) = self.blocking() {
             choices.insert(0, Choice { block, happens: false });
@@ -218,57 +227,72 @@ impl<'a> Search<'a> {
 
     /// Finds an optional block with an earlier log time than the next required block.
     fn blocking(&self) -> Option<usize> {
-        let log_times = |at: &usize| self.blocks[*at].log_time;
-        let next = self.by_log_time.iter().find(|at| self.blocks[*at].required).filter(|_| self.has_log_time)?;
-        let mut earlier = self.by_log_time.iter().take_while(|at| log_times(at).0 < log_times(&next).1);
-        earlier.find(|at| !self.blocks[*at].required)
+        if !self.has_log_time {
+            return None;
+        }
+        let next_required = self.by_log_time.iter().find(|index| self.blocks[*index].required)?;
+        let (_, end) = self.blocks[next_required].log_time;
+        let mut earlier = self.by_log_time.iter().take_while(|index| self.blocks[*index].log_time.0 < end);
+        earlier.find(|index| !self.blocks[*index].required)
     }
 
     /// Returns whether all blocks that must observe the current value can still do so after `block`.
-    fn may_replace(&self, held: Value, leaves: Value, block: &Block) -> bool {
-        let Demand { must_find, replace, leave, .. } = self.demand_of(held);
-        let itself = usize::from(block.found.is_some() && block.required);
-        held.text == leaves.text || replace - itself <= leave && (leave > 0 || must_find == itself)
+    fn may_replace(&self, current: Value, final_value: Value, block: &Block) -> bool {
+        if current.text == final_value.text {
+            return true;
+        }
+        let Demand { mut required_observers, mut replacers, writers, .. } = self.demand_of(current);
+        if block.observed.is_some() && block.required {
+            // The block itself is one of each.
+            required_observers -= 1;
+            replacers -= 1;
+        }
+        replacers <= writers && (writers > 0 || required_observers == 0)
     }
 
     /// Maps a value that never expires and that no remaining block observes to `UNSEEN`.
     fn as_seen(&self, value: Value) -> Value {
-        let is_seen = value.until < NEVER || self.demand_of(value).find > 0;
+        let is_seen = value.expires_at < NEVER || self.demand_of(value).observers > 0;
         if is_seen { value } else { Value::permanent(UNSEEN) }
     }
 
     /// Returns whether every remaining required block could still observe its value if `block` went next.
     fn is_feasible(&self, block: usize) -> bool {
-        let next = self.by_response.first_except(block).map(|next| &self.blocks[next]);
-        let Some(next) = next.filter(|next| next.required) else { return true };
-        // A block invoked after the response of `next` must come after `next`.
-        let comes = self.values_after(block, next.responded);
-        next.found.is_none_or(|found| comes[to_index(found)]) && {
-            let comes = self.values_after(block, u64::MAX);
-            let mut rest = self.by_invocation.iter().filter(|at| *at != block).map(|at| &self.blocks[at]);
-            rest.all(|other| !other.required || other.found.is_none_or(|found| comes[to_index(found)]))
+        let Some(next) = self.by_response.first_except(block) else { return true };
+        let next = &self.blocks[next];
+        if !next.required {
+            return true;
         }
+
+        // A block invoked after the response of `next` must come after `next`.
+        if !can_observe(next, &self.values_after(block, next.responded)) {
+            return false;
+        }
+        let reachable = self.values_after(block, u64::MAX);
+        self.blocks_except(block).all(|other| !other.required || can_observe(other, &reachable))
+    }
+
+    /// The remaining blocks other than `block`, in invocation order.
+    fn blocks_except(&self, block: usize) -> impl Iterator<Item = &Block> {
+        self.by_invocation.iter().filter(move |index| *index != block).map(move |index| &self.blocks[index])
     }
 
     /// Returns the set of values reachable after `block` through any sequence of operations invoked before `end`.
     fn values_after(&self, block: usize, end: u64) -> Vec<bool> {
-        let mut comes = vec![false; self.demand.len()];
-        let come = |comes: &mut Vec<bool>, value: Option<Value>| {
-            let text = value.and_then(|value| comes.get_mut(to_index(value.text)));
-            text.is_some_and(|comes| !core::mem::replace(comes, true))
-        };
-        comes[to_index(NOTHING)] = self.has_log_time; // Values expire.
-        come(&mut comes, self.blocks[block].leaves);
-        let mut goes_on = true;
-        while core::mem::take(&mut goes_on) {
-            let others = self.by_invocation.iter().filter(|at| *at != block).map(|at| &self.blocks[at]);
-            for other in others.take_while(|other| other.invoked <= end) {
-                if other.found.is_none_or(|found| comes[to_index(found)]) {
-                    goes_on |= come(&mut comes, other.leaves);
+        let mut reachable = vec![false; self.demand.len()];
+        reachable[to_index(NOTHING)] = self.has_log_time; // Values expire.
+        add_written_value(&self.blocks[block], &mut reachable);
+
+        let mut has_grown = true;
+        while has_grown {
+            has_grown = false;
+            for other in self.blocks_except(block).take_while(|other| other.invoked <= end) {
+                if can_observe(other, &reachable) {
+                    has_grown |= add_written_value(other, &mut reachable);
                 }
             }
         }
-        comes
+        reachable
     }
 
     fn demand_of(&self, value: Value) -> Demand {
@@ -276,50 +300,74 @@ impl<'a> Search<'a> {
     }
 
     fn settle(&mut self, choice: Choice) {
-        let at = choice.block;
-        let block = &self.blocks[at];
-        self.lists().into_iter().for_each(|list| list.take(at));
+        let index = choice.block;
+        let block = &self.blocks[index];
+        for list in self.lists() {
+            list.remove(index);
+        }
         count(&mut self.demand, block, |number| *number -= 1);
-        self.must -= usize::from(block.required);
-        self.toggle_hash(at);
+        if block.required {
+            self.required_left -= 1;
+        }
+        self.toggle_hash(index);
         if choice.happens {
-            let held = self.value.at(block.log_time.0);
-            self.value = block.leaves.unwrap_or(held);
+            let current = self.value.at(block.log_time.0);
+            self.value = block.final_value.unwrap_or(current);
         }
         self.value = self.as_seen(self.value);
     }
 
-    fn undo(&mut self, choice: Choice, before: Value) {
-        let at = choice.block;
-        self.lists().into_iter().for_each(|list| list.put_back(at));
-        count(&mut self.demand, &self.blocks[at], |number| *number += 1);
-        self.must += usize::from(self.blocks[at].required);
-        self.toggle_hash(at);
-        self.value = before;
+    fn undo(&mut self, choice: Choice, previous_value: Value) {
+        let index = choice.block;
+        for list in self.lists() {
+            list.reinsert(index);
+        }
+        count(&mut self.demand, &self.blocks[index], |number| *number += 1);
+        if self.blocks[index].required {
+            self.required_left += 1;
+        }
+        self.toggle_hash(index);
+        self.value = previous_value;
     }
 
     fn lists(&mut self) -> [&mut SortedList; 3] {
         [&mut self.by_invocation, &mut self.by_response, &mut self.by_log_time]
     }
 
-    /// Toggles block `at` in the Zobrist hash of the settled set.
-    fn toggle_hash(&mut self, at: usize) {
-        let [high, low] = self.names[at];
+    /// Toggles block `index` in the Zobrist hash of the settled set.
+    fn toggle_hash(&mut self, index: usize) {
+        let [high, low] = self.block_hashes[index];
         self.settled = [self.settled[0] ^ high, self.settled[1] ^ low];
     }
 }
 
+/// Whether `block` observes no value, or one of the `reachable` values.
+fn can_observe(block: &Block, reachable: &[bool]) -> bool {
+    block.observed.is_none_or(|value| reachable[to_index(value)])
+}
+
+/// Adds the value that `block` writes to the `reachable` values. Returns whether the value is new.
+fn add_written_value(block: &Block, reachable: &mut [bool]) -> bool {
+    let Some(value) = block.final_value else { return false };
+    let Some(is_reachable) = reachable.get_mut(to_index(value.text)) else { return false };
+    let is_new = !*is_reachable;
+    *is_reachable = true;
+    is_new
+}
+
+/// Applies `change` to each counter that includes `block`.
 fn count(demand: &mut [Demand], block: &Block, change: impl Fn(&mut usize)) {
-    if let Some(found) = block.found {
-        change(&mut demand[to_index(found)].find);
+    if let Some(observed) = block.observed {
+        let observed = &mut demand[to_index(observed)];
+        change(&mut observed.observers);
         if block.required {
-            change(&mut demand[to_index(found)].must_find);
+            change(&mut observed.required_observers);
         }
-        if block.required && block.leaves.is_some() {
-            change(&mut demand[to_index(found)].replace);
+        if block.required && block.final_value.is_some() {
+            change(&mut observed.replacers);
         }
     }
-    if let Some(left) = block.leaves.and_then(|value| demand.get_mut(to_index(value.text))) {
-        change(&mut left.leave);
+    if let Some(written) = block.final_value.and_then(|value| demand.get_mut(to_index(value.text))) {
+        change(&mut written.writers);
     }
 }

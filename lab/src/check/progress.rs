@@ -159,13 +159,17 @@ impl ProgressChecks {
     /// Progress is not enough: a replica that installs one outdated snapshot after another never becomes current.
     fn check_convergence(&mut self, sample: &Sample, allowance: &dyn Fn(LogIndex) -> TimeDelta) -> u64 {
         self.committed.push_back(sample.committed);
-        let is_full = self.committed.len() as u64 > LAG_SAMPLES;
-        let Some(target) = self.committed.pop_front_if(|_| is_full) else { return 0 };
+        if self.committed.len() as u64 <= LAG_SAMPLES {
+            return 0;
+        }
+        let Some(target) = self.committed.pop_front() else { return 0 };
         let mut caught_up = 0;
         for (position, ReplicaSample { node, applied, .. }) in sample.replicas.iter().copied().enumerate() {
             let state = &mut self.lagging[position];
             if applied >= target {
-                caught_up += u64::from(state.take().is_some());
+                if state.take().is_some() {
+                    caught_up += 1;
+                }
                 continue;
             }
             let lagging =
@@ -217,7 +221,9 @@ impl ProgressChecks {
         } else if sample.view > previous {
             self.view_changes += 1;
         }
-        if let Some(bound) = self.bounds.view_changes.filter(|bound| self.view_changes > *bound) {
+        if let Some(bound) = self.bounds.view_changes
+            && self.view_changes > bound
+        {
             let detail = format!(
                 "the conditions have been steady since {} ms, but {} views or terms have failed since then, and the \
                  bound is {bound}: the cluster is now in number {}, and has committed index {}",
@@ -236,7 +242,8 @@ impl ProgressChecks {
         let is_settled = sample.at - self.began > self.bounds.response && self.all_are_current();
         for (position, client) in sample.clients.iter().enumerate() {
             let mark = self.windows[position];
-            let (operations, elapsed) = (client.operations - mark.operations, sample.at - mark.at);
+            let operations = client.operations - mark.operations;
+            let elapsed = sample.at - mark.at;
             if !is_settled || operations >= LATENCY_OPERATIONS {
                 self.windows[position] = Mark::of(sample, client);
             } else if elapsed.0 > (bound.0 + client.think.0) * (LATENCY_OPERATIONS + 1) {

@@ -38,33 +38,38 @@ fn findings(bounds: Bounds, change: impl Fn(u64, &mut Sample)) -> Vec<Violation>
     checks.take_findings()
 }
 
-fn only(found: Vec<Violation>, property: &str) -> Violation {
-    assert_eq!(found.iter().map(|found| found.property.as_str()).collect::<Vec<_>>(), [property]);
-    found[0].clone()
+fn only(violations: Vec<Violation>, property: &str) -> Violation {
+    assert_eq!(violations.iter().map(|violation| violation.property.as_str()).collect::<Vec<_>>(), [property]);
+    violations[0].clone()
 }
 
 #[test]
 fn replica_may_trail_or_return_in_time() {
     let trails = |tick: u64, sample: &mut Sample| sample.replicas[2].applied.0 = tick.saturating_sub(LAG_SAMPLES);
     assert_eq!(findings(BOUNDS, trails), []);
-    assert_eq!(findings(BOUNDS, |tick, sample| sample.replicas[2].applied.0 *= u64::from(tick >= 60)), []);
+    let returns = |tick: u64, sample: &mut Sample| {
+        if tick < 60 {
+            sample.replicas[2].applied = LogIndex::ZERO;
+        }
+    };
+    assert_eq!(findings(BOUNDS, returns), []);
 }
 
 #[test]
 fn replica_that_installs_only_old_snapshots_fails() {
     let installs = |tick: u64, sample: &mut Sample| sample.replicas[2].applied.0 = (tick / 20 * 20).saturating_sub(20);
-    let found = only(findings(BOUNDS, installs), REPLICAS_CONVERGE);
+    let violation = only(findings(BOUNDS, installs), REPLICAS_CONVERGE);
     let detail = "n3 is reachable, but has been behind since 900 ms, and its links allow it to catch up in 5000 ms: it \
                   went from index 0 to 40, and the cluster has committed 60";
-    assert_eq!((found.node, found.detail.as_str()), (Some(NodeId(3)), detail));
+    assert_eq!((violation.node, violation.detail.as_str()), (Some(NodeId(3)), detail));
 }
 
 #[test]
 fn starved_client_fails_although_others_commit() {
     let starved = |tick: u64, sample: &mut Sample| sample.clients[0].operations = tick.min(10);
-    let found = only(findings(Bounds { latency: None, ..BOUNDS }, starved), COMMITS_UNDER_LOAD);
-    assert!(found.detail.contains("c1 has had no response since 1000 ms"), "{}", found.detail);
-    assert!(found.detail.ends_with("went from 10 to 31"), "{}", found.detail);
+    let violation = only(findings(Bounds { latency: None, ..BOUNDS }, starved), COMMITS_UNDER_LOAD);
+    assert!(violation.detail.contains("c1 has had no response since 1000 ms"), "{}", violation.detail);
+    assert!(violation.detail.ends_with("went from 10 to 31"), "{}", violation.detail);
 }
 
 #[test]
@@ -72,7 +77,8 @@ fn client_may_wait_while_quorum_catches_up() {
     let stalled = |tick: u64, sample: &mut Sample| {
         if tick < 55 {
             sample.clients[0].operations = 0;
-            (sample.replicas[1].applied, sample.replicas[2].applied) = (LogIndex::ZERO, LogIndex::ZERO);
+            sample.replicas[1].applied = LogIndex::ZERO;
+            sample.replicas[2].applied = LogIndex::ZERO;
         }
     };
     assert_eq!(findings(BOUNDS, stalled), []);
@@ -80,7 +86,7 @@ fn client_may_wait_while_quorum_catches_up() {
 
 #[test]
 fn view_changes_are_bounded_within_an_instance() {
-    let changes = |most: u64| move |tick: u64, sample: &mut Sample| sample.view = Term((tick / 10).min(most));
+    let changes = |max_view: u64| move |tick: u64, sample: &mut Sample| sample.view = Term((tick / 10).min(max_view));
     assert_eq!(findings(BOUNDS, changes(3)), []);
     assert_eq!(only(findings(BOUNDS, changes(4)), VIEWS_STABILIZE).at, Time(4_000_000));
     assert_eq!(findings(Bounds { view_changes: None, ..BOUNDS }, changes(20)), []);

@@ -146,11 +146,11 @@ pub(crate) const BYZANTINE: &[&str] = &[
 /// Looks up a property by name, ignoring case, spaces, hyphens and underscores.
 #[must_use]
 pub fn named(name: &str) -> Option<&'static str> {
-    let plain = |text: &str| -> String {
+    let normalize = |text: &str| -> String {
         text.chars().filter(|c| c.is_alphanumeric()).map(|c| c.to_ascii_lowercase()).collect()
     };
-    let wanted = plain(name);
-    ALL.into_iter().find(|property| plain(property) == wanted)
+    let normalized_name = normalize(name);
+    ALL.into_iter().find(|property| normalize(property) == normalized_name)
 }
 
 #[cfg(test)]

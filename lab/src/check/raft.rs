@@ -9,16 +9,15 @@
 //! predecessor forever, as the paper's induction shows. This costs one lookup per entry. An entry's log time is
 //! compared with its predecessor's in the same way.
 
-use litemap::LiteMap;
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use quorumscope_core::edge::without_body;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::record::Role;
-
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
 use super::early::{CommittedLog, RequestKey};
@@ -36,7 +35,7 @@ use crate::view::Violation;
 struct FirstCopy {
     entry: Arc<Entry>,
     /// Term of the entry before it.
-    before: Term,
+    previous_term: Term,
     by: NodeId,
 }
 
@@ -49,7 +48,7 @@ pub struct RaftChecks {
     /// The term of each node that is currently a leader.
     leading: LiteMap<NodeId, Term>,
     /// By index: every entry that any log ever held.
-    seen: Arc<Vec<Vec<FirstCopy>>>,
+    first_copies: Arc<Vec<Vec<FirstCopy>>>,
     execution: Execution,
     /// The full state at each edge's applied index.
     edges: LiteMap<NodeId, Arc<ReferenceState>>,
@@ -63,7 +62,7 @@ impl RaftChecks {
             oracle: Oracle::new(voters),
             leaders: LiteMap::new(),
             leading: LiteMap::new(),
-            seen: Arc::default(),
+            first_copies: Arc::default(),
             execution: Execution::default(),
             edges: LiteMap::new(),
         }
@@ -71,8 +70,8 @@ impl RaftChecks {
 }
 
 impl Checks for RaftChecks {
-    fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
-        let AfterStep { at, node, leads: is_leader, term, log, members } = *seen;
+    fn log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
+        let AfterStep { at, node, leads: is_leader, term, log, members } = *step;
         if let Some(from) = truncate
             && is_leader
         {
@@ -80,17 +79,18 @@ impl Checks for RaftChecks {
             self.report(at, Some(node), (LEADER_APPEND_ONLY, detail));
         }
         for entry in append {
-            let before = log.term_at(entry.index.previous()).unwrap_or_default();
-            if let Some(finding) = self.match_entry(node, entry, before) {
+            let previous_term = log.term_at(entry.index.previous()).unwrap_or_default();
+            if let Some(finding) = self.match_entry(node, entry, previous_term) {
                 self.report(at, Some(node), finding);
             }
         }
-        if let Some(finding) = self.oracle.taken(node, term, log.base(), truncate, append) {
+        if let Some(finding) = self.oracle.appended(node, term, log.base(), truncate, append) {
             self.report(at, Some(node), finding);
         }
-        if let Some(members) = members.filter(|_| is_leader) {
-            let findings = self.oracle.configured(term, members, log);
-            findings.into_iter().for_each(|finding| self.report(at, Some(node), finding));
+        if is_leader && let Some(members) = members {
+            for finding in self.oracle.configured(term, members, log) {
+                self.report(at, Some(node), finding);
+            }
         }
     }
 
@@ -121,19 +121,19 @@ impl Checks for RaftChecks {
     }
 
     fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
-        let believed = log.term_at(commit);
+        let own_term = log.term_at(commit);
         let decided = self.oracle.decided();
-        let counted = decided.get(position(commit)).map(|decided| decided.entry.term);
-        if commit == LogIndex::ZERO || (counted.is_some() && counted == believed) {
+        let committed_term = decided.get(position(commit)).map(|decided| decided.entry.term);
+        if commit == LogIndex::ZERO || (committed_term.is_some() && committed_term == own_term) {
             return;
         }
-        let believed = believed.map_or_else(|| "no entry".to_owned(), |term| term.to_string());
-        let detail = match counted {
+        let own_term = own_term.map_or_else(|| "no entry".to_owned(), |term| term.to_string());
+        let detail = match committed_term {
             Some(term) => {
-                format!("{node} considers index {commit} committed with {believed}, but the committed entry has {term}")
+                format!("{node} considers index {commit} committed with {own_term}, but the committed entry has {term}")
             }
             None => format!(
-                "{node} considers index {commit} ({believed}) committed, but only entries up to {} are committed",
+                "{node} considers index {commit} ({own_term}) committed, but only entries up to {} are committed",
                 decided.len()
             ),
         };
@@ -141,14 +141,16 @@ impl Checks for RaftChecks {
     }
 
     fn durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
-        let findings = self.oracle.durable(node, image, from);
-        findings.into_iter().for_each(|finding| self.report(at, Some(node), finding));
+        for finding in self.oracle.durable(node, image, from) {
+            self.report(at, Some(node), finding);
+        }
     }
 
     fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
         self.leading.remove(&node);
-        let findings = self.oracle.crashed(node, image);
-        findings.into_iter().for_each(|finding| self.report(at, Some(node), finding));
+        for finding in self.oracle.crashed(node, image) {
+            self.report(at, Some(node), finding);
+        }
     }
 
     fn store_lost(&mut self, node: NodeId) {
@@ -171,15 +173,15 @@ impl Checks for RaftChecks {
         state: &Sessions<AnyMachine>,
         empty: &dyn Fn() -> Sessions<AnyMachine>,
     ) {
-        let known = self.edges.remove(&node).filter(|shadow| shadow.is_before(through));
-        let mut shadow = known.unwrap_or_else(|| Arc::new(ReferenceState::new(empty())));
+        let previous = self.edges.remove(&node).filter(|reference| reference.is_before(through));
+        let mut reference = previous.unwrap_or_else(|| Arc::new(ReferenceState::new(empty())));
         // If the oracle is behind the edge, another check reports it.
-        if Arc::make_mut(&mut shadow).advance(self.oracle.decided(), through)
-            && let Some(finding) = shadow.compare(node, state)
+        if Arc::make_mut(&mut reference).advance(self.oracle.decided(), through)
+            && let Some(finding) = reference.compare(node, state)
         {
             self.report(at, Some(node), finding);
         }
-        self.edges.insert(node, shadow);
+        self.edges.insert(node, reference);
     }
 
     fn initial_entries(&mut self, committed: &[Arc<Entry>]) {
@@ -191,11 +193,11 @@ impl Checks for RaftChecks {
     }
 
     fn has_updates(&self) -> bool {
-        self.oracle.has_fresh() || self.execution.has_findings()
+        self.oracle.has_unreported() || self.execution.has_findings()
     }
 
     fn take_decided(&mut self) -> Vec<(LogIndex, Term)> {
-        self.oracle.take_fresh()
+        self.oracle.take_unreported()
     }
 
     fn take_findings(&mut self) -> Vec<Violation> {
@@ -209,41 +211,51 @@ impl RaftChecks {
     }
 
     /// Checks Log Matching: compares an entry with the first copy seen with the same index and term.
-    fn match_entry(&mut self, node: NodeId, entry: &Arc<Entry>, before: Term) -> Option<Finding> {
+    fn match_entry(&mut self, node: NodeId, entry: &Arc<Entry>, previous_term: Term) -> Option<Finding> {
         let slot = position(entry.index);
-        let known = self.seen.get(slot).and_then(|seen| seen.iter().find(|seen| seen.entry.term == entry.term));
-        let Some(known) = known else {
-            let seen = Arc::make_mut(&mut self.seen);
-            if seen.len() <= slot {
-                seen.resize_with(slot + 1, Vec::new);
+        let Some(first) = self.first_copy(slot, entry.term) else {
+            let copies = Arc::make_mut(&mut self.first_copies);
+            if copies.len() <= slot {
+                copies.resize_with(slot + 1, Vec::new);
             }
-            seen[slot].push(FirstCopy { entry: Arc::clone(entry), before, by: node });
-            return self.log_time_after(node, entry, before);
+            copies[slot].push(FirstCopy { entry: Arc::clone(entry), previous_term, by: node });
+            return self.check_log_time(node, entry, previous_term);
         };
-        let (index, term, by) = (entry.index, entry.term, known.by);
-        if known.before != before {
-            let detail =
-                format!("index {index} ({term}) follows {before} in {node}'s log, but {} in {by}'s", known.before);
+
+        let index = entry.index;
+        if first.previous_term != previous_term {
+            let detail = format!(
+                "index {index} ({}) follows {previous_term} in {node}'s log, but {} in {}'s",
+                entry.term, first.previous_term, first.by
+            );
             return Some((LOG_MATCHING, detail));
         }
-        let elided = || entry.kind == EntryKind::Elided && without_body(&known.entry).as_ref() == Some(&**entry);
-        if Arc::ptr_eq(&known.entry, entry) || known.entry == *entry || elided() {
+        let is_elided_copy =
+            || entry.kind == EntryKind::Elided && without_body(&first.entry).as_ref() == Some(&**entry);
+        if Arc::ptr_eq(&first.entry, entry) || first.entry == *entry || is_elided_copy() {
             return None;
         }
-        let (here, there) = describe_both(entry, &known.entry);
-        Some((LOG_MATCHING, format!("index {index} is {here} in {node}'s log, but {there} in {by}'s")))
+        let (description, first_description) = describe_both(entry, &first.entry);
+        let detail =
+            format!("index {index} is {description} in {node}'s log, but {first_description} in {}'s", first.by);
+        Some((LOG_MATCHING, detail))
+    }
+
+    /// The first copy of the entry of `term` at this 0-based position, if any log has held one.
+    fn first_copy(&self, slot: usize, term: Term) -> Option<&FirstCopy> {
+        self.first_copies.get(slot)?.iter().find(|copy| copy.entry.term == term)
     }
 
     /// Checks an entry's log time against its predecessor's, if some log held the predecessor.
-    fn log_time_after(&self, node: NodeId, entry: &Entry, before: Term) -> Option<Finding> {
-        let earlier = self.seen.get(position(entry.index).checked_sub(1)?)?;
-        let previous = earlier.iter().find(|seen| seen.entry.term == before)?.entry.log_time;
+    fn check_log_time(&self, node: NodeId, entry: &Entry, previous_term: Term) -> Option<Finding> {
+        let previous_slot = position(entry.index).checked_sub(1)?;
+        let previous = self.first_copy(previous_slot, previous_term)?.entry.log_time;
         if previous <= entry.log_time {
             return None;
         }
-        let (index, at) = (entry.index, entry.log_time);
         let detail = format!(
-            "log time decreased: index {index} in {node}'s log has {at} µs, but the previous entry has {previous} µs"
+            "log time decreased: index {} in {node}'s log has {} µs, but the previous entry has {previous} µs",
+            entry.index, entry.log_time
         );
         Some((LOG_TIME, detail))
     }

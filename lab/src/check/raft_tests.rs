@@ -40,7 +40,7 @@ pub(in crate::check) fn image(term: u64, terms: &[u64]) -> DiskImage<HardState> 
     image
 }
 
-pub(in crate::check) fn run(terms: &[u64]) -> Vec<(LogIndex, Term)> {
+pub(in crate::check) fn positions(terms: &[u64]) -> Vec<(LogIndex, Term)> {
     terms.iter().zip(1..).map(|(term, index)| (LogIndex(index), Term(*term))).collect()
 }
 
@@ -48,7 +48,7 @@ fn members() -> Membership {
     Membership::of(VOTERS.to_vec())
 }
 
-fn standing<'a>(node: u32, leads: bool, term: u64, log: &'a Log, members: &'a Membership) -> AfterStep<'a> {
+fn after_step<'a>(node: u32, leads: bool, term: u64, log: &'a Log, members: &'a Membership) -> AfterStep<'a> {
     AfterStep { at: AT, node: NodeId(node), leads, term: Term(term), log, members: Some(members) }
 }
 
@@ -61,11 +61,11 @@ impl Fixture {
     }
 
     /// Reports that a node in `term` now has the log `terms`, with new entries starting at index `from`.
-    fn takes(&mut self, node: u32, term: u64, from: u64, terms: &[u64]) -> &mut Self {
+    fn appends(&mut self, node: u32, term: u64, from: u64, terms: &[u64]) -> &mut Self {
         let entries = log_of(terms);
         let log = Log::new(&entries);
         let new = &entries[position(LogIndex(from))..];
-        self.0.log_changed(&standing(node, false, term, &log, &members()), None, new);
+        self.0.log_changed(&after_step(node, false, term, &log, &members()), None, new);
         self
     }
 
@@ -76,7 +76,7 @@ impl Fixture {
     }
 
     fn stores(&mut self, node: u32, term: u64, from: u64, terms: &[u64]) -> &mut Self {
-        self.takes(node, term, from, terms).syncs(node, term, from, terms)
+        self.appends(node, term, from, terms).syncs(node, term, from, terms)
     }
 
     fn leads(&mut self, node: u32, term: u64, terms: &[u64]) -> &mut Self {
@@ -89,22 +89,22 @@ impl Fixture {
         self
     }
 
-    fn breaks(&mut self) -> Vec<(String, String)> {
-        self.0.take_findings().into_iter().map(|found| (found.property, found.detail)).collect()
+    fn violations(&mut self) -> Vec<(String, String)> {
+        self.0.take_findings().into_iter().map(|violation| (violation.property, violation.detail)).collect()
     }
 
     #[track_caller]
-    fn breaks_only(&mut self, property: &str, words: &str) {
-        let found = self.breaks();
+    fn assert_violates(&mut self, property: &str, phrase: &str) {
+        let violations = self.violations();
         assert!(
-            matches!(found.as_slice(), [(name, detail)] if name == property && detail.contains(words)),
-            "{found:?}"
+            matches!(violations.as_slice(), [(name, detail)] if name == property && detail.contains(phrase)),
+            "{violations:?}"
         );
     }
 
     #[track_caller]
-    fn holds(&mut self) {
-        assert_eq!(self.breaks(), []);
+    fn assert_no_violation(&mut self) {
+        assert_eq!(self.violations(), []);
     }
 }
 
@@ -113,84 +113,88 @@ fn two_leaders_in_term_violate_election_safety() {
     Fixture::new()
         .leads(1, 2, &[1])
         .leads(3, 2, &[1])
-        .breaks_only(ELECTION_SAFETY, "n1 and n3 were both elected in t2");
+        .assert_violates(ELECTION_SAFETY, "n1 and n3 were both elected in t2");
 }
 
 #[test]
 fn reelection_in_same_term_violates_election_safety() {
-    let mut analysis = Fixture::new();
-    analysis.leads(1, 2, &[]);
-    analysis.0.crashed(AT, NodeId(1), StoredLog::of(&image(0, &[])));
-    analysis.leads(1, 2, &[]).breaks_only(ELECTION_SAFETY, "a second time");
+    let mut fixture = Fixture::new();
+    fixture.leads(1, 2, &[]);
+    fixture.0.crashed(AT, NodeId(1), StoredLog::of(&image(0, &[])));
+    fixture.leads(1, 2, &[]).assert_violates(ELECTION_SAFETY, "a second time");
 }
 
 #[test]
 fn repeated_leader_report_satisfies_election_safety() {
-    Fixture::new().leads(1, 2, &[1]).leads(1, 2, &[1, 2]).leads(3, 3, &[1]).leads(1, 4, &[1, 2]).holds();
+    Fixture::new().leads(1, 2, &[1]).leads(1, 2, &[1, 2]).leads(3, 3, &[1]).leads(1, 4, &[1, 2]).assert_no_violation();
 }
 
 #[test]
 fn only_leader_truncation_violates_append_only() {
-    let mut analysis = Fixture::new();
+    let mut fixture = Fixture::new();
     let log = Log::new(&log_of(&[1]));
-    analysis.0.log_changed(&standing(2, false, 2, &log, &members()), Some(LogIndex(2)), &[]);
-    analysis.holds();
-    analysis.0.log_changed(&standing(1, true, 2, &log, &members()), Some(LogIndex(2)), &[]);
-    analysis.breaks_only(LEADER_APPEND_ONLY, "n1 removed its own entries starting at index 2 while leading t2");
+    fixture.0.log_changed(&after_step(2, false, 2, &log, &members()), Some(LogIndex(2)), &[]);
+    fixture.assert_no_violation();
+    fixture.0.log_changed(&after_step(1, true, 2, &log, &members()), Some(LogIndex(2)), &[]);
+    fixture.assert_violates(LEADER_APPEND_ONLY, "n1 removed its own entries starting at index 2 while leading t2");
 }
 
 #[test]
 fn different_predecessors_violate_log_matching() {
-    let mut analysis = Fixture::new();
-    analysis.takes(1, 3, 1, &[1, 3]).takes(2, 3, 1, &[2, 3]);
-    analysis.breaks_only(LOG_MATCHING, "index 2 (t3) follows t2 in n2's log, but t1 in n1's");
+    let mut fixture = Fixture::new();
+    fixture.appends(1, 3, 1, &[1, 3]).appends(2, 3, 1, &[2, 3]);
+    fixture.assert_violates(LOG_MATCHING, "index 2 (t3) follows t2 in n2's log, but t1 in n1's");
 }
 
 #[test]
 fn different_contents_violate_log_matching() {
-    let mut analysis = Fixture::new();
-    analysis.takes(1, 1, 1, &[1]);
+    let mut fixture = Fixture::new();
+    fixture.appends(1, 1, 1, &[1]);
     let other = Arc::new(Entry { client: ClientId(9), ..(*entry(1, 1)).clone() });
     let log = Log::new(std::slice::from_ref(&other));
-    analysis.0.log_changed(&standing(2, false, 1, &log, &members()), None, &[other]);
-    analysis.breaks_only(LOG_MATCHING, "c9 #1 (t1) in n2's log, but c1 #1 (t1) in n1's");
+    fixture.0.log_changed(&after_step(2, false, 1, &log, &members()), None, &[other]);
+    fixture.assert_violates(LOG_MATCHING, "c9 #1 (t1) in n2's log, but c1 #1 (t1) in n1's");
 }
 
 #[test]
 fn logs_with_different_terms_satisfy_log_matching() {
-    Fixture::new().takes(1, 3, 1, &[1, 3]).takes(2, 4, 1, &[1, 2, 4]).takes(3, 4, 1, &[1, 2, 4]).holds();
+    Fixture::new()
+        .appends(1, 3, 1, &[1, 3])
+        .appends(2, 4, 1, &[1, 2, 4])
+        .appends(3, 4, 1, &[1, 2, 4])
+        .assert_no_violation();
 }
 
 #[test]
 fn missing_committed_entry_violates_leader_completeness() {
-    let mut analysis = Fixture::new();
-    analysis.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).leads(3, 2, &[]);
-    analysis.breaks_only(LEADER_COMPLETENESS, "n3 leads t2 without c1 #1, which was committed at index 1 in t1");
+    let mut fixture = Fixture::new();
+    fixture.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).leads(3, 2, &[]);
+    fixture.assert_violates(LEADER_COMPLETENESS, "n3 leads t2 without c1 #1, which was committed at index 1 in t1");
 }
 
 #[test]
 fn leader_with_committed_entries_satisfies_leader_completeness() {
-    let mut analysis = Fixture::new();
-    analysis.leads(1, 1, &[]).stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]);
-    assert_eq!(analysis.0.take_decided(), run(&[1]));
-    analysis.leads(2, 2, &[1, 2]).holds();
+    let mut fixture = Fixture::new();
+    fixture.leads(1, 1, &[]).stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]);
+    assert_eq!(fixture.0.take_decided(), positions(&[1]));
+    fixture.leads(2, 2, &[1, 2]).assert_no_violation();
 }
 
 #[test]
 fn conflicting_applies_violate_state_machine_safety() {
-    let mut analysis = Fixture::new();
-    analysis.0.applied(AT, NodeId(1), &entry(1, 1));
-    analysis.0.applied(AT, NodeId(2), &entry(1, 2));
-    analysis.breaks_only(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (t2) at index 1, but n1 applied c1 #1 (t1)");
+    let mut fixture = Fixture::new();
+    fixture.0.applied(AT, NodeId(1), &entry(1, 1));
+    fixture.0.applied(AT, NodeId(2), &entry(1, 2));
+    fixture.assert_violates(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (t2) at index 1, but n1 applied c1 #1 (t1)");
 }
 
 #[test]
 fn conflicting_snapshots_violate_state_machine_safety() {
-    let mut analysis = Fixture::new();
+    let mut fixture = Fixture::new();
     for (node, state) in [(1, 7), (2, 7), (3, 8)] {
-        analysis.0.state(AT, NodeId(node), LogIndex(4), Digest(state));
+        fixture.0.state(AT, NodeId(node), LogIndex(4), Digest(state));
     }
-    analysis.breaks_only(
+    fixture.assert_violates(
         STATE_MACHINE_SAFETY,
         "the state of n3 at index 4 is 0000000000000008, but that of n1 was 0000000000000007",
     );
@@ -198,29 +202,31 @@ fn conflicting_snapshots_violate_state_machine_safety() {
 
 #[test]
 fn reapplying_same_entries_satisfies_state_machine_safety() {
-    let mut analysis = Fixture::new();
+    let mut fixture = Fixture::new();
     for node in [1, 2, 1] {
-        analysis.0.applied(AT, NodeId(node), &entry(1, 1));
-        analysis.0.applied(AT, NodeId(node), &entry(2, 1));
+        fixture.0.applied(AT, NodeId(node), &entry(1, 1));
+        fixture.0.applied(AT, NodeId(node), &entry(2, 1));
     }
-    analysis.holds();
+    fixture.assert_no_violation();
 }
 
 #[test]
 fn commit_index_must_agree_with_oracle() {
-    let mut analysis = Fixture::new();
-    analysis.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1]).commits(1, 1, &[1, 1]).holds();
-    analysis.commits(1, 2, &[1, 1]).breaks_only(COMMIT_IS_DECIDED, "n1 considers index 2 (t1) committed");
-    analysis
+    let mut fixture = Fixture::new();
+    fixture.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1]).commits(1, 1, &[1, 1]).assert_no_violation();
+    fixture.commits(1, 2, &[1, 1]).assert_violates(COMMIT_IS_DECIDED, "n1 considers index 2 (t1) committed");
+    fixture
         .commits(3, 1, &[2])
-        .breaks_only(COMMIT_IS_DECIDED, "n3 considers index 1 committed with t2, but the committed entry has t1");
+        .assert_violates(COMMIT_IS_DECIDED, "n3 considers index 1 committed with t2, but the committed entry has t1");
 }
 
 #[test]
 fn removing_committed_entry_violates_durability() {
-    let mut analysis = Fixture::new();
-    analysis.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1, 1]).holds();
-    analysis.syncs(2, 1, 2, &[1]).breaks_only(DURABILITY, "index 2 (t1) was committed in t1 and durable on this node");
+    let mut fixture = Fixture::new();
+    fixture.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1, 1]).assert_no_violation();
+    fixture
+        .syncs(2, 1, 2, &[1])
+        .assert_violates(DURABILITY, "index 2 (t1) was committed in t1 and durable on this node");
 }
 
 #[test]
@@ -230,36 +236,40 @@ fn uncommitted_entry_may_be_replaced() {
         .stores(2, 1, 1, &[1])
         .stores(1, 2, 2, &[1, 2])
         .stores(2, 2, 2, &[1, 2])
-        .holds();
+        .assert_no_violation();
 }
 
 #[test]
 fn second_commit_at_index_is_detected() {
-    let mut analysis = Fixture::new();
-    analysis.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).stores(3, 2, 1, &[2]).holds();
-    analysis.stores(2, 2, 1, &[2]);
-    let names: Vec<_> = analysis.breaks().into_iter().map(|(name, _)| name).collect();
+    let mut fixture = Fixture::new();
+    fixture.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).stores(3, 2, 1, &[2]).assert_no_violation();
+    fixture.stores(2, 2, 1, &[2]);
+    let names: Vec<_> = fixture.violations().into_iter().map(|(name, _)| name).collect();
     assert_eq!(names, [DURABILITY, DECIDED_IS_FINAL]);
 }
 
 #[test]
 fn decreasing_log_time_is_detected() {
-    for (first, second, breaks) in [(5, 5, false), (5, 4, true), (5, 1 << 40, false)] {
-        let mut analysis = Fixture::new();
-        let dated = |index: u64, at| Arc::new(Entry { log_time: WallTime(at), ..(*entry(index, 1)).clone() });
-        let entries = [dated(1, first), dated(2, second)];
+    for (first, second, is_violation) in [(5, 5, false), (5, 4, true), (5, 1 << 40, false)] {
+        let mut fixture = Fixture::new();
+        let entry_at = |index: u64, at| Arc::new(Entry { log_time: WallTime(at), ..(*entry(index, 1)).clone() });
+        let entries = [entry_at(1, first), entry_at(2, second)];
         for (new, log) in [(&entries[..1], Log::new(&entries[..1])), (&entries[1..], Log::new(&entries))] {
-            analysis.0.log_changed(&standing(1, false, 1, &log, &members()), None, new);
+            fixture.0.log_changed(&after_step(1, false, 1, &log, &members()), None, new);
         }
-        if breaks { analysis.breaks_only(LOG_TIME, "index 2 in n1's log") } else { analysis.holds() }
+        if is_violation {
+            fixture.assert_violates(LOG_TIME, "index 2 in n1's log");
+        } else {
+            fixture.assert_no_violation();
+        }
     }
 }
 
 #[test]
 fn violations_per_property_are_capped() {
-    let mut analysis = Fixture::new();
+    let mut fixture = Fixture::new();
     for term in 0..100 {
-        analysis.leads(1, term, &[]).leads(2, term, &[]);
+        fixture.leads(1, term, &[]).leads(2, term, &[]);
     }
-    assert_eq!(analysis.breaks().len(), MAX_FINDINGS_PER_PROPERTY as usize);
+    assert_eq!(fixture.violations().len(), MAX_FINDINGS_PER_PROPERTY as usize);
 }

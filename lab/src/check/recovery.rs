@@ -145,13 +145,19 @@ impl RecoveryChecks {
     pub(crate) fn observe(&mut self, sample: Sample) -> Vec<Violation> {
         self.max_backlog = self.max_backlog.max(sample.backlog);
         self.min_time = sample.time.lower_bound(self.min_time, sample.at - self.previous.at);
-        let mut found = Vec::new();
-        found.extend(self.check_requests(&sample));
-        self.check_voters(&sample, &mut found);
-        found.extend(self.check_changes(&sample));
-        found.extend(self.check_terms(&sample));
+        let mut violations = Vec::new();
+        if let Some(violation) = self.check_requests(&sample) {
+            violations.push(violation);
+        }
+        self.check_voters(&sample, &mut violations);
+        if let Some(violation) = self.check_changes(&sample) {
+            violations.push(violation);
+        }
+        if let Some(violation) = self.check_terms(&sample) {
+            violations.push(violation);
+        }
         self.previous = sample;
-        found
+        violations
     }
 
     /// The properties that had something to check between the previous sample and `sample`.
@@ -190,25 +196,29 @@ impl RecoveryChecks {
     fn check_requests(&self, sample: &Sample) -> Option<Violation> {
         let (invoked, client) = sample.oldest_request?;
         let since = invoked.max(self.begins);
-        let is_late = sample.at > since + self.guarantees.response + self.queueing_time();
-        is_late
-            .then(|| sample.violation(REQUESTS_COMPLETE, None, &format!("{client} has waited for a response"), since))
+        if sample.at <= since + self.guarantees.response + self.queueing_time() {
+            return None;
+        }
+        Some(sample.violation(REQUESTS_COMPLETE, None, &format!("{client} has waited for a response"), since))
     }
 
-    fn check_voters(&mut self, sample: &Sample, found: &mut Vec<Violation>) {
+    fn check_voters(&mut self, sample: &Sample, violations: &mut Vec<Violation>) {
         let within = self.guarantees.within;
         let has_commits = sample.committed > self.previous.committed;
-        let known = std::mem::take(&mut self.voters);
+        let previous_states = std::mem::take(&mut self.voters);
         for voter in &sample.voters {
             let node = voter.node;
-            let mut state =
-                known.iter().find(|state| state.node == node).copied().unwrap_or(VoterState::new(voter, sample.at));
+            let mut state = previous_states
+                .iter()
+                .find(|state| state.node == node)
+                .copied()
+                .unwrap_or(VoterState::new(voter, sample.at));
             state.update(voter, sample, self.min_time, has_commits);
             if let Some((_, since)) = state.overdue
                 && sample.at - since > within
             {
-                let what = format!("a key or session on {node} has been due to expire");
-                found.push(sample.violation(KEYS_EXPIRE, Some(node), &what, since));
+                let problem = format!("a key or session on {node} has been due to expire");
+                violations.push(sample.violation(KEYS_EXPIRE, Some(node), &problem, since));
             }
             for (absence, action) in [(state.not_voting, "voted"), (state.not_applying, "applied an entry")] {
                 if let Some(since) = absence.since
@@ -216,16 +226,22 @@ impl RecoveryChecks {
                     && absence.samples >= MISSED_SAMPLES
                     && sample.at - since > within
                 {
-                    let what = format!("the cluster commits, but {node} has not {action}");
-                    found.push(sample.violation(VOTERS_VOTE, Some(node), &what, since));
+                    let problem = format!("the cluster commits, but {node} has not {action}");
+                    violations.push(sample.violation(VOTERS_VOTE, Some(node), &problem, since));
                 }
             }
-            self.check_driver(voter, &mut state, sample, found);
+            self.check_driver(voter, &mut state, sample, violations);
             self.voters.push(state);
         }
     }
 
-    fn check_driver(&self, voter: &VoterSample, state: &mut VoterState, sample: &Sample, found: &mut Vec<Violation>) {
+    fn check_driver(
+        &self,
+        voter: &VoterSample,
+        state: &mut VoterState,
+        sample: &Sample,
+        violations: &mut Vec<Violation>,
+    ) {
         let node = voter.node;
         // A request may have waited because its node was not a member, or had no link to the leader.
         if let Some(invoked) = voter.oldest_call
@@ -233,8 +249,8 @@ impl RecoveryChecks {
         {
             let since = invoked.max(self.members_since).max(state.healthy_since);
             if sample.at > since + self.guarantees.response + self.queueing_time() {
-                let what = format!("a request has been pending in the driver of {node}");
-                found.push(sample.violation(REQUESTS_COMPLETE, Some(node), &what, since));
+                let problem = format!("a request has been pending in the driver of {node}");
+                violations.push(sample.violation(REQUESTS_COMPLETE, Some(node), &problem, since));
             }
         }
         if voter.is_ready || voter.applied < self.previous.committed {
@@ -243,12 +259,8 @@ impl RecoveryChecks {
         }
         let since = *state.unready_since.get_or_insert(sample.at);
         if sample.at - since > self.guarantees.response {
-            found.push(sample.violation(
-                READINESS,
-                Some(node),
-                &format!("{node} has kept up without being ready"),
-                since,
-            ));
+            let problem = format!("{node} has kept up without being ready");
+            violations.push(sample.violation(READINESS, Some(node), &problem, since));
         }
     }
 
@@ -276,9 +288,12 @@ impl RecoveryChecks {
         } else {
             LEADER_REQUESTS
         };
-        let since = self.changes.iter().filter_map(|pending| Some(pending.requests.get(needed - 1)?.1)).min()?;
-        let is_late = sample.at > since + self.guarantees.within + self.queueing_time();
-        is_late.then(|| sample.violation(CHANGES_FINISH, None, "a requested membership change has been pending", since))
+        let deciding_requests = self.changes.iter().filter_map(|pending| pending.requests.get(needed - 1));
+        let since = deciding_requests.map(|(_, at)| *at).min()?;
+        if sample.at <= since + self.guarantees.within + self.queueing_time() {
+            return None;
+        }
+        Some(sample.violation(CHANGES_FINISH, None, "a requested membership change has been pending", since))
     }
 
     /// A new membership or a new instance, such as the hybrid's PBFT, begins a new count.
@@ -295,8 +310,8 @@ impl RecoveryChecks {
         if self.new_terms <= self.guarantees.terms + TERMS_PER_DOUBLING * doublings {
             return None;
         }
-        let what = format!("at least {} terms or views have begun", self.new_terms);
-        Some(sample.violation(TERMS_SETTLE, None, &what, self.members_since))
+        let problem = format!("at least {} terms or views have begun", self.new_terms);
+        Some(sample.violation(TERMS_SETTLE, None, &problem, self.members_since))
     }
 
     fn record_request(&mut self, node: NodeId, change: &MembershipChange, at: Time) {
@@ -316,8 +331,8 @@ impl RecoveryChecks {
 }
 
 impl Sample {
-    fn violation(&self, property: &str, node: Option<NodeId>, what: &str, since: Time) -> Violation {
-        let detail = format!("{what} since {} ms, although a healthy quorum is connected", since.0 / 1_000);
+    fn violation(&self, property: &str, node: Option<NodeId>, problem: &str, since: Time) -> Violation {
+        let detail = format!("{problem} since {} ms, although a healthy quorum is connected", since.0 / 1_000);
         Violation { at: self.at, node, property: property.into(), detail }
     }
 }
@@ -398,8 +413,8 @@ mod tests {
             terms: 4,
         };
         let mut checks = RecoveryChecks::new(guarantees, &sample(1));
-        let found = (1..40).find_map(|second| checks.observe(sample(second)).pop())?;
-        Some((found.property, found.at.0 / SECOND))
+        let violation = (1..40).find_map(|second| checks.observe(sample(second)).pop())?;
+        Some((violation.property, violation.at.0 / SECOND))
     }
 
     fn request_removal(sample: &mut Sample, receiver: u64) {
@@ -409,19 +424,19 @@ mod tests {
 
     #[test]
     fn request_deadline_excludes_time_under_faults() {
-        let found = first_violation(false, |_, sample| sample.oldest_request = Some((Time(0), ClientId(1))));
-        assert_eq!(found, Some((REQUESTS_COMPLETE.into(), 14)));
+        let violation = first_violation(false, |_, sample| sample.oldest_request = Some((Time(0), ClientId(1))));
+        assert_eq!(violation, Some((REQUESTS_COMPLETE.into(), 14)));
     }
 
     #[test]
     fn backlog_extends_deadline_only_while_it_commits() {
         for (backlog, last_commit, deadline) in [(1, 99, 14), (10, 99, 19), (10, 5, 16), (10, 1, 14)] {
-            let found = first_violation(true, |second, sample| {
+            let violation = first_violation(true, |second, sample| {
                 sample.oldest_request = Some((Time(0), ClientId(1)));
                 sample.backlog = backlog;
                 sample.committed = LogIndex(second.min(last_commit));
             });
-            assert_eq!(found, Some((REQUESTS_COMPLETE.into(), deadline)), "{backlog}, {last_commit}");
+            assert_eq!(violation, Some((REQUESTS_COMPLETE.into(), deadline)), "{backlog}, {last_commit}");
         }
     }
 
@@ -436,12 +451,12 @@ mod tests {
     #[test]
     fn expiry_is_due_by_elapsed_time() {
         for (slowest_rate_ppm, deadline) in [(1_000_000, 22), (500_000, 32)] {
-            let found = first_violation(false, |_, sample| {
+            let violation = first_violation(false, |_, sample| {
                 let committed = WallTime(3_600 * SECOND);
                 sample.time = TimeSample { committed, tolerance: TimeDelta(SECOND), slowest_rate_ppm };
                 sample.voters[0].next_expiry = Some(committed + TimeDelta(8 * SECOND));
             });
-            assert_eq!(found, Some((KEYS_EXPIRE.into(), deadline)));
+            assert_eq!(violation, Some((KEYS_EXPIRE.into(), deadline)));
         }
     }
 
@@ -462,11 +477,11 @@ mod tests {
 
     #[test]
     fn rare_commits_require_no_vote() {
-        let found = first_violation(false, |second, sample| {
+        let violation = first_violation(false, |second, sample| {
             sample.committed = LogIndex(second / 12);
             sample.voters[0].owes_vote = true;
         });
-        assert_eq!(found, None);
+        assert_eq!(violation, None);
     }
 
     #[test]

@@ -14,6 +14,7 @@ use core::hash::{Hash, Hasher as _};
 use std::collections::BTreeMap;
 
 use quorumscope_core::digest::DigestChain;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::{Action, CommandResult, Condition, Operation, Revisions, WriteResult};
 use quorumscope_core::types::TimeDelta;
@@ -40,7 +41,7 @@ struct Register<'a> {
 /// A key-value operation, normalized for the register model.
 #[derive(Clone, Copy)]
 struct Call<'a> {
-    invoked: &'a Invocation,
+    invocation: &'a Invocation,
     change: Mutation<'a>,
     condition: &'a Condition,
     /// The position of the response among all invocations and responses; `u64::MAX` if the call is pending.
@@ -58,12 +59,20 @@ enum Mutation<'a> {
     Renew,
 }
 
+/// A call that may be linearized next.
+#[derive(Clone, Copy)]
+struct Move<'a> {
+    call: usize,
+    /// The register after the call.
+    register: Register<'a>,
+}
+
 /// A frame of the depth-first search. The partial linearization ends with `call`.
 struct Frame<'a> {
     call: Option<usize>,
     register: Register<'a>,
     /// The register before `call`, if `call` is pending.
-    before_open: Option<Register<'a>>,
+    before_pending: Option<Register<'a>>,
     /// The index of the first completed call that is not yet linearized.
     first: usize,
     /// The next call must have been invoked before this position.
@@ -71,77 +80,90 @@ struct Frame<'a> {
     /// A hash of the set of linearized calls.
     taken: u64,
     /// The stack of moves still to try.
-    moves: Vec<(usize, Register<'a>)>,
-    has_tried_open: bool,
+    moves: Vec<Move<'a>>,
+    has_tried_pending: bool,
 }
 
 struct Search<'a> {
     /// The completed calls, followed by the pending writes. Both groups are in invocation order.
     calls: Vec<Call<'a>>,
-    responded: usize,
+    /// The number of completed calls.
+    completed: usize,
     is_taken: Vec<bool>,
     /// The value of each revision that a client has read.
     values: BTreeMap<u64, &'a [u8]>,
 }
 
 /// Whether an operation needs this checker.
-pub(super) fn has_revision(invoked: &Invocation) -> bool {
-    matches!(invoked.operation, AnyCommand::Kv(Operation::Update(_) | Operation::Read { .. }))
+pub(super) fn has_revision(invocation: &Invocation) -> bool {
+    matches!(invocation.operation, AnyCommand::Kv(Operation::Update(_) | Operation::Read { .. }))
 }
 
-/// Searches for a linearization of one key's operations. Each step is deducted from the budget `left`.
-pub(super) fn check(key: &str, operations: &[&Invocation], left: &mut u64) -> Verdict {
+/// Searches for a linearization of one key's operations. Each step is deducted from the budget `steps_left`.
+pub(super) fn check(key: &str, operations: &[&Invocation], steps_left: &mut u64) -> Verdict {
     let mut search = Search::new(operations);
     let mut visited = BTreeMap::new();
     let mut stack = vec![search.frame(None, Register::default(), None, 0, 0)];
     let mut furthest = 0;
     while let Some(frame) = stack.last_mut() {
-        if frame.first == search.responded {
+        if frame.first == search.completed {
             return Verdict::Linearizable;
         }
         furthest = furthest.max(frame.deadline);
-        if frame.moves.is_empty() && !core::mem::replace(&mut frame.has_tried_open, true) {
-            frame.moves = search.open_moves(frame);
+        if frame.moves.is_empty() && !frame.has_tried_pending {
+            frame.has_tried_pending = true;
+            frame.moves = search.pending_moves(frame);
         }
-        let Some((call, register)) = frame.moves.pop() else {
-            frame.call.into_iter().for_each(|call| search.is_taken[call] = false);
+        let Some(Move { call, register }) = frame.moves.pop() else {
+            if let Some(call) = frame.call {
+                search.is_taken[call] = false;
+            }
             stack.pop();
             continue;
         };
-        let Some(less) = left.checked_sub(1) else { return Verdict::Undecided };
-        *left = less;
-        let (taken, before_open) = (frame.taken ^ digest(&call), (call >= search.responded).then_some(frame.register));
-        if visited.insert(digest(&(taken, register, before_open)), 0_u64).is_none() {
+
+        if *steps_left == 0 {
+            return Verdict::Undecided;
+        }
+        *steps_left -= 1;
+        let taken = frame.taken ^ digest(&call);
+        let before_pending = if call >= search.completed { Some(frame.register) } else { None };
+        if visited.insert(digest(&(taken, register, before_pending)), 0_u64).is_none() {
             search.is_taken[call] = true;
-            let next = search.frame(Some(call), register, before_open, frame.first, taken);
+            let next = search.frame(Some(call), register, before_pending, frame.first, taken);
             stack.push(next);
         }
     }
+
     let culprit = search.calls.iter().find(|call| call.responded == furthest);
-    let said = culprit.map(|call| describe(call.invoked)).unwrap_or_default();
-    Verdict::NotLinearizable(format!("{said}, which no linearization of the operations on {key} allows"))
+    let description = culprit.map(|call| describe(call.invocation)).unwrap_or_default();
+    Verdict::NotLinearizable(format!("{description}, which no linearization of the operations on {key} allows"))
 }
 
 impl<'a> Search<'a> {
     fn new(operations: &[&'a Invocation]) -> Self {
-        let all = || operations.iter().filter_map(|invoked| Call::of(invoked));
-        let mut calls: Vec<_> = all().filter(|call| call.responded < u64::MAX).collect();
-        let (answered, mut values) = (calls.len(), BTreeMap::new());
-        calls.extend(all().filter(|call| call.responded == u64::MAX && call.change != Mutation::Nothing));
-        for invoked in operations {
-            if let Some(CommandResult::Item(Some(item))) = &invoked.response {
+        let all_calls = || operations.iter().filter_map(|invocation| Call::of(invocation));
+        let mut calls: Vec<_> = all_calls().filter(|call| call.responded < u64::MAX).collect();
+        let completed = calls.len();
+        calls.extend(all_calls().filter(|call| call.responded == u64::MAX && call.change != Mutation::Nothing));
+
+        let mut values = BTreeMap::new();
+        for invocation in operations {
+            if let Some(CommandResult::Item(Some(item))) = &invocation.response {
                 values.insert(item.revision, &item.value[..]);
             }
         }
-        for open in answered..calls.len() {
-            let Mutation::Put(value, _) = calls[open].change else { continue };
-            let writes = |call: &&Call<'_>| matches!(call.change, Mutation::Put(other, _) if other == value);
-            let read_at = values.iter().find(|(_, read)| **read == value);
-            if read_at.is_some() && calls.iter().filter(writes).count() == 1 {
-                calls[open].read_at = read_at.map(|(revision, _)| *revision);
+
+        for pending in completed..calls.len() {
+            let Mutation::Put(value, _) = calls[pending].change else { continue };
+            let writes_value = |call: &&Call<'_>| matches!(call.change, Mutation::Put(other, _) if other == value);
+            if let Some((revision, _)) = values.iter().find(|(_, read)| **read == value)
+                && calls.iter().filter(writes_value).count() == 1
+            {
+                calls[pending].read_at = Some(*revision);
             }
         }
-        Self { is_taken: vec![false; calls.len()], calls, responded: answered, values }
+        Self { is_taken: vec![false; calls.len()], calls, completed, values }
     }
 
     /// Builds a search frame with the moves of the completed calls.
@@ -149,38 +171,43 @@ impl<'a> Search<'a> {
         &self,
         call: Option<usize>,
         register: Register<'a>,
-        before_open: Option<Register<'a>>,
+        before_pending: Option<Register<'a>>,
         first: usize,
         taken: u64,
     ) -> Frame<'a> {
-        let mut waiting = (first..self.responded).filter(|call| !self.is_taken[*call]).peekable();
-        let (first, mut deadline, mut moves) =
-            (waiting.peek().copied().unwrap_or(self.responded), u64::MAX, Vec::new());
+        let mut waiting = (first..self.completed).filter(|call| !self.is_taken[*call]).peekable();
+        let first = waiting.peek().copied().unwrap_or(self.completed);
+        let mut deadline = u64::MAX;
+        let mut moves: Vec<Move<'a>> = Vec::new();
         let mut is_too_late = false;
-        while let Some(next) = waiting.next_if(|next| self.calls[*next].invoked.order < deadline) {
+        while let Some(next) = waiting.next_if(|next| self.calls[*next].invocation.order < deadline) {
             deadline = deadline.min(self.calls[next].responded);
             is_too_late |= self.calls[next].revision().is_some_and(|revision| revision < register.highest);
-            self.add_moves(next, register, before_open, &mut moves);
+            self.add_moves(next, register, before_pending, &mut moves);
         }
         // Revisions never decrease, so a call with an outdated revision can never be linearized later.
         if is_too_late {
             moves.clear();
         }
+
         // A read-only call that is valid now can always go first.
-        let is_forced = |(call, after): &&(usize, Register<'_>)| *after == register && self.calls[*call].is_read_only();
-        let forced = moves.iter().find(is_forced).copied();
-        quorumscope_core::internal::small_sort::sort(&mut moves, |a, b| a.1.highest > b.1.highest);
-        let (moves, has_tried_open) = (forced.map_or(moves, |forced| vec![forced]), forced.is_some() || is_too_late);
-        Frame { call, register, before_open, first, deadline, taken, moves, has_tried_open }
+        let forced =
+            moves.iter().copied().find(|next| next.register == register && self.calls[next.call].is_read_only());
+        match forced {
+            Some(forced) => moves = vec![forced],
+            None => small_sort::sort(&mut moves, |a, b| a.register.highest > b.register.highest),
+        }
+        let has_tried_pending = forced.is_some() || is_too_late;
+        Frame { call, register, before_pending, first, deadline, taken, moves, has_tried_pending }
     }
 
     /// Returns the moves of the pending calls. Only one of several identical operations is tried.
-    fn open_moves(&self, frame: &Frame<'a>) -> Vec<(usize, Register<'a>)> {
-        let mut moves: Vec<(usize, Register<'a>)> = Vec::new();
-        for (index, call) in self.calls.iter().enumerate().skip(self.responded) {
-            let is_same = |(other, _): &(usize, _)| self.calls[*other].invoked.operation == call.invoked.operation;
-            if !self.is_taken[index] && call.invoked.order < frame.deadline && !moves.iter().any(is_same) {
-                self.add_moves(index, frame.register, frame.before_open, &mut moves);
+    fn pending_moves(&self, frame: &Frame<'a>) -> Vec<Move<'a>> {
+        let mut moves: Vec<Move<'a>> = Vec::new();
+        for (index, call) in self.calls.iter().enumerate().skip(self.completed) {
+            let is_same = |other: &Move<'_>| self.calls[other.call].invocation.operation == call.invocation.operation;
+            if !self.is_taken[index] && call.invocation.order < frame.deadline && !moves.iter().any(is_same) {
+                self.add_moves(index, frame.register, frame.before_pending, &mut moves);
             }
         }
         moves
@@ -190,28 +217,31 @@ impl<'a> Search<'a> {
         &self,
         index: usize,
         register: Register<'a>,
-        before_open: Option<Register<'a>>,
-        moves: &mut Vec<(usize, Register<'a>)>,
+        before_pending: Option<Register<'a>>,
+        moves: &mut Vec<Move<'a>>,
     ) {
         let call = &self.calls[index];
         let overwrites = !call.is_read_only() && call.change != Mutation::Renew;
         // If this call is valid without the preceding pending write, that write was unnecessary.
-        if !(overwrites && before_open.is_some_and(|before| !self.outcomes(call, before).is_empty())) {
-            moves.extend(self.outcomes(call, register).into_iter().map(|after| (index, after)));
+        if overwrites && before_pending.is_some_and(|before| !self.outcomes(call, before).is_empty()) {
+            return;
+        }
+        for after in self.outcomes(call, register) {
+            moves.push(Move { call: index, register: after });
         }
     }
 
     /// Returns the possible register states after `call`. The value may have expired beforehand, and an unknown
     /// revision may be any revision that the call mentions.
     fn outcomes(&self, call: &Call<'a>, register: Register<'a>) -> Vec<Register<'a>> {
-        let mut found = vec![register];
+        let mut candidates = vec![register];
         if register.may_expire {
-            found.push(register.emptied());
+            candidates.push(register.emptied());
         }
         if let (Some(value), None) = (register.value, register.revision) {
             for revision in call.named_revisions() {
                 if revision > register.highest && self.values.get(&revision).is_none_or(|read| *read == value) {
-                    found.push(Register {
+                    candidates.push(Register {
                         revision: Some(revision),
                         highest: register.highest.max(revision),
                         ..register
@@ -219,7 +249,7 @@ impl<'a> Search<'a> {
                 }
             }
         }
-        found.into_iter().filter_map(|register| call.apply(register)).collect()
+        candidates.into_iter().filter_map(|register| call.apply(register)).collect()
     }
 }
 
@@ -230,8 +260,8 @@ impl Register<'_> {
 }
 
 impl<'a> Call<'a> {
-    fn of(invoked: &'a Invocation) -> Option<Self> {
-        let AnyCommand::Kv(operation) = &invoked.operation else { return None };
+    fn of(invocation: &'a Invocation) -> Option<Self> {
+        let AnyCommand::Kv(operation) = &invocation.operation else { return None };
         let put = |value, ttl: Option<TimeDelta>| {
             if ttl == Some(TimeDelta(0)) { Mutation::Remove } else { Mutation::Put(value, ttl.is_some()) }
         };
@@ -247,17 +277,17 @@ impl<'a> Call<'a> {
             },
         };
         let condition = if let Operation::Update(update) = operation { &update.condition } else { &ALWAYS };
-        let answered = if let Outcome::Completed { order, .. } = invoked.outcome { order } else { u64::MAX };
-        Some(Self { invoked, change, condition, responded: answered, read_at: None })
+        let responded = if let Outcome::Completed { order, .. } = invocation.outcome { order } else { u64::MAX };
+        Some(Self { invocation, change, condition, responded, read_at: None })
     }
 
     fn written(&self) -> Option<WriteResult> {
-        if let Some(CommandResult::Written { written, .. }) = self.invoked.response { Some(written) } else { None }
+        if let Some(CommandResult::Written { written, .. }) = self.invocation.response { Some(written) } else { None }
     }
 
     /// Returns the revision in the response.
     fn revision(&self) -> Option<u64> {
-        match (&self.invoked.response, self.written()) {
+        match (&self.invocation.response, self.written()) {
             (Some(CommandResult::Item(Some(item))), _) => Some(item.revision),
             (_, Some(WriteResult::Done { revision, .. } | WriteResult::Unmet { current: Some(revision) })) => {
                 Some(revision)
@@ -273,12 +303,12 @@ impl<'a> Call<'a> {
 
     /// Returns the revisions that the call's condition or response may attribute to the preceding value.
     fn named_revisions(&self) -> Vec<u64> {
-        match (&self.invoked.response, self.written()) {
+        match (&self.invocation.response, self.written()) {
             (Some(CommandResult::Item(Some(item))), _) => vec![item.revision],
             (_, Some(WriteResult::Unmet { current: Some(revision) })) => vec![revision],
             (_, Some(WriteResult::Done { revision, .. })) if self.change == Mutation::Renew => vec![revision],
             _ => match &self.condition.one_of {
-                Some(Revisions::These(these)) => these.clone(),
+                Some(Revisions::These(revisions)) => revisions.clone(),
                 Some(Revisions::Any) | None => Vec::new(),
             },
         }
@@ -288,37 +318,42 @@ impl<'a> Call<'a> {
     /// effect.
     fn apply(&self, register: Register<'a>) -> Option<Register<'a>> {
         let current = register.value.map(|_| register.revision.unwrap_or(UNLISTED));
-        let holds = self.condition.holds(current);
-        let runs = holds && (current.is_some() || self.change != Mutation::Renew);
-        let (fits, revision) = match (&self.invoked.outcome, &self.invoked.response) {
+        let condition_holds = self.condition.holds(current);
+        let takes_effect = condition_holds && (current.is_some() || self.change != Mutation::Renew);
+        let (matches_response, revision) = match (&self.invocation.outcome, &self.invocation.response) {
             (_, Some(CommandResult::Item(item))) => {
                 let read = item.as_ref().map(|item| (&item.value[..], item.revision));
                 (read == register.value.zip(current), None)
             }
             (_, Some(CommandResult::Written { written, .. })) => match *written {
-                WriteResult::Unmet { current: said } => (!holds && said == current, None),
-                WriteResult::NoKey => (holds && current.is_none(), None),
-                WriteResult::Full => (holds, None),
+                WriteResult::Unmet { current: reported } => (!condition_holds && reported == current, None),
+                WriteResult::NoKey => (condition_holds && current.is_none(), None),
+                WriteResult::Full => (condition_holds, None),
                 WriteResult::Done { revision, .. } if self.change == Mutation::Renew => {
-                    (runs && current == Some(revision), None)
+                    (takes_effect && current == Some(revision), None)
                 }
                 WriteResult::Done { revision, existed } => {
-                    (runs && existed == current.is_some() && revision > register.highest, Some(revision))
+                    (takes_effect && existed == current.is_some() && revision > register.highest, Some(revision))
                 }
             },
             (Outcome::Completed { before, .. }, _) => (before.as_deref().map(str::as_bytes) == register.value, None),
             (Outcome::Open | Outcome::Rejected, _) => {
-                (runs && self.read_at.is_none_or(|revision| revision > register.highest), self.read_at)
+                (takes_effect && self.read_at.is_none_or(|revision| revision > register.highest), self.read_at)
             }
         };
+        if !matches_response {
+            return None;
+        }
+        if self.is_read_only() {
+            return Some(register);
+        }
+
         let highest = register.highest.max(revision.unwrap_or(0));
-        fits.then(|| match self.change {
-            Mutation::Put(value, may_expire) if !self.is_read_only() => {
-                Register { value: Some(value), revision, may_expire, highest }
-            }
-            Mutation::Remove if !self.is_read_only() => Register { highest, ..Register::default() },
-            Mutation::Renew if !self.is_read_only() => Register { may_expire: true, ..register },
-            Mutation::Nothing | Mutation::Put(..) | Mutation::Remove | Mutation::Renew => register,
+        Some(match self.change {
+            Mutation::Put(value, may_expire) => Register { value: Some(value), revision, may_expire, highest },
+            Mutation::Remove => Register { highest, ..Register::default() },
+            Mutation::Renew => Register { may_expire: true, ..register },
+            Mutation::Nothing => register,
         })
     }
 }
@@ -330,13 +365,13 @@ fn digest(value: &impl Hash) -> u64 {
 }
 
 fn describe(Invocation { client, number, operation, outcome, response, .. }: &Invocation) -> String {
-    let said = match (response, outcome) {
+    let result = match (response, outcome) {
         (Some(CommandResult::Written { written, .. }), _) => written.to_string(),
         (Some(CommandResult::Item(Some(item))), _) => item.to_string(),
         (_, Outcome::Completed { before: Some(value), .. }) => value.clone(),
         _ => "nothing".into(),
     };
-    format!("{client}{number} {operation} returned \"{said}\"")
+    format!("{client}{number} {operation} returned \"{result}\"")
 }
 
 #[cfg(test)]

@@ -16,28 +16,30 @@ const BUDGET: u64 = 200_000;
 /// Runs eight concurrent clients. One operation in 25 loses its request or response. `tamper` modifies the operation
 /// that the store executes.
 fn run(seed: u64, steps: u64, ttl: Option<(TimeDelta, TimeDelta)>, tamper: fn(&mut Operation)) -> History {
-    let (mut rng, mut store, mut history) = (Rng::new(seed, 1), KeyValue::default(), History::default());
+    let mut rng = Rng::new(seed, 1);
+    let mut store = KeyValue::default();
+    let mut history = History::default();
     let workload = Workload { swaps: true, ttl, ..Workload::of(0, 1, (TimeDelta(0), TimeDelta(0))) };
-    let new = |id| {
-        (SimClient::new(ClientSetup::manual(ClientId(id)), seed, vec![NodeId(1)], Routing::PresumedLeader), None, None)
-    };
-    let mut clients: Vec<(SimClient, Option<AnyCommand>, Option<CommandResult>)> = (1..=8).map(new).collect();
+    let new_client =
+        |id| SimClient::new(ClientSetup::manual(ClientId(id)), seed, vec![NodeId(1)], Routing::PresumedLeader);
+    let mut clients: Vec<(SimClient, Option<AnyCommand>, Option<CommandResult>)> =
+        (1..=8).map(|id| (new_client(id), None, None)).collect();
     for step in 1..=steps {
-        let (client, asked, response) = &mut clients[usize::try_from(rng.below(8)).unwrap()];
+        let (client, request, response) = &mut clients[usize::try_from(rng.below(8)).unwrap()];
         let id = client.setup.id;
-        match (asked.take(), response.take()) {
+        match (request.take(), response.take()) {
             (None, _) => {
                 let command = client.generate_command(MachineKind::Kv, &workload);
                 client.session.skip_through(RequestNumber(client.session.last_number().0 + 1));
                 history.invoke(Time(step), id, client.session.last_number(), command.clone());
-                *asked = Some(command);
+                *request = Some(command);
             }
             (Some(_), _) if rng.below(50) == 0 => {}
             (Some(command), None) => {
                 let AnyCommand::Kv(mut operation) = command.clone() else { unreachable!("the machine is the store") };
                 tamper(&mut operation);
                 *response = CommandResult::decode(&store.apply(LogIndex(step), WallTime(step), &operation.encode()));
-                *asked = Some(command);
+                *request = Some(command);
             }
             (Some(command), Some(response)) => {
                 client.learn(&command, &response);
@@ -53,7 +55,9 @@ fn verdict(calls: &[(&str, Option<CommandResult>)]) -> Verdict {
     let mut history = History::default();
     for (number, (text, response)) in (1..).map(RequestNumber).zip(calls) {
         history.invoke(Time(0), ClientId(1), number, Operation::from_text(text).unwrap().into());
-        response.iter().for_each(|response| history.respond_with(Time(0), ClientId(1), number, response.clone()));
+        if let Some(response) = response {
+            history.respond_with(Time(0), ClientId(1), number, response.clone());
+        }
     }
     check(&history, BUDGET)
 }
@@ -90,9 +94,9 @@ fn checker_rejects_inconsistent_revisions() {
         Some(CommandResult::Item(Some(Item { value: value.into(), revision, expires: None })))
     };
     let first = || ("set x = 1 if absent", done(4, false));
-    let open = || ("set x = 2 if revision 4", None);
+    let pending = || ("set x = 2 if revision 4", None);
     assert_eq!(
-        verdict(&[first(), open(), ("delete x if revision 4", unmet(6)), ("read x", item("2", 6))]),
+        verdict(&[first(), pending(), ("delete x if revision 4", unmet(6)), ("read x", item("2", 6))]),
         Verdict::Linearizable
     );
     assert_eq!(
@@ -103,16 +107,16 @@ fn checker_rejects_inconsistent_revisions() {
             RequestNumber(3)
         ))
     );
-    for wrong in [
+    for calls in [
         vec![first(), ("set x = 2 if revision 4", unmet(4))],
         vec![first(), ("delete x", done(6, true)), ("set x = 1", done(4, false))],
         vec![first(), ("read x", item("1", 6))],
         vec![first(), ("read x", Some(CommandResult::Item(None)))],
         vec![first(), ("renew x for 5 ms", done(6, true))],
-        vec![first(), open(), ("read x", item("2", 6)), ("read x", item("1", 4))],
-        vec![first(), open(), ("read x", item("2", 6)), ("delete x if revision 6", unmet(8))],
+        vec![first(), pending(), ("read x", item("2", 6)), ("read x", item("1", 4))],
+        vec![first(), pending(), ("read x", item("2", 6)), ("delete x if revision 6", unmet(8))],
         vec![first(), ("set x = 2 if absent", None), ("read x", item("2", 6))],
     ] {
-        assert!(matches!(verdict(&wrong), Verdict::NotLinearizable(_)), "{wrong:?}");
+        assert!(matches!(verdict(&calls), Verdict::NotLinearizable(_)), "{calls:?}");
     }
 }

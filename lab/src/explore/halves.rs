@@ -22,7 +22,10 @@ impl Bisection {
         while self.length > 0 && self.start >= items {
             *self = Self { start: 0, length: self.length / 2 };
         }
-        (self.length > 0).then(|| self.start..items.min(self.start + self.length))
+        if self.length == 0 {
+            return None;
+        }
+        Some(self.start..items.min(self.start + self.length))
     }
 
     /// Skips the current part, which cannot be removed.

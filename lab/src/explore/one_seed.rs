@@ -58,13 +58,13 @@ impl Outcome {
     /// The first violation, if any.
     #[must_use]
     pub fn first(&self) -> Option<Finding> {
-        self.violations.first().map(|found| Finding { property: found.property.clone(), at: found.at })
+        self.violations.first().map(|violation| Finding { property: violation.property.clone(), at: violation.at })
     }
 
     /// Whether this property was violated.
     #[must_use]
     pub fn violates(&self, property: &str) -> bool {
-        self.violations.iter().any(|found| found.property == property)
+        self.violations.iter().any(|violation| violation.property == property)
     }
 }
 
@@ -108,23 +108,35 @@ fn run_monitored(run: &mut Run) -> ProgressResult {
 }
 
 fn outcome(run: &Run, progress: ProgressResult) -> Outcome {
-    let ProgressResult { violations: mut at_the_end, unchecked, remaining_faults, .. } = progress;
+    let ProgressResult { violations: mut final_violations, unchecked, remaining_faults, .. } = progress;
     let simulation = run.simulation();
     let now = simulation.now();
     let mut undecided = false;
     match linearizable::check(simulation.history(), LINEARIZABILITY_BUDGET) {
         Verdict::Linearizable => {}
         Verdict::NotLinearizable(detail) => {
-            at_the_end.push(Violation { at: now, node: None, property: property::LINEARIZABILITY.into(), detail });
+            final_violations.push(Violation {
+                at: now,
+                node: None,
+                property: property::LINEARIZABILITY.into(),
+                detail,
+            });
         }
         Verdict::Undecided => undecided = true,
     }
     let mut violations = simulation.violations().to_vec();
     // A step that fails after a violation is not reported as a separate finding.
-    if let Some(error) = run.error().filter(|_| violations.is_empty()) {
-        at_the_end.push(Violation { at: now, node: None, property: UNPLAYABLE.into(), detail: error.to_string() });
+    if let Some(error) = run.error()
+        && violations.is_empty()
+    {
+        final_violations.push(Violation {
+            at: now,
+            node: None,
+            property: UNPLAYABLE.into(),
+            detail: error.to_string(),
+        });
     }
-    violations.extend(at_the_end);
+    violations.extend(final_violations);
     Outcome {
         violations,
         undecided,
@@ -145,24 +157,33 @@ fn outcome(run: &Run, progress: ProgressResult) -> Outcome {
 /// response that makes the history non-linearizable.
 #[must_use]
 pub fn violation_of(scenario: &Scenario, property: &str) -> Option<Violation> {
-    let mut found = explore(scenario).ok()?.violations.into_iter().find(|found| found.property == property)?;
+    let outcome = explore(scenario).ok()?;
+    let mut violation = outcome.violations.into_iter().find(|violation| violation.property == property)?;
     if property != property::LINEARIZABILITY {
-        return Some(found);
+        return Some(violation);
     }
+
     // Every prefix of a linearizable history is linearizable, so a binary search finds the moment.
-    let mut before = Run::new(scenario).ok()?;
-    before.set_recording(false);
-    let mut fine = Time(0);
-    while fine.0 + 1 < found.at.0 {
-        let (mut run, at) = (before.clone(), Time(fine.0.midpoint(found.at.0)));
-        run.run_until(at);
+    let mut linearizable_run = Run::new(scenario).ok()?;
+    linearizable_run.set_recording(false);
+    let mut linearizable_until = Time(0);
+    while linearizable_until.0 + 1 < violation.at.0 {
+        let middle = Time(linearizable_until.0.midpoint(violation.at.0));
+        let mut run = linearizable_run.clone();
+        run.run_until(middle);
         match linearizable::check(run.simulation().history(), LINEARIZABILITY_BUDGET) {
-            Verdict::NotLinearizable(detail) => (found.at, found.detail) = (at, detail),
-            Verdict::Linearizable => (before, fine) = (run, at),
+            Verdict::NotLinearizable(detail) => {
+                violation.at = middle;
+                violation.detail = detail;
+            }
+            Verdict::Linearizable => {
+                linearizable_run = run;
+                linearizable_until = middle;
+            }
             Verdict::Undecided => break,
         }
     }
-    Some(found)
+    Some(violation)
 }
 
 /// The property name under which a failed scenario step is reported.
@@ -176,12 +197,18 @@ mod tests {
     use crate::sweep;
     use quorumscope_core::protocols::raft::Rule;
 
-    fn outcome(profile: Profile, seed: u64, off: &[Rule]) -> Outcome {
-        of(ProtocolName::Raft, 5, profile, seed, off)
+    fn outcome(profile: Profile, seed: u64, rules_off: &[Rule]) -> Outcome {
+        explore_generated(ProtocolName::Raft, 5, profile, seed, rules_off)
     }
 
-    fn of(protocol: ProtocolName, nodes: u32, profile: Profile, seed: u64, off: &[Rule]) -> Outcome {
-        explore(&generate(protocol, nodes, seed, &profile.plan(), SHORTEST_RUN, off)).expect("it can run")
+    fn explore_generated(
+        protocol: ProtocolName,
+        nodes: u32,
+        profile: Profile,
+        seed: u64,
+        rules_off: &[Rule],
+    ) -> Outcome {
+        explore(&generate(protocol, nodes, seed, &profile.plan(), SHORTEST_RUN, rules_off)).expect("it can run")
     }
 
     #[test]
@@ -192,7 +219,7 @@ mod tests {
                 let run = format!("{} {}", protocol.name(), profile.name());
                 let mut coverage = Coverage::default();
                 for seed in sweep::seeds(0..20) {
-                    let outcome = of(protocol, nodes, profile, seed, &[]);
+                    let outcome = explore_generated(protocol, nodes, profile, seed, &[]);
                     assert!(!outcome.failed() && !outcome.undecided, "{run} seed {seed}: {:?}", outcome.violations);
                     coverage.add(&outcome.coverage);
                 }
@@ -208,8 +235,10 @@ mod tests {
     fn heavy_cas_runs_are_linearizable_and_round_trip() {
         for protocol in ProtocolName::ALL {
             let runs = (0..).map(|seed| generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
-            let swaps = |run: &Scenario| run.clients.iter().any(|client| client.workload.is_some_and(|it| it.swaps));
-            for scenario in runs.filter(swaps).take(sweep::seeds(0..10).count()) {
+            let has_swaps = |run: &Scenario| {
+                run.clients.iter().any(|client| client.workload.is_some_and(|workload| workload.swaps))
+            };
+            for scenario in runs.filter(has_swaps).take(sweep::seeds(0..10).count()) {
                 assert_eq!(
                     Scenario::from_toml(&scenario.to_toml()).expect("it is a scenario").clients,
                     scenario.clients
@@ -251,7 +280,7 @@ mod tests {
 
     #[test]
     fn heavy_faults_expose_disabled_majority_quorum() {
-        let broken = (0..20).find(|seed| outcome(Profile::Heavy, *seed, &[Rule::MajorityQuorum]).failed());
-        assert!(broken.is_some());
+        let failing_seed = (0..20).find(|seed| outcome(Profile::Heavy, *seed, &[Rule::MajorityQuorum]).failed());
+        assert!(failing_seed.is_some());
     }
 }

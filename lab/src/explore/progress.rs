@@ -60,7 +60,9 @@ impl ProgressMonitor {
             monitor.result.unchecked = Some(Unchecked::Timing);
         } else {
             monitor.liveness = Some(after_idle_time(scenario, period));
-            monitor.next_sample = HAS_RECOVERY_CHECKS.then_some(period.begins);
+            if HAS_RECOVERY_CHECKS {
+                monitor.next_sample = Some(period.begins);
+            }
         }
         monitor
     }
@@ -68,7 +70,9 @@ impl ProgressMonitor {
     /// The time of the next check; `None` if all are done. The run must not pass it before [`Self::advance`].
     #[must_use]
     pub fn next_at(&self) -> Option<Time> {
-        self.liveness.map(|period| period.deadline()).into_iter().chain(self.next_sample).min()
+        let Some(period) = self.liveness else { return self.next_sample };
+        let deadline = period.deadline();
+        Some(self.next_sample.map_or(deadline, |sample| sample.min(deadline)))
     }
 
     /// Advances `run` to the next check, and performs it.
@@ -105,22 +109,22 @@ impl ProgressMonitor {
         self.result.remaining_faults = Some(run.simulation().active_faults());
         // A leadership transfer may be in progress at the deadline.
         if let Some(transfer) = period.transfer {
-            let transferred = period.deadline() + transfer;
-            while run.leader().is_none() && run.simulation().now() < transferred && run.step() {}
+            let transfer_deadline = period.deadline() + transfer;
+            while run.leader().is_none() && run.simulation().now() < transfer_deadline && run.step() {}
         }
         if run.error().is_none()
-            && let Some(found) = period.check(run.leader(), run.simulation().history(), run.simulation().waiting())
+            && let Some(violation) = period.check(run.leader(), run.simulation().history(), run.simulation().waiting())
         {
-            if HAS_RECOVERY_CHECKS && found.property != CLIENT_REQUEST && self.postpone_liveness(run, period) {
+            if HAS_RECOVERY_CHECKS && violation.property != CLIENT_REQUEST && self.postpone_liveness(run, period) {
                 return;
             }
             let lacks_leader = period.transfer.is_some() && run.leader().is_none();
-            if found.property == CLIENT_REQUEST {
+            if violation.property == CLIENT_REQUEST {
                 self.result.unchecked.get_or_insert(Unchecked::NoRequest);
             } else if !lacks_leader && run.scenario().clients.iter().all(|client| client.attempts > 0) {
                 self.result.unchecked.get_or_insert(Unchecked::NoRetry);
             }
-            self.result.violations.push(found);
+            self.result.violations.push(violation);
         }
     }
 
@@ -143,7 +147,7 @@ impl ProgressMonitor {
     fn check_recovery(&mut self, run: &mut Run) {
         let now = run.simulation().now();
         let next = now + TimeDelta(self.period.within.0 / SAMPLES).max(MIN_INTERVAL);
-        self.next_sample = (next < run.until()).then_some(next);
+        self.next_sample = if next < run.until() { Some(next) } else { None };
         let sample = match run.sample_recovery() {
             Ok(sample) => sample,
             Err(reason) => {
@@ -158,9 +162,9 @@ impl ProgressMonitor {
                 self.result.exercised.push(property);
             }
         }
-        for found in checks.observe(sample) {
-            if self.result.violations.iter().all(|known| known.property != found.property) {
-                self.result.violations.push(found);
+        for violation in checks.observe(sample) {
+            if self.result.violations.iter().all(|earlier| earlier.property != violation.property) {
+                self.result.violations.push(violation);
             }
         }
     }
@@ -170,7 +174,7 @@ fn guarantees(run: &Run) -> Guarantees {
     let scenario = run.scenario();
     let within = run.fault_free_period().within;
     // A client may try every other node before it reaches the leader.
-    let attempt = scenario
+    let attempt_time = scenario
         .clients
         .iter()
         .filter_map(|client| client.retry_timeout().max(Some(client.pause)))
@@ -181,15 +185,15 @@ fn guarantees(run: &Run) -> Guarantees {
     if run.simulation().coverage().overloaded > 0 {
         attempts += run.simulation().waiting() / 2;
     }
-    let search = attempt.0.saturating_mul(attempts as u64);
+    let search_time = attempt_time.0.saturating_mul(attempts as u64);
     // Each node may fail once as leader, and once more because its timer lags. A step may also force a timeout.
     let nodes = scenario.nodes.len() as u64;
     let timeouts = scenario.steps.iter().filter(|step| matches!(step.command, Some(StepCommand::Timeout(_))));
-    let forced = timeouts.filter(|step| step.at >= run.fault_free_period().begins).count() as u64;
+    let forced_timeouts = timeouts.filter(|step| step.at >= run.fault_free_period().begins).count() as u64;
     Guarantees {
-        terms: 2 * (nodes + 1 + forced),
+        terms: 2 * (nodes + 1 + forced_timeouts),
         within,
-        response: TimeDelta(within.0.saturating_add(search)),
+        response: TimeDelta(within.0.saturating_add(search_time)),
         is_byzantine: scenario.protocol.signs(),
         block_requests: scenario.settings.hotstuff.max_batch_requests.into(),
         block_time: scenario.settings.hotstuff.max_view_timeout,

@@ -53,8 +53,8 @@ fn load_before_last_fault_does_not_count_as_checked() {
 
 #[test]
 fn idle_time_postpones_liveness_deadline() {
-    let found = outcome(&raft(&WRITE.replace("2s", "5s")));
-    assert_eq!((found.violations, found.unchecked), (Vec::new(), None));
+    let result = outcome(&raft(&WRITE.replace("2s", "5s")));
+    assert_eq!((result.violations, result.unchecked), (Vec::new(), None));
 }
 
 #[test]
@@ -107,8 +107,8 @@ fn cut_link_needs_pre_vote_and_check_quorum() {
 /// Asserts that the run meets its expectations, and that its progress is checked and holds.
 fn assert_progress(text: &str) {
     let scenario = Scenario::from_toml(text).expect("a scenario");
-    let found = outcome(&scenario);
-    assert_eq!((found.violations, found.unchecked), (Vec::new(), None), "{text}");
+    let result = outcome(&scenario);
+    assert_eq!((result.violations, result.unchecked), (Vec::new(), None), "{text}");
     assert_expectations(&scenario);
 }
 

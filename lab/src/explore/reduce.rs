@@ -32,19 +32,19 @@ fn edit_workloads(scenario: &mut Scenario, edit: fn(&mut Workload)) {
 }
 
 fn keep_settings_at_restarts(scenario: &mut Scenario) {
-    for own in &mut scenario.own {
-        own.restarts.clear();
+    for node in &mut scenario.own {
+        node.restarts.clear();
     }
 }
 
 /// Removes the period of `length` that starts at `from`. Steps inside the period move to its start, so their faults are
 /// still in effect afterwards.
 pub(super) fn remove_period(scenario: &mut Scenario, from: Time, length: TimeDelta) {
-    let moved = |at: Time| Time(at.0.saturating_sub(length.0)).max(from).min(at);
+    let shift = |at: Time| Time(at.0.saturating_sub(length.0)).max(from).min(at);
     for step in &mut scenario.steps {
-        step.at = moved(step.at);
+        step.at = shift(step.at);
     }
-    scenario.end_at(moved(scenario.until));
+    scenario.end_at(shift(scenario.until));
 }
 
 /// The smallest cluster size worth trying. The cluster still tolerates one fault, and as many Byzantine nodes as
@@ -63,17 +63,17 @@ pub(super) fn min_nodes(scenario: &Scenario) -> usize {
 pub(super) fn keep_nodes(scenario: &mut Scenario, count: usize) -> u64 {
     scenario.nodes.truncate(count);
     let nodes = scenario.nodes.clone();
-    let stays = |node: &NodeId| nodes.contains(node);
-    scenario.voters.retain(stays);
-    scenario.own.retain(|own| stays(&own.node));
+    let is_kept = |node: &NodeId| nodes.contains(node);
+    scenario.voters.retain(is_kept);
+    scenario.own.retain(|overrides| is_kept(&overrides.node));
     for zone in &mut scenario.zones {
-        zone.retain(stays);
+        zone.retain(is_kept);
     }
     scenario.zones.retain(|zone| !zone.is_empty());
     for step in &mut scenario.steps {
         if let Some(StepCommand::Partition(Groups::Listed(groups))) = &mut step.command {
             for group in groups.iter_mut() {
-                group.retain(|selector| !matches!(selector, Selector::Node(node) if !stays(node)));
+                group.retain(|selector| !matches!(selector, Selector::Node(node) if !is_kept(node)));
             }
             groups.retain(|group| !group.is_empty());
         }
@@ -100,8 +100,9 @@ pub(super) fn operations(scenario: &Scenario, index: usize) -> u32 {
 /// Sets the number of generated operations of the client at `index`. A count of 0 removes its workload.
 pub(super) fn set_operations(scenario: &mut Scenario, index: usize, count: u32) {
     let Some(client) = scenario.clients.get_mut(index) else { return };
-    client.workload = client.workload.filter(|_| count > 0);
-    if let Some(workload) = &mut client.workload {
+    if count == 0 {
+        client.workload = None;
+    } else if let Some(workload) = &mut client.workload {
         workload.operations = count;
     }
 }

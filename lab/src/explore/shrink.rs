@@ -44,9 +44,9 @@ pub struct ShrinkResult {
 /// Shrinks a scenario that violates `property`.
 #[must_use]
 pub fn shrink(scenario: &Scenario, property: &str) -> ShrinkResult {
-    let mut shrinking = Shrinker::new(scenario, property);
-    while shrinking.step() {}
-    ShrinkResult { scenario: shrinking.best, runs: shrinking.runs }
+    let mut shrinker = Shrinker::new(scenario, property);
+    while shrinker.step() {}
+    ShrinkResult { scenario: shrinker.best, runs: shrinker.runs }
 }
 
 /// A shrink in progress. The caller may pause or stop after each step.
@@ -133,7 +133,8 @@ impl Shrinker {
 
     /// Tries at most one edit, which takes up to seven runs. Returns false once nothing is left to try.
     pub fn step(&mut self) -> bool {
-        let (steps, clients) = (self.best.steps.len(), self.best.clients.len());
+        let steps = self.best.steps.len();
+        let clients = self.best.clients.len();
         self.next = match self.next {
             Attempt::Done => Attempt::Done,
             _ if self.runs >= MAX_RUNS => {
@@ -141,7 +142,7 @@ impl Shrinker {
                 Attempt::Done
             }
             Attempt::Tail => self.begin_round(),
-            Attempt::Periods(halves, period) => self.remove_periods(halves, period),
+            Attempt::Periods(bisection, period) => self.remove_periods(bisection, period),
             Attempt::Nodes(count) if count >= self.best.nodes.len() => {
                 let period = TimeDelta(self.best.until.0 / PERIODS).max(MIN_PERIOD);
                 Attempt::Periods(Bisection::of(self.periods(period)), period)
@@ -153,12 +154,12 @@ impl Shrinker {
                 self.try_candidate(candidate, SEEDS);
                 Attempt::Nodes(count + 1)
             }
-            Attempt::Steps(mut halves) => match halves.next(steps) {
+            Attempt::Steps(mut bisection) => match bisection.next(steps) {
                 Some(part) => {
                     if !self.try_edit(&|candidate| _ = candidate.steps.drain(part.clone())) {
-                        halves.keep();
+                        bisection.keep();
                     }
-                    Attempt::Steps(halves)
+                    Attempt::Steps(bisection)
                 }
                 None => Attempt::Client(0),
             },
@@ -167,7 +168,7 @@ impl Shrinker {
                 let dropped = clients > 1 && self.try_edit(&|candidate| _ = candidate.clients.remove(index));
                 if dropped { Attempt::Client(index) } else { Attempt::Operations(index, u32::MAX) }
             }
-            Attempt::Operations(index, fewer) => self.remove_operations(index, fewer),
+            Attempt::Operations(index, reduction) => self.remove_operations(index, reduction),
             Attempt::Simplify(index) => match reduce::SIMPLIFICATIONS.get(index) {
                 Some(simplify) => {
                     self.try_edit(simplify);
@@ -214,27 +215,27 @@ impl Shrinker {
         (self.best.until.0 / period.0) as usize
     }
 
-    fn remove_periods(&mut self, mut halves: Bisection, period: TimeDelta) -> Attempt {
-        let Some(part) = halves.next(self.periods(period)) else {
+    fn remove_periods(&mut self, mut bisection: Bisection, period: TimeDelta) -> Attempt {
+        let Some(part) = bisection.next(self.periods(period)) else {
             return Attempt::Steps(Bisection::of(self.best.steps.len()));
         };
         let from = Time(part.start as u64 * period.0);
         let length = TimeDelta(part.len() as u64 * period.0);
         if !self.try_edit(&|candidate| reduce::remove_period(candidate, from, length)) {
-            halves.keep();
+            bisection.keep();
         }
-        Attempt::Periods(halves, period)
+        Attempt::Periods(bisection, period)
     }
 
     /// One step of a binary search for the fewest operations of the client at `index`.
-    fn remove_operations(&mut self, index: usize, fewer: u32) -> Attempt {
+    fn remove_operations(&mut self, index: usize, reduction: u32) -> Attempt {
         let operations = reduce::operations(&self.best, index);
-        let fewer = fewer.min(operations);
-        if fewer == 0 {
+        let reduction = reduction.min(operations);
+        if reduction == 0 {
             return Attempt::Client(index + 1);
         }
-        let removed = self.try_edit(&|candidate| reduce::set_operations(candidate, index, operations - fewer));
-        Attempt::Operations(index, if removed { fewer } else { fewer / 2 })
+        let removed = self.try_edit(&|candidate| reduce::set_operations(candidate, index, operations - reduction));
+        Attempt::Operations(index, if removed { reduction } else { reduction / 2 })
     }
 
     /// Applies `edit` and keeps it if the scenario still violates the same property.
@@ -248,8 +249,9 @@ impl Shrinker {
     fn try_candidate(&mut self, mut candidate: Scenario, seeds: u32) -> bool {
         if self.is_safety {
             // An edit that removes time must keep half of its gain, so that shrinking ends.
-            let removed = self.best.until.0.saturating_sub(candidate.until.0);
-            candidate.until = candidate.until + if removed == 0 { GRACE } else { GRACE.min(TimeDelta(removed / 2)) };
+            let removed_us = self.best.until.0.saturating_sub(candidate.until.0);
+            let grace = if removed_us == 0 { GRACE } else { GRACE.min(TimeDelta(removed_us / 2)) };
+            candidate.until = candidate.until + grace;
         }
         // The result is used as a file, so run exactly what the file says. Parsing also rejects most invalid edits.
         let Ok(mut candidate) = Scenario::from_toml(&candidate.to_toml()) else { return false };
@@ -260,11 +262,15 @@ impl Shrinker {
             if self.needs_checked_progress && outcome.unchecked.is_some() {
                 return false;
             }
-            let faults = outcome.remaining_faults.zip(self.remaining_faults);
-            let found = outcome.violations.iter().find(|found| found.property == self.property);
-            if let Some(found) = found.filter(|_| faults.is_none_or(|(active, allowed)| active.is_within(&allowed))) {
+            let has_new_faults = match (outcome.remaining_faults, self.remaining_faults) {
+                (Some(active), Some(allowed)) => !active.is_within(&allowed),
+                _ => false,
+            };
+            if !has_new_faults
+                && let Some(violation) = outcome.violations.iter().find(|violation| violation.property == self.property)
+            {
                 if self.is_safety {
-                    candidate.end_at(Time(found.at.0 + 1).min(candidate.until));
+                    candidate.end_at(Time(violation.at.0 + 1).min(candidate.until));
                 }
                 self.best = candidate;
                 self.improved = true;
@@ -280,8 +286,8 @@ impl Shrinker {
         if is_liveness(&self.property) {
             return;
         }
-        let Some(found) = violation_of(&self.best, &self.property) else { return };
-        let until = Time(found.at.0.saturating_add(1));
+        let Some(violation) = violation_of(&self.best, &self.property) else { return };
+        let until = Time(violation.at.0.saturating_add(1));
         if until < self.best.until {
             self.best.end_at(until);
         }
@@ -331,8 +337,8 @@ mod tests {
                 { at = "3s", timeout = "n1" },
             ]"#;
         let scenario = Scenario::from_toml(text).expect("a scenario");
-        let found = violation_of(&scenario, property::LEADER_COMPLETENESS).expect("n1 wins with an empty log");
-        assert!(found.at > Time(3_000_000));
+        let violation = violation_of(&scenario, property::LEADER_COMPLETENESS).expect("n1 wins with an empty log");
+        assert!(violation.at > Time(3_000_000));
         let shrunk = shrink(&scenario, property::LEADER_COMPLETENESS).scenario;
         assert!(explore(&shrunk).expect("it can run").violates(property::LEADER_COMPLETENESS));
         let requests: u32 = (0..shrunk.clients.len()).map(|index| reduce::operations(&shrunk, index)).sum();
@@ -354,15 +360,15 @@ mod tests {
     #[test]
     fn shrunk_liveness_failure_depends_on_disabled_rule() {
         let plan = crate::explore::targeted_search::plan(Rule::HotStuffTimeoutCertificates);
-        let off = [Rule::HotStuffTimeoutCertificates];
+        let rules_off = [Rule::HotStuffTimeoutCertificates];
         let failing = (0..20)
-            .map(|seed| generate(ProtocolName::HotStuff, 4, seed, &plan, SHORTEST_RUN, &off))
+            .map(|seed| generate(ProtocolName::HotStuff, 4, seed, &plan, SHORTEST_RUN, &rules_off))
             .find(|scenario| explore(scenario).is_ok_and(|outcome| outcome.violates(property::LIVENESS)));
         let shrunk = shrink(&failing.expect("without them nothing goes on"), property::LIVENESS).scenario;
         assert!(explore(&shrunk).expect("it can run").violates(property::LIVENESS), "{}", shrunk.to_toml());
-        let mut sound = shrunk.clone();
-        sound.rules_off.clear();
-        assert!(!explore(&sound).expect("it can run").violates(property::LIVENESS), "{}", shrunk.to_toml());
+        let mut with_all_rules = shrunk.clone();
+        with_all_rules.rules_off.clear();
+        assert!(!explore(&with_all_rules).expect("it can run").violates(property::LIVENESS), "{}", shrunk.to_toml());
     }
 
     /// Without the step that heals the client's links, progress would also fail, but not because of the rule.
@@ -379,11 +385,11 @@ mod tests {
         assert!(shrunk.steps.len() + 2 <= scenario.steps.len(), "{}", shrunk.to_toml());
         let outcome = explore(&shrunk).expect("it can run");
         assert!(outcome.violates(property::LIVENESS), "{}", shrunk.to_toml());
-        let stands = outcome.remaining_faults.expect("it was judged");
-        assert_eq!((stands.cut, stands.duplicate_ppm), (0, 0), "{}", shrunk.to_toml());
-        assert!(stands.away <= 1, "n4 has crashed for good: {}", shrunk.to_toml());
-        let mut sound = shrunk.clone();
-        sound.rules_off.clear();
-        assert!(!explore(&sound).expect("it can run").violates(property::LIVENESS), "{}", shrunk.to_toml());
+        let faults = outcome.remaining_faults.expect("it was judged");
+        assert_eq!((faults.cut, faults.duplicate_ppm), (0, 0), "{}", shrunk.to_toml());
+        assert!(faults.away <= 1, "n4 has crashed for good: {}", shrunk.to_toml());
+        let mut with_all_rules = shrunk.clone();
+        with_all_rules.rules_off.clear();
+        assert!(!explore(&with_all_rules).expect("it can run").violates(property::LIVENESS), "{}", shrunk.to_toml());
     }
 }

@@ -82,21 +82,24 @@ pub(crate) fn slow_disk_crashes(plan: FaultPlan) -> FaultPlan {
 #[must_use]
 pub fn plan_for(rules: &[Rule]) -> FaultPlan {
     let plans = rules.iter().map(|rule| FaultPlan { swaps: false, ..plan(*rule) });
-    plans
-        .reduce(|one, other| FaultPlan {
-            crashes: one.crashes.max(other.crashes),
-            changes: one.changes.max(other.changes),
-            observers: one.observers.max(other.observers),
-            edges: one.edges.max(other.edges),
-            zones: one.zones || other.zones,
-            partitions: one.partitions.max(other.partitions),
-            one_way_cuts: one.one_way_cuts.max(other.one_way_cuts),
-            lost_disks: one.lost_disks.max(other.lost_disks),
-            operations: one.operations.max(other.operations),
-            rules_off: one.rules_off.iter().chain(&other.rules_off).copied().collect(),
-            ..one
-        })
-        .unwrap_or_else(|| Profile::Heavy.plan())
+    plans.reduce(merge).unwrap_or_else(|| Profile::Heavy.plan())
+}
+
+/// Takes the larger count of each fault, and the other settings from `first`.
+fn merge(first: FaultPlan, second: FaultPlan) -> FaultPlan {
+    FaultPlan {
+        crashes: first.crashes.max(second.crashes),
+        changes: first.changes.max(second.changes),
+        observers: first.observers.max(second.observers),
+        edges: first.edges.max(second.edges),
+        zones: first.zones || second.zones,
+        partitions: first.partitions.max(second.partitions),
+        one_way_cuts: first.one_way_cuts.max(second.one_way_cuts),
+        lost_disks: first.lost_disks.max(second.lost_disks),
+        operations: first.operations.max(second.operations),
+        rules_off: first.rules_off.iter().chain(&second.rules_off).copied().collect(),
+        ..first
+    }
 }
 
 #[cfg(test)]
@@ -121,9 +124,10 @@ mod tests {
                 let scenario = generate(protocol, nodes, seed, &plan, SHORTEST_RUN, &[]);
                 let outcome = explore(&scenario).expect("it can run");
                 let is_liveness = |name: &str| name == property::LIVENESS || property::RECOVERY.contains(&name);
-                let counts = |name: &str| rule.kind() == RuleKind::Liveness || !is_liveness(name);
-                let found: Vec<_> = outcome.violations.iter().filter(|found| counts(&found.property)).collect();
-                assert!(found.is_empty(), "{} seed {seed}: {found:?}", rule.name());
+                let is_relevant = |name: &str| rule.kind() == RuleKind::Liveness || !is_liveness(name);
+                let violations: Vec<_> =
+                    outcome.violations.iter().filter(|violation| is_relevant(&violation.property)).collect();
+                assert!(violations.is_empty(), "{} seed {seed}: {violations:?}", rule.name());
             }
         }
     }

@@ -32,12 +32,11 @@ pub struct Bounds {
 impl Default for Bounds {
     /// Bounds that take seconds to explore.
     fn default() -> Self {
-        let (nodes, terms, commands, crashes) = (3, 2, 1, 0);
         Self {
-            nodes,
-            terms,
-            commands,
-            crashes,
+            nodes: 3,
+            terms: 2,
+            commands: 1,
+            crashes: 0,
             lost_stores: 0,
             in_flight: 1,
             pending: 0,
@@ -51,7 +50,7 @@ impl Bounds {
     /// The disabled rules that cannot affect this search. It has no time, membership changes, snapshots, sessions,
     /// reads, leases or transfers, and does not check progress.
     pub fn irrelevant_rules(&self) -> impl Iterator<Item = Rule> + use<> {
-        let left_out = [
+        let unmodelled = [
             Rule::ExactlyOnce,
             Rule::EachNumberByItself,
             Rule::NamedByItsOpening,
@@ -74,8 +73,8 @@ impl Bounds {
             Rule::EdgeResyncs,
             Rule::FeederSendsCommitted,
         ];
-        let is_outside = move |rule: &Rule| rule.kind() == RuleKind::Liveness || left_out.contains(rule);
-        self.rules_off.clone().into_iter().filter(is_outside)
+        let is_irrelevant = move |rule: &Rule| rule.kind() == RuleKind::Liveness || unmodelled.contains(rule);
+        self.rules_off.clone().into_iter().filter(is_irrelevant)
     }
 }
 
@@ -110,15 +109,21 @@ impl Bounds {
             ("pending", 0, 15, self.pending),
             ("batch", 1, 15, self.batch),
         ];
-        let wrong = ranges.into_iter().find(|(_, least, most, found)| !(least..=most).contains(&found));
-        wrong.map_or(Ok(()), |(name, least, most, found)| Err(BoundsError { name, min: least, max: most, found }))
+        for (name, min, max, found) in ranges {
+            if !(min..=max).contains(&found) {
+                return Err(BoundsError { name, min, max, found });
+            }
+        }
+        Ok(())
     }
 
     /// The nodes' settings. Leases, check-quorum, pre-vote and hung disks need time, which the search does not model.
     pub(super) fn config(&self) -> Config<Switches> {
         let voters = (1..=u32::from(self.nodes)).map(NodeId).collect();
-        let timeless = Switches::all_on().without(Rule::LeaderDiskWorks);
-        let rules = self.rules_off.iter().fold(timeless, |rules, rule| rules.without(*rule));
+        let mut rules = Switches::all_on().without(Rule::LeaderDiskWorks);
+        for rule in &self.rules_off {
+            rules = rules.without(*rule);
+        }
         Config {
             pre_vote: false,
             check_quorum: false,

@@ -28,7 +28,7 @@ pub(super) struct Committed {
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     /// One bit for each term that had a leader.
-    pub(super) led: u8,
+    pub(super) terms_with_leader: u8,
     pub(super) committed: Vec<Committed>,
 }
 
@@ -53,35 +53,54 @@ impl History {
                 format!("{node} removes its own entries starting at index {from} while leading t{term}"),
             ));
         }
-        if let Some(term) = outcome.elected {
-            if self.led & 1 << term != 0 {
-                return Some((ELECTION_SAFETY, format!("{node} is elected in t{term}, which already had a leader")));
-            }
-            self.led |= 1 << term;
-            let earlier = self.committed.iter().take_while(|committed| committed.in_term < term);
-            let missing = earlier.zip(1..).find(|(known, at)| log.get(slot(LogIndex(*at))) != Some(&known.entry));
-            if let Some((known, at)) = missing {
-                let found = log.get(slot(LogIndex(at))).map_or_else(|| "nothing".to_owned(), |entry| describe(*entry));
-                let (entry, in_term) = (describe(known.entry), known.in_term);
-                let detail = format!(
-                    "{node} leads t{term} with {found} at index {at}, but {entry} was committed there in t{in_term}"
-                );
-                return Some((LEADER_COMPLETENESS, detail));
+        if let Some(term) = outcome.elected
+            && let Some(finding) = self.elect(node, term, log)
+        {
+            return Some(finding);
+        }
+        for (index, entry) in outcome.committed.iter().chain(&outcome.applied) {
+            if let Some(finding) = self.commit(node, term, *index, *entry) {
+                return Some(finding);
             }
         }
-        let mut believed = outcome.committed.iter().chain(&outcome.applied);
-        believed.find_map(|(index, entry)| self.commit(node, term, *index, *entry))
+        None
+    }
+
+    /// Records an election, and checks Election Safety and Leader Completeness.
+    fn elect(&mut self, node: NodeId, term: u8, log: &[EntrySummary]) -> Option<Finding> {
+        let term_bit: u8 = 1 << term;
+        if self.terms_with_leader & term_bit != 0 {
+            return Some((ELECTION_SAFETY, format!("{node} is elected in t{term}, which already had a leader")));
+        }
+        self.terms_with_leader |= term_bit;
+
+        let earlier = self.committed.iter().take_while(|committed| committed.in_term < term);
+        for (position, committed) in earlier.enumerate() {
+            let leader_entry = match log.get(position) {
+                Some(entry) if *entry == committed.entry => continue,
+                Some(entry) => describe(*entry),
+                None => "nothing".to_owned(),
+            };
+            let detail = format!(
+                "{node} leads t{term} with {leader_entry} at index {}, but {} was committed there in t{}",
+                position + 1,
+                describe(committed.entry),
+                committed.in_term
+            );
+            return Some((LEADER_COMPLETENESS, detail));
+        }
+        None
     }
 
     fn commit(&mut self, node: NodeId, in_term: u8, index: LogIndex, entry: EntrySummary) -> Option<Finding> {
         match self.committed.get(slot(index)) {
-            Some(known) if known.entry == entry => None,
-            Some(known) => {
+            Some(committed) if committed.entry == entry => None,
+            Some(committed) => {
                 let detail = format!(
                     "{node} commits or applies {} at index {index}, but {} was committed there in t{}",
                     describe(entry),
-                    describe(known.entry),
-                    known.in_term
+                    describe(committed.entry),
+                    committed.in_term
                 );
                 Some((STATE_MACHINE_SAFETY, detail))
             }
@@ -93,19 +112,20 @@ impl History {
     }
 }
 
-/// Whether two logs that share an entry (index and term) are equal up to it.
-pub(super) fn logs_match(one: (NodeId, &[EntrySummary]), other: (NodeId, &[EntrySummary])) -> Option<Finding> {
-    let shared = one.1.iter().zip(other.1).rposition(|(a, b)| a.term == b.term)?;
-    let at = one.1.iter().zip(other.1).take(shared + 1).position(|(a, b)| a != b)?;
+/// Checks that two logs that share an entry (index and term) are equal up to it.
+pub(super) fn logs_match(
+    (first_node, first_log): (NodeId, &[EntrySummary]),
+    (second_node, second_log): (NodeId, &[EntrySummary]),
+) -> Option<Finding> {
+    let shared = first_log.iter().zip(second_log).rposition(|(a, b)| a.term == b.term)?;
+    let mismatch = first_log.iter().zip(second_log).take(shared + 1).position(|(a, b)| a != b)?;
     let detail = format!(
-        "the logs of {} and {} share an entry of t{} at index {}, but hold {} and {} at index {}",
-        one.0,
-        other.0,
-        one.1[shared].term,
+        "the logs of {first_node} and {second_node} share an entry of t{} at index {}, but hold {} and {} at index {}",
+        first_log[shared].term,
         shared + 1,
-        describe(one.1[at]),
-        describe(other.1[at]),
-        at + 1
+        describe(first_log[mismatch]),
+        describe(second_log[mismatch]),
+        mismatch + 1
     );
     Some((LOG_MATCHING, detail))
 }
@@ -118,52 +138,57 @@ mod tests {
         terms.iter().map(|term| EntrySummary { term: *term, command: 0 }).collect()
     }
 
-    fn past(terms: &[u8]) -> History {
+    fn history(terms: &[u8]) -> History {
         History {
-            led: 0,
+            terms_with_leader: 0,
             committed: log(terms).into_iter().map(|entry| Committed { entry, in_term: entry.term }).collect(),
         }
     }
 
-    fn property(past: &mut History, log: &[EntrySummary], outcome: Outcome) -> Option<&'static str> {
-        past.add(NodeId(1), 3, log, &outcome).map(|(property, _)| property)
+    fn property(history: &mut History, log: &[EntrySummary], outcome: Outcome) -> Option<&'static str> {
+        history.add(NodeId(1), 3, log, &outcome).map(|(property, _)| property)
     }
 
     #[test]
     fn second_leader_in_term_violates_election_safety() {
-        let (mut past, elected) = (past(&[]), || Outcome { elected: Some(3), ..Outcome::default() });
-        assert_eq!(property(&mut past, &[], elected()), None);
-        assert_eq!(property(&mut past, &[], elected()), Some(ELECTION_SAFETY));
+        let mut history = history(&[]);
+        let elected = || Outcome { elected: Some(3), ..Outcome::default() };
+        assert_eq!(property(&mut history, &[], elected()), None);
+        assert_eq!(property(&mut history, &[], elected()), Some(ELECTION_SAFETY));
     }
 
     #[test]
     fn leader_completeness_covers_only_earlier_terms() {
-        for (log_of, found) in
+        for (terms, expected) in
             [(vec![1, 2, 3], None), (vec![1, 3], Some(LEADER_COMPLETENESS)), (vec![1], Some(LEADER_COMPLETENESS))]
         {
             let elected = Outcome { elected: Some(3), ..Outcome::default() };
-            assert_eq!(property(&mut past(&[1, 2]), &log(&log_of), elected), found, "{log_of:?}");
+            assert_eq!(property(&mut history(&[1, 2]), &log(&terms), elected), expected, "{terms:?}");
         }
         let elected = Outcome { elected: Some(2), ..Outcome::default() };
-        assert_eq!(property(&mut past(&[1, 2]), &log(&[1, 2]), elected), None);
+        assert_eq!(property(&mut history(&[1, 2]), &log(&[1, 2]), elected), None);
         let old = Outcome { elected: Some(2), ..Outcome::default() };
-        assert_eq!(property(&mut past(&[1, 2]), &log(&[1]), old), None, "an entry may commit later in the same term");
+        assert_eq!(
+            property(&mut history(&[1, 2]), &log(&[1]), old),
+            None,
+            "an entry may commit later in the same term"
+        );
     }
 
     #[test]
     fn conflicting_apply_violates_state_machine_safety() {
         let applied =
             |term| Outcome { applied: vec![(LogIndex(2), EntrySummary { term, command: 0 })], ..Outcome::default() };
-        assert_eq!(property(&mut past(&[1, 2]), &[], applied(2)), None);
-        assert_eq!(property(&mut past(&[1, 2]), &[], applied(3)), Some(STATE_MACHINE_SAFETY));
+        assert_eq!(property(&mut history(&[1, 2]), &[], applied(2)), None);
+        assert_eq!(property(&mut history(&[1, 2]), &[], applied(3)), Some(STATE_MACHINE_SAFETY));
     }
 
     #[test]
     fn divergent_prefix_violates_log_matching() {
-        let found = |a: &[u8], b: &[u8]| logs_match((NodeId(1), &log(a)), (NodeId(2), &log(b))).is_some();
-        assert!(!found(&[1, 1, 2], &[1, 1, 3]));
-        assert!(!found(&[1, 2], &[1, 2, 2]));
-        assert!(found(&[1, 1, 3], &[1, 2, 3]));
+        let is_violation = |a: &[u8], b: &[u8]| logs_match((NodeId(1), &log(a)), (NodeId(2), &log(b))).is_some();
+        assert!(!is_violation(&[1, 1, 2], &[1, 1, 3]));
+        assert!(!is_violation(&[1, 2], &[1, 2, 2]));
+        assert!(is_violation(&[1, 1, 3], &[1, 2, 3]));
         let same_term = [EntrySummary { term: 1, command: 1 }];
         assert!(logs_match((NodeId(1), &log(&[1])), (NodeId(2), &same_term)).is_some());
     }

@@ -15,25 +15,33 @@ use super::cluster::Model;
 use super::local::{EntrySummary, LocalState, NodeInput};
 use super::moves::Move;
 
+/// A message that one step sends to several nodes, all of which receive it or lose it.
+struct Broadcast {
+    message: u32,
+    is_in_flight: bool,
+    receivers: Vec<u8>,
+}
+
 /// Describes one step between two states.
-pub(super) fn step(model: &Model, before: &[u32], taken: Move, after: &[u32]) -> String {
-    let mut text = describe_input(model, before, taken);
-    let node = usize::from(taken.node);
-    let (was, is) = (model.local(before[node]), model.local(after[node]));
-    change(was, is, &mut text);
-    let mut told: Vec<(u32, bool, Vec<u8>)> = Vec::new();
-    for (to, message) in model.sent(before[node], taken.act) {
-        let arrived = after[model.link(node, usize::from(to))].contains(&message);
-        match told.iter_mut().find(|(known, fate, _)| (*known, *fate) == (message, arrived)) {
-            Some((_, _, receivers)) => receivers.push(to),
-            None => told.push((message, arrived, vec![to])),
+pub(super) fn step(model: &Model, before: &[u32], transition: Move, after: &[u32]) -> String {
+    let mut text = describe_input(model, before, transition);
+    let node = usize::from(transition.node);
+    append_changes(model.local(before[node]), model.local(after[node]), &mut text);
+
+    let mut broadcasts: Vec<Broadcast> = Vec::new();
+    for (to, message) in model.sent(before[node], transition.input) {
+        let is_in_flight = after[model.link(node, usize::from(to))].contains(&message);
+        match broadcasts.iter_mut().find(|other| other.message == message && other.is_in_flight == is_in_flight) {
+            Some(broadcast) => broadcast.receivers.push(to),
+            None => broadcasts.push(Broadcast { message, is_in_flight, receivers: vec![to] }),
         }
     }
-    for (message, arrived, to) in told {
-        let names: Vec<String> = to.iter().map(|to| format!("n{}", to + 1)).collect();
-        let fate = if arrived { "" } else { ", where it is lost" };
+    for Broadcast { message, is_in_flight, receivers } in broadcasts {
+        let names: Vec<String> = receivers.iter().map(|to| format!("n{}", to + 1)).collect();
+        let fate = if is_in_flight { "" } else { ", where it is lost" };
         append_message(&mut text, model, "sends", message, &format!("to {}{fate}", names.join(" and ")));
     }
+
     for to in (0..usize::from(model.bounds.nodes)).filter(|to| *to != node) {
         let link = model.link(node, to);
         for message in before[link.clone()].iter().filter(|message| !after[link.clone()].contains(message)) {
@@ -44,10 +52,11 @@ pub(super) fn step(model: &Model, before: &[u32], taken: Move, after: &[u32]) ->
 }
 
 /// Describes the final step, which violates a property.
-pub(super) fn last(model: &Model, before: &[u32], taken: Move) -> String {
-    let mut text = describe_input(model, before, taken);
-    if let Some(is) = model.reached(before[usize::from(taken.node)], taken.act) {
-        change(model.local(before[usize::from(taken.node)]), is, &mut text);
+pub(super) fn last(model: &Model, before: &[u32], transition: Move) -> String {
+    let mut text = describe_input(model, before, transition);
+    let local = before[usize::from(transition.node)];
+    if let Some(new) = model.reached(local, transition.input) {
+        append_changes(model.local(local), new, &mut text);
     }
     text
 }
@@ -59,19 +68,19 @@ fn append_message(text: &mut String, model: &Model, verb: &str, message: u32, re
     }
 }
 
-fn describe_input(model: &Model, before: &[u32], taken: Move) -> String {
-    let text = describe_first_input(model, before, taken);
-    match taken.act.cut_after() {
+fn describe_input(model: &Model, before: &[u32], transition: Move) -> String {
+    let text = describe_first_input(model, before, transition);
+    match transition.input.cut_after() {
         None => text,
         Some(0) => format!("{text}, and it crashes before the write reaches its disk"),
         Some(kept) => format!("{text}, and it crashes with {kept} of its writes on disk"),
     }
 }
 
-fn describe_first_input(model: &Model, before: &[u32], taken: Move) -> String {
-    let id = NodeId(u32::from(taken.node) + 1);
-    let pending = model.local(before[usize::from(taken.node)]).pending();
-    match model.input_of(taken.act) {
+fn describe_first_input(model: &Model, before: &[u32], transition: Move) -> String {
+    let id = NodeId(u32::from(transition.node) + 1);
+    let pending = model.local(before[usize::from(transition.node)]).pending();
+    match model.input_of(transition.input) {
         NodeInput::TimesOut => format!("{id}: its timer fires"),
         NodeInput::Command(number) => format!("{id}: command {number} arrives"),
         NodeInput::Syncs => format!("{id}: its disk finishes a write"),
@@ -85,22 +94,26 @@ fn describe_first_input(model: &Model, before: &[u32], taken: Move) -> String {
 }
 
 /// Appends the changes in a node's state to `text`.
-fn change(was: &LocalState, is: &LocalState, text: &mut String) {
-    let (before, now) = (was.raft.status(), is.raft.status());
-    if (before.role, before.term) != (now.role, now.term) {
-        let _ = write!(text, "; {} in {}", role(now.role), now.term);
+fn append_changes(old: &LocalState, new: &LocalState, text: &mut String) {
+    let old_status = old.raft.status();
+    let new_status = new.raft.status();
+    let has_new_term = old_status.term != new_status.term;
+    if has_new_term || old_status.role != new_status.role {
+        let _ = write!(text, "; {} in {}", role(new_status.role), new_status.term);
     }
-    if let Some(vote) = now.voted_for.filter(|_| (before.voted_for, before.term) != (now.voted_for, now.term)) {
+    if let Some(vote) = new_status.voted_for
+        && (has_new_term || old_status.voted_for != Some(vote))
+    {
         let _ = write!(text, "; votes for {vote}");
     }
-    if was.log() != is.log() {
-        let _ = write!(text, "; log [{}]", entries(is.raft.log().iter()));
+    if old.log() != new.log() {
+        let _ = write!(text, "; log [{}]", entries(new.raft.log().iter()));
     }
-    if was.image.log != is.image.log {
-        let _ = write!(text, "; on disk [{}]", entries(is.image.log.iter().map(|entry| entry.borrowed())));
+    if old.image.log != new.image.log {
+        let _ = write!(text, "; on disk [{}]", entries(new.image.log.iter().map(|entry| entry.borrowed())));
     }
-    if before.commit < now.commit {
-        let _ = write!(text, "; commit index {}", now.commit);
+    if old_status.commit < new_status.commit {
+        let _ = write!(text, "; commit index {}", new_status.commit);
     }
 }
 
@@ -129,8 +142,10 @@ fn brief(entry: EntrySummary) -> String {
 fn describe(message: &Message) -> String {
     match message {
         Message::RequestVote(request) => {
-            let (index, last) = (request.last_log_index, request.last_log_term);
-            format!("RequestVote({}, log ends at {index} with {last})", request.term)
+            format!(
+                "RequestVote({}, log ends at {} with {})",
+                request.term, request.last_log_index, request.last_log_term
+            )
         }
         Message::RequestVoteReply(reply) => {
             let response = if reply.vote_granted { "yes" } else { "no" };

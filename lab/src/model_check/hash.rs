@@ -8,17 +8,20 @@ use std::hash::{Hash, Hasher};
 
 /// A running hash of 128 bits.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Hash128(u64, u64);
+pub(super) struct Hash128 {
+    high: u64,
+    low: u64,
+}
 
 impl Hash128 {
     pub(super) fn new() -> Self {
-        Self(0x243F_6A88_85A3_08D3, 0x1319_8A2E_0370_7344)
+        Self { high: 0x243F_6A88_85A3_08D3, low: 0x1319_8A2E_0370_7344 }
     }
 
     #[inline]
     pub(super) fn word(&mut self, word: u64) {
-        self.0 = (self.0.rotate_left(23) ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        self.1 = (self.1.rotate_left(31) ^ word).wrapping_mul(0xD1B5_4A32_D192_ED03).wrapping_add(word);
+        self.high = (self.high.rotate_left(23) ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        self.low = (self.low.rotate_left(31) ^ word).wrapping_mul(0xD1B5_4A32_D192_ED03).wrapping_add(word);
     }
 
     /// Mixes in a 128-bit value.
@@ -33,7 +36,7 @@ impl Hash128 {
             let word = (word ^ (word >> 32)).wrapping_mul(0xD6E8_FEB8_6659_FD93);
             word ^ (word >> 29)
         };
-        u128::from(finish(self.0)) << 64 | u128::from(finish(self.1))
+        u128::from(finish(self.high)) << 64 | u128::from(finish(self.low))
     }
 
     /// The hash of one value.
@@ -101,8 +104,8 @@ impl HashIndex {
     /// The number of `key`, and whether it is new.
     pub(super) fn insert(&mut self, key: u128) -> (u32, bool) {
         let slot = self.slot(key);
-        if let Some(known) = self.slots[slot].checked_sub(1) {
-            return (known, false);
+        if let Some(number) = self.slots[slot].checked_sub(1) {
+            return (number, false);
         }
         let number = u32::try_from(self.keys.len()).expect("memory runs out before four billion states");
         self.slots[slot] = number + 1;

@@ -129,8 +129,15 @@ impl LocalState {
         let now = Now { mono, wall: WallTime(0) };
         // Valid bounds give valid settings, and checking them again in each state would be slow.
         let raft = Protocol::recover(config, node, &image, u64::from(node.0), now);
-        let (writes, waiting) = (VecDeque::new(), Vec::new());
-        Self { raft, image, writes, durable: 0, waiting, apply_requested: LogIndex::ZERO, mono }
+        Self {
+            raft,
+            image,
+            writes: VecDeque::new(),
+            durable: 0,
+            waiting: Vec::new(),
+            apply_requested: LogIndex::ZERO,
+            mono,
+        }
     }
 
     /// The number of pending writes.
@@ -143,10 +150,10 @@ impl LocalState {
         self.raft.log().iter().map(EntrySummary::of).collect()
     }
 
-    /// The node's state after the input `what`, and the outcome. A disk in lockstep finishes every write first; with a
+    /// The node's state after the input `input`, and the outcome. A disk in lockstep finishes every write first; with a
     /// `cut`, the node crashes after that many writes.
-    pub(super) fn after(&self, config: &Config<Switches>, what: &NodeInput, disk: DiskModel) -> (Self, Outcome) {
-        let (mut next, mut outcome) = self.handle(config, what);
+    pub(super) fn after(&self, config: &Config<Switches>, input: &NodeInput, disk: DiskModel) -> (Self, Outcome) {
+        let (mut next, mut outcome) = self.handle(config, input);
         let DiskModel::Lockstep { cut } = disk else { return (next, outcome) };
         while !next.writes.is_empty() {
             if cut == Some(outcome.syncs) {
@@ -158,18 +165,23 @@ impl LocalState {
         (next, outcome)
     }
 
-    fn handle(&self, config: &Config<Switches>, what: &NodeInput) -> (Self, Outcome) {
+    fn handle(&self, config: &Config<Switches>, input: &NodeInput) -> (Self, Outcome) {
         let mut next = self.clone();
         let mut outcome = Outcome::default();
-        match what {
+        match input {
             NodeInput::TimesOut => {
                 next.mono = next.raft.next_deadline().unwrap_or(next.mono).max(next.mono);
                 next.step(Input::DeadlineReached, &mut outcome);
             }
             NodeInput::Command(number) => {
-                let (client, number) = (ClientId(1), RequestNumber(u64::from(*number)));
-                let (class, tags, payload) = (DurabilityClass::Critical, Tags::new(), bytes::Bytes::new());
-                next.step(Input::Propose(vec![Proposal { client, number, class, tags, payload }]), &mut outcome);
+                let proposal = Proposal {
+                    client: ClientId(1),
+                    number: RequestNumber(u64::from(*number)),
+                    class: DurabilityClass::Critical,
+                    tags: Tags::new(),
+                    payload: bytes::Bytes::new(),
+                };
+                next.step(Input::Propose(vec![proposal]), &mut outcome);
             }
             NodeInput::Syncs => next.sync(&mut outcome),
             NodeInput::Crashes { kept } => {
@@ -199,24 +211,34 @@ impl LocalState {
         self.step(Input::Written(write.write_id), outcome);
     }
 
+    /// The node's term, if it is the leader.
+    fn leader_term(&self) -> Option<Term> {
+        if self.raft.role() == Role::Leader { Some(self.raft.current_term()) } else { None }
+    }
+
     /// Runs one protocol step. The state machine applies committed entries immediately.
     fn step(&mut self, input: Input<Message>, outcome: &mut Outcome) {
-        let led = (self.raft.role() == Role::Leader).then(|| self.raft.current_term());
-        let committed = self.raft.commit_index();
+        let old_leader_term = self.leader_term();
+        let old_commit = self.raft.commit_index();
         let mut out = Effects::new();
         self.raft.step(Now { mono: self.mono, wall: WallTime(0) }, input, &mut out);
         if let Err(invariant) = self.raft.check_invariants() {
             out.fatal(invariant);
         }
-        let leads = (self.raft.role() == Role::Leader).then(|| self.raft.current_term());
-        if leads.is_some() && leads != led {
-            outcome.elected = leads.map(|term| small(term.0));
+
+        let leader_term = self.leader_term();
+        let stays_leader = leader_term.is_some() && leader_term == old_leader_term;
+        if let Some(term) = leader_term {
+            if !stays_leader {
+                outcome.elected = Some(small(term.0));
+            }
+            for index in (old_commit.0 + 1..=self.raft.commit_index().0).map(LogIndex) {
+                if let Some(entry) = self.raft.log().get(index) {
+                    outcome.committed.push((index, EntrySummary::of(entry)));
+                }
+            }
         }
-        if leads.is_some() {
-            let new = (committed.0 + 1..=self.raft.commit_index().0).map(LogIndex);
-            let held = new.filter_map(|index| Some((index, EntrySummary::of(self.raft.log().get(index)?))));
-            outcome.committed.extend(held);
-        }
+
         let mut applied = None;
         for effect in out.drain() {
             match effect {
@@ -228,23 +250,21 @@ impl LocalState {
                     }
                 }
                 Effect::Write(write) => {
-                    if leads.is_some() && leads == led {
+                    if stays_leader {
                         outcome.overwrote = outcome.overwrote.or(write.truncate);
                     }
                     let log = self.raft.log();
-                    let (last_index, last_term) = (log.last_index(), log.last_term());
                     self.writes.push_back(PendingWrite {
                         write,
                         node_term: self.raft.current_term(),
-                        last_index,
-                        last_term,
+                        last_index: log.last_index(),
+                        last_term: log.last_term(),
                     });
                 }
                 Effect::Apply { from, through } => {
-                    let entries = self.image.entries(from, through);
-                    outcome
-                        .applied
-                        .extend(entries.iter().map(|entry| (entry.index, EntrySummary::of(entry.borrowed()))));
+                    for entry in self.image.entries(from, through) {
+                        outcome.applied.push((entry.index, EntrySummary::of(entry.borrowed())));
+                    }
                     self.apply_requested = through;
                     applied = Some(through);
                 }
@@ -277,7 +297,7 @@ impl LocalState {
 
     /// Hashes the node's projection after renaming the nodes. `names` holds each node's new name.
     pub(super) fn projection(&self, status: &NodeStatus, names: &[u8]) -> u128 {
-        let name = |node: NodeId| usize::try_from(node.0 - 1).ok().and_then(|at| names.get(at)).map_or(0, |n| n + 1);
+        let name = |node: NodeId| names.get(node.0 as usize - 1).map_or(0, |name| name + 1);
         let name_of = |node: Option<NodeId>| u64::from(node.map_or(0, name));
         let mut hash = Hash128::new();
         let numbers = [
@@ -294,30 +314,35 @@ impl LocalState {
             name_of(self.image.hard.voted_for),
             u64::from(self.image.format.is_some()),
         ];
-        numbers.into_iter().for_each(|number| hash.word(number));
+        for number in numbers {
+            hash.word(number);
+        }
+
         // One integer per node, indexed by its new name: votes and progress.
         let mut peers = [0; 5];
         for (node, granted) in &status.votes {
-            peers[usize::from(name(*node)) - 1] = 1 + u64::from(*granted);
+            peers[usize::from(name(*node)) - 1] = if *granted { 2 } else { 1 };
         }
         for peer in &status.progress {
             let word = (peer.next.0 << 16 | peer.matched.0) << 8 | u64::from(peer.probing) << 4 | 4;
             peers[usize::from(name(peer.node)) - 1] = word;
         }
-        peers.into_iter().for_each(|word| hash.word(word));
-        let entries = |hash: &mut Hash128, entries: &mut dyn Iterator<Item = EntrySummary>| {
-            entries.for_each(|entry| hash.word(1 << 32 | u64::from(entry.term) << 8 | u64::from(entry.command)));
-            hash.word(0);
-        };
-        entries(&mut hash, &mut self.raft.log().iter().map(EntrySummary::of));
-        entries(&mut hash, &mut self.image.log.iter().map(|entry| EntrySummary::of(entry.borrowed())));
+        for word in peers {
+            hash.word(word);
+        }
+
+        hash_entries(&mut hash, self.raft.log().iter());
+        hash_entries(&mut hash, self.image.log.iter().map(|entry| entry.borrowed()));
         for PendingWrite { write, node_term, last_index, last_term } in &self.writes {
             let hard = write.hard.as_ref().map_or(0, |hard| 1 + (hard.current_term.0 << 8 | name_of(hard.voted_for)));
             let truncate = write.truncate.map_or(0, |from| from.0);
-            [1, hard, truncate, node_term.0, last_index.0, last_term.0].into_iter().for_each(|word| hash.word(word));
-            entries(&mut hash, &mut write.append.iter().map(EntrySummary::of));
+            for word in [1, hard, truncate, node_term.0, last_index.0, last_term.0] {
+                hash.word(word);
+            }
+            hash_entries(&mut hash, write.append.iter());
         }
         hash.word(0);
+
         // Links are independent of each other, so only the order of messages to one node counts.
         let mut waiting: Vec<_> = self.waiting.iter().map(|waiting| (name(waiting.to), waiting)).collect();
         waiting.sort_by_key(|(to, _)| *to);
@@ -336,6 +361,14 @@ impl Outcome {
             self.broken = Some("writes leave no gap in the log");
         }
     }
+}
+
+/// Hashes a list of entries. Each word has a marker bit, so that none equals the 0 that ends the list.
+fn hash_entries<'a>(hash: &mut Hash128, entries: impl Iterator<Item = EntryRef<'a>>) {
+    for entry in entries.map(EntrySummary::of) {
+        hash.word(1 << 32 | u64::from(entry.term) << 8 | u64::from(entry.command));
+    }
+    hash.word(0);
 }
 
 /// Clears the round. Rounds serve leases and reads, which the search does not model.

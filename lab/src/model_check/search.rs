@@ -55,20 +55,21 @@ pub struct Counterexample {
 /// An exhaustive search.
 pub struct Search {
     model: Model,
-    seen: HashIndex,
+    visited: HashIndex,
     /// The first predecessor of each state.
     parents: Vec<u32>,
     /// The states of this level that are still to be explored, and their numbers.
     level: Vec<u32>,
     level_numbers: Vec<u32>,
-    at: usize,
+    /// The position in `level_numbers` of the next state to explore.
+    cursor: usize,
     /// The states of the next level.
-    deeper: Vec<u32>,
-    deeper_numbers: Vec<u32>,
-    next: Successors,
+    next_level: Vec<u32>,
+    next_level_numbers: Vec<u32>,
+    successors: Successors,
     depth: u64,
     transitions: u64,
-    found: Option<(u32, Move, Finding)>,
+    violation: Option<(u32, Move, Finding)>,
 }
 
 impl Search {
@@ -80,21 +81,21 @@ impl Search {
         bounds.validate()?;
         let mut model = Model::new(bounds);
         let first = model.first();
-        let mut seen = HashIndex::new();
-        seen.insert(model.key(&first));
+        let mut visited = HashIndex::new();
+        visited.insert(model.key(&first));
         Ok(Self {
             model,
-            seen,
+            visited,
             parents: vec![0],
             level: first,
             level_numbers: vec![0],
-            at: 0,
-            deeper: Vec::new(),
-            deeper_numbers: Vec::new(),
-            next: Successors::default(),
+            cursor: 0,
+            next_level: Vec::new(),
+            next_level_numbers: Vec::new(),
+            successors: Successors::default(),
             depth: 0,
             transitions: 0,
-            found: None,
+            violation: None,
         })
     }
 
@@ -107,46 +108,47 @@ impl Search {
     /// Explores `states` more states, stopping early if the search ends.
     pub fn advance(&mut self, states: u32) -> SearchStatus {
         for _ in 0..states {
-            if self.found.is_some() {
+            if self.violation.is_some() {
                 return SearchStatus::Violated;
             }
-            if self.at == self.level_numbers.len() && !self.descend() {
+            if self.cursor == self.level_numbers.len() && !self.descend() {
                 return SearchStatus::Exhausted;
             }
             self.explore_one();
         }
-        if self.found.is_some() { SearchStatus::Violated } else { SearchStatus::Running }
+        if self.violation.is_some() { SearchStatus::Violated } else { SearchStatus::Running }
     }
 
     /// Goes on to the next level. Returns whether it has any states.
     fn descend(&mut self) -> bool {
-        if self.deeper_numbers.is_empty() {
+        if self.next_level_numbers.is_empty() {
             return false;
         }
         self.depth += 1;
-        self.at = 0;
-        self.level = std::mem::take(&mut self.deeper);
-        self.level_numbers = std::mem::take(&mut self.deeper_numbers);
+        self.cursor = 0;
+        self.level = std::mem::take(&mut self.next_level);
+        self.level_numbers = std::mem::take(&mut self.next_level_numbers);
         true
     }
 
     fn explore_one(&mut self) {
-        let (width, number) = (self.model.width(), self.level_numbers[self.at]);
-        let state = &self.level[self.at * width..(self.at + 1) * width];
-        self.at += 1;
-        self.model.successors(state, &mut self.next);
-        self.transitions += self.next.moves.len() as u64;
-        if let Some((step, finding)) = self.next.broken.take() {
+        let width = self.model.width();
+        let number = self.level_numbers[self.cursor];
+        let state = &self.level[self.cursor * width..(self.cursor + 1) * width];
+        self.cursor += 1;
+        self.model.successors(state, &mut self.successors);
+        self.transitions += self.successors.moves.len() as u64;
+        if let Some((step, finding)) = self.successors.broken.take() {
             self.transitions += 1;
-            self.found = Some((number, step, finding));
+            self.violation = Some((number, step, finding));
             return;
         }
-        for next in self.next.states.chunks_exact(width) {
-            let (reached, new) = self.seen.insert(self.model.key(next));
-            if new {
+        for successor in self.successors.states.chunks_exact(width) {
+            let (successor_number, is_new) = self.visited.insert(self.model.key(successor));
+            if is_new {
                 self.parents.push(number);
-                self.deeper.extend_from_slice(next);
-                self.deeper_numbers.push(reached);
+                self.next_level.extend_from_slice(successor);
+                self.next_level_numbers.push(successor_number);
             }
         }
     }
@@ -158,16 +160,16 @@ impl Search {
         let words = self.parents.capacity()
             + self.level.capacity()
             + self.level_numbers.capacity()
-            + self.deeper.capacity()
-            + self.deeper_numbers.capacity();
+            + self.next_level.capacity()
+            + self.next_level_numbers.capacity();
         SearchStats {
-            states: self.seen.len() as u64,
+            states: self.visited.len() as u64,
             transitions: self.transitions,
             depth: self.depth,
-            waiting: (self.level_numbers.len() - self.at + self.deeper_numbers.len()) as u64,
+            waiting: (self.level_numbers.len() - self.cursor + self.next_level_numbers.len()) as u64,
             node_states,
             node_steps,
-            bytes: self.seen.bytes() + 4 * words as u64 + self.model.bytes(),
+            bytes: self.visited.bytes() + 4 * words as u64 + self.model.bytes(),
         }
     }
 
@@ -179,22 +181,24 @@ impl Search {
 
     /// The path to the violation, if one was found.
     pub fn counterexample(&mut self) -> Option<Counterexample> {
-        let (last, step, (property, detail)) = self.found.clone()?;
+        let (last, step, (property, detail)) = self.violation.clone()?;
         let mut keys = Vec::new();
-        let mut at = last;
-        while at != 0 {
-            keys.push(self.seen.key(at));
-            at = self.parents[at as usize];
+        let mut number = last;
+        while number != 0 {
+            keys.push(self.visited.key(number));
+            number = self.parents[number as usize];
         }
+
         let mut state = self.model.first();
-        let (mut steps, mut next) = (Vec::new(), Successors::default());
+        let mut steps = Vec::new();
+        let mut successors = Successors::default();
         for key in keys.into_iter().rev() {
-            self.model.successors(&state, &mut next);
+            self.model.successors(&state, &mut successors);
             let width = self.model.width();
             // The search expanded the first successor with this key, so take the same one.
-            let position = next.states.chunks_exact(width).position(|next| self.model.key(next) == key)?;
-            let after = next.states[position * width..(position + 1) * width].to_vec();
-            steps.push(describe::step(&self.model, &state, next.moves[position], &after));
+            let position = successors.states.chunks_exact(width).position(|next| self.model.key(next) == key)?;
+            let after = successors.states[position * width..(position + 1) * width].to_vec();
+            steps.push(describe::step(&self.model, &state, successors.moves[position], &after));
             state = after;
         }
         steps.push(describe::last(&self.model, &state, step));

@@ -18,13 +18,13 @@ fn finish(search: &mut Search) -> SearchStatus {
     loop {
         match search.advance(10_000) {
             SearchStatus::Running => {}
-            standing => return standing,
+            status => return status,
         }
     }
 }
 
 /// Bounds that take seconds to exhaust.
-fn small_worlds() -> [Bounds; 4] {
+fn small_bounds() -> [Bounds; 4] {
     let small = Bounds { terms: 1, commands: 0, ..Bounds::default() };
     [
         Bounds { terms: 2, ..small.clone() },
@@ -35,7 +35,7 @@ fn small_worlds() -> [Bounds; 4] {
 }
 
 /// For each disabled rule: the smallest bounds that expose it, the violated property, and the number of steps.
-fn broken_worlds() -> [(Bounds, &'static str, usize); 10] {
+fn violating_bounds() -> [(Bounds, &'static str, usize); 10] {
     let small = |rule| Bounds { terms: 1, commands: 0, rules_off: vec![rule], ..Bounds::default() };
     let two = |rule| Bounds { terms: 2, commands: 1, ..small(rule) };
     let lost = Bounds { crashes: 1, lost_stores: 1, ..small(Rule::LostStoreDoesNotVote) };
@@ -55,22 +55,26 @@ fn broken_worlds() -> [(Bounds, &'static str, usize); 10] {
 
 #[test]
 fn search_finds_no_violation_with_all_rules() {
-    for bounds in small_worlds() {
+    for bounds in small_bounds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
         assert_eq!(finish(&mut search), SearchStatus::Exhausted, "{bounds:?}: {:?}", search.counterexample());
-        let figures = search.stats();
-        assert!(figures.states > 1_000 && figures.waiting == 0, "{bounds:?}: {figures:?}");
+        let stats = search.stats();
+        assert!(stats.states > 1_000 && stats.waiting == 0, "{bounds:?}: {stats:?}");
         assert_eq!(search.counterexample(), None);
     }
 }
 
 #[test]
 fn disabled_rule_yields_shortest_counterexample() {
-    for (bounds, property, steps) in broken_worlds() {
+    for (bounds, property, steps) in violating_bounds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
         assert_eq!(finish(&mut search), SearchStatus::Violated, "{bounds:?}");
-        let found = search.counterexample().expect("a violation has a counterexample");
-        assert_eq!((found.property, found.steps.len()), (property, steps), "{bounds:?}: {found:#?}");
+        let counterexample = search.counterexample().expect("a violation has a counterexample");
+        assert_eq!(
+            (counterexample.property, counterexample.steps.len()),
+            (property, steps),
+            "{bounds:?}: {counterexample:#?}"
+        );
     }
 }
 
@@ -80,19 +84,23 @@ fn figure_8_is_found_within_four_terms() {
     let rules_off = vec![Rule::CommitOwnTermOnly];
     let mut search = Search::new(Bounds { terms: 4, commands: 0, rules_off, ..Bounds::default() }).expect("valid");
     assert_eq!(finish(&mut search), SearchStatus::Violated);
-    let found = search.counterexample().expect("a violation has a counterexample");
-    assert_eq!((found.property, found.steps.len()), (LEADER_COMPLETENESS, 18), "{found:#?}");
+    let counterexample = search.counterexample().expect("a violation has a counterexample");
+    assert_eq!((counterexample.property, counterexample.steps.len()), (LEADER_COMPLETENESS, 18), "{counterexample:#?}");
 }
 
 /// Dropping idle messages neither hides a violation nor lengthens the path to it.
 #[test]
 fn idle_message_reduction_preserves_results() {
-    for (bounds, property, steps) in broken_worlds() {
+    for (bounds, property, steps) in violating_bounds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
         search.keep_idle_messages();
         assert_eq!(finish(&mut search), SearchStatus::Violated, "{bounds:?}");
-        let found = search.counterexample().expect("a violation has a counterexample");
-        assert_eq!((found.property, found.steps.len()), (property, steps), "{bounds:?}: {found:#?}");
+        let counterexample = search.counterexample().expect("a violation has a counterexample");
+        assert_eq!(
+            (counterexample.property, counterexample.steps.len()),
+            (property, steps),
+            "{bounds:?}: {counterexample:#?}"
+        );
     }
     let mut search = Search::new(Bounds { terms: 1, crashes: 1, ..Bounds::default() }).expect("valid bounds");
     search.keep_idle_messages();
@@ -105,7 +113,7 @@ fn equal_keys_have_equal_successors() {
     let bounds = Bounds { terms: 3, commands: 1, crashes: 1, pending: 2, in_flight: 2, ..Bounds::default() };
     let mut model = Model::new(bounds);
     let width = model.width();
-    let futures = |model: &mut Model, state: &[u32]| {
+    let successors_of = |model: &mut Model, state: &[u32]| {
         let mut next = Successors::default();
         model.successors(state, &mut next);
         let keys: Vec<u128> = next.states.chunks_exact(width).map(|state| model.key(state)).collect();
@@ -114,10 +122,11 @@ fn equal_keys_have_equal_successors() {
     let mut renamed = 0;
     for seed in 0..150 {
         let mut rng = Rng::new(seed, 3);
-        let mut one = model.first();
-        let mut other = one.clone();
+        let mut first = model.first();
+        let mut second = first.clone();
         for _ in 0..40 {
-            let ((states, keys), (others, other_keys)) = (futures(&mut model, &one), futures(&mut model, &other));
+            let (states, keys) = successors_of(&mut model, &first);
+            let (others, other_keys) = successors_of(&mut model, &second);
             let sorted = |mut keys: Vec<u128>| {
                 keys.sort_unstable();
                 keys
@@ -127,10 +136,12 @@ fn equal_keys_have_equal_successors() {
                 break; // All terms are used up and nothing is in flight.
             }
             let chosen = rng.below(keys.len() as u64) as usize;
-            let alike = other_keys.iter().rposition(|key| *key == keys[chosen]).expect("the keys are the same");
-            one = states[chosen * width..(chosen + 1) * width].to_vec();
-            other = others[alike * width..(alike + 1) * width].to_vec();
-            renamed += u32::from(one != other);
+            let equivalent = other_keys.iter().rposition(|key| *key == keys[chosen]).expect("the keys are the same");
+            first = states[chosen * width..(chosen + 1) * width].to_vec();
+            second = others[equivalent * width..(equivalent + 1) * width].to_vec();
+            if first != second {
+                renamed += 1;
+            }
         }
     }
     assert!(renamed > 1_000, "only {renamed} pairs were different");
@@ -143,15 +154,15 @@ fn equal_projections_behave_identically() {
     let config = Bounds { terms: 3, ..Bounds::default() }.config();
     let names = [0, 1, 2];
     let key = |local: &LocalState| local.projection(&local.raft.status().map(Into::into), &names);
-    let mut known: BTreeMap<u128, LocalState> = BTreeMap::new();
+    let mut visited: BTreeMap<u128, LocalState> = BTreeMap::new();
     let mut messages: [Vec<Message>; 3] = Default::default();
     let mut queue: Vec<LocalState> = (1..=3).map(|node| LocalState::fresh(&config, NodeId(node))).collect();
     let mut compared = 0;
     let mut rng = Rng::new(1, 9);
-    while known.len() < 2_500 && !queue.is_empty() {
+    while visited.len() < 2_500 && !queue.is_empty() {
         let local = queue.swap_remove(rng.below(queue.len() as u64) as usize);
-        for happening in happenings(&local, &messages, &mut rng) {
-            let (next, outcome) = local.after(&config, &happening, DiskModel::Overlapping);
+        for input in sample_inputs(&local, &messages, &mut rng) {
+            let (next, outcome) = local.after(&config, &input, DiskModel::Overlapping);
             for (to, message) in &outcome.sends {
                 let inbox = &mut messages[to.0 as usize - 1];
                 if inbox.len() < 400 && !inbox.contains(message) {
@@ -161,21 +172,21 @@ fn equal_projections_behave_identically() {
             if outcome.broken.is_some() {
                 continue; // Messages come in any order and from any term, so some inputs are impossible.
             }
-            match known.get(&key(&next)) {
+            match visited.get(&key(&next)) {
                 None => {
-                    known.insert(key(&next), next.clone());
+                    visited.insert(key(&next), next.clone());
                     queue.push(next);
                 }
-                Some(alike) => {
-                    for then in happenings(&next, &messages, &mut rng) {
+                Some(equivalent) => {
+                    for next_input in sample_inputs(&next, &messages, &mut rng) {
                         let after = |local: &LocalState| {
                             let (after, mut outcome): (LocalState, Outcome) =
-                                local.after(&config, &then, DiskModel::Overlapping);
+                                local.after(&config, &next_input, DiskModel::Overlapping);
                             // Links are independent of each other.
                             outcome.sends.sort_by_key(|(to, _)| *to);
                             (key(&after), outcome)
                         };
-                        assert_eq!(after(&next), after(alike), "{then:?}\n{next:#?}\n{alike:#?}");
+                        assert_eq!(after(&next), after(equivalent), "{next_input:?}\n{next:#?}\n{equivalent:#?}");
                         compared += 1;
                     }
                 }
@@ -186,28 +197,28 @@ fn equal_projections_behave_identically() {
 }
 
 /// A sample of a node's possible inputs, within three terms and two commands.
-fn happenings(local: &LocalState, messages: &[Vec<Message>; 3], rng: &mut Rng) -> Vec<NodeInput> {
+fn sample_inputs(local: &LocalState, messages: &[Vec<Message>; 3], rng: &mut Rng) -> Vec<NodeInput> {
     let node = local.raft.id();
-    let leads = local.raft.role() == Role::Leader;
-    let mut list = vec![NodeInput::Crashes { kept: rng.below(u64::from(local.pending()) + 1) as u8 }];
+    let is_leader = local.raft.role() == Role::Leader;
+    let mut inputs = vec![NodeInput::Crashes { kept: rng.below(u64::from(local.pending()) + 1) as u8 }];
     if local.pending() > 0 {
-        list.push(NodeInput::Syncs);
+        inputs.push(NodeInput::Syncs);
     }
     if local.pending() < 3 {
-        if leads || local.raft.current_term().0 < 3 {
-            list.push(NodeInput::TimesOut);
+        if is_leader || local.raft.current_term().0 < 3 {
+            inputs.push(NodeInput::TimesOut);
         }
-        if leads && local.log().len() < 4 {
-            list.push(NodeInput::Command(1 + rng.below(2) as u8));
+        if is_leader && local.log().len() < 4 {
+            inputs.push(NodeInput::Command(1 + rng.below(2) as u8));
         }
         let inbox = &messages[node.0 as usize - 1];
         for _ in 0..inbox.len().min(6) {
             let message = inbox[rng.below(inbox.len() as u64) as usize].clone();
             let from = NodeId((node.0 + rng.below(2) as u32) % 3 + 1);
-            list.push(NodeInput::Receives { from, message });
+            inputs.push(NodeInput::Receives { from, message });
         }
     }
-    list
+    inputs
 }
 
 #[test]
@@ -215,8 +226,11 @@ fn counterexample_describes_steps_as_text() {
     let bounds = Bounds { terms: 1, commands: 0, rules_off: vec![Rule::MajorityQuorum], ..Bounds::default() };
     let mut search = Search::new(bounds).expect("valid bounds");
     finish(&mut search);
-    let found = search.counterexample().expect("two leaders");
-    assert_eq!(found.detail, "n2 is elected in t1, which already had a leader");
-    assert!(found.steps[0].starts_with("n1: its timer fires; leader in t1; votes for n1; log [t1]"), "{found:#?}");
-    assert!(!found.property.contains(OWN_INVARIANT));
+    let counterexample = search.counterexample().expect("two leaders");
+    assert_eq!(counterexample.detail, "n2 is elected in t1, which already had a leader");
+    assert!(
+        counterexample.steps[0].starts_with("n1: its timer fires; leader in t1; votes for n1; log [t1]"),
+        "{counterexample:#?}"
+    );
+    assert!(!counterexample.property.contains(OWN_INVARIANT));
 }

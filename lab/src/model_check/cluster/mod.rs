@@ -26,11 +26,29 @@ use super::bounds::Bounds;
 use super::check::{Committed, Finding, History};
 use super::hash::{Hash128, HashIndex};
 use super::local::{DiskModel, EntrySummary, LocalState, NodeInput, Outcome, small};
-use super::moves::{Move, PackedInput};
+use super::moves::{Move, PackedInput, kind};
 use reduction::{permutation_index, permutations};
 
 /// The maximum number of crash points tried among the writes of one step.
 const MAX_CUTS: u8 = 6;
+
+/// A renaming of the nodes, which are numbered from 0.
+struct Permutation {
+    /// The new number of each node.
+    names: Vec<u8>,
+    /// The inverse of `names`: the nodes in their new order.
+    order: Vec<u8>,
+}
+
+impl Permutation {
+    fn new(names: Vec<u8>) -> Self {
+        let mut order = names.clone();
+        for (name, node) in names.iter().zip(0..) {
+            order[usize::from(*name)] = node;
+        }
+        Self { names, order }
+    }
+}
 
 /// Cached facts about a node's state.
 struct NodeSummary {
@@ -40,9 +58,9 @@ struct NodeSummary {
     class: u128,
     log: Box<[EntrySummary]>,
     term: u8,
-    leads: bool,
-    campaigns: bool,
-    waits: bool,
+    is_leader: bool,
+    is_candidate: bool,
+    has_deadline: bool,
     pending: u8,
     /// The term on disk. It decreases only if the disk is lost.
     durable_term: u8,
@@ -56,7 +74,7 @@ struct CachedOutcome {
     /// The messages sent, as pairs of receiver and interned message.
     sends: Box<[(u8, u32)]>,
     /// The outcome, if it matters to a property.
-    marks: Option<Box<Outcome>>,
+    checked_outcome: Option<Box<Outcome>>,
     /// The number of writes that a crash may interrupt.
     syncs: u8,
 }
@@ -75,8 +93,8 @@ pub(super) struct Successors {
 pub(super) struct Model {
     pub(super) bounds: Bounds,
     config: Config<Switches>,
-    /// All permutations of the nodes, each with its inverse.
-    permutations: Vec<(Vec<u8>, Vec<u8>)>,
+    /// All permutations of the nodes.
+    permutations: Vec<Permutation>,
     /// The number of each permutation, indexed by its inverse.
     permutation_of: Vec<u8>,
     /// The node states. `summaries` has their summaries.
@@ -98,24 +116,24 @@ pub(super) struct Model {
 
 impl Model {
     pub(super) fn new(bounds: Bounds) -> Self {
-        let inverse = |names: &Vec<u8>| {
-            let mut inverse = names.clone();
-            (0..bounds.nodes).for_each(|node| inverse[usize::from(names[usize::from(node)])] = node);
-            inverse
-        };
-        let no_past: Vec<Committed> = Vec::new();
-        let mut past_index = HashIndex::new();
-        past_index.insert(Hash128::of(&no_past));
-        let orders: Vec<_> =
-            permutations(bounds.nodes).into_iter().map(|names| (names.clone(), inverse(&names))).collect();
-        let mut order_of = vec![0; 5_usize.pow(u32::from(bounds.nodes))];
-        for ((_, who), number) in orders.iter().zip(0..) {
-            order_of[permutation_index(who)] = number;
+        let mut history_index = HashIndex::new();
+        history_index.insert(Hash128::of(&Vec::<Committed>::new()));
+
+        let permutations: Vec<_> = permutations(bounds.nodes).into_iter().map(Permutation::new).collect();
+        let mut permutation_of = vec![0; 5_usize.pow(u32::from(bounds.nodes))];
+        for (permutation, number) in permutations.iter().zip(0..) {
+            permutation_of[permutation_index(&permutation.order)] = number;
         }
+
+        let is_on = |rule: Rule| !bounds.rules_off.contains(&rule);
+        let votes_are_final = is_on(Rule::OneVotePerTerm) && is_on(Rule::VoteKeptWithinTerm);
+        // A node that loses its store can return to an earlier term. Without a check of terms, stale messages have
+        // effects.
+        let keeps_idle = bounds.lost_stores > 0 || !is_on(Rule::RejectStaleLeader) || !is_on(Rule::IgnoreStaleReplies);
         Self {
             config: bounds.config(),
-            permutations: orders,
-            permutation_of: order_of,
+            permutations,
+            permutation_of,
             locals: Vec::new(),
             summaries: Vec::new(),
             local_index: HashIndex::new(),
@@ -124,16 +142,10 @@ impl Model {
             outcomes: Vec::new(),
             outcome_index: HashIndex::new(),
             histories: vec![Arc::default()],
-            history_index: past_index,
+            history_index,
             scratch: Vec::new(),
-            votes_are_final: ![Rule::OneVotePerTerm, Rule::VoteKeptWithinTerm]
-                .iter()
-                .any(|rule| bounds.rules_off.contains(rule)),
-            // A node that loses its store can return to an earlier term. Without a check of terms, stale messages
-            // have effects.
-            keeps_idle: bounds.lost_stores > 0
-                || bounds.rules_off.contains(&Rule::RejectStaleLeader)
-                || bounds.rules_off.contains(&Rule::IgnoreStaleReplies),
+            votes_are_final,
+            keeps_idle,
             bounds,
         }
     }
@@ -149,10 +161,11 @@ impl Model {
 
     /// The slots for messages from one node to another.
     pub(super) fn link(&self, from: usize, to: usize) -> core::ops::Range<usize> {
-        let each = usize::from(self.bounds.in_flight);
-        let link = from * (self.nodes() - 1) + if to > from { to - 1 } else { to };
-        let start = self.nodes() + link * each;
-        start..start + each
+        let capacity = usize::from(self.bounds.in_flight);
+        // A node has no link to itself.
+        let peer = if to > from { to - 1 } else { to };
+        let start = self.nodes() + (from * (self.nodes() - 1) + peer) * capacity;
+        start..start + capacity
     }
 
     /// The initial state.
@@ -175,19 +188,20 @@ impl Model {
 
     fn intern(&mut self, local: LocalState) -> u32 {
         let status = local.raft.status().map(Into::into);
-        let hashes: Box<[u128]> = self.permutations.iter().map(|(names, _)| local.projection(&status, names)).collect();
+        let hashes: Box<[u128]> =
+            self.permutations.iter().map(|permutation| local.projection(&status, &permutation.names)).collect();
         // The first permutation is the identity.
-        let (number, new) = self.local_index.insert(hashes[0]);
-        if new {
+        let (number, is_new) = self.local_index.insert(hashes[0]);
+        if is_new {
             let class = hashes.iter().copied().min().unwrap_or_default();
             self.summaries.push(NodeSummary {
                 hashes,
                 class,
                 log: local.log().into(),
                 term: small(status.term.0),
-                leads: status.role == Role::Leader,
-                campaigns: status.role == Role::Candidate,
-                waits: local.raft.next_deadline().is_some(),
+                is_leader: status.role == Role::Leader,
+                is_candidate: status.role == Role::Candidate,
+                has_deadline: local.raft.next_deadline().is_some(),
                 pending: local.pending(),
                 durable_term: small(local.image.hard.current_term.0),
                 durable_vote: local.image.hard.voted_for.map_or(0, |node| small(u64::from(node.0))),
@@ -199,60 +213,61 @@ impl Model {
 
     /// Interns a message. IDs start at 1, because 0 marks an empty slot.
     fn intern_message(&mut self, message: Message) -> u32 {
-        let (number, new) = self.message_index.insert(Hash128::of(&message));
-        if new {
+        let (number, is_new) = self.message_index.insert(Hash128::of(&message));
+        if is_new {
             self.messages.push(message);
         }
         number + 1
     }
 
-    pub(super) fn input_of(&self, act: PackedInput) -> NodeInput {
-        let value = act.0 >> 9;
-        match act.kind() {
-            0 => NodeInput::TimesOut,
-            1 => NodeInput::Syncs,
-            2 => NodeInput::LosesStore,
-            3 => NodeInput::Command(small(u64::from(value))),
-            4 => NodeInput::Crashes { kept: small(u64::from(value)) },
+    pub(super) fn input_of(&self, input: PackedInput) -> NodeInput {
+        let argument = input.argument();
+        match input.kind() {
+            kind::TIMES_OUT => NodeInput::TimesOut,
+            kind::SYNCS => NodeInput::Syncs,
+            kind::LOSES_STORE => NodeInput::LosesStore,
+            kind::COMMAND => NodeInput::Command(small(u64::from(argument))),
+            kind::CRASHES => NodeInput::Crashes { kept: small(u64::from(argument)) },
             _ => {
-                let message = self.message(value).expect("only stored messages are delivered").clone();
-                NodeInput::Receives { from: NodeId((act.0 >> 3 & 7) + 1), message }
+                let message = self.message(argument).expect("only stored messages are delivered").clone();
+                NodeInput::Receives { from: NodeId(input.sender() + 1), message }
             }
         }
     }
 
-    fn cached_outcome(&self, local: u32, act: PackedInput) -> Option<&CachedOutcome> {
-        self.outcomes.get(self.outcome_index.find(outcome_key(local, act))? as usize)
+    fn cached_outcome(&self, local: u32, input: PackedInput) -> Option<&CachedOutcome> {
+        self.outcomes.get(self.outcome_index.find(outcome_key(local, input))? as usize)
     }
 
-    /// The messages that a node in this state sends on `act`, if that was explored.
-    pub(super) fn sent(&self, local: u32, act: PackedInput) -> impl Iterator<Item = (u8, u32)> {
-        self.cached_outcome(local, act).into_iter().flat_map(|known| known.sends.iter().copied())
+    /// The messages that a node in this state sends on `input`, if that was explored.
+    pub(super) fn sent(&self, local: u32, input: PackedInput) -> impl Iterator<Item = (u8, u32)> {
+        self.cached_outcome(local, input).into_iter().flat_map(|outcome| outcome.sends.iter().copied())
     }
 
-    /// The node's state after `act`, if that was explored.
-    pub(super) fn reached(&self, local: u32, act: PackedInput) -> Option<&LocalState> {
-        self.cached_outcome(local, act).map(|known| self.local(known.next))
+    /// The node's state after `input`, if that was explored.
+    pub(super) fn reached(&self, local: u32, input: PackedInput) -> Option<&LocalState> {
+        self.cached_outcome(local, input).map(|outcome| self.local(outcome.next))
     }
 
-    /// Returns the index of the cached outcome of `act` in node state `local`, computing it on first use.
-    fn outcome(&mut self, local: u32, act: PackedInput) -> usize {
-        let (number, new) = self.outcome_index.insert(outcome_key(local, act));
-        if new {
-            let happening = self.input_of(act);
+    /// Returns the index of the cached outcome of `input` in node state `local`, computing it on first use.
+    fn outcome(&mut self, local: u32, input: PackedInput) -> usize {
+        let (number, is_new) = self.outcome_index.insert(outcome_key(local, input));
+        if is_new {
+            let node_input = self.input_of(input);
             let disk = match self.bounds.pending {
-                0 => DiskModel::Lockstep { cut: act.cut_after() },
+                0 => DiskModel::Lockstep { cut: input.cut_after() },
                 _ => DiskModel::Overlapping,
             };
-            let (next, mut outcome) = self.locals[local as usize].after(&self.config, &happening, disk);
+            let (next, mut outcome) = self.locals[local as usize].after(&self.config, &node_input, disk);
             let syncs = std::mem::take(&mut outcome.syncs).min(MAX_CUTS);
-            let sends = std::mem::take(&mut outcome.sends);
-            let sends =
-                sends.into_iter().map(|(to, message)| (small(u64::from(to.0)) - 1, self.intern_message(message)));
-            let sends = sends.collect();
+            let mut sends = Vec::new();
+            for (to, message) in std::mem::take(&mut outcome.sends) {
+                sends.push((small(u64::from(to.0)) - 1, self.intern_message(message)));
+            }
+            let sends = sends.into_boxed_slice();
             let next = self.intern(next);
-            let marks = (outcome != Outcome::default()).then(|| Box::new(outcome));
-            self.outcomes.push(CachedOutcome { next, sends, marks, syncs });
+            let checked_outcome = if outcome == Outcome::default() { None } else { Some(Box::new(outcome)) };
+            self.outcomes.push(CachedOutcome { next, sends, checked_outcome, syncs });
         }
         number as usize
     }
@@ -265,17 +280,17 @@ impl Model {
     /// The approximate memory use, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         // The measured size of one node state with its log, disk and hashes.
-        const LOCAL: u64 = 2_500;
-        const OUTCOME: u64 = 80;
-        self.locals.len() as u64 * (LOCAL + self.permutations.len() as u64 * 16)
-            + self.outcomes.len() as u64 * OUTCOME
+        const LOCAL_STATE_BYTES: u64 = 2_500;
+        const OUTCOME_BYTES: u64 = 80;
+        self.locals.len() as u64 * (LOCAL_STATE_BYTES + self.permutations.len() as u64 * 16)
+            + self.outcomes.len() as u64 * OUTCOME_BYTES
             + self.local_index.bytes()
             + self.outcome_index.bytes()
     }
 }
 
-fn outcome_key(local: u32, act: PackedInput) -> u128 {
+fn outcome_key(local: u32, input: PackedInput) -> u128 {
     let mut key = Hash128::new();
-    key.word(u64::from(local) << 32 | u64::from(act.0));
+    key.word(u64::from(local) << 32 | u64::from(input.0));
     key.value()
 }

@@ -12,26 +12,27 @@ use crate::model_check::local::small;
 
 impl NodeSummary {
     /// Whether the node is permanently done with `term`: its durable term is higher, or equal and the node no longer
-    /// `uses` the message. A node never returns to a role that it has left in a durable term.
-    fn has_left(&self, term: u8, uses: bool) -> bool {
-        self.durable_term > term || self.durable_term == term && (!uses || self.term > term)
+    /// needs the message. A node never returns to a role that it has left in a durable term.
+    fn has_left(&self, term: u8, needs_message: bool) -> bool {
+        self.durable_term > term || (self.durable_term == term && (!needs_message || self.term > term))
     }
 }
 
 /// All permutations of `0..count`.
 pub(super) fn permutations(count: u8) -> Vec<Vec<u8>> {
-    let mut all = vec![Vec::new()];
+    let mut orders: Vec<Vec<u8>> = vec![Vec::new()];
     for name in 0..count {
-        let wider = |order: Vec<u8>| {
-            (0..=order.len()).rev().map(move |at| {
-                let mut order = order.clone();
-                order.insert(at, name);
-                order
-            })
-        };
-        all = all.into_iter().flat_map(wider).collect();
+        let mut longer_orders = Vec::new();
+        for order in &orders {
+            for position in (0..=order.len()).rev() {
+                let mut longer = order.clone();
+                longer.insert(position, name);
+                longer_orders.push(longer);
+            }
+        }
+        orders = longer_orders;
     }
-    all
+    orders
 }
 
 impl Model {
@@ -42,28 +43,30 @@ impl Model {
         if self.keeps_idle {
             return false;
         }
-        let (sender, receiver) = (&self.summaries[state[from] as usize], &self.summaries[state[to] as usize]);
+        let sender = &self.summaries[state[from] as usize];
+        let receiver = &self.summaries[state[to] as usize];
         match self.message(message) {
             // The candidate can no longer use a response, or the receiver voted for another node.
             Some(Message::RequestVote(request)) => {
                 let term = small(request.term.0);
-                let voted =
-                    receiver.durable_term == term && ![0, small(from as u64) + 1].contains(&receiver.durable_vote);
+                let has_other_vote = receiver.durable_vote != 0 && receiver.durable_vote != small(from as u64) + 1;
+                let has_voted_for_other = receiver.durable_term == term && has_other_vote;
                 receiver.durable_term > term
-                    || sender.has_left(term, sender.campaigns)
-                    || (self.votes_are_final && voted)
+                    || sender.has_left(term, sender.is_candidate)
+                    || (self.votes_are_final && has_voted_for_other)
             }
             Some(Message::RequestVoteReply(reply)) => {
                 let term = small(reply.term.0);
-                receiver.has_left(term, receiver.campaigns && reply.vote_granted)
+                receiver.has_left(term, receiver.is_candidate && reply.vote_granted)
             }
             Some(Message::AppendEntries(append)) => receiver.durable_term > small(append.term.0),
             Some(Message::FeedEdge(feed)) => receiver.durable_term > small(feed.append.term.0),
             Some(Message::Relayed(relayed)) => receiver.durable_term > small(relayed.append.term.0),
             Some(Message::Relay(order)) => receiver.durable_term > small(order.append.term.0),
             Some(Message::AppendEntriesReply(reply)) => {
-                let asks = (receiver.leads || receiver.campaigns) && reply.outcome != AppendOutcome::StaleTerm;
-                receiver.has_left(small(reply.term.0), asks)
+                let needs_reply =
+                    (receiver.is_leader || receiver.is_candidate) && reply.outcome != AppendOutcome::StaleTerm;
+                receiver.has_left(small(reply.term.0), needs_reply)
             }
             Some(
                 Message::PreVote(_)
@@ -99,21 +102,25 @@ impl Model {
         let sorted = &mut sorted[..self.nodes()];
         small_sort::sort(sorted, |a, b| class(*a) < class(*b));
         if sorted.windows(2).all(|pair| class(pair[0]) < class(pair[1])) {
-            let order = self.permutation_of[permutation_index(sorted)];
-            return self.hash_in_order(state, usize::from(order), sorted);
+            let permutation = self.permutation_of[permutation_index(sorted)];
+            return self.hash_in_order(state, usize::from(permutation), sorted);
         }
-        let orders = self.permutations.iter().enumerate();
-        let in_order = orders.filter(|(_, (_, who))| who.is_sorted_by_key(|node| class(*node)));
-        in_order.map(|(order, (_, who))| self.hash_in_order(state, order, who)).min().unwrap_or_default()
+        self.permutations
+            .iter()
+            .enumerate()
+            .filter(|(_, permutation)| permutation.order.is_sorted_by_key(|node| class(*node)))
+            .map(|(number, permutation)| self.hash_in_order(state, number, &permutation.order))
+            .min()
+            .unwrap_or_default()
     }
 
-    fn hash_in_order(&self, state: &[u32], order: usize, who: &[u8]) -> u128 {
+    fn hash_in_order(&self, state: &[u32], permutation: usize, order: &[u8]) -> u128 {
         let mut hash = Hash128::new();
-        for node in who {
-            hash.wide(self.summaries[state[usize::from(*node)] as usize].hashes[order]);
+        for node in order {
+            hash.wide(self.summaries[state[usize::from(*node)] as usize].hashes[permutation]);
         }
-        for from in who {
-            for to in who.iter().filter(|to| *to != from) {
+        for from in order {
+            for to in order.iter().filter(|to| *to != from) {
                 for slot in self.link(usize::from(*from), usize::from(*to)) {
                     hash.word(u64::from(state[slot]));
                 }
@@ -125,6 +132,6 @@ impl Model {
 }
 
 /// The table index of a permutation, obtained by reading its elements as base-5 digits.
-pub(super) fn permutation_index(who: &[u8]) -> usize {
-    who.iter().fold(0, |index, node| index * 5 + usize::from(*node))
+pub(super) fn permutation_index(order: &[u8]) -> usize {
+    order.iter().fold(0, |index, node| index * 5 + usize::from(*node))
 }

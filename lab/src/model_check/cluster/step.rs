@@ -17,40 +17,49 @@ impl Model {
     pub(in crate::model_check) fn successors(&mut self, state: &[u32], out: &mut Successors) {
         out.states.clear();
         out.moves.clear();
-        let used = BoundUsage::of(state[state.len() - 1]);
+        let usage = BoundUsage::of(state[state.len() - 1]);
         for node in 0..self.bounds.nodes {
-            let NodeSummary { leads, waits, pending, term, .. } = self.summaries[state[usize::from(node)] as usize];
-            let stalls = self.bounds.pending > 0 && pending >= self.bounds.pending;
+            let NodeSummary { is_leader, has_deadline, pending, term, .. } =
+                self.summaries[state[usize::from(node)] as usize];
+            let is_stalled = self.bounds.pending > 0 && pending >= self.bounds.pending;
             if pending > 0 {
-                self.expand(state, Move { node, act: PackedInput::SYNCS, slot: None }, out);
+                self.expand(state, Move { node, input: PackedInput::SYNCS, slot: None }, out);
             }
-            if !stalls && waits && (leads || term < self.bounds.terms) {
-                self.expand(state, Move { node, act: PackedInput::TIMES_OUT, slot: None }, out);
+            let may_time_out = has_deadline && (is_leader || term < self.bounds.terms);
+            if !is_stalled && may_time_out {
+                self.expand(state, Move { node, input: PackedInput::TIMES_OUT, slot: None }, out);
             }
         }
         for node in 0..self.bounds.nodes {
-            let NodeSummary { leads, pending, .. } = self.summaries[state[usize::from(node)] as usize];
-            let stalls = self.bounds.pending > 0 && pending >= self.bounds.pending;
-            if leads && !stalls && used.commands < self.bounds.commands {
-                self.expand(state, Move { node, act: PackedInput::command(used.commands + 1), slot: None }, out);
+            let NodeSummary { is_leader, pending, .. } = self.summaries[state[usize::from(node)] as usize];
+            let is_stalled = self.bounds.pending > 0 && pending >= self.bounds.pending;
+            if is_leader && !is_stalled && usage.commands < self.bounds.commands {
+                self.expand(state, Move { node, input: PackedInput::command(usage.commands + 1), slot: None }, out);
             }
-            for from in (0..self.bounds.nodes).filter(|from| *from != node && !stalls) {
-                for slot in self.link(usize::from(from), usize::from(node)) {
-                    // A link's slots are sorted, so duplicates are adjacent.
-                    let copy =
-                        slot > self.link(usize::from(from), usize::from(node)).start && state[slot - 1] == state[slot];
-                    if state[slot] != 0 && !copy {
-                        let act = PackedInput::receives(from, state[slot]);
-                        self.expand(state, Move { node, act, slot: Some(slot as u8) }, out);
-                    }
-                }
+            if !is_stalled {
+                self.expand_deliveries(state, node, out);
             }
-            if used.crashes < self.bounds.crashes {
+            if usage.crashes < self.bounds.crashes {
                 for kept in 0..=pending {
-                    self.expand(state, Move { node, act: PackedInput::crashes(kept), slot: None }, out);
+                    self.expand(state, Move { node, input: PackedInput::crashes(kept), slot: None }, out);
                 }
-                if used.lost < self.bounds.lost_stores {
-                    self.expand(state, Move { node, act: PackedInput::LOSES_STORE, slot: None }, out);
+                if usage.lost < self.bounds.lost_stores {
+                    self.expand(state, Move { node, input: PackedInput::LOSES_STORE, slot: None }, out);
+                }
+            }
+        }
+    }
+
+    /// Adds the successors in which `node` receives a message.
+    fn expand_deliveries(&mut self, state: &[u32], node: u8, out: &mut Successors) {
+        for from in (0..self.bounds.nodes).filter(|from| *from != node) {
+            let link = self.link(usize::from(from), usize::from(node));
+            for slot in link.clone() {
+                // A link's slots are sorted, so duplicates are adjacent.
+                let is_duplicate = slot > link.start && state[slot - 1] == state[slot];
+                if state[slot] != 0 && !is_duplicate {
+                    let input = PackedInput::receives(from, state[slot]);
+                    self.expand(state, Move { node, input, slot: Some(slot as u8) }, out);
                 }
             }
         }
@@ -60,16 +69,19 @@ impl Model {
     fn expand(&mut self, state: &[u32], step: Move, out: &mut Successors) {
         self.expand_one(state, step, out);
         if BoundUsage::of(state[state.len() - 1]).crashes < self.bounds.crashes {
-            let syncs = self.cached_outcome(state[usize::from(step.node)], step.act).map_or(0, |known| known.syncs);
-            (0..syncs).for_each(|after| self.expand_one(state, Move { act: step.act.cut(after), ..step }, out));
+            let outcome = self.cached_outcome(state[usize::from(step.node)], step.input);
+            for writes in 0..outcome.map_or(0, |outcome| outcome.syncs) {
+                self.expand_one(state, Move { input: step.input.cut(writes), ..step }, out);
+            }
         }
     }
 
     /// Adds the successors of one move, one for each way in which full links can lose a message.
     fn expand_one(&mut self, state: &[u32], step: Move, out: &mut Successors) {
-        let (node, width) = (usize::from(step.node), state.len());
+        let node = usize::from(step.node);
+        let width = state.len();
         let before = state[node];
-        let outcome = self.outcome(before, step.act);
+        let outcome = self.outcome(before, step.input);
         let next = self.outcomes[outcome].next;
         let mut after = std::mem::take(&mut self.scratch);
         after.clear();
@@ -78,29 +90,31 @@ impl Model {
         if let Some(slot) = step.slot {
             after[usize::from(slot)] = 0;
         }
-        let mut used = BoundUsage::of(after[width - 1]);
-        used.count(step.act);
-        if let Err(finding) = self.check(&mut after, &mut used, node, before, outcome) {
+
+        let mut usage = BoundUsage::of(after[width - 1]);
+        usage.count(step.input);
+        if let Err(finding) = self.check(&mut after, &mut usage, node, before, outcome) {
             out.broken.get_or_insert((step, finding));
             self.scratch = after;
             return;
         }
-        after[width - 1] = used.packed();
+        after[width - 1] = usage.packed();
         if next != before {
             self.drop_idle(&mut after, node);
         }
+
         let begin = out.states.len();
         out.states.extend_from_slice(&after);
         self.scratch = after;
-        for at in 0..self.outcomes[outcome].sends.len() {
-            let (to, message) = self.outcomes[outcome].sends[at];
+        for send in 0..self.outcomes[outcome].sends.len() {
+            let (to, message) = self.outcomes[outcome].sends[send];
             if !self.is_idle(message, node, usize::from(to), &out.states[begin..begin + width]) {
                 enqueue(&mut out.states, begin, width, self.link(node, usize::from(to)), message);
             }
         }
-        for at in (begin..out.states.len()).step_by(width) {
+        for start in (begin..out.states.len()).step_by(width) {
             if step.slot.is_some() || self.bounds.in_flight > 1 {
-                self.sort_links(&mut out.states[at..at + width]);
+                self.sort_links(&mut out.states[start..start + width]);
             }
             out.moves.push(step);
         }
@@ -119,35 +133,39 @@ impl Model {
     fn check(
         &mut self,
         after: &mut [u32],
-        used: &mut BoundUsage,
+        usage: &mut BoundUsage,
         node: usize,
         before: u32,
         outcome: usize,
     ) -> Result<(), Finding> {
-        let CachedOutcome { next, marks, .. } = &self.outcomes[outcome];
-        let (was, is) = (&self.summaries[before as usize], &self.summaries[*next as usize]);
+        let CachedOutcome { next, checked_outcome, .. } = &self.outcomes[outcome];
+        let old = &self.summaries[before as usize];
+        let new = &self.summaries[*next as usize];
         let id = NodeId(node as u32 + 1);
-        let past_at = after.len() - 2;
-        if let Some(marks) = marks {
-            let mut past =
-                History { led: used.led, committed: self.histories[after[past_at] as usize].committed.clone() };
-            let length = past.committed.len();
-            if let Some(finding) = past.add(id, is.term, &is.log, marks) {
+
+        if let Some(outcome) = checked_outcome {
+            let history_slot = after.len() - 2;
+            let committed = self.histories[after[history_slot] as usize].committed.clone();
+            let old_length = committed.len();
+            let mut history = History { terms_with_leader: usage.terms_with_leader, committed };
+            if let Some(finding) = history.add(id, new.term, &new.log, outcome) {
                 return Err(finding);
             }
-            used.led = past.led;
-            if past.committed.len() != length {
-                let (number, new) = self.history_index.insert(Hash128::of(&past.committed));
-                if new {
-                    self.histories.push(Arc::new(past));
+            usage.terms_with_leader = history.terms_with_leader;
+            if history.committed.len() != old_length {
+                let (number, is_new) = self.history_index.insert(Hash128::of(&history.committed));
+                if is_new {
+                    self.histories.push(Arc::new(history));
                 }
-                after[past_at] = number;
+                after[history_slot] = number;
             }
         }
-        if was.log != is.log {
+
+        if old.log != new.log {
             for other in (0..self.nodes()).filter(|other| *other != node) {
-                let (other, log) = (NodeId(other as u32 + 1), &self.summaries[after[other] as usize].log);
-                if let Some(finding) = logs_match((id, &is.log), (other, log)) {
+                let other_id = NodeId(other as u32 + 1);
+                let other_log = &self.summaries[after[other] as usize].log;
+                if let Some(finding) = logs_match((id, &new.log), (other_id, other_log)) {
                     return Err(finding);
                 }
             }
@@ -160,8 +178,8 @@ impl Model {
 /// the message replaces each older one in turn, or is lost.
 fn enqueue(states: &mut Vec<u32>, begin: usize, width: usize, link: core::ops::Range<usize>, message: u32) {
     let end = states.len();
-    for at in (begin..end).step_by(width) {
-        let slots = at + link.start..at + link.end;
+    for start in (begin..end).step_by(width) {
+        let slots = start + link.start..start + link.end;
         if states[slots.clone()].contains(&message) && link.len() == 1 {
             continue;
         }
@@ -171,8 +189,8 @@ fn enqueue(states: &mut Vec<u32>, begin: usize, width: usize, link: core::ops::R
         }
         for slot in slots {
             let copy = states.len();
-            states.extend_from_within(at..at + width);
-            states[copy + slot - at] = message;
+            states.extend_from_within(start..start + width);
+            states[copy + slot - start] = message;
         }
     }
 }
