@@ -14,16 +14,16 @@ const MAX_DELAY: TimeDelta = TimeDelta::from_secs(3_600);
 
 /// Defines `Attack` from a list of variants and their names in scenario files.
 macro_rules! attacks {
-    ($($(#[$doc:meta])* $trick:ident = $name:literal,)+) => {
+    ($($(#[$doc:meta])* $variant:ident = $name:literal,)+) => {
         /// A Byzantine attack. A node applies its attacks to each message, in order.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Attack {
-            $($(#[$doc])* $trick,)+
+            $($(#[$doc])* $variant,)+
         }
 
         impl Attack {
             /// All attacks.
-            pub const ALL: [Self; [$($name),+].len()] = [$(Self::$trick),+];
+            pub const ALL: [Self; [$($name),+].len()] = [$(Self::$variant),+];
 
             /// The names of the attacks' coverage counters, in the order of `ALL`.
             pub(crate) const COUNTERS: [&str; Self::ALL.len()] = [$(concat!("lies: ", $name)),+];
@@ -110,16 +110,16 @@ impl Attack {
     }
 
     /// Splits an attack as a scenario writes it into its name and its delay. The caller reports an unknown name.
-    pub(crate) fn split_delay(word: &str) -> Result<(&str, TimeDelta), String> {
-        let parts = word.split_once(' ').and_then(|(name, delay)| Some((Self::named(name)?, delay)));
-        let Some((attack, delay)) = parts else { return Ok((word, DEFAULT_DELAY)) };
+    pub(crate) fn split_delay(text: &str) -> Result<(&str, TimeDelta), String> {
+        let parts = text.split_once(' ').and_then(|(name, delay)| Some((Self::named(name)?, delay)));
+        let Some((attack, delay)) = parts else { return Ok((text, DEFAULT_DELAY)) };
         let name = attack.name();
         if !attack.takes_delay() {
             return Err(format!("\"{name}\" takes no delay; only \"fixed-delay\" and \"slow-state\" do"));
         }
         match delay.parse() {
             Ok(delay) if delay <= MAX_DELAY => Ok((name, delay)),
-            Ok(_) | Err(_) => Err(format!("\"{word}\" needs a delay of at most 1h, such as \"{name} 200ms\"")),
+            Ok(_) | Err(_) => Err(format!("\"{text}\" needs a delay of at most 1h, such as \"{name} 200ms\"")),
         }
     }
 
@@ -127,7 +127,7 @@ impl Attack {
     /// nodes trust each other, so a single Byzantine node breaks them.
     #[must_use]
     pub fn applies_to(self, protocol: ProtocolName) -> bool {
-        let only: &[ProtocolName] = match self {
+        let protocols: &[ProtocolName] = match self {
             Self::HidePrepared | Self::FalseNewView => &[ProtocolName::Pbft, ProtocolName::Hybrid],
             Self::FalseAlarm | Self::FalseOpening | Self::FalseEnd => &[ProtocolName::Hybrid],
             Self::BadParent
@@ -154,7 +154,7 @@ impl Attack {
             | Self::FixedDelay
             | Self::SlowState => &ProtocolName::ALL,
         };
-        protocol.signs() && only.contains(&protocol)
+        protocol.signs() && protocols.contains(&protocol)
     }
 
     /// Returns the attacks that apply to `protocol`.

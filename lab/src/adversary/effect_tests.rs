@@ -33,7 +33,7 @@ fn attack_step(node: &str, attack: &str) -> String {
 }
 
 /// Runs the scenario, and asserts that it is safe and that the honest client completes its operations.
-fn withstood(protocol: &str, rest: &str) -> Run {
+fn run_safely(protocol: &str, rest: &str) -> Run {
     let scenario = Scenario::from_toml(&text(protocol, rest)).expect("a scenario");
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
     let mut run = Run::new(&scenario).expect("valid scenario");
@@ -48,12 +48,15 @@ fn withstood(protocol: &str, rest: &str) -> Run {
 
 /// Each message between nodes, with its sender and its time in flight.
 fn messages(run: &mut Run) -> Vec<(NodeId, AnyMessage, TimeDelta)> {
-    let (mut sent, mut departed) = (std::collections::BTreeMap::new(), Vec::new());
+    let mut sent = std::collections::BTreeMap::new();
+    let mut departed = Vec::new();
     for record in run.take_records() {
         match record.body {
             Body::Sent { message, .. } => drop(sent.insert(record.id, (record.node.expect("a sender"), message))),
             Body::Departed { message, arrives: Some(arrives), .. } => {
-                departed.extend(sent.remove(&message).map(|(from, message)| (from, message, arrives - record.at)));
+                if let Some((from, message)) = sent.remove(&message) {
+                    departed.push((from, message, arrives - record.at));
+                }
             }
             _ => {}
         }
@@ -69,7 +72,7 @@ fn uses(run: &Run, attack: Attack) -> u64 {
 fn mutated_messages_pass_signature_verification() {
     for protocol in protocols() {
         for node in ["'n1'", "'n3'"] {
-            let run = withstood(protocol, &attack_step(node, "mutate"));
+            let run = run_safely(protocol, &attack_step(node, "mutate"));
             assert!(uses(&run, Attack::Mutate) > 0, "{protocol} {node}");
             assert_eq!(run.simulation().coverage().forged, 0, "{protocol} {node}");
         }
@@ -78,16 +81,23 @@ fn mutated_messages_pass_signature_verification() {
 
 #[test]
 fn mutate_reaches_each_field_of_a_vote() {
-    let mut run = withstood("pbft", &format!("[protocol-config]\nevidence = false\n{}", attack_step("'n3'", "mutate")));
-    let (mut honest, mut lies) = (Vec::new(), Vec::new());
+    let mut run =
+        run_safely("pbft", &format!("[protocol-config]\nevidence = false\n{}", attack_step("'n3'", "mutate")));
+    let mut honest = Vec::new();
+    let mut lies = Vec::new();
     for (from, message, _) in messages(&mut run) {
         if let AnyMessage::Pbft(pbft::Message::Prepare(vote) | pbft::Message::Commit(vote)) = message {
-            if from == NodeId(3) { &mut lies } else { &mut honest }.push(vote.subject);
+            if from == NodeId(3) {
+                lies.push(vote.subject);
+            } else {
+                honest.push(vote.subject);
+            }
         }
     }
     lies.retain(|lie| !honest.contains(lie));
     let differences = |lie: &pbft::VoteTarget| {
-        let all = honest.iter().map(|it| [it.view != lie.view, it.sequence != lie.sequence, it.hash != lie.hash]);
+        let all =
+            honest.iter().map(|vote| [vote.view != lie.view, vote.sequence != lie.sequence, vote.hash != lie.hash]);
         all.filter(|fields| fields.iter().filter(|differs| **differs).count() == 1).collect::<Vec<_>>()
     };
     assert!(lies.iter().all(|lie| !differences(lie).is_empty()), "only one field changes");
@@ -99,7 +109,7 @@ fn mutate_reaches_each_field_of_a_vote() {
 #[test]
 fn fixed_delay_holds_every_message_equally() {
     for protocol in protocols() {
-        let mut run = withstood(protocol, &attack_step("'n1'", "fixed-delay 70ms"));
+        let mut run = run_safely(protocol, &attack_step("'n1'", "fixed-delay 70ms"));
         assert!(uses(&run, Attack::FixedDelay) > 0);
         for (from, message, flight) in messages(&mut run) {
             let added = if from == NodeId(1) { 70_000 } else { 0 };
@@ -120,7 +130,8 @@ fn slow_state_delays_only_state_transfer() {
         let scenario = Scenario::from_toml(&text(protocol, &rest)).expect("a scenario");
         let mut run = Run::new(&scenario).expect("valid scenario");
         run.run_to_end();
-        let (slow, prompt): (Vec<_>, Vec<_>) = messages(&mut run).into_iter().partition(|it| it.2 > LATENCY);
+        let (slow, prompt): (Vec<_>, Vec<_>) =
+            messages(&mut run).into_iter().partition(|(_, _, flight)| *flight > LATENCY);
         assert!(!slow.is_empty() && slow.len() < prompt.len(), "{protocol}");
         for (_, message, flight) in slow {
             assert_eq!(flight.0, LATENCY.0 + 30_000, "{protocol}");
@@ -133,8 +144,10 @@ fn slow_state_delays_only_state_transfer() {
 /// An honest leader extends the attacker's block, although that block skips a certified one.
 #[test]
 fn omit_block_orphans_a_certified_block() {
-    let mut run = withstood("hotstuff", &attack_step("'n3'", "omit-block"));
-    let (mut certified, mut forks, mut extended) = (Vec::new(), Vec::new(), Vec::new());
+    let mut run = run_safely("hotstuff", &attack_step("'n3'", "omit-block"));
+    let mut certified = Vec::new();
+    let mut forks = Vec::new();
+    let mut extended = Vec::new();
     for (from, message, _) in messages(&mut run) {
         match message {
             AnyMessage::HotStuff(hotstuff::Message::Certificate(certificate)) => certified.push(certificate.view),
@@ -156,7 +169,8 @@ fn honest_client_is_served_beside_byzantine_client() {
     for protocol in protocols() {
         for attack in ClientAttack::ALL {
             let name = attack.name();
-            let run = withstood(protocol, &format!("[[client]]\noperations = 6\nthink = '20ms'\nbyzantine = '{name}'"));
+            let run =
+                run_safely(protocol, &format!("[[client]]\noperations = 6\nthink = '20ms'\nbyzantine = '{name}'"));
             let coverage = run.simulation().coverage();
             assert!(coverage.client_lies >= 6, "{protocol} {name}");
             assert_eq!(coverage.forged > 0, attack == ClientAttack::BadSignature, "{protocol} {name}");
@@ -194,7 +208,8 @@ fn invalid_attack_arguments_give_helpful_errors() {
 #[test]
 fn byzantine_profile_generates_every_attack() {
     for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
-        let (plan, mut written) = (Profile::Byzantine.plan(), String::new());
+        let plan = Profile::Byzantine.plan();
+        let mut written = String::new();
         for seed in 0..100 {
             written += &generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[]).to_toml();
         }

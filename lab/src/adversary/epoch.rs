@@ -21,12 +21,12 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
         match P::see(message) {
             ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::attack(attack, message, attacker)),
             ClassifiedRef::Later(epoch, message) => {
-                let lies = in_epoch(epoch, attacker, |attacker| P::attack(attack, message, attacker))?;
-                Some(lies.into_iter().map(|lie| P::later(epoch, lie)).collect())
+                let forgeries = in_epoch(epoch, attacker, |attacker| P::attack(attack, message, attacker))?;
+                Some(forgeries.into_iter().map(|forgery| P::later(epoch, forgery)).collect())
             }
             ClassifiedRef::Epoch(message) => {
-                let lies = about_epochs(attack, message, attacker)?;
-                Some(lies.into_iter().map(P::about_epochs).collect())
+                let forgeries = about_epochs(attack, message, attacker)?;
+                Some(forgeries.into_iter().map(P::about_epochs).collect())
             }
         }
     }
@@ -35,8 +35,8 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
         match P::see(received) {
             ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::react(attack, message, attacker)),
             ClassifiedRef::Later(epoch, message) => {
-                let said = in_epoch(epoch, attacker, |attacker| P::react(attack, message, attacker)).into_iter();
-                said.map(|(to, message)| (to, P::later(epoch, message))).collect()
+                let reactions = in_epoch(epoch, attacker, |attacker| P::react(attack, message, attacker)).into_iter();
+                reactions.map(|(to, message)| (to, P::later(epoch, message))).collect()
             }
             ClassifiedRef::Epoch(_) => Vec::new(),
         }
@@ -45,7 +45,9 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
     fn censor(message: P::Message, censored: &dyn Fn(ClientId) -> bool) -> Option<P::Message> {
         match P::sort(message) {
             Classified::Own(message) => P::censor(message, censored),
-            Classified::Later(epoch, message) => P::censor(message, censored).map(|left| P::later(epoch, left)),
+            Classified::Later(epoch, message) => {
+                P::censor(message, censored).map(|remainder| P::later(epoch, remainder))
+            }
             Classified::Epoch(message) => Some(P::about_epochs(*message)),
         }
     }
@@ -58,14 +60,23 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
     }
 }
 
-/// Runs `lie` with an attacker for this epoch's instance.
-fn in_epoch<P, T>(epoch: u64, attacker: &mut Attacker<'_, Epochs<P>>, lie: impl FnOnce(&mut Attacker<'_, P>) -> T) -> T
+/// Runs `action` with an attacker for this epoch's instance.
+fn in_epoch<P, T>(
+    epoch: u64,
+    attacker: &mut Attacker<'_, Epochs<P>>,
+    action: impl FnOnce(&mut Attacker<'_, P>) -> T,
+) -> T
 where
     P: Instance,
 {
     let config = P::in_epoch(attacker.config, epoch, attacker.plan.quorum.voters(), None);
-    let (plan, me, memory) = (attacker.plan, attacker.me, attacker.memory);
-    lie(&mut Attacker { config: &config, plan, me, rng: attacker.rng, memory })
+    action(&mut Attacker {
+        config: &config,
+        plan: attacker.plan,
+        me: attacker.me,
+        rng: attacker.rng,
+        memory: attacker.memory,
+    })
 }
 
 fn about_epochs<P: Instance>(
@@ -76,8 +87,8 @@ fn about_epochs<P: Instance>(
     let domain = P::epoch_settings(attacker.config).domain_of(epoch_of(message));
     match (attack, message) {
         (Attack::OtherCluster, Message::EndVote(vote)) => {
-            let there = Domain { cluster: domain.cluster.wrapping_add(1), ..domain };
-            let signature = attacker.sign(&proof::statement(&vote.checkpoint, &there));
+            let other_domain = Domain { cluster: domain.cluster.wrapping_add(1), ..domain };
+            let signature = attacker.sign(&proof::statement(&vote.checkpoint, &other_domain));
             Some(vec![Message::EndVote(Box::new(EndVote { signature, ..**vote }))])
         }
         (Attack::Forge, Message::EndVote(vote)) => {

@@ -18,12 +18,12 @@ pub(crate) fn frame<P: Protocol>(
     attestations: [Attestation; 2],
     attacker: &mut Attacker<'_, P>,
 ) -> Option<Arc<Evidence>> {
-    let honest = |voter: &&NodeId| !attacker.plan.byzantine.contains(voter);
-    let honest: Vec<NodeId> = attacker.plan.quorum.voters().iter().filter(honest).copied().collect();
+    let is_honest = |voter: &&NodeId| !attacker.plan.byzantine.contains(voter);
+    let honest: Vec<NodeId> = attacker.plan.quorum.voters().iter().filter(is_honest).copied().collect();
     let victim = *pick(attacker.rng, &honest)?;
-    let [one, other] = attestations.map(|attestation| {
+    let [first, second] = attestations.map(|attestation| {
         let signature = attacker.sign(&attestation.statement(domain));
         SignedAttestation { attestation, signature }
     });
-    Evidence::of(victim, domain, one, Some(other)).map(Arc::new)
+    Evidence::of(victim, domain, first, Some(second)).map(Arc::new)
 }

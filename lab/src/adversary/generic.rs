@@ -15,66 +15,69 @@ use super::{Attack, Attackable, ByzantineNode, MessageInspector, Outgoing, rando
 /// The range of the delay that `Attack::Delay` adds.
 const DELAY_RANGE: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(1), TimeDelta::from_millis(800));
 
-/// The extra copies of a repeated message: the minimum, and the range of a random addition.
-const REPEATS: (u64, u64) = (2, 8);
+/// The minimum number of extra copies of a repeated message.
+const MIN_REPEATS: u64 = 2;
+
+/// A random number below this one is added to `MIN_REPEATS`.
+const REPEAT_RANGE: u64 = 8;
 
 /// The maximum number of attempts to corrupt a message so that it still decodes. Most flips hit a signature.
 const MAX_CORRUPT_ATTEMPTS: u32 = 8;
 
-/// Applies one attack to one message and appends the resulting messages to `next`.
+/// Applies one attack to one message and appends the resulting messages to `out`.
 pub(super) fn apply_attack<P: Attackable>(
-    liar: &mut ByzantineNode<P>,
+    node: &mut ByzantineNode<P>,
     config: &P::Config,
     (attack, delay): (Attack, TimeDelta),
-    said: Outgoing<P::Message>,
+    outgoing: Outgoing<P::Message>,
     inspector: &MessageInspector<'_, P::Message>,
-    next: &mut Vec<Outgoing<P::Message>>,
-    done: &mut dyn FnMut(Attack),
+    out: &mut Vec<Outgoing<P::Message>>,
+    count_attack: &mut dyn FnMut(Attack),
 ) {
     match attack {
-        Attack::Twins | Attack::Censor | Attack::FalseReply => next.push(said),
-        Attack::Silent => done(attack),
-        Attack::Withhold if liar.plan.is_against(said.to) => done(attack),
-        Attack::Withhold => next.push(said),
-        Attack::Delay if liar.rng.below(2) == 0 => {
-            done(attack);
-            let late = TimeDelta(said.delay.0 + liar.rng.duration(DELAY_RANGE).0);
-            next.push(Outgoing { delay: late, ..said });
+        Attack::Twins | Attack::Censor | Attack::FalseReply => out.push(outgoing),
+        Attack::Silent => count_attack(attack),
+        Attack::Withhold if node.plan.is_against(outgoing.to) => count_attack(attack),
+        Attack::Withhold => out.push(outgoing),
+        Attack::Delay if node.rng.below(2) == 0 => {
+            count_attack(attack);
+            let total_delay = TimeDelta(outgoing.delay.0 + node.rng.duration(DELAY_RANGE).0);
+            out.push(Outgoing { delay: total_delay, ..outgoing });
         }
-        Attack::Replay if liar.rng.below(4) == 0 => {
-            let again = liar.memory.get(random_index(&mut liar.rng, liar.memory.len())).cloned();
-            let again = again.map(|(_, message)| Outgoing { message, ..said.clone() });
-            next.push(said);
-            if let Some(again) = again {
-                done(attack);
-                next.push(again);
+        Attack::Replay if node.rng.below(4) == 0 => {
+            let replayed = node.memory.get(random_index(&mut node.rng, node.memory.len())).cloned();
+            let replayed = replayed.map(|(_, message)| Outgoing { message, ..outgoing.clone() });
+            out.push(outgoing);
+            if let Some(replayed) = replayed {
+                count_attack(attack);
+                out.push(replayed);
             }
         }
-        Attack::Corrupt if liar.rng.below(4) == 0 => {
-            if let Some(message) = P::corrupted(&said.message, &mut liar.rng) {
-                done(attack);
-                next.push(Outgoing { message, ..said });
+        Attack::Corrupt if node.rng.below(4) == 0 => {
+            if let Some(message) = P::corrupted(&outgoing.message, &mut node.rng) {
+                count_attack(attack);
+                out.push(Outgoing { message, ..outgoing });
             }
         }
-        Attack::Repeat if liar.rng.below(8) == 0 => {
-            done(attack);
-            for _ in 0..=REPEATS.0 + liar.rng.below(REPEATS.1) {
-                next.push(said.clone());
+        Attack::Repeat if node.rng.below(8) == 0 => {
+            count_attack(attack);
+            for _ in 0..=MIN_REPEATS + node.rng.below(REPEAT_RANGE) {
+                out.push(outgoing.clone());
             }
         }
-        Attack::Mutate if liar.rng.below(4) == 0 => {
-            let Some(message) = mutate(&said.message, inspector.claims, &liar.plan.signers, &mut liar.rng) else {
-                return next.push(said);
+        Attack::Mutate if node.rng.below(4) == 0 => {
+            let Some(message) = mutate(&outgoing.message, inspector.claims, &node.plan.signers, &mut node.rng) else {
+                return out.push(outgoing);
             };
-            done(attack);
-            next.push(Outgoing { message, ..said });
+            count_attack(attack);
+            out.push(Outgoing { message, ..outgoing });
         }
-        Attack::SlowState if !(inspector.serves_state)(&said.message) => next.push(said),
+        Attack::SlowState if !(inspector.serves_state)(&outgoing.message) => out.push(outgoing),
         Attack::FixedDelay | Attack::SlowState => {
-            done(attack);
-            next.push(Outgoing { delay: TimeDelta(said.delay.0 + delay.0), ..said });
+            count_attack(attack);
+            out.push(Outgoing { delay: TimeDelta(outgoing.delay.0 + delay.0), ..outgoing });
         }
-        Attack::Delay | Attack::Replay | Attack::Corrupt | Attack::Repeat | Attack::Mutate => next.push(said),
+        Attack::Delay | Attack::Replay | Attack::Corrupt | Attack::Repeat | Attack::Mutate => out.push(outgoing),
         Attack::OtherCluster
         | Attack::Inflate
         | Attack::Forge
@@ -91,14 +94,14 @@ pub(super) fn apply_attack<P: Attackable>(
         | Attack::FalseOpening
         | Attack::FalseEnd
         | Attack::OmitBlock => {
-            let lies = if applies_always(attack) || liar.rng.below(2) == 0 {
-                P::attack(attack, &said.message, &mut liar.attacker(config))
+            let forgeries = if applies_always(attack) || node.rng.below(2) == 0 {
+                P::attack(attack, &outgoing.message, &mut node.attacker(config))
             } else {
                 None
             };
-            let Some(lies) = lies else { return next.push(said) };
-            done(attack);
-            next.extend(lies.into_iter().map(|message| Outgoing { message, ..said.clone() }));
+            let Some(forgeries) = forgeries else { return out.push(outgoing) };
+            count_attack(attack);
+            out.extend(forgeries.into_iter().map(|message| Outgoing { message, ..outgoing.clone() }));
         }
     }
 }
@@ -120,33 +123,38 @@ fn applies_always(attack: Attack) -> bool {
 /// Flips random bits in a message. Returns `None` unless the result decodes to a different message.
 pub(super) fn corrupt<M: Serialize + DeserializeOwned + PartialEq>(message: &M, rng: &mut Rng) -> Option<M> {
     let bytes = postcard::to_allocvec(message).ok()?;
-    (0..MAX_CORRUPT_ATTEMPTS).find_map(|_| {
+    for _ in 0..MAX_CORRUPT_ATTEMPTS {
         let mut flipped = bytes.clone();
         for _ in 0..=rng.below(3) {
-            let at = random_index(rng, flipped.len());
-            if let Some(byte) = flipped.get_mut(at) {
+            let position = random_index(rng, flipped.len());
+            if let Some(byte) = flipped.get_mut(position) {
                 *byte ^= 1 << rng.below(8);
             }
         }
-        postcard::from_bytes(&flipped).ok().filter(|read| read != message)
-    })
+        if let Ok(corrupted) = postcard::from_bytes::<M>(&flipped)
+            && corrupted != *message
+        {
+            return Some(corrupted);
+        }
+    }
+    None
 }
 
 /// Falsifies a reply's result, index or view, and signs it again.
 pub(crate) fn false_reply(cluster: u64, reply: &Reply, signer: &dyn Signer, rng: &mut Rng) -> Reply {
-    let mut lie = reply.clone();
+    let mut forgery = reply.clone();
     match rng.below(3) {
-        0 => lie.view.0 = lie.view.0.saturating_add(1 + rng.below(1_000)),
-        1 => lie.index = lie.index.next(),
+        0 => forgery.view.0 = forgery.view.0.saturating_add(1 + rng.below(1_000)),
+        1 => forgery.index = forgery.index.next(),
         _ => {
-            let mut result = lie.result.to_vec();
+            let mut result = forgery.result.to_vec();
             if let Some(byte) = result.last_mut() {
                 *byte ^= 1;
             }
-            lie.result = result.into();
+            forgery.result = result.into();
         }
     }
-    lie.signed(cluster, signer)
+    forgery.signed(cluster, signer)
 }
 
 impl<P: Attackable> ByzantineNode<P> {

@@ -75,16 +75,18 @@ impl AttackPlan {
     }
 
     /// Picks random victims: some but not all of the other nodes, and one client.
-    pub(crate) fn victims(others: &[NodeId], clients: &[ClientId], rng: &mut Rng) -> Vec<Endpoint> {
-        let mut pool = others.to_vec();
-        let most = (pool.len() as u64).saturating_sub(1).max(1);
+    pub(crate) fn victims(honest: &[NodeId], clients: &[ClientId], rng: &mut Rng) -> Vec<Endpoint> {
+        let mut pool = honest.to_vec();
+        let max_victims = (pool.len() as u64).saturating_sub(1).max(1);
         let mut against = Vec::new();
-        for _ in 0..1 + rng.below(most) {
+        for _ in 0..1 + rng.below(max_victims) {
             if !pool.is_empty() {
                 against.push(Endpoint::Node(pool.swap_remove(random_index(rng, pool.len()))));
             }
         }
-        against.extend(pick(rng, clients).copied().map(Endpoint::Client));
+        if let Some(client) = pick(rng, clients) {
+            against.push(Endpoint::Client(*client));
+        }
         small_sort::distinct(against)
     }
 }
@@ -138,9 +140,9 @@ impl<M> MessageHistory<M> for VecDeque<(NodeId, M)> {
 }
 
 impl<P: Protocol> Attacker<'_, P> {
-    /// Signs `statement` as node `of` if a colluding node has that key. Otherwise returns random bytes.
-    pub(crate) fn signature(&mut self, of: NodeId, statement: &Statement) -> Signature {
-        self.forger().signature(of, statement)
+    /// Signs `statement` as node `node` if a colluding node has that key. Otherwise returns random bytes.
+    pub(crate) fn signature(&mut self, node: NodeId, statement: &Statement) -> Signature {
+        self.forger().signature(node, statement)
     }
 
     /// Returns a forger that has the keys of all colluding nodes.
@@ -158,9 +160,9 @@ impl<P: Protocol> Attacker<'_, P> {
         self.forger().certificate(&statement)
     }
 
-    /// True with a probability of 1 in `many`.
-    pub(crate) fn one_in(&mut self, many: u64) -> bool {
-        self.rng.below(many) == 0
+    /// True with a probability of 1 in `odds`.
+    pub(crate) fn one_in(&mut self, odds: u64) -> bool {
+        self.rng.below(odds) == 0
     }
 }
 
@@ -179,7 +181,7 @@ pub(crate) trait Attackable: Recordable {
     fn attack(
         _attack: Attack,
         _message: &Self::Message,
-        _means: &mut Attacker<'_, Self>,
+        _attacker: &mut Attacker<'_, Self>,
     ) -> Option<Vec<Self::Message>> {
         None
     }
@@ -188,7 +190,7 @@ pub(crate) trait Attackable: Recordable {
     fn react(
         _attack: Attack,
         _received: &Self::Message,
-        _means: &mut Attacker<'_, Self>,
+        _attacker: &mut Attacker<'_, Self>,
     ) -> Vec<(NodeId, Self::Message)> {
         Vec::new()
     }
@@ -242,12 +244,12 @@ impl<P: Attackable> ByzantineNode<P> {
 
     /// Adopts `plan` if it has the same twins and attacks, so that only the partition changes. Returns whether it did.
     pub(crate) fn adopt_plan(&mut self, plan: &Arc<AttackPlan>) -> bool {
-        let same = self.plan.byzantine == plan.byzantine && self.plan.attacks == plan.attacks;
-        let goes_on = same && self.plan.has(Attack::Twins);
-        if goes_on {
+        let has_same_attacks = self.plan.byzantine == plan.byzantine && self.plan.attacks == plan.attacks;
+        let can_adopt = has_same_attacks && self.plan.has(Attack::Twins);
+        if can_adopt {
             self.plan = Arc::clone(plan);
         }
-        goes_on
+        can_adopt
     }
 
     /// Returns whether this node and `other` are colluding twins, which communicate regardless of the partition.
@@ -255,65 +257,70 @@ impl<P: Attackable> ByzantineNode<P> {
         self.copy.is_some() && self.plan.byzantine.contains(&other)
     }
 
-    /// Applies the attacks to an outgoing message and returns the messages to send. Calls `done` for each attack used.
+    /// Applies the attacks to an outgoing message and returns the messages to send. Calls `count_attack` for each
+    /// attack used.
     pub(crate) fn on_send(
         &mut self,
         config: &P::Config,
-        said: Outgoing<P::Message>,
+        outgoing: Outgoing<P::Message>,
         inspector: &MessageInspector<'_, P::Message>,
-        done: &mut dyn FnMut(Attack),
+        count_attack: &mut dyn FnMut(Attack),
     ) -> Vec<Outgoing<P::Message>> {
-        if self.copy.is_some() && !self.is_twin_of(said.to) && said.second != self.plan.is_against(said.to) {
-            return Vec::new(); // The other copy talks to that node.
+        if self.copy.is_some() && !self.is_twin_of(outgoing.to) {
+            let belongs_to_second = self.plan.is_against(outgoing.to);
+            if outgoing.second != belongs_to_second {
+                return Vec::new(); // The other copy talks to that node.
+            }
         }
-        if said.second {
-            done(Attack::Twins);
+        if outgoing.second {
+            count_attack(Attack::Twins);
         }
-        self.remember(self.me, &said.message);
+        self.remember(self.me, &outgoing.message);
         let plan = Arc::clone(&self.plan);
-        let mut saying = vec![said];
+        let mut messages = vec![outgoing];
         for (attack, delay) in plan.attacks.iter().zip(&plan.delays) {
             let mut next = Vec::new();
-            for said in saying {
-                generic::apply_attack(self, config, (*attack, *delay), said, inspector, &mut next, done);
+            for outgoing in messages {
+                generic::apply_attack(self, config, (*attack, *delay), outgoing, inspector, &mut next, count_attack);
             }
-            saying = next;
+            messages = next;
         }
-        saying
+        messages
     }
 
-    /// Filters a received message. `of_second` is true if a twin's second copy sent it.
+    /// Filters a received message. `is_from_second` is true if a twin's second copy sent it.
     pub(crate) fn on_receive(
         &mut self,
         config: &P::Config,
         from: NodeId,
         message: P::Message,
-        of_second: bool,
-        done: &mut dyn FnMut(Attack),
+        is_from_second: bool,
+        count_attack: &mut dyn FnMut(Attack),
     ) -> Incoming<P::Message> {
-        let second = if self.is_twin_of(from) { of_second } else { self.copy.is_some() && self.plan.is_against(from) };
+        let second =
+            if self.is_twin_of(from) { is_from_second } else { self.copy.is_some() && self.plan.is_against(from) };
         // `OmitBlock` builds a certificate from the timeouts of other nodes.
         if P::should_store(&message) || self.plan.has(Attack::OmitBlock) {
             self.remember(from, &message);
         }
         let plan = Arc::clone(&self.plan);
-        let mut retorts = Vec::new();
+        let mut reactions = Vec::new();
         for attack in &plan.attacks {
             for (to, message) in P::react(*attack, &message, &mut self.attacker(config)) {
-                done(*attack);
-                retorts.push(Outgoing { to, message, delay: TimeDelta(0), second });
+                count_attack(*attack);
+                reactions.push(Outgoing { to, message, delay: TimeDelta(0), second });
             }
         }
         let message = if plan.has(Attack::Censor) {
-            let left = P::censor(message.clone(), &|client| plan.censors(client));
-            if left.as_ref() != Some(&message) {
-                done(Attack::Censor);
+            let remainder = P::censor(message.clone(), &|client| plan.censors(client));
+            if remainder.as_ref() != Some(&message) {
+                count_attack(Attack::Censor);
             }
-            left
+            remainder
         } else {
             Some(message)
         };
-        Incoming { message, second, reactions: retorts }
+        Incoming { message, second, reactions }
     }
 
     /// Returns whether the node accepts requests from `client`, rather than censoring them.

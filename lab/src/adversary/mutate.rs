@@ -34,26 +34,42 @@ pub(super) fn mutate<M: Serialize + DeserializeOwned + PartialEq>(
 ) -> Option<M> {
     let bytes = postcard::to_allocvec(message).ok()?;
     let genuine = claims(message);
-    (0..MAX_ATTEMPTS).find_map(|_| {
-        let mut changed = change_byte(&bytes, rng)?;
-        for _ in 0..MAX_PASSES {
-            let lie: M = postcard::from_bytes(&changed).ok()?;
-            let mut is_valid = true;
-            for claim in claims(&lie).iter().filter(|claim| !genuine.contains(claim)) {
-                is_valid &= !sign_again(&mut changed, claim, signers)?;
-            }
-            if is_valid {
-                return (lie != *message).then_some(lie);
-            }
+    for _ in 0..MAX_ATTEMPTS {
+        if let Some(changed) = change_byte(&bytes, rng)
+            && let Some(mutant) = repair_signatures(changed, &genuine, claims, signers)
+            && mutant != *message
+        {
+            return Some(mutant);
         }
-        None
-    })
+    }
+    None
+}
+
+/// Decodes a changed message, and signs everything in it again that is not `genuine`. Returns `None` if it does not
+/// decode or needs an honest node's key.
+fn repair_signatures<M: DeserializeOwned>(
+    mut bytes: Vec<u8>,
+    genuine: &[SignatureCheck],
+    claims: &dyn Fn(&M) -> Vec<SignatureCheck>,
+    signers: &[(NodeId, Arc<dyn Signer>)],
+) -> Option<M> {
+    for _ in 0..MAX_PASSES {
+        let mutant: M = postcard::from_bytes(&bytes).ok()?;
+        let mut has_changed = false;
+        for claim in claims(&mutant).iter().filter(|claim| !genuine.contains(claim)) {
+            has_changed |= sign_again(&mut bytes, claim, signers)?;
+        }
+        if !has_changed {
+            return Some(mutant);
+        }
+    }
+    None
 }
 
 /// Changes one byte. The first byte is kept, because it selects the protocol.
 fn change_byte(bytes: &[u8], rng: &mut Rng) -> Option<Vec<u8>> {
     let any_byte = rng.below(2) == 0;
-    let positions: Vec<usize> = (1..bytes.len()).filter(|at| any_byte || bytes[*at] < SMALL_BYTE).collect();
+    let positions: Vec<usize> = (1..bytes.len()).filter(|position| any_byte || bytes[*position] < SMALL_BYTE).collect();
     let mut changed = bytes.to_vec();
     let byte = changed.get_mut(*pick(rng, &positions)?)?;
     *byte = match rng.below(4) {
@@ -70,8 +86,9 @@ fn change_byte(bytes: &[u8], rng: &mut Rng) -> Option<Vec<u8>> {
 /// attackers lack the key.
 fn sign_again(bytes: &mut [u8], claim: &SignatureCheck, signers: &[(NodeId, Arc<dyn Signer>)]) -> Option<bool> {
     let (_, signer) = signers.iter().find(|(node, _)| Identity::Node(*node) == claim.by)?;
-    let (stale, valid) = (claim.signature.0, signer.sign(&claim.statement).0);
-    let at = bytes.windows(stale.len()).position(|window| window == stale)?;
-    bytes.get_mut(at..at + valid.len())?.copy_from_slice(&valid);
+    let stale = claim.signature.0;
+    let valid = signer.sign(&claim.statement).0;
+    let position = bytes.windows(stale.len()).position(|window| window == stale)?;
+    bytes.get_mut(position..position + valid.len())?.copy_from_slice(&valid);
     Some(valid != stale)
 }

@@ -24,41 +24,43 @@ impl Attack {
 
 /// Returns an error message if no attack in `attacks` targets this kind of victim (node or client).
 pub(crate) fn check_targeted(attacks: &[Attack], name: &str, is_client: bool) -> Option<String> {
-    let meant = if is_client { Attack::targets_clients } else { Attack::targets_nodes };
-    let what = if is_client { "client" } else { "node" };
-    if attacks.iter().any(|attack| meant(*attack)) {
+    let targets_victim = if is_client { Attack::targets_clients } else { Attack::targets_nodes };
+    if attacks.iter().any(|attack| targets_victim(*attack)) {
         return None;
     }
-    let (those, is) = if is_client { ("\"censor\"", "does") } else { ("\"twins\" and \"withhold\"", "do") };
-    Some(format!("\"against\" names {name}, but none of these attacks targets individual {what}s; only {those} {is}"))
+    let explanation =
+        if is_client { "clients; only \"censor\" does" } else { "nodes; only \"twins\" and \"withhold\" do" };
+    Some(format!("\"against\" names {name}, but none of these attacks targets individual {explanation}"))
 }
 
-/// Returns an error message if an attack has no effect on the victims in `against`. `others` are the honest nodes.
+/// Returns an error message if an attack has no effect on the victims in `against`. `honest` are the honest nodes.
 pub(crate) fn check_effective(
     attacks: &[Attack],
     byzantine: &[NodeId],
-    others: &[NodeId],
+    honest: &[NodeId],
     against: &[Endpoint],
 ) -> Option<String> {
     if against.is_empty() {
         return None; // The victims are picked at random.
     }
-    let itself = byzantine.iter().find(|liar| against.contains(&Endpoint::Node(**liar)));
-    if let Some(liar) = itself {
-        return Some(format!("{liar} is the Byzantine node itself: remove it from \"against\""));
+    let is_victim = |node: &NodeId| against.contains(&Endpoint::Node(*node));
+    if let Some(node) = byzantine.iter().find(|node| is_victim(node)) {
+        return Some(format!("{node} is the Byzantine node itself: remove it from \"against\""));
     }
-    let is_node = |end: &Endpoint| matches!(end, Endpoint::Node(_));
+
+    let names_node = against.iter().any(|victim| matches!(victim, Endpoint::Node(_)));
+    let names_client = against.iter().any(|victim| matches!(victim, Endpoint::Client(_)));
     for attack in attacks {
-        let (of_nodes, of_clients) = (attack.targets_nodes(), attack.targets_clients());
-        let missed = (of_nodes && !against.iter().any(is_node)) || (of_clients && against.iter().all(is_node));
-        if missed {
-            let what = if of_nodes { "node" } else { "client" };
-            return Some(format!("\"{}\" targets {what}s, but \"against\" names no {what}", attack.name()));
+        if (attack.targets_nodes() && !names_node) || (attack.targets_clients() && !names_client) {
+            let kind = if attack.targets_nodes() { "node" } else { "client" };
+            return Some(format!("\"{}\" targets {kind}s, but \"against\" names no {kind}", attack.name()));
         }
     }
-    let hears_second = |other: &NodeId| against.contains(&Endpoint::Node(*other));
-    let all = attacks.contains(&Attack::Twins) && others.iter().all(hears_second);
-    all.then(|| {
-        "\"twins\" splits the other nodes into two groups, but \"against\" names all of them: leave one out".to_owned()
-    })
+
+    if attacks.contains(&Attack::Twins) && honest.iter().all(is_victim) {
+        let reason =
+            "\"twins\" splits the other nodes into two groups, but \"against\" names all of them: leave one out";
+        return Some(reason.to_owned());
+    }
+    None
 }

@@ -11,7 +11,7 @@ use super::{Attack, AttackPlan};
 use crate::check::property::AGREEMENT;
 use crate::explore::explore;
 use crate::keys::{Keys, Scheme};
-use crate::scenario::profile::{ByzantineCount, FaultPlan as Faults, Profile, SHORTEST_RUN, generate};
+use crate::scenario::profile::{ByzantineCount, FaultPlan, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run, Scenario};
 use crate::sim::Coverage;
 use crate::sweep;
@@ -19,8 +19,8 @@ use crate::view::View;
 
 const PROTOCOLS: [ProtocolName; 3] = [ProtocolName::Pbft, ProtocolName::HotStuff, ProtocolName::Hybrid];
 
-fn drawn(protocol: ProtocolName, byzantine: ByzantineCount, seed: u64) -> Scenario {
-    let plan = Faults { byzantine, ..Profile::Byzantine.plan() };
+fn generate_scenario(protocol: ProtocolName, byzantine: ByzantineCount, seed: u64) -> Scenario {
+    let plan = FaultPlan { byzantine, ..Profile::Byzantine.plan() };
     generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])
 }
 
@@ -30,23 +30,24 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
     for protocol in PROTOCOLS {
         let mut coverage = Coverage::default();
         for seed in sweep::seeds(0..60) {
-            let outcome = explore(&drawn(protocol, ByzantineCount::UpToFaulty, seed)).expect("valid scenario");
+            let outcome =
+                explore(&generate_scenario(protocol, ByzantineCount::UpToFaulty, seed)).expect("valid scenario");
             assert!(!outcome.failed(), "{} seed {seed}: {:?}", protocol.name(), outcome.violations);
             coverage.add(&outcome.coverage);
         }
-        let is_done = |attack: Attack, coverage: &Coverage| {
+        let was_used = |attack: Attack, coverage: &Coverage| {
             let name = format!("lies: {}", attack.name());
             coverage.iter().any(|(counter, count)| counter == name && count > 0)
         };
         // Run each attack that the mixed runs missed on its own.
-        for attack in Attack::of(protocol).filter(|attack| sweep::is_whole() && !is_done(*attack, &coverage)) {
-            let plan = Faults { attacks: vec![attack], ..Profile::Byzantine.plan() };
-            let done = (0..60).any(|seed| {
+        for attack in Attack::of(protocol).filter(|attack| sweep::is_whole() && !was_used(*attack, &coverage)) {
+            let plan = FaultPlan { attacks: vec![attack], ..Profile::Byzantine.plan() };
+            let is_used = (0..60).any(|seed| {
                 let outcome = explore(&generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])).expect("valid scenario");
                 assert!(!outcome.failed(), "{} {} seed {seed}", protocol.name(), attack.name());
-                is_done(attack, &outcome.coverage)
+                was_used(attack, &outcome.coverage)
             });
-            assert!(done, "{}: {}", protocol.name(), attack.name());
+            assert!(is_used, "{}: {}", protocol.name(), attack.name());
         }
     }
 }
@@ -55,7 +56,7 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
 fn more_than_f_twins_break_agreement() {
     for protocol in PROTOCOLS {
         let breaks = |seed: &u64| {
-            explore(&drawn(protocol, ByzantineCount::Exactly(2), *seed))
+            explore(&generate_scenario(protocol, ByzantineCount::Exactly(2), *seed))
                 .is_ok_and(|outcome| outcome.violates(AGREEMENT))
         };
         assert!((0..20).find(breaks).is_some(), "{}", protocol.name());
@@ -66,15 +67,16 @@ fn more_than_f_twins_break_agreement() {
 fn byzantine_run_is_deterministic_and_matches_records() {
     for protocol in PROTOCOLS {
         for seed in sweep::seeds(0..4) {
-            let scenario = drawn(protocol, ByzantineCount::UpToFaulty, seed);
+            let scenario = generate_scenario(protocol, ByzantineCount::UpToFaulty, seed);
             let unrecorded = explore(&scenario).expect("valid scenario").digest;
             let mut run = Run::new(&scenario).expect("valid scenario");
             let mut view = View::default();
-            let mut said = false;
+            let mut is_attack_recorded = false;
             loop {
                 for record in run.take_records() {
                     view.fold(&record);
-                    said |= matches!(&record.body, Body::BecameByzantine { attacks, .. } if !attacks.is_empty());
+                    is_attack_recorded |=
+                        matches!(&record.body, Body::BecameByzantine { attacks, .. } if !attacks.is_empty());
                 }
                 let world = run.simulation().view();
                 assert_eq!(view.nodes, world.nodes, "{} seed {seed}", protocol.name());
@@ -84,7 +86,7 @@ fn byzantine_run_is_deterministic_and_matches_records() {
                 }
             }
             assert_eq!(run.simulation().digest(), unrecorded);
-            assert!(said, "the start of an attack is recorded");
+            assert!(is_attack_recorded, "the start of an attack is recorded");
         }
     }
 }
@@ -99,7 +101,8 @@ fn forged_signature_fails_verification() {
     for scheme in Scheme::ALL {
         let verifier = Keys::new(7, scheme).verifier([NodeId(1), NodeId(2)], [ClientId(1)]);
         for _ in 0..100 {
-            let (by, signature) = (Identity::Node(NodeId(2)), forger.signature(NodeId(2), &statement));
+            let by = Identity::Node(NodeId(2));
+            let signature = forger.signature(NodeId(2), &statement);
             assert!(verifier.verify(&[SignatureCheck { by, statement: statement.clone(), signature }]).is_err());
         }
     }
@@ -110,11 +113,11 @@ fn victims_are_deterministic_subset_plus_one_client() {
     let others: Vec<NodeId> = (2..=4).map(NodeId).collect();
     let clients = [ClientId(1), ClientId(2)];
     for seed in 0..50 {
-        let drawn = AttackPlan::victims(&others, &clients, &mut Rng::new(seed, 1));
-        assert_eq!(drawn, AttackPlan::victims(&others, &clients, &mut Rng::new(seed, 1)));
-        let nodes = drawn.iter().filter(|victim| matches!(victim, Endpoint::Node(_))).count();
-        assert!((1..others.len()).contains(&nodes), "expected a proper subset: {drawn:?}");
-        assert_eq!(drawn.len() - nodes, 1);
+        let victims = AttackPlan::victims(&others, &clients, &mut Rng::new(seed, 1));
+        assert_eq!(victims, AttackPlan::victims(&others, &clients, &mut Rng::new(seed, 1)));
+        let nodes = victims.iter().filter(|victim| matches!(victim, Endpoint::Node(_))).count();
+        assert!((1..others.len()).contains(&nodes), "expected a proper subset: {victims:?}");
+        assert_eq!(victims.len() - nodes, 1);
     }
 }
 

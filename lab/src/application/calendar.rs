@@ -86,7 +86,8 @@ pub(super) fn truncated_expiry<S: StateMachine>(
     };
     let probe = || {
         let due = expiry_at(context.time)?;
-        (due + YEAR < START && expiry_at(context.time + DAY)? != due).then_some(due)
+        let is_years_past = due + YEAR < START;
+        if is_years_past && expiry_at(context.time + DAY)? != due { Some(due) } else { None }
     };
     // No replica takes these steps, so a panic is not a finding. WebAssembly cannot catch it, so the steps must still
     // be ones that a replica could take.

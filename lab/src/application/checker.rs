@@ -55,8 +55,9 @@ pub(super) struct Checker<S> {
     restored: UserMachine,
     /// An instance that restores each of the reference's snapshots over the previous one, like a lagging follower.
     overwritten: UserMachine,
-    /// An instance that takes no step, with its initial snapshot. It changes only if instances share their state.
-    idle: (UserMachine, Bytes),
+    /// An instance that takes no step. It changes only if instances share their state.
+    idle: UserMachine,
+    initial_snapshot: Bytes,
     finding: Option<Finding>,
     /// The number of snapshots that nodes have restored.
     pub(super) restores: u64,
@@ -86,14 +87,18 @@ pub(super) struct NodeMachine {
 
 impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     pub(super) fn new(application: Application<S>) -> Self {
-        let [reference, restored, overwritten] = [(); 3].map(|()| application.instance());
+        let reference = application.instance();
+        let restored = application.instance();
+        let overwritten = application.instance();
         let idle = UserMachine::new((application.factory)());
-        let initial = idle.snapshot();
-        let idle = (idle, initial);
+        let initial_snapshot = idle.snapshot();
+
         let expiries = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&expiries);
         let reference = reference.with_observer(Box::new(move |change| {
-            counter.fetch_add(matches!(change, StateChange::Expired { .. }).into(), Relaxed);
+            if matches!(change, StateChange::Expired { .. }) {
+                counter.fetch_add(1, Relaxed);
+            }
         }));
         Self {
             old: application.old_instance(),
@@ -104,6 +109,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
             restored,
             overwritten,
             idle,
+            initial_snapshot,
             finding: None,
             restores: 0,
             commands: 0,
@@ -145,8 +151,11 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     /// Takes a step on a node, and checks the result. Returns the output text of a command.
     pub(super) fn step(&mut self, node: &mut NodeMachine, input: &Input) -> Option<String> {
         let position = node.steps;
-        if position == self.steps.len() && self.finding.is_none() {
-            self.finding = self.extend(input).err().map(|finding| Finding { node: Some(node.node), ..finding });
+        if position == self.steps.len()
+            && self.finding.is_none()
+            && let Err(finding) = self.extend(input)
+        {
+            self.finding = Some(Finding { node: Some(node.node), ..finding });
         }
         let output = input.apply(&mut node.machine);
         node.steps += 1;
@@ -160,11 +169,13 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         }
         let output = output?;
         // Equal outputs must give equal text on all nodes, even if `Debug` iterates over a `HashMap`.
-        let is_same = |expected| self.application.is_same_output(expected, &output);
-        match self.steps.get(position).filter(|step| step.expected.output.as_deref().is_some_and(is_same)) {
-            Some(step) => step.output_text.clone(),
-            None => Some(describe::shorten(describe::output::<S>(&output))),
+        if let Some(step) = self.steps.get(position)
+            && let Some(expected) = &step.expected.output
+            && self.application.is_same_output(expected, &output)
+        {
+            return step.output_text.clone();
         }
+        Some(describe::shorten(describe::output::<S>(&output)))
     }
 
     /// Checks a node that has restored a snapshot.
@@ -213,39 +224,40 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
 
     /// Takes a new step on the reference, and runs the checks that need no node.
     fn extend(&mut self, input: &Input) -> Result<(), Finding> {
-        let found = |kind, text: String| Finding::new(kind, format!("{}: {text}", describe::moment::<S>(input)));
+        let finding_of = |kind, text: String| Finding::new(kind, format!("{}: {text}", describe::moment::<S>(input)));
         let frozen = self.reference.freeze();
         let earlier_expiries = self.expiries();
         let output = input.apply(&mut self.reference);
         let expected = self.application.observe(&self.reference, output).map_err(|fault| match fault {
-            Fault::Fatal(reason) => found(FailureKind::Fatal, reason),
-            Fault::Invariant(reason) => found(FailureKind::Invariant, reason),
+            Fault::Fatal(reason) => finding_of(FailureKind::Fatal, reason),
+            Fault::Invariant(reason) => finding_of(FailureKind::Invariant, reason),
         })?;
         if let Some(Err(error)) = expected.output.as_deref().and_then(decode_output::<S>) {
-            return Err(found(FailureKind::Fatal, format!("the output cannot be encoded and decoded: {error}")));
+            return Err(finding_of(FailureKind::Fatal, format!("the output cannot be encoded and decoded: {error}")));
         }
 
-        let (idle, initial) = &self.idle;
-        if !is_permutation(&idle.snapshot(), initial) {
+        if !is_permutation(&self.idle.snapshot(), &self.initial_snapshot) {
             let text = "an instance that applied nothing has changed.\nThe factory must return independent instances: \
                 create any `Arc` inside it, and keep no state in a `static`. `save` must depend on the state alone.";
-            return Err(found(FailureKind::Setup, text.into()));
+            return Err(finding_of(FailureKind::Setup, text.into()));
         }
         if let (Some(frozen), Some(previous)) = (frozen, self.steps.last())
             && !is_permutation(&frozen.snapshot(), &previous.expected.snapshot)
         {
             let text = "the copy that `freeze` returned before this step no longer has the state of that time.\n\
                 The copy must be complete, and must not share mutable state with the original.";
-            return Err(found(FailureKind::Snapshot, text.into()));
+            return Err(finding_of(FailureKind::Snapshot, text.into()));
         }
 
         if self.expiries() > earlier_expiries {
-            self.check_immediate_expiry(input).map_err(|text| found(FailureKind::Expiry, text))?;
+            self.check_immediate_expiry(input).map_err(|text| finding_of(FailureKind::Expiry, text))?;
         }
 
         if matches!(input, Input::Command { .. }) {
             self.commands += 1;
-            self.old_commands += u64::from(self.is_upgrade_pending());
+            if self.is_upgrade_pending() {
+                self.old_commands += 1;
+            }
         }
         let output_text = expected.output.as_deref().map(describe::output::<S>).map(describe::shorten);
         self.steps.push(Step { input: input.clone(), expected, output_text });
@@ -312,7 +324,10 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     }
 
     fn check_determinism(&self) -> Result<(), Finding> {
-        (0..DIAGNOSTIC_REPLAYS).try_for_each(|_| self.replay("a replica that applied the same commands"))
+        for _ in 0..DIAGNOSTIC_REPLAYS {
+            self.replay("a replica that applied the same commands")?;
+        }
+        Ok(())
     }
 
     /// Explains a difference of a restored instance. The snapshot is to blame only if replays without one match.

@@ -69,8 +69,7 @@ pub(super) fn difference<S: StateMachine<Output: Debug>>(subject: &str, differen
             format!("{subject} has another replica's state in another order ({})", snapshots(actual, expected))
         }
         Difference::Expiry { expected, actual } => {
-            let (actual, expected) = (expiry(*actual), expiry(*expected));
-            format!("{subject} has {actual}, but another replica has {expected}")
+            format!("{subject} has {}, but another replica has {}", expiry(*actual), expiry(*expected))
         }
     }
 }
@@ -80,19 +79,19 @@ fn expiry(at: Option<WallTime>) -> String {
 }
 
 /// Shows where two snapshots first differ.
-fn snapshots(one: &[u8], other: &[u8]) -> String {
-    let [one, other] = [one, other].map(|snapshot| split_snapshot(snapshot).map_or(snapshot, |(_, state)| state));
+fn snapshots(first: &[u8], second: &[u8]) -> String {
+    let [first, second] = [first, second].map(|snapshot| split_snapshot(snapshot).map_or(snapshot, |(_, state)| state));
     // The path is `.` if the snapshots have the application's own format.
-    if let Some(path) = first_difference(one, other).filter(|path| path != ".") {
+    if let Some(path) = first_difference(first, second).filter(|path| path != ".") {
         return format!("first at `{path}`");
     }
-    let offset = one.iter().zip(other).take_while(|(one, other)| one == other).count();
+    let offset = first.iter().zip(second).take_while(|(first, second)| first == second).count();
     let excerpt = |snapshot: &[u8]| format!("{:02x?}", &snapshot[offset..snapshot.len().min(offset + EXCERPT_BYTES)]);
     format!(
         "snapshots of {} and {} bytes, which continue at offset {offset} with {} and {}",
-        one.len(),
-        other.len(),
-        excerpt(one),
-        excerpt(other)
+        first.len(),
+        second.len(),
+        excerpt(first),
+        excerpt(second)
     )
 }

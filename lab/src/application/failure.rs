@@ -96,7 +96,9 @@ impl TestFailure {
         commands: u32,
         records: Vec<Record>,
     ) -> Self {
-        let (protocol, nodes, seed) = (scenario.protocol, scenario.nodes.len(), scenario.seed);
+        let protocol = scenario.protocol;
+        let nodes = scenario.nodes.len();
+        let seed = scenario.seed;
         let message = format!(
             "{name} failed the check \"{property}\" under {protocol_name} with seed {seed}:\n{detail}\n\
              repeat: .protocol(ProtocolName::{protocol:?}).nodes({nodes}).commands({commands}).seeds({seed}..{end})",

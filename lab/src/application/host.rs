@@ -24,7 +24,7 @@ pub(super) struct ClockChange(Option<Instant>);
 
 impl ClockChange {
     pub(super) fn from_now() -> Self {
-        Self(IS_NATIVE.then(|| Instant::now() + CLOCK_CHANGE))
+        if IS_NATIVE { Self(Some(Instant::now() + CLOCK_CHANGE)) } else { Self(None) }
     }
 
     /// Sleeps until that moment, unless it has passed.

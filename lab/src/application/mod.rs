@@ -242,7 +242,9 @@ where
             (self.on_seed)(seed);
             let trial = Trial::run(self, seed)?;
             trial.add_to(&mut report);
-            first.get_or_insert_with(|| (trial, host::ClockChange::from_now()));
+            if first.is_none() {
+                first = Some((trial, host::ClockChange::from_now()));
+            }
         }
         let Some((trial, clock_change)) = first else {
             return Err(TestFailure::setup::<S>(format!("no command was applied: seeds {:?} is empty", self.seeds)));

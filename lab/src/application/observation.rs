@@ -124,17 +124,17 @@ impl<S: StateMachine> Application<S> {
     }
 
     /// Whether two results differ at most in the order of a hash table, and the protocol allows that.
-    pub(super) fn is_same_output(&self, one: &[u8], other: &[u8]) -> bool {
-        if one == other {
+    pub(super) fn is_same_output(&self, first: &[u8], second: &[u8]) -> bool {
+        if first == second {
             return true;
         }
-        if self.is_signed || !is_permutation(one, other) {
+        if self.is_signed || !is_permutation(first, second) {
             return false;
         }
         let decode = |result| decode_output::<S>(result).and_then(Result::ok);
-        let first = encoding::encode(&decode(one));
-        let keeps_order = (0..ORDER_PROBES).all(|_| encoding::encode(&decode(one)) == first);
-        !keeps_order && Fingerprint::of(&decode(one)) == Fingerprint::of(&decode(other))
+        let encoded = encoding::encode(&decode(first));
+        let keeps_order = (0..ORDER_PROBES).all(|_| encoding::encode(&decode(first)) == encoded);
+        !keeps_order && Fingerprint::of(&decode(first)) == Fingerprint::of(&decode(second))
     }
 
     /// Compares two snapshots that have the same bytes in some order.
@@ -142,15 +142,14 @@ impl<S: StateMachine> Application<S> {
         if *expected == actual {
             return Ok(());
         }
-        let must_be_equal = self.is_signed || self.keeps_order(expected) && self.keeps_order(&actual);
+        let must_be_equal = self.is_signed || (self.keeps_order(expected) && self.keeps_order(&actual));
         if !must_be_equal {
             if self.restored(expected).fingerprint() == self.restored(&actual).fingerprint() {
                 return Ok(());
             }
             // A message names the first difference, which should not be the harmless one of a hash table.
             let copies = (0..ORDER_PROBES).map(|_| self.restored(&actual).snapshot());
-            let common_prefix =
-                |copy: &Bytes| copy.iter().zip(expected).take_while(|(one, other)| one == other).count();
+            let common_prefix = |copy: &Bytes| copy.iter().zip(expected).take_while(|(a, b)| a == b).count();
             actual = copies.filter(|copy| copy != expected).max_by_key(common_prefix).unwrap_or(actual);
         }
         Err(Difference::Order { expected: expected.clone(), actual })
@@ -233,7 +232,7 @@ impl Input {
 }
 
 /// Whether two snapshots have the same bytes in any order.
-pub(super) fn is_permutation(one: &[u8], other: &[u8]) -> bool {
+pub(super) fn is_permutation(first: &[u8], second: &[u8]) -> bool {
     let histogram = |bytes: &[u8]| {
         let mut counts = [0_u64; 256];
         for byte in bytes {
@@ -241,5 +240,5 @@ pub(super) fn is_permutation(one: &[u8], other: &[u8]) -> bool {
         }
         counts
     };
-    one == other || histogram(one) == histogram(other)
+    first == second || histogram(first) == histogram(second)
 }

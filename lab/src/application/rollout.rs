@@ -90,7 +90,8 @@ impl Rollout {
             if agreement.version().is_none() {
                 continue;
             }
-            if program.upgrade_at.take_if(|at| *at <= now).is_some() {
+            if program.upgrade_at.is_some_and(|at| at <= now) {
+                program.upgrade_at = None;
                 program.announcement = Announcement::of::<S>();
                 checker.lock().upgraded.insert(program.node);
                 execute(simulation, &Command::Crash(program.node))?;
@@ -127,7 +128,9 @@ impl Program {
         let Some(node) = simulation.node(self.node).filter(|node| node.liveness == Liveness::Up) else {
             return Ok(None);
         };
-        self.process.take_if(|process| process.incarnation != node.incarnation);
+        if self.process.as_ref().is_some_and(|process| process.incarnation != node.incarnation) {
+            self.process = None;
+        }
         let process = self.process.get_or_insert_with(|| {
             let catch_up_to = simulation.decided().last().map_or(LogIndex::ZERO, |(index, _)| *index);
             let reporter = Reporter::new(self.node, self.announcement.clone(), catch_up_to);
@@ -145,7 +148,7 @@ impl Program {
             propose(simulation, CONTROL_CLIENT, self.node, replica::encode_control(self.node, &control))?;
             process.proposed = Some((control, now));
         }
-        Ok(has_caught_up.then_some(agreement))
+        Ok(if has_caught_up { Some(agreement) } else { None })
     }
 }
 

@@ -105,8 +105,8 @@ pub(super) fn faults(name: &str, options: &Options, seed: u64) -> Result<Scenari
 /// Completes the scenario of a run with one version.
 pub(super) fn add_commands(scenario: &mut Scenario, count: u32, generate: &Generator) -> Result<(), String> {
     for Request { at, client, command } in requests(scenario, count, generate, LAST_COMMAND_PERCENT)? {
-        let ask = StepCommand::Ask { client, to: None, operation: command, class: None, consistency: None };
-        scenario.steps.push(Step::new(at, ask));
+        let step_command = StepCommand::Ask { client, to: None, operation: command, class: None, consistency: None };
+        scenario.steps.push(Step::new(at, step_command));
     }
     scenario.steps.sort_by_key(|step| step.at);
     scenario.end_at(time_at(scenario, END_PERCENT));
@@ -127,7 +127,8 @@ pub(super) fn upgrade(
     let mut nodes = scenario.nodes.clone();
     while !nodes.is_empty() {
         at = at + interval;
-        plan.restarts.push((nodes.swap_remove(rng.below(nodes.len() as u64) as usize), at));
+        let node = nodes.swap_remove(rng.below(nodes.len() as u64) as usize);
+        plan.restarts.push((node, at));
     }
     for request in requests(scenario, count, new, LAST_UPGRADE_COMMAND_PERCENT)? {
         plan.requests.push((request, old(&mut rng)?));

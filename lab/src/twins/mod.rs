@@ -30,6 +30,12 @@ use world::World;
 /// The cluster size. One of the nodes runs as two copies.
 const NODES: u32 = 4;
 
+/// The view timeout of both protocols.
+const VIEW_TIMEOUT: TimeDelta = TimeDelta::from_millis(100);
+
+/// PBFT's retransmission interval.
+const RETRANSMIT_INTERVAL: TimeDelta = TimeDelta::from_millis(20);
+
 /// The RNG stream id for sampling scenarios.
 const RNG_STREAM: u64 = 0x_7215;
 
@@ -67,24 +73,31 @@ pub struct Report {
     pub broken: Option<(u64, Schedule)>,
 }
 
-/// Runs scenarios with the rules in `off` disabled, until honest nodes disagree or no scenario is left. Returns `None`
-/// for protocols other than PBFT and HotStuff.
+/// Runs scenarios with the rules in `rules_off` disabled, until honest nodes disagree or no scenario is left.
+/// Returns `None` for protocols other than PBFT and HotStuff.
 #[must_use]
-pub fn enumerate(protocol: ProtocolName, off: &[Rule], bounds: Bounds) -> Option<Report> {
-    let rules = off.iter().fold(Switches::all_on(), |rules, rule| rules.without(*rule));
+pub fn enumerate(protocol: ProtocolName, rules_off: &[Rule], bounds: Bounds) -> Option<Report> {
+    let mut rules = Switches::all_on();
+    for rule in rules_off {
+        rules = rules.without(*rule);
+    }
     let voters: Vec<NodeId> = (1..=NODES).map(NodeId).collect();
     let signers = signers_of(Keys::new(bounds.seed, Scheme::Cheap));
     match protocol {
         ProtocolName::HotStuff => {
             let mut config = hotstuff::Config::new(CLUSTER, voters, signers, rules);
-            (config.settings.view_timeout, config.settings.max_view_timeout) = (VIEW, VIEW);
+            config.settings.view_timeout = VIEW_TIMEOUT;
+            config.settings.max_view_timeout = VIEW_TIMEOUT;
             config.settings.max_batch_requests = 1;
             Some(run_all::<Epochs<HotStuff<Switches>>>(&config, Term(1), bounds))
         }
         ProtocolName::Pbft => {
-            let settings = pbft::Settings::new(CLUSTER, voters);
-            let (request_timeout, retransmit) = ((VIEW, VIEW), RETRANSMIT);
-            let settings = pbft::Settings { request_timeout, retransmit, max_batch_requests: 1, ..settings };
+            let settings = pbft::Settings {
+                request_timeout: (VIEW_TIMEOUT, VIEW_TIMEOUT),
+                retransmit: RETRANSMIT_INTERVAL,
+                max_batch_requests: 1,
+                ..pbft::Settings::new(CLUSTER, voters)
+            };
             let config = pbft::Config::new(settings, rules, signers).ok()?;
             Some(run_all::<Epochs<Pbft<Switches>>>(&config, Term(0), bounds))
         }
@@ -92,24 +105,24 @@ pub fn enumerate(protocol: ProtocolName, off: &[Rule], bounds: Bounds) -> Option
     }
 }
 
-/// The view timeout.
-const VIEW: TimeDelta = TimeDelta::from_millis(100);
-
-/// PBFT's retransmission interval.
-const RETRANSMIT: TimeDelta = TimeDelta::from_millis(20);
-
 /// The partitions of one view that leave a quorum on at least one side. Without a quorum, nothing happens in the view.
 fn partitions(twin: NodeId, quorum: &ByzantineQuorum) -> Vec<u32> {
     let copies: Vec<NodeId> = quorum.voters().iter().copied().chain([twin]).collect();
-    let side = |sides: u32, second: bool| {
-        let members = copies.iter().zip(0..).filter(move |(_, index)| (sides >> index & 1 == 1) == second);
-        members.map(|(node, _)| *node).collect::<Vec<_>>()
+    let has_quorum = |sides: u32, side: u32| {
+        let members = copies.iter().enumerate().filter(|(copy, _)| side_of(sides, *copy) == side);
+        let nodes: Vec<NodeId> = members.map(|(_, node)| *node).collect();
+        quorum.is_quorum(nodes.into_iter())
     };
     // The sides are symmetric, so fix the first copy on the first side.
-    (0..1 << copies.len())
-        .filter(|sides| sides & 1 == 0)
-        .filter(|sides| [false, true].into_iter().any(|second| quorum.is_quorum(side(*sides, second).into_iter())))
+    (0..1_u32 << copies.len())
+        .filter(|sides| side_of(*sides, 0) == 0)
+        .filter(|sides| has_quorum(*sides, 0) || has_quorum(*sides, 1))
         .collect()
+}
+
+/// The side, 0 or 1, of the copy with this index in the partition `sides`.
+fn side_of(sides: u32, copy: usize) -> u32 {
+    (sides >> copy) & 1
 }
 
 fn run_all<P: SimProtocol>(config: &P::Config, first_view: Term, bounds: Bounds) -> Report
@@ -118,20 +131,22 @@ where
 {
     let quorum = ByzantineQuorum::of(P::voters(config), false);
     let twins = quorum.voters().to_vec();
-    let each: Vec<Vec<u32>> = twins.iter().map(|twin| partitions(*twin, &quorum)).collect();
-    let of_twin = |choices: &Vec<u32>| (choices.len() as u64).saturating_pow(bounds.views);
-    let all = each.iter().map(of_twin).fold(0, u64::saturating_add);
+    let partitions_by_twin: Vec<Vec<u32>> = twins.iter().map(|twin| partitions(*twin, &quorum)).collect();
+    let count_scenarios = |choices: &Vec<u32>| (choices.len() as u64).saturating_pow(bounds.views);
+    let all = partitions_by_twin.iter().map(count_scenarios).fold(0, u64::saturating_add);
     let mut report = Report { all, ..Report::default() };
     let mut rng = Rng::new(bounds.seed, RNG_STREAM);
     while report.run < all.min(bounds.scenarios) {
         let number = if all <= bounds.scenarios { report.run } else { rng.below(all) };
-        let Some(parting) = decode_schedule(number, &twins, &each, bounds.views) else { break };
+        let Some(schedule) = decode_schedule(number, &twins, &partitions_by_twin, bounds.views) else { break };
         report.run += 1;
-        let mut world: World<P> = World::new(config, &parting, first_view);
+        let mut world: World<P> = World::new(config, &schedule, first_view);
         world.run();
-        report.committed += u64::from(world.has_committed());
+        if world.has_committed() {
+            report.committed += 1;
+        }
         if !world.agrees() || !world.is_sound() {
-            report.broken = Some((report.run, parting));
+            report.broken = Some((report.run, schedule));
             break;
         }
     }
@@ -139,11 +154,11 @@ where
 }
 
 /// Decodes a scenario from its index. The scenarios of the first twin come first.
-fn decode_schedule(mut number: u64, twins: &[NodeId], each: &[Vec<u32>], views: u32) -> Option<Schedule> {
-    for (twin, choices) in twins.iter().zip(each) {
+fn decode_schedule(mut number: u64, twins: &[NodeId], partitions_by_twin: &[Vec<u32>], views: u32) -> Option<Schedule> {
+    for (twin, choices) in twins.iter().zip(partitions_by_twin) {
         let base = choices.len() as u64;
-        let mine = base.saturating_pow(views);
-        if number < mine {
+        let scenarios = base.saturating_pow(views);
+        if number < scenarios {
             let mut sides = Vec::new();
             for _ in 0..views {
                 sides.push(*choices.get(usize::try_from(number % base).ok()?)?);
@@ -151,7 +166,7 @@ fn decode_schedule(mut number: u64, twins: &[NodeId], each: &[Vec<u32>], views: 
             }
             return Some(Schedule { twin: *twin, sides });
         }
-        number -= mine;
+        number -= scenarios;
     }
     None
 }

@@ -17,7 +17,7 @@ use quorumscope_core::replica::Bundle;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime};
 
-use super::Schedule;
+use super::{Schedule, VIEW_TIMEOUT, side_of};
 use crate::adversary::TwinCopy;
 use crate::keys::{Keys, Scheme};
 use crate::sim::{CLUSTER, MachineSetup, SimProtocol};
@@ -34,10 +34,13 @@ const CLIENTS: u64 = 3;
 /// The maximum number of events per scenario, because a faulty protocol may never become idle.
 const MAX_EVENTS: u64 = 20_000;
 
+/// The number of view timeouts for which a scenario continues after its last partition.
+const HEALED_VIEWS: u64 = 8;
+
 /// A message's arrival or a copy's deadline.
 enum Event<M> {
     Message { from: usize, to: usize, message: M },
-    Deadline { at: usize },
+    Deadline { copy: usize },
 }
 
 /// All copies, and the messages in flight between them.
@@ -49,42 +52,49 @@ pub(super) struct World<P: SimProtocol> {
     events: BTreeMap<(MonoTime, u64), Event<P::Message>>,
     /// The key of each copy's deadline event.
     armed: Vec<Option<(MonoTime, u64)>>,
-    count: u64,
-    until: MonoTime,
+    /// The number of events scheduled so far. It orders simultaneous events.
+    scheduled: u64,
+    end: MonoTime,
 }
 
 impl<P: SimProtocol> World<P> {
     /// Creates the cluster and submits the client requests. `first_view` is the protocol's initial view number.
-    pub(super) fn new(config: &P::Config, parting: &Schedule, first_view: Term) -> Self {
+    pub(super) fn new(config: &P::Config, schedule: &Schedule, first_view: Term) -> Self {
         let voters = P::voters(config).to_vec();
-        let first = Membership::of(voters.clone());
-        let ids: Vec<NodeId> = voters.iter().copied().chain([parting.twin]).collect();
+        let members = Membership::of(voters.clone());
+        let ids: Vec<NodeId> = voters.iter().copied().chain([schedule.twin]).collect();
         let machine = P::machine(config, MachineSetup::default());
         let now = MonoTime(0);
-        let copy = |(index, id): (usize, &NodeId)| {
-            let image = DiskImage::formatted(CLUSTER, *id, first.clone());
+        let new_copy = |(index, id): (usize, &NodeId)| {
+            let image = DiskImage::formatted(CLUSTER, *id, members.clone());
             let seed = index as u64;
             (*id, TwinCopy::recover(config, *id, &image, machine.clone(), seed, clock(now, index, voters.len())))
         };
-        let copies: Vec<_> = ids.iter().enumerate().map(copy).collect();
-        let armed = copies.iter().map(|_| None).collect();
-        let views = parting.sides.len() as u64 + 8;
-        let until = now + TimeDelta(super::VIEW.0 * views);
-        let parting = parting.clone();
-        let mut world =
-            Self { copies, schedule: parting, first_view, now, events: BTreeMap::new(), armed, count: 0, until };
+        let copies: Vec<_> = ids.iter().enumerate().map(new_copy).collect();
+        let views = schedule.sides.len() as u64 + HEALED_VIEWS;
+        let mut world = Self {
+            armed: vec![None; copies.len()],
+            copies,
+            schedule: schedule.clone(),
+            first_view,
+            now,
+            events: BTreeMap::new(),
+            scheduled: 0,
+            end: now + TimeDelta(VIEW_TIMEOUT.0 * views),
+        };
+
         let bundles: Vec<_> = (1..=CLIENTS).map(request).collect();
-        for at in 0..world.copies.len() {
-            world.step(at, Input::Requests(bundles.clone()));
+        for copy in 0..world.copies.len() {
+            world.step(copy, Input::Requests(bundles.clone()));
         }
         world
     }
 
     /// Runs until all nodes are idle or the time is up.
     pub(super) fn run(&mut self) {
-        while self.count < MAX_EVENTS
+        while self.scheduled < MAX_EVENTS
             && let Some(((at, _), event)) = self.events.pop_first()
-            && at <= self.until
+            && at <= self.end
         {
             self.now = at;
             match event {
@@ -93,52 +103,59 @@ impl<P: SimProtocol> World<P> {
                     let from = *from;
                     self.step(to, Input::Receive { from, message });
                 }
-                Event::Deadline { at } => {
-                    self.armed[at] = None;
-                    self.step(at, Input::DeadlineReached);
+                Event::Deadline { copy } => {
+                    self.armed[copy] = None;
+                    self.step(copy, Input::DeadlineReached);
                 }
             }
         }
     }
 
-    fn step(&mut self, at: usize, input: Input<P::Message>) {
+    fn step(&mut self, index: usize, input: Input<P::Message>) {
         let nodes = self.copies.len() - 1;
-        let now = clock(self.now, at, nodes);
-        let Some((_, copy)) = self.copies.get_mut(at) else { return };
+        let now = clock(self.now, index, nodes);
+        let Some((_, copy)) = self.copies.get_mut(index) else { return };
         let outputs = copy.step(now, input);
         let (_, view) = copy.protocol().role_and_term();
         let deadline = copy.deadline();
-        let sides = view.0.checked_sub(self.first_view.0).and_then(|index| usize::try_from(index).ok());
-        let sides = sides.and_then(|index| self.schedule.sides.get(index)).copied().unwrap_or_default();
-        for said in outputs {
-            let Output::Send(to, message) = said else { continue };
-            for (index, (node, _)) in self.copies.iter().enumerate() {
-                if *node == to && index != at && sides >> index & 1 == sides >> at & 1 {
-                    self.count += 1;
-                    let event = Event::Message { from: at, to: index, message: message.clone() };
-                    self.events.insert((self.now + DELAY, self.count), event);
+
+        let sides = self.partition_in(view).unwrap_or(0);
+        for output in outputs {
+            let Output::Send(to, message) = output else { continue };
+            for (receiver, (node, _)) in self.copies.iter().enumerate() {
+                if *node == to && receiver != index && side_of(sides, receiver) == side_of(sides, index) {
+                    self.scheduled += 1;
+                    let event = Event::Message { from: index, to: receiver, message: message.clone() };
+                    self.events.insert((self.now + DELAY, self.scheduled), event);
                 }
             }
         }
-        if let Some(known) = self.armed[at].take() {
-            self.events.remove(&known);
+
+        if let Some(old_key) = self.armed[index].take() {
+            self.events.remove(&old_key);
         }
         if let Some(deadline) = deadline {
-            self.count += 1;
-            let key = (deadline.max(self.now + TimeDelta(1)), self.count);
-            self.events.insert(key, Event::Deadline { at });
-            self.armed[at] = Some(key);
+            self.scheduled += 1;
+            let key = (deadline.max(self.now + TimeDelta(1)), self.scheduled);
+            self.events.insert(key, Event::Deadline { copy: index });
+            self.armed[index] = Some(key);
         }
     }
 
+    /// The partition of `view`; `None` if the network has healed by then.
+    fn partition_in(&self, view: Term) -> Option<u32> {
+        let position = usize::try_from(view.0.checked_sub(self.first_view.0)?).ok()?;
+        self.schedule.sides.get(position).copied()
+    }
+
     /// The logs of the nodes that have no twin.
-    fn honest(&self) -> impl Iterator<Item = Vec<EntryRef<'_>>> {
+    fn honest_logs(&self) -> impl Iterator<Item = Vec<EntryRef<'_>>> {
         let honest = self.copies.iter().filter(|(node, _)| *node != self.schedule.twin);
         honest.map(|(_, copy)| copy.protocol().log().iter().collect())
     }
 
     pub(super) fn has_committed(&self) -> bool {
-        self.honest().any(|log| !log.is_empty())
+        self.honest_logs().any(|log| !log.is_empty())
     }
 
     /// Whether no honest node has halted or broken an invariant. The log of a halted node would agree trivially.
@@ -149,22 +166,27 @@ impl<P: SimProtocol> World<P> {
 
     /// Whether the committed logs of honest nodes agree on their common prefix.
     pub(super) fn agrees(&self) -> bool {
-        let logs: Vec<_> = self.honest().collect();
-        let longest = logs.iter().max_by_key(|log| log.len());
-        longest.is_none_or(|longest| logs.iter().all(|log| log.iter().zip(longest).all(|(one, other)| one == other)))
+        let logs: Vec<_> = self.honest_logs().collect();
+        let Some(longest) = logs.iter().max_by_key(|log| log.len()) else { return true };
+        logs.iter().all(|log| longest.starts_with(log))
     }
 }
 
 /// A copy's clocks. A second copy's wall clock is offset.
 fn clock(now: MonoTime, index: usize, nodes: usize) -> Now {
-    let off = if index < nodes { TimeDelta(0) } else { CLOCK_OFFSET };
-    Now { mono: now, wall: WallTime(1_000_000 + now.0) + off }
+    let offset = if index < nodes { TimeDelta(0) } else { CLOCK_OFFSET };
+    Now { mono: now, wall: WallTime(1_000_000 + now.0) + offset }
 }
 
 fn request(client: u64) -> Arc<Bundle> {
     let client = ClientId(client);
-    let (number, tags, payload) = (RequestNumber(1), Tags::new(), Bytes::from_static(b"asked"));
-    let proposal = Proposal { client, number, class: DurabilityClass::Critical, tags, payload };
+    let proposal = Proposal {
+        client,
+        number: RequestNumber(1),
+        class: DurabilityClass::Critical,
+        tags: Tags::new(),
+        payload: Bytes::from_static(b"asked"),
+    };
     let signer = Keys::new(0, Scheme::Cheap).signer(Identity::Client(client));
     Arc::new(Bundle::signed(CLUSTER, core::iter::once(proposal).collect(), signer.as_ref()))
 }

@@ -151,7 +151,7 @@ impl<const IS_SAVED: bool> StateMachine for HoldingBank<IS_SAVED> {
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        self.held.first().map(|(due, _)| *due).filter(|_| IS_SAVED || self.has_timer)
+        if IS_SAVED || self.has_timer { self.held.first().map(|(due, _)| *due) } else { None }
     }
 
     fn expire(&mut self, now: WallTime) {
@@ -202,7 +202,9 @@ pub(super) struct SkippedField {
 
 machine!(SkippedField, |bank, deposit| {
     bank.deposits += 1;
-    bank.bonus += u64::from(bank.deposits.is_multiple_of(10));
+    if bank.deposits.is_multiple_of(10) {
+        bank.bonus += 1;
+    }
     deposit.amount
 });
 

@@ -236,7 +236,8 @@ fn broken_protocol_is_not_blamed_on_application() {
 
 #[test]
 fn exactly_once_rejects_wrong_or_unfounded_response() {
-    let (client, number) = (ClientId(1), RequestNumber(2));
+    let client = ClientId(1);
+    let number = RequestNumber(2);
     let entry = Entry {
         index: LogIndex(3),
         term: Term(1),

@@ -33,7 +33,9 @@ impl StateMachine for Lease {
 
     fn apply(&mut self, grant: Grant, context: &Context) -> u64 {
         let now_ms = context.time.0 / 1_000;
-        self.grants += u64::from(self.until.is_none());
+        if self.until.is_none() {
+            self.grants += 1;
+        }
         self.until.get_or_insert(match grant {
             Grant::ForMillis(millis) => WallTime((now_ms + millis) * 1_000),
             Grant::Until(time) => time,

@@ -27,7 +27,9 @@ mod v1 {
         type Output = ();
 
         fn apply(&mut self, Command::Push { size }: Command, _: &Context) {
-            self.jobs += u64::from(size < 90);
+            if size < 90 {
+                self.jobs += 1;
+            }
         }
     }
 }
@@ -81,7 +83,8 @@ mod v2 {
         fn apply(&mut self, command: Command, context: &Context) {
             let limit = if context.version >= 2 || MISTAKE == IGNORES_VERSION { 50 } else { 90 };
             match command {
-                Command::Push { size } => self.jobs += u64::from(size < limit),
+                Command::Push { size } if size < limit => self.jobs += 1,
+                Command::Push { .. } => {}
                 Command::Pop => self.jobs = self.jobs.saturating_sub(1),
             }
             self.peak = self.peak.max(self.jobs);
