@@ -11,10 +11,11 @@ use quorumscope_bft::internal::Accuser;
 
 use super::{BlockId, Config, Effects, HotStuff, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
 
-pub(super) fn accuser<R: Rules>(config: &Config<R>, me: NodeId) -> Accuser {
+/// Creates the evidence detector of `node`. It is off if a rule is disabled, because honest replicas may then conflict.
+pub(super) fn accuser<R: Rules>(config: &Config<R>, node: NodeId) -> Accuser {
     let settings = &config.settings;
-    let longest = settings.pool.request_bytes;
-    Accuser::new(settings.evidence && config.rules.all_on(), me, &[config.domain()], longest, settings.max_view_timeout)
+    let is_enabled = settings.evidence && config.rules.all_on();
+    Accuser::new(is_enabled, node, &[config.domain()], settings.pool.request_bytes, settings.max_view_timeout)
 }
 
 impl<R: Rules> HotStuff<R> {
@@ -26,11 +27,11 @@ impl<R: Rules> HotStuff<R> {
         }
         let is_verified = match message {
             Message::Vote(vote) => self.wants_vote(vote),
-            Message::Certificate(certificate) => certificate.view > self.high.view,
+            Message::Certificate(certificate) => certificate.view > self.high_qc.view,
             Message::TimeoutCertificate(proof) => proof.view >= self.view,
             Message::Timeout(timeout) if timeout.vote.as_ref().is_some_and(|vote| !self.wants_vote(vote)) => {
-                let rest = Message::Timeout(Box::new(Timeout { vote: None, ..(**timeout).clone() }));
-                return self.accuser.scan(0, |mut take| attestations_in_hotstuff(&rest, from, &mut take));
+                let without_vote = Message::Timeout(Box::new(Timeout { vote: None, ..(**timeout).clone() }));
+                return self.accuser.scan(0, |mut take| attestations_in_hotstuff(&without_vote, from, &mut take));
             }
             Message::Timeout(_) => true,
             Message::Proposal(proposal) => {
@@ -70,7 +71,7 @@ pub(crate) fn attestations_in_hotstuff(
     from: NodeId,
     take: &mut impl FnMut(NodeId, SignedAttestation),
 ) {
-    let voted = |vote: &Vote| SignedAttestation {
+    let attestation_of = |vote: &Vote| SignedAttestation {
         attestation: Attestation::Vote(BlockId { view: vote.view, block: vote.block }),
         signature: vote.signature,
     };
@@ -79,16 +80,22 @@ pub(crate) fn attestations_in_hotstuff(
             let block = BlockId { view: proposal.block.view(), block: proposal.block.hash() };
             take(from, SignedAttestation { attestation: Attestation::Proposal(block), signature: proposal.signature });
             attestations_in_certificate(proposal.block.justify(), take);
-            proposal.entered_by.iter().for_each(|proof| attestations_in_timeouts(proof, take));
+            if let Some(proof) = &proposal.entered_by {
+                attestations_in_timeouts(proof, take);
+            }
         }
-        Message::Vote(vote) => take(from, voted(vote)),
+        Message::Vote(vote) => take(from, attestation_of(vote)),
         Message::Certificate(certificate) => attestations_in_certificate(certificate, take),
         Message::Timeout(timeout) => {
             let attestation = Attestation::Timeout { view: timeout.view, high: timeout.high.view };
             take(from, SignedAttestation { attestation, signature: timeout.signature });
             attestations_in_certificate(&timeout.high, take);
-            timeout.entered_by.iter().for_each(|proof| attestations_in_timeouts(proof, take));
-            timeout.vote.iter().for_each(|vote| take(from, voted(vote)));
+            if let Some(proof) = &timeout.entered_by {
+                attestations_in_timeouts(proof, take);
+            }
+            if let Some(vote) = &timeout.vote {
+                take(from, attestation_of(vote));
+            }
         }
         Message::TimeoutCertificate(proof) => attestations_in_timeouts(proof, take),
         // Fetched blocks are authenticated by hash, so the signatures in them are not verified.
@@ -115,12 +122,7 @@ fn attestations_in_certificate(certificate: &QuorumCertificate, take: &mut impl 
 
 fn attestations_in_timeouts(proof: &TimeoutCertificate, take: &mut impl FnMut(NodeId, SignedAttestation)) {
     for ((voter, signature), high) in proof.certificate.signatures().iter().zip(&proof.highs) {
-        take(
-            *voter,
-            SignedAttestation {
-                attestation: Attestation::Timeout { view: proof.view, high: *high },
-                signature: *signature,
-            },
-        );
+        let attestation = Attestation::Timeout { view: proof.view, high: *high };
+        take(*voter, SignedAttestation { attestation, signature: *signature });
     }
 }

@@ -82,7 +82,8 @@ impl BlockTree {
 
     /// Whether a block's parent is in the tree, or is the root.
     pub(super) fn connects(&self, block: &Block) -> bool {
-        self.contains(&block.parent()) || (self.root.block.is_none() && block.justify().view == self.root.view)
+        let may_be_child_of_root = self.root.block.is_none() && block.justify().view == self.root.view;
+        self.contains(&block.parent()) || may_be_child_of_root
     }
 
     /// Inserts a block if its parent is known. Returns whether the block was newly inserted.
@@ -90,7 +91,10 @@ impl BlockTree {
         if block.justify().view == self.root.view {
             self.set_root_hash(block.parent());
         }
-        let is_new = self.connects(block) && self.blocks.insert(block.hash(), Arc::clone(block)).is_none();
+        if !self.connects(block) {
+            return false;
+        }
+        let is_new = self.blocks.insert(block.hash(), Arc::clone(block)).is_none();
         if is_new && block.view() > self.announced && !block.batch().is_null() {
             self.unannounced.push(block.view());
         }
@@ -115,8 +119,8 @@ impl BlockTree {
         self.blocks.len()
     }
 
-    pub(super) fn retain(&mut self, wanted: impl Fn(&Block) -> bool) {
-        self.blocks.retain(|_, block| wanted(block));
+    pub(super) fn retain(&mut self, keep: impl Fn(&Block) -> bool) {
+        self.blocks.retain(|_, block| keep(block));
     }
 
     /// Sets a new root and drops all blocks at or below its view.

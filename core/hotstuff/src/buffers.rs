@@ -30,13 +30,16 @@ impl<R: Rules> HotStuff<R> {
 
     /// The size of the non-empty blocks above the highest QC, including signatures. Each failed view can add one.
     pub(super) fn uncertified_bytes(&self) -> u64 {
-        let uncertified = self.tree.iter().filter(|block| block.view() > self.high.view && !block.batch().is_null());
+        let uncertified = self.tree.iter().filter(|block| block.view() > self.high_qc.view && !block.batch().is_null());
         uncertified.map(|block| block.batch().wire_bytes()).sum()
     }
 
     /// Whether the tree can take a proposed block.
     pub(super) fn has_space_for(&self, block: &Block) -> bool {
-        !self.is_full() && (block.batch().is_null() || self.uncertified_bytes() <= self.max_uncommitted_bytes())
+        if self.is_full() {
+            return false;
+        }
+        block.batch().is_null() || self.uncertified_bytes() <= self.max_uncommitted_bytes()
     }
 
     /// Whether the tree has too many blocks, or too many uncommitted bytes on all branches together.

@@ -36,12 +36,17 @@ const MAX_PENDING_SNAPSHOTS: usize = 2;
 
 impl<R: Rules> HotStuff<R> {
     /// The sequence number of the stable checkpoint.
-    pub(super) fn low(&self) -> Sequence {
+    pub(super) fn stable_sequence(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
     }
 
+    /// The sequence number of the latest checkpoint that is known to be stable, even if this replica lacks its state.
+    fn newest_stable_sequence(&self) -> Sequence {
+        self.newest_stable.as_ref().map_or(Sequence(0), |proof| proof.checkpoint.sequence)
+    }
+
     fn is_checkpoint_in_progress(&self) -> bool {
-        !self.due.is_empty() || !self.snapshots.is_idle() || !self.snapshots.pending.is_empty()
+        !self.due_checkpoints.is_empty() || !self.snapshots.is_idle() || !self.snapshots.pending.is_empty()
     }
 
     /// Whether the tree exceeds `max_blocks` or the window in bytes, and only a stable checkpoint can shrink it.
@@ -54,21 +59,22 @@ impl<R: Rules> HotStuff<R> {
     /// Whether requests must wait until a checkpoint is stable. They do not on a replica that is behind a stable
     /// checkpoint, which needs its timeouts to learn the latest QC.
     pub(super) fn awaits_checkpoint(&self) -> bool {
-        let is_behind = self.proven.as_ref().is_some_and(|proven| proven.checkpoint.sequence > self.committed.sequence);
+        let is_behind = self.newest_stable_sequence() > self.committed.sequence;
         self.is_window_full() && self.is_checkpoint_in_progress() && !is_behind && !self.have_peers_advanced()
     }
 
     /// Whether a certificate has made space in the peers' windows, while this replica still waits for its own snapshot.
     /// They then expect it to propose in its views.
     fn have_peers_advanced(&self) -> bool {
-        let Some(proven) = &self.proven else { return false };
-        let Checkpoint { sequence, index, term, .. } = proven.checkpoint;
+        let Some(proof) = &self.newest_stable else { return false };
+        let Checkpoint { sequence, index, term, .. } = proof.checkpoint;
         let awaits_machine = !self.snapshots.is_idle() && index <= self.kernel.persist.durable();
-        if sequence <= self.low() || !awaits_machine || self.snapshots.is_window_full_after(sequence) {
+        if sequence <= self.stable_sequence() || !awaits_machine || self.snapshots.is_window_full_after(sequence) {
             return false;
         }
-        let root = self.view_of(term);
-        self.tree.iter().filter(|block| block.view() > root).count() <= self.config.settings.max_blocks as usize
+        let checkpoint_view = self.view_of(term);
+        let later_blocks = self.tree.iter().filter(|block| block.view() > checkpoint_view).count();
+        later_blocks <= self.config.settings.max_blocks as usize
     }
 
     /// Whether a leader proposes ticks in place of empty blocks, which do not count towards the next checkpoint.
@@ -90,45 +96,54 @@ impl<R: Rules> HotStuff<R> {
             Some(snapshot) => self.snapshots.serve(Checkpointed { checkpoint, chain: Hash256::ZERO, snapshot }),
             None => {
                 let Checkpoint { sequence, index, .. } = checkpoint;
-                self.due.push_back(Execution { sequence, last: index, hash: Hash256::ZERO });
+                self.due_checkpoints.push_back(Execution { sequence, last: index, hash: Hash256::ZERO });
             }
         }
     }
 
     /// Requests a snapshot at the checkpoint that the state machine has just reached, before further entries are
     /// applied. Skips the checkpoint if another snapshot is still in progress.
-    pub(super) fn snapshot_at(&mut self, at: Execution, out: &mut Effects) {
-        if self.snapshots.is_idle() && at.sequence >= self.low() {
-            self.snapshots.take(at, self.is_end(at.sequence), out);
+    pub(super) fn snapshot_at(&mut self, execution: Execution, out: &mut Effects) {
+        if self.snapshots.is_idle() && execution.sequence >= self.stable_sequence() {
+            self.snapshots.take(execution, self.is_end(execution.sequence), out);
         }
     }
 
     /// Signs and broadcasts the checkpoint of a finished snapshot.
     pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
-        let (low, end) = (self.low(), self.end.as_ref().map(|end| (end.at.sequence, &end.members)));
-        let Some(taken) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
+        let stable_sequence = self.stable_sequence();
+        let end = self.end.as_ref().map(|end| (end.final_block.sequence, &end.members));
+        let Some(taken) = self.snapshots.taken(&self.kernel, stable_sequence, end, taken) else { return };
         let checkpoint = taken.checkpoint;
-        if checkpoint.sequence == low {
-            let proven = self.stable.as_ref().map(|stable| stable.checkpoint);
-            return self.snapshots.store_own(&mut self.kernel, taken, proven, out);
+
+        // After a restart, the snapshot of the stable checkpoint is taken again.
+        if checkpoint.sequence == stable_sequence {
+            let stable_checkpoint = self.stable.as_ref().map(|stable| stable.checkpoint);
+            return self.snapshots.store_own(&mut self.kernel, taken, stable_checkpoint, out);
         }
+
+        // The final state is not a checkpoint of this instance (see `instance`).
         if self.is_end(checkpoint.sequence) {
             self.snapshots.end = Some(taken);
             return;
         }
+
         if self.snapshots.pending.len() >= MAX_PENDING_SNAPSHOTS {
             let abandoned = self.snapshots.pending.remove(0);
             self.snapshots.votes.drop_through(abandoned.checkpoint.sequence);
         }
         self.snapshots.pending.push(taken);
+
         if let Some(signer) = &self.kernel.signer {
             let signature = signer.sign(&checkpoint.statement(&self.config.domain()));
-            let message = Message::Checkpoint(Box::new(SignedCheckpoint { checkpoint, signature }));
-            self.broadcast(&message, None, out);
+            let vote = SignedCheckpoint { checkpoint, signature };
+            self.broadcast(&Message::Checkpoint(Box::new(vote)), None, out);
             self.checkpoint_sent_at = now.mono;
-            self.count_checkpoint(self.kernel.id, &SignedCheckpoint { checkpoint, signature }, out);
+            self.count_checkpoint(self.kernel.id, &vote, out);
         }
-        if let Some(proof) = self.proven.clone() {
+
+        // The certificate may have arrived before the snapshot was finished.
+        if let Some(proof) = self.newest_stable.clone() {
             self.settle_checkpoint(proof, out);
         }
     }
@@ -155,7 +170,7 @@ impl<R: Rules> HotStuff<R> {
             self.broadcast(&Message::Checkpoint(Box::new(vote)), None, out);
             if self.awaits_checkpoint() {
                 // No proposal tells a lagging peer that it must catch up and vote.
-                self.broadcast(&Message::Certificate(Arc::clone(&self.high)), None, out);
+                self.broadcast(&Message::Certificate(Arc::clone(&self.high_qc)), None, out);
             }
             self.checkpoint_sent_at = now.mono;
         }
@@ -163,23 +178,24 @@ impl<R: Rules> HotStuff<R> {
 
     /// Handles a peer's signed checkpoint.
     pub(super) fn on_checkpoint(&mut self, from: NodeId, signed: &SignedCheckpoint, out: &mut Effects) {
-        let proven = self.proven.as_ref().map_or(Sequence(0), |proven| proven.checkpoint.sequence);
-        let (stable, sequence) = (self.low(), signed.checkpoint.sequence);
-        let interval = u64::from(self.config.settings.checkpoint_interval);
-        if sequence <= stable {
+        let sequence = signed.checkpoint.sequence;
+        if sequence <= self.stable_sequence() {
             // The peer does not know that this checkpoint is stable.
             if let Some(proof) = self.stable.clone() {
                 out.send(from, Message::Stable(Box::new((*proof).clone())), None);
             }
             return;
         }
+
         // The range moves with the commits. Otherwise no vote would count again after a few checkpoints had failed.
-        let highest = proven.max(self.committed.sequence).0 + MAX_CHECKPOINTS_AHEAD * interval;
+        let interval = u64::from(self.config.settings.checkpoint_interval);
+        let latest = self.newest_stable_sequence().max(self.committed.sequence);
+        let is_in_range = sequence.0 <= latest.0 + MAX_CHECKPOINTS_AHEAD * interval;
         let newer_snapshots = self.snapshots.pending.iter().filter(|taken| taken.checkpoint.sequence > sequence);
         let is_abandoned = newer_snapshots.count() >= MAX_PENDING_SNAPSHOTS;
         // Only a replica that has committed a block knows whether a checkpoint is due by bytes.
         let may_be_due = sequence > self.committed.sequence || self.snapshots.is_checkpoint(sequence);
-        if may_be_due && sequence.0 <= highest && !is_abandoned {
+        if may_be_due && is_in_range && !is_abandoned {
             self.count_checkpoint(from, signed, out);
         }
     }
@@ -193,11 +209,10 @@ impl<R: Rules> HotStuff<R> {
 
     /// Records a checkpoint certificate.
     pub(super) fn learn_stable(&mut self, proof: StableCheckpoint, out: &mut Effects) {
-        let known = self.proven.as_ref().map_or(Sequence(0), |proven| proven.checkpoint.sequence);
-        let is_newest = proof.checkpoint.sequence > known;
+        let is_newest = proof.checkpoint.sequence > self.newest_stable_sequence();
         let proof = Arc::new(proof);
         if is_newest {
-            self.proven = Some(Arc::clone(&proof));
+            self.newest_stable = Some(Arc::clone(&proof));
         }
         // Under constant load, a slow state machine never has the snapshot for the newest certificate.
         if is_newest || self.is_window_full() {
@@ -211,16 +226,19 @@ impl<R: Rules> HotStuff<R> {
         if self.snapshots.pending.iter().all(|taken| taken.checkpoint.sequence != sequence) {
             return;
         }
-        let Some(own) = self.snapshots.stabilize(sequence) else { return };
-        if own.checkpoint != proof.checkpoint {
+        let Some(local) = self.snapshots.stabilize(sequence) else { return };
+        if local.checkpoint != proof.checkpoint {
             return out.diverged(index);
         }
         out.note(|| Event::CheckpointStable { index, signers: proof.certificate.voters().collect() }.into());
-        let (view, block) = (self.view_of(term), Some(own.chain));
+
+        let view = self.view_of(term);
+        let block = Some(local.chain);
         self.kernel.persist.invalidate_after(self.kernel.log.last_index());
-        self.snapshots.store_own(&mut self.kernel, own, None, out);
+        self.snapshots.store_own(&mut self.kernel, local, None, out);
         self.kernel.persist.stable(&proof);
         self.stable = Some(proof);
+
         if view > self.root.view {
             self.root = CommitPoint { view, block, sequence, index, log_time: Some(log_time) };
             self.tree.move_root(Root { view, block });

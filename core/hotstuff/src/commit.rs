@@ -19,9 +19,12 @@ use super::{Block, CommitPoint, Effects, Event, HotStuff, Root};
 
 impl<R: Rules> HotStuff<R> {
     /// Applies the commit rule to `third`, the block of the highest QC. This may commit its grandparent.
-    pub(super) fn commit_by(&mut self, third: &Block, out: &mut Effects) {
-        let Some((first, views)) = self.three_chain(third).filter(|(first, _)| self.is_new(first)) else { return };
-        if self.commits(views) {
+    pub(super) fn try_commit(&mut self, third: &Block, out: &mut Effects) {
+        let Some((first, views)) = self.three_chain(third) else { return };
+        if !self.can_commit(&first) {
+            return;
+        }
+        if self.satisfies_commit_rule(views) {
             self.commit(&first, out);
         } else {
             out.note(|| Event::CommitHeld { views }.into());
@@ -32,14 +35,14 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn commit_on_fork(&mut self, third: &Block, certificate: &Arc<QuorumCertificate>, out: &mut Effects) {
         let Some((first, views)) = self.three_chain(third) else { return };
         // Always true while all rules are enabled. This check must not compensate for a disabled rule.
-        let follows = self.committed.block.is_none_or(|committed| self.tree.extends(first.hash(), committed));
-        if !self.is_new(&first) || !self.commits(views) || !follows {
+        let extends_committed = self.committed.block.is_none_or(|committed| self.tree.extends(first.hash(), committed));
+        if !self.can_commit(&first) || !self.satisfies_commit_rule(views) || !extends_committed {
             return;
         }
         self.commit(&first, out);
-        if self.is_over() {
+        if self.has_ended() {
             // The instance has ended, so only the QC that committed the final block still matters.
-            self.high = Arc::clone(certificate);
+            self.high_qc = Arc::clone(certificate);
             self.kernel.persist.changed();
         }
     }
@@ -52,21 +55,29 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Whether three blocks with these views commit the first of them once the third is certified.
-    fn commits(&self, views: [Term; 3]) -> bool {
-        let direct = |pair: &[Term]| pair[0].next() == pair[1];
-        views.windows(2).all(direct) || !self.on(Rule::HotStuffConsecutiveViews)
+    fn satisfies_commit_rule(&self, views: [Term; 3]) -> bool {
+        let [first, second, third] = views;
+        let are_consecutive = first.next() == second && second.next() == third;
+        are_consecutive || !self.on(Rule::HotStuffConsecutiveViews)
     }
 
-    fn is_new(&self, block: &Block) -> bool {
-        block.view() > self.committed.view && !self.held && !self.is_over()
+    /// Whether `block` is above the last commit, and this replica is able to execute blocks.
+    fn can_commit(&self, block: &Block) -> bool {
+        block.view() > self.committed.view && !self.awaits_initial_state && !self.has_ended()
     }
 
     /// The highest view whose commit `block` proves to its receivers. This replica may know of later commits from a QC
     /// on an abandoned branch, which its peers do not have.
     fn announced_by(&self, block: &Block) -> Term {
-        let thirds = self.tree.chain(block.parent()).take_while(|third| third.view() > self.tree.announced());
-        let mut chains = thirds.filter_map(|third| self.three_chain(third));
-        chains.find(|(_, views)| self.commits(*views)).map_or(Term(0), |(first, _)| first.view())
+        let ancestors = self.tree.chain(block.parent()).take_while(|third| third.view() > self.tree.announced());
+        for third in ancestors {
+            if let Some((first, views)) = self.three_chain(third)
+                && self.satisfies_commit_rule(views)
+            {
+                return first.view();
+            }
+        }
+        Term(0)
     }
 
     /// Records the commits that this block announces to all replicas.
@@ -81,76 +92,81 @@ impl<R: Rules> HotStuff<R> {
         self.tree.mark_announced(announced.unwrap_or_default());
     }
 
-    fn commit(&mut self, last: &Arc<Block>, out: &mut Effects) {
-        let known = self.committed.view;
-        let mut chain: Vec<_> =
-            self.tree.chain(last.hash()).take_while(|block| block.view() > known).cloned().collect();
+    /// Commits `tip` and its uncommitted ancestors, oldest first. Stops after the instance's final block.
+    fn commit(&mut self, tip: &Arc<Block>, out: &mut Effects) {
+        let old_commit_view = self.committed.view;
+        let uncommitted = self.tree.chain(tip.hash()).take_while(|block| block.view() > old_commit_view);
+        let mut chain: Vec<_> = uncommitted.cloned().collect();
         chain.reverse();
-        let follows = chain.first().is_some_and(|first| self.committed.block == Some(first.parent()));
-        if !out.check(follows, "a committed block extends the previously committed block") {
+        let extends_committed = chain.first().is_some_and(|first| self.committed.block == Some(first.parent()));
+        if !out.check(extends_committed, "a committed block extends the previously committed block") {
             return;
         }
-        let mut last = last;
+
+        let mut last = tip;
         let mut blocks = 0;
         for block in &chain {
-            if self.is_over() {
+            if self.has_ended() {
                 break;
             }
             self.append(block, out);
-            (last, blocks) = (block, blocks + 1);
+            last = block;
+            blocks += 1;
         }
-        self.progress_made();
+
+        self.reset_backoff();
         self.kernel.persist.changed();
-        out.note(|| {
-            let (view, block, index) = (last.view(), last.hash(), self.committed.index);
-            Event::Committed { view, block, blocks, index }.into()
-        });
-        self.prune(known, &chain);
+        let index = self.committed.index;
+        out.note(|| Event::Committed { view: last.view(), block: last.hash(), blocks, index }.into());
+        self.prune(old_commit_view, &chain);
     }
 
     /// Appends a committed block's batch to the log.
     fn append(&mut self, block: &Arc<Block>, out: &mut Effects) {
-        let after = self.kernel.log.last_index();
+        let previous_index = self.kernel.log.last_index();
         let entries = self.kernel.append(block.batch(), block.view(), None);
         self.committed = self.committed.with(block);
         self.execute_changes(block, out);
         out.check(self.kernel.log.last_index() == self.committed.index, "the log ends at the last committed block");
         if entries > 0 {
-            self.await_application(after, self.committed, block);
+            self.await_application(previous_index, self.committed, block);
         }
     }
 
-    /// Queues the client replies, and the snapshot if one is due, for a block whose entries start after index `after`.
-    fn await_application(&mut self, after: LogIndex, at: CommitPoint, block: &Block) {
-        let execution = Execution { sequence: at.sequence, last: at.index, hash: block.hash() };
-        self.kernel.awaiting_reply.push_back((after, execution));
-        self.snapshots.count_batch(at.sequence, block.batch().bytes(), self.low());
-        if self.snapshots.is_checkpoint(at.sequence) || self.is_end(at.sequence) {
-            self.due.push_back(execution);
+    /// Queues the client replies, and the snapshot if one is due, for a block whose entries follow `previous_index`.
+    fn await_application(&mut self, previous_index: LogIndex, point: CommitPoint, block: &Block) {
+        let execution = Execution { sequence: point.sequence, last: point.index, hash: block.hash() };
+        self.kernel.awaiting_reply.push_back((previous_index, execution));
+        self.snapshots.count_batch(point.sequence, block.batch().bytes(), self.stable_sequence());
+        if self.snapshots.is_checkpoint(point.sequence) || self.is_end(point.sequence) {
+            self.due_checkpoints.push_back(execution);
         }
     }
 
     /// Drops the blocks that conflict with the newly committed ones. Committed blocks stay for lagging replicas until a
     /// stable checkpoint covers them. If checkpoints are disabled, up to `max_blocks` stay.
-    fn prune(&mut self, known: Term, chain: &[Arc<Block>]) {
-        let committed = self.committed.view;
-        let is_dead = |block: &&Arc<Block>| {
-            let decided = known < block.view() && block.view() <= committed;
-            decided && !chain.iter().any(|committed| committed.hash() == block.hash())
-        };
-        let dead: Vec<_> = self.tree.iter().filter(is_dead).map(|block| block.hash()).collect();
-        if !dead.is_empty() {
-            self.tree.retain(|block| !dead.contains(&block.hash()));
-            self.kernel.persist.dropped(dead);
+    fn prune(&mut self, old_commit_view: Term, chain: &[Arc<Block>]) {
+        let mut conflicting = Vec::new();
+        for block in self.tree.iter() {
+            let is_decided = old_commit_view < block.view() && block.view() <= self.committed.view;
+            if is_decided && !chain.iter().any(|committed| committed.hash() == block.hash()) {
+                conflicting.push(block.hash());
+            }
         }
+        if !conflicting.is_empty() {
+            self.tree.retain(|block| !conflicting.contains(&block.hash()));
+            self.kernel.persist.dropped(conflicting);
+        }
+
         let settings = &self.config.settings;
         if settings.checkpoint_interval > 0 || self.tree.len() <= settings.max_blocks as usize {
             return;
         }
         // Drop a quarter of the committed blocks at once to amortize the cost.
         let Some(last) = self.committed.block else { return };
-        let kept: Vec<_> = self.tree.chain(last).cloned().collect();
-        for block in kept.iter().skip(1).rev().take(kept.len() / 4) {
+        let committed_blocks: Vec<_> = self.tree.chain(last).cloned().collect();
+        let oldest_first = committed_blocks.iter().skip(1).rev();
+        for block in oldest_first.take(committed_blocks.len() / 4) {
             self.root = self.root.with(block);
         }
         self.tree.move_root(Root { view: self.root.view, block: self.root.block });
@@ -162,14 +178,17 @@ impl<R: Rules> HotStuff<R> {
     /// Blocks above the highest QC stay, because a later QC may need them. So does the block that was just `stored`,
     /// which the rest of a fetched chain may extend. The ancestors of both stay too, because they commit with them.
     pub(super) fn drop_forks(&mut self, stored: &Block) {
-        let high = self.high.view;
-        let chain: Vec<_> = self.tree.chain(self.high.block).collect();
-        let is_fork = |block: &&Arc<Block>| {
-            let position = chain.partition_point(|ancestor| ancestor.view() > block.view());
-            block.view() < high && chain.get(position).is_none_or(|ancestor| ancestor.hash() != block.hash())
+        let high_view = self.high_qc.view;
+        let main_chain: Vec<_> = self.tree.chain(self.high_qc.block).collect();
+        let is_on_main_chain = |block: &Block| {
+            let position = main_chain.partition_point(|ancestor| ancestor.view() > block.view());
+            main_chain.get(position).is_some_and(|ancestor| ancestor.hash() == block.hash())
         };
-        let mut forks: Vec<_> = self.tree.iter().filter(is_fork).map(|block| block.hash()).collect();
-        let parents = self.tree.iter().filter(|block| block.view() >= high).map(|block| block.parent());
+        let fork_blocks = self.tree.iter().filter(|block| block.view() < high_view && !is_on_main_chain(block));
+        let mut forks: Vec<_> = fork_blocks.map(|block| block.hash()).collect();
+
+        // Spare the ancestors of the blocks that stay.
+        let parents = self.tree.iter().filter(|block| block.view() >= high_view).map(|block| block.parent());
         for needed in parents.chain([stored.hash()]) {
             for block in self.tree.chain(needed) {
                 let Some(position) = forks.iter().position(|fork| *fork == block.hash()) else { break };
@@ -184,19 +203,21 @@ impl<R: Rules> HotStuff<R> {
 
     /// Asks the executor to apply the durable entries. The log holds only committed entries.
     pub(super) fn apply_ready(&mut self, out: &mut Effects) {
-        if self.sync.installing.is_some() || self.held {
+        if self.sync.installing.is_some() || self.awaits_initial_state {
             return; // The log continues from a snapshot that is not restored yet.
         }
         let through = self.kernel.persist.durable().min(self.kernel.log.last_index());
-        while let Some(at) = self.due.front().copied().filter(|at| at.last <= through) {
-            self.kernel.apply_through(at.last, out);
+        while let Some(&checkpoint) = self.due_checkpoints.front()
+            && checkpoint.last <= through
+        {
+            self.kernel.apply_through(checkpoint.last, out);
             // Replicas may skip different checkpoints, so only the latest one is certain to get a quorum of votes.
-            let is_required = self.due.len() == 1 || self.is_end(at.sequence);
+            let is_required = self.due_checkpoints.len() == 1 || self.is_end(checkpoint.sequence);
             if is_required && !self.snapshots.is_idle() {
                 return;
             }
-            self.due.pop_front();
-            self.snapshot_at(at, out);
+            self.due_checkpoints.pop_front();
+            self.snapshot_at(checkpoint, out);
         }
         self.kernel.apply_through(through, out);
     }
@@ -205,13 +226,13 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn recover_executing(&mut self) {
         let Some(last) = self.committed.block else { return };
         let chain: Vec<_> = self.tree.chain(last).cloned().collect();
-        let mut at: CommitPoint = self.root;
+        let mut point = self.root;
         for block in chain.iter().rev() {
-            let after = at.index;
-            at = at.with(block);
-            self.check_end(at, block, |_| ());
-            if at.index > self.kernel.applied && !block.batch().is_null() {
-                self.await_application(after, at, block);
+            let previous_index = point.index;
+            point = point.with(block);
+            self.check_end(point, block, |_| ());
+            if point.index > self.kernel.applied && !block.batch().is_null() {
+                self.await_application(previous_index, point, block);
             }
         }
     }

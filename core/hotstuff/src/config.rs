@@ -144,10 +144,10 @@ impl Settings {
     /// # Errors
     /// Returns an error that describes the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        let (low, high) = (self.view_timeout, self.max_view_timeout);
-        if low == TimeDelta(0) || low > high {
-            return Err(ConfigError::ViewTimeout { low, high });
+        if self.view_timeout == TimeDelta(0) || self.view_timeout > self.max_view_timeout {
+            return Err(ConfigError::ViewTimeout { low: self.view_timeout, high: self.max_view_timeout });
         }
+
         let positive = [
             ("fetch_retry", self.fetch_retry.0),
             ("max_batch_requests", u64::from(self.max_batch_requests)),
@@ -161,14 +161,15 @@ impl Settings {
         if let Some((name, _)) = positive.into_iter().find(|(_, value)| *value == 0) {
             return Err(ConfigError::Zero { name });
         }
-        let (blocks, interval) = (self.max_blocks, self.checkpoint_interval);
+
         // Each block between two checkpoints may need three empty blocks to commit, and a few more are in flight.
-        if u64::from(blocks) < 4 * u64::from(interval) + 8 {
-            return Err(ConfigError::Blocks { blocks, interval });
+        let min_blocks = 4 * u64::from(self.checkpoint_interval) + 8;
+        if u64::from(self.max_blocks) < min_blocks {
+            return Err(ConfigError::Blocks { blocks: self.max_blocks, interval: self.checkpoint_interval });
         }
-        let (requests, batch) = (self.pool.requests, self.max_batch_requests);
-        if requests < 2 * batch {
-            return Err(ConfigError::Pool { requests, batch });
+
+        if self.pool.requests < 2 * self.max_batch_requests {
+            return Err(ConfigError::Pool { requests: self.pool.requests, batch: self.max_batch_requests });
         }
         Ok(())
     }

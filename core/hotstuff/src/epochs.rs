@@ -42,23 +42,28 @@ impl<R: Rules> Instance for HotStuff<R> {
     }
 
     /// The hard state starts empty, because it is derived from the root in [`Config`].
-    fn begin(_config: &Config<R>, _root: &Root, state: Option<&Arc<Snapshot>>, before: &Self) -> DiskImage<HardState> {
+    fn begin(
+        _config: &Config<R>,
+        _root: &Root,
+        state: Option<&Arc<Snapshot>>,
+        previous: &Self,
+    ) -> DiskImage<HardState> {
         let (log, base, snapshot) = match state {
             Some(state) => (Vec::new(), state.meta.base(), Some(state)),
-            None => (before.kernel.log.shared(), before.kernel.log.base(), before.snapshots.newest()),
+            None => (previous.kernel.log.shared(), previous.kernel.log.base(), previous.snapshots.newest()),
         };
         DiskImage { log, base, snapshot: snapshot.cloned(), ..DiskImage::empty() }
     }
 
-    fn succeed(&mut self, before: &Self) {
-        self.kernel.persist = before.kernel.persist.clone();
+    fn succeed(&mut self, previous: &Self) {
+        self.kernel.persist = previous.kernel.persist.clone();
         // The log may have shrunk if `Rule::EpochEndsAtChange`, which discards blocks after the final one, is disabled.
         self.kernel.persist.invalidate_after(self.kernel.log.last_index());
-        self.kernel.applied = self.kernel.applied.max(before.kernel.applied);
-        self.kernel.apply_requested = self.kernel.apply_requested.max(before.kernel.apply_requested);
-        self.accuser.succeed(&before.accuser);
-        self.kernel.expiry = before.kernel.expiry;
-        self.pacemaker.timeout = before.pacemaker.timeout;
+        self.kernel.applied = self.kernel.applied.max(previous.kernel.applied);
+        self.kernel.apply_requested = self.kernel.apply_requested.max(previous.kernel.apply_requested);
+        self.accuser.succeed(&previous.accuser);
+        self.kernel.expiry = previous.kernel.expiry;
+        self.pacemaker.timeout = previous.pacemaker.timeout;
     }
 
     fn issue(&mut self) -> WriteId {
@@ -66,7 +71,7 @@ impl<R: Rules> Instance for HotStuff<R> {
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {
-        self.end.as_ref().map(|end| (end.at.sequence, &end.members))
+        self.end.as_ref().map(|end| (end.final_block.sequence, &end.members))
     }
 
     fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {

@@ -34,8 +34,7 @@ pub struct CommitPoint {
 impl Default for CommitPoint {
     /// Returns the commit point of the genesis block.
     fn default() -> Self {
-        let (view, block) = (Term(0), Some(Hash256::ZERO));
-        Self { view, block, sequence: Sequence(0), index: LogIndex::ZERO, log_time: None }
+        Self { view: Term(0), block: Some(Hash256::ZERO), sequence: Sequence(0), index: LogIndex::ZERO, log_time: None }
     }
 }
 
@@ -53,11 +52,13 @@ impl CommitPoint {
     #[must_use]
     pub fn with(self, block: &Block) -> Self {
         let batch = block.batch();
+        // An empty block takes neither a log entry nor a sequence number. A tick has no requests, but takes one entry.
         let entries = if batch.is_null() { 0 } else { block.requests().max(1) };
+        let sequence = if batch.is_null() { self.sequence } else { Sequence(self.sequence.0 + 1) };
         Self {
             view: block.view(),
             block: Some(block.hash()),
-            sequence: Sequence(self.sequence.0 + u64::from(entries > 0)),
+            sequence,
             index: LogIndex(self.index.0 + entries),
             log_time: batch.log_time().or(self.log_time),
         }
@@ -94,7 +95,9 @@ impl Hard for HardState {
         }
         let Self { promises, committed, root, high, entered_by, blocks, dropped, stable, epoch } = later;
         self.epoch.merge(epoch);
-        (self.promises, self.committed, self.root) = (promises, committed, root);
+        self.promises = promises;
+        self.committed = committed;
+        self.root = root;
         self.high = high.or(self.high.take());
         self.entered_by = entered_by.or(self.entered_by.take());
         self.stable = stable.or(self.stable.take());

@@ -44,7 +44,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Sends the transfer's next requests, or installs its result.
     pub(super) fn continue_transfer(&mut self, now: Now, out: &mut Effects) {
-        if !self.held {
+        if !self.awaits_initial_state {
             // The missing blocks may have arrived in the meantime.
             self.snapshots.cancel_transfer_through(self.committed.sequence);
         }
@@ -57,7 +57,9 @@ impl<R: Rules> HotStuff<R> {
     /// Responds with the requested parts. If this replica lacks that state, also sends its checkpoint certificate.
     pub(super) fn on_fetch_chunk(&mut self, now: Now, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
         let Some(chunk) = self.snapshots.chunk(now, from, fetch, &mut self.kernel.budget) else { return };
-        if let Some(stable) = self.stable.as_ref().filter(|_| chunk.data.is_empty()) {
+        if chunk.data.is_empty()
+            && let Some(stable) = &self.stable
+        {
             out.send(from, Message::Stable(Box::new((**stable).clone())), None);
         }
         out.send(from, Message::Chunk(chunk), None);
@@ -74,13 +76,16 @@ impl<R: Rules> HotStuff<R> {
     /// Replaces the log with a verified snapshot. The state machine is restored only after the snapshot is durable, so
     /// that a restart in between finds either the old log and state or the new ones.
     fn install(&mut self, proof: &Arc<StableCheckpoint>, state: Checkpointed, out: &mut Effects) {
-        let (base, log_time) = (state.snapshot.meta.base(), Some(state.checkpoint.log_time));
-        let (index, sequence) = (base.index, proof.checkpoint.sequence);
+        let base = state.snapshot.meta.base();
+        let index = base.index;
+        let sequence = proof.checkpoint.sequence;
+        let log_time = Some(state.checkpoint.log_time);
+
         if self.kernel.log.last_index() > index {
             self.kernel.persist.open().truncate = Some(index.next());
         }
         self.kernel.log = Log::after(base, &[]);
-        self.held = false;
+        self.awaits_initial_state = false;
         if !self.config.is_root(proof) {
             let view = self.view_of(base.term);
             self.committed = CommitPoint { view, block: None, sequence, index, log_time };
@@ -89,16 +94,20 @@ impl<R: Rules> HotStuff<R> {
             self.kernel.pool.clear();
         }
         self.kernel.awaiting_reply.clear();
-        self.due.clear();
+        self.due_checkpoints.clear();
+
         // Reset the snapshot state, keeping only the votes for later checkpoints.
-        let fresh = Snapshots::new(self.config.settings.for_checkpoints(), None);
-        self.snapshots.votes = std::mem::replace(&mut self.snapshots, fresh).votes;
+        let empty_snapshots = Snapshots::new(self.config.settings.for_checkpoints(), None);
+        let old_snapshots = std::mem::replace(&mut self.snapshots, empty_snapshots);
+        self.snapshots.votes = old_snapshots.votes;
         self.snapshots.stabilize(sequence);
+
         let write_id = self.snapshots.store(&mut self.kernel, state);
         self.kernel.persist.stable(proof);
-        (self.stable, self.proven) = (Some(Arc::clone(proof)), Some(Arc::clone(proof)));
+        self.stable = Some(Arc::clone(proof));
+        self.newest_stable = Some(Arc::clone(proof));
         self.sync.installing = Some((write_id, index));
-        self.progress_made();
+        self.reset_backoff();
         out.note(|| Event::StateInstalled { index }.into());
         self.commit_certified(out);
     }

@@ -12,7 +12,7 @@
 //!
 //! **Start.** The genesis block has view 0, and its hash covers the state and the instance. Sequence numbers and log
 //! indexes continue from the previous instance, and terms keep increasing ([`Term::in_instance`]). A node that has the
-//! initial state continues immediately. A node without it is *held*: it proposes and votes until its tree is full,
+//! initial state continues immediately. A node without it still proposes and votes until its tree is full,
 //! because votes depend only on blocks, but it executes nothing. Once it has fetched the state from the state's
 //! signers or from the other voters, it commits the blocks that were certified in the meantime.
 
@@ -26,25 +26,29 @@ use quorumscope_bft::{StableCheckpoint, epoch};
 
 use super::block::Block;
 use super::message::Message;
+use super::pacemaker::MAX_DOUBLINGS;
 use super::{CommitPoint, Config, Effects, HotStuff, IgnoreReason};
 
 /// The state of an instance that has committed its final block.
 #[derive(Clone, Debug)]
 pub(super) struct InstanceEnd {
     /// The last block that is executed.
-    pub(super) at: CommitPoint,
+    pub(super) final_block: CommitPoint,
     /// The members of the next instance.
     pub(super) members: Membership,
-    /// When the final QC is next broadcast. `broadcasts` counts the broadcasts so far, for the backoff.
+    /// When the final QC is next broadcast.
     broadcast_at: MonoTime,
+    /// The number of broadcasts so far, which determines the backoff.
     broadcasts: u32,
 }
 
 impl<R> Config<R> {
     /// The commit point of the instance's genesis block.
     pub(super) fn genesis_point(&self) -> CommitPoint {
-        let root = self.root.as_ref();
-        root.map_or_else(CommitPoint::default, |root| CommitPoint::before(&root.stable.checkpoint, &self.domain()))
+        match &self.root {
+            Some(root) => CommitPoint::before(&root.stable.checkpoint, &self.domain()),
+            None => CommitPoint::default(),
+        }
     }
 
     /// Whether this checkpoint is the instance's initial state.
@@ -65,76 +69,87 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// The membership of the next instance, if `block` contains a valid membership change.
-    pub(super) fn changed_by(&self, block: &Block, void: impl FnMut(InvalidChange)) -> Option<Membership> {
-        self.kernel.successors(block.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void)
+    pub(super) fn membership_after(&self, block: &Block, on_invalid: impl FnMut(InvalidChange)) -> Option<Membership> {
+        self.kernel.successors(block.batch(), !self.on(Rule::EpochChangeByOperatorOnly), on_invalid)
     }
 
     /// Checks whether an executed block ends the instance, and emits the corresponding events.
     pub(super) fn execute_changes(&mut self, block: &Block, out: &mut Effects) {
-        let has_ended = self.end.is_some();
+        let had_ended = self.end.is_some();
         self.check_end(self.committed, block, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
-        if let Some(InstanceEnd { at, members, .. }) = self.end.as_ref().filter(|_| !has_ended) {
-            let (epoch, sequence) = (self.config.configuration, at.sequence);
-            out.note(|| epoch::Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
+        if !had_ended && let Some(end) = &self.end {
+            let epoch = self.config.configuration;
+            let sequence = end.final_block.sequence;
+            out.note(|| epoch::Event::Ended { epoch, sequence, voters: end.members.voters.clone() }.into());
         }
     }
 
     /// Records the end of the instance if this committed block contains a valid membership change.
-    pub(super) fn check_end(&mut self, at: CommitPoint, block: &Block, void: impl FnMut(InvalidChange)) {
+    pub(super) fn check_end(&mut self, point: CommitPoint, block: &Block, on_invalid: impl FnMut(InvalidChange)) {
         if self.end.is_none()
-            && let Some(members) = self.changed_by(block, void)
+            && let Some(members) = self.membership_after(block, on_invalid)
         {
-            self.end = Some(InstanceEnd { at, members, broadcast_at: self.started, broadcasts: 0 });
-            self.sync.end();
+            self.end = Some(InstanceEnd { final_block: point, members, broadcast_at: self.started_at, broadcasts: 0 });
+            self.sync.cancel_fetches();
         }
     }
 
     /// Whether `sequence` is the instance's final block.
     pub(super) fn is_end(&self, sequence: Sequence) -> bool {
-        self.end.as_ref().is_some_and(|end| end.at.sequence == sequence)
+        self.end.as_ref().is_some_and(|end| end.final_block.sequence == sequence)
     }
 
     /// Whether the instance has ended and executes no further blocks.
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn has_ended(&self) -> bool {
         self.end.is_some() && self.on(Rule::EpochEndsAtChange)
     }
 
     /// When the final QC is next broadcast.
     pub(super) fn end_deadline(&self) -> Option<MonoTime> {
-        self.end.as_ref().filter(|_| self.is_over()).map(|end| end.broadcast_at)
+        if !self.has_ended() {
+            return None;
+        }
+        self.end.as_ref().map(|end| end.broadcast_at)
     }
 
     /// Broadcasts the final QC if the backoff has elapsed.
     pub(super) fn broadcast_end(&mut self, now: Now, out: &mut Effects) {
+        if !self.has_ended() {
+            return;
+        }
+        let Some(end) = &mut self.end else { return };
+        if now.mono < end.broadcast_at {
+            return;
+        }
+
         let settings = &self.config.settings;
-        let is_over = self.is_over();
-        let Some(end) = self.end.as_mut().filter(|end| is_over && end.broadcast_at <= now.mono) else { return };
-        let pause = settings.view_timeout.0.saturating_mul(1 << end.broadcasts.min(40));
+        let pause = settings.view_timeout.0.saturating_mul(1 << end.broadcasts.min(MAX_DOUBLINGS));
         end.broadcast_at = now.mono + TimeDelta(pause.min(settings.max_view_timeout.0));
         end.broadcasts = end.broadcasts.saturating_add(1);
-        self.broadcast(&Message::Certificate(Arc::clone(&self.high)), None, out);
+        self.broadcast(&Message::Certificate(Arc::clone(&self.high_qc)), None, out);
     }
 
     /// Ignores a message that arrives after the instance has ended. Sends the final QC to a peer that still proposes,
     /// votes or times out.
     pub(super) fn reply_with_end(&mut self, now: Now, to: NodeId, message: &Message, out: &mut Effects) {
-        let goes_on = matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Timeout(_));
-        if goes_on && self.may_respond(now, to) {
-            out.send(to, Message::Certificate(Arc::clone(&self.high)), None);
+        let is_peer_active = matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Timeout(_));
+        if is_peer_active && self.admit_response(now, to) {
+            out.send(to, Message::Certificate(Arc::clone(&self.high_qc)), None);
         }
         Self::ignore(to, IgnoreReason::Outdated, out);
     }
 
     /// Whether the replica lacks the instance's initial state, and can request it.
-    pub(super) fn lacks_root(&self) -> bool {
-        let is_idle =
-            self.snapshots.fetching().is_none() && self.sync.installing.is_none() && !self.sync.root_unavailable;
-        self.held && self.quorum.is_voter(self.kernel.id) && is_idle
+    pub(super) fn needs_initial_state(&self) -> bool {
+        let is_idle = self.snapshots.fetching().is_none()
+            && self.sync.installing.is_none()
+            && !self.sync.is_initial_state_too_large;
+        self.awaits_initial_state && self.quorum.is_voter(self.kernel.id) && is_idle
     }
 
     /// Whether this replica lacks the initial state and `node` has signed it.
-    pub(super) fn can_supply_root(&self, node: NodeId) -> bool {
-        self.held && self.sources().contains(&node)
+    pub(super) fn can_supply_initial_state(&self, node: NodeId) -> bool {
+        self.awaits_initial_state && self.sources().contains(&node)
     }
 
     /// The signers of the instance's initial state.
@@ -143,24 +158,28 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Requests the instance's initial state if it is missing.
-    pub(super) fn request_root(&mut self, out: &mut Effects) {
-        if !self.lacks_root() {
+    pub(super) fn request_initial_state(&mut self, out: &mut Effects) {
+        if !self.needs_initial_state() {
             return;
         }
-        let from = self.sources().iter().copied().find(|source| *source != self.kernel.id);
-        if let Some((root, from)) = self.config.root.clone().zip(from) {
-            self.begin_transfer(from, Arc::clone(&root.stable), out);
+        if let Some(root) = &self.config.root
+            && let Some(&source) = root.sources.iter().find(|source| **source != self.kernel.id)
+        {
+            let proof = Arc::clone(&root.stable);
+            self.begin_transfer(source, proof, out);
         }
-        self.sync.root_unavailable = self.snapshots.fetching().is_none();
+        self.sync.is_initial_state_too_large = self.snapshots.fetching().is_none();
     }
 
     /// Commits the blocks that were certified while the replica waited for the state.
     pub(super) fn commit_certified(&mut self, out: &mut Effects) {
-        let chain: Vec<_> = self.tree.chain(self.high.block).cloned().collect();
-        let before = self.committed.view;
+        let chain: Vec<_> = self.tree.chain(self.high_qc.block).cloned().collect();
+        let old_commit_view = self.committed.view;
         for third in &chain {
-            if self.committed.view == before {
-                self.commit_by(third, out);
+            self.try_commit(third, out);
+            // The newest block that commits also commits all older ones.
+            if self.committed.view != old_commit_view {
+                break;
             }
         }
     }

@@ -28,16 +28,24 @@ const OUTLIERS_PER_PROBE: u32 = 3;
 /// A leader is slow after this many consecutive slow rounds of probes.
 const SLOW_ROUNDS: u32 = 3;
 
+/// A normal view contributes one part in this many to the moving average.
+const AVERAGE_DIVISOR: u64 = 8;
+
+/// An outlier raises the moving average by one part in this many.
+const OUTLIER_DIVISOR: u64 = 16;
+
 /// A replica's observations of the other leaders. Each list has at most one element per voter.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Leaders {
+    /// The leaders whose last view failed, and that have sent nothing since.
     silent: Vec<NodeId>,
     /// Whether a message has arrived from the leader of the current view since that view began.
     has_heard_leader: bool,
     /// The peers that were slow in the last round of probes, each with its number of consecutive slow rounds.
     slow: Vec<(NodeId, u32)>,
     /// The moving average of the view durations, in microseconds.
-    usual_us: Option<u64>,
+    average_view_us: Option<u64>,
+    /// The number of unusually long views since the last round of probes began.
     outliers: u32,
     pub(super) prober: Prober,
     /// The peers that have sent a large block ahead of their reply in this round.
@@ -47,7 +55,7 @@ pub(super) struct Leaders {
     /// Whether the view timer has expired since the last padded round began.
     pub(super) has_expired: bool,
     /// The last padded round.
-    padded: Option<ProbeRound>,
+    padded_round: Option<ProbeRound>,
 }
 
 impl Leaders {
@@ -65,19 +73,24 @@ impl Leaders {
 
     /// The time that an honest leader may need to deliver this view's proposal. Zero if it is small.
     pub(super) fn transfer_time(&self) -> TimeDelta {
-        let round = self.padded.as_ref().filter(|_| self.block_bytes > 0);
-        round.and_then(|round| round.transfer_time(self.block_bytes)).unwrap_or_default()
+        if self.block_bytes > 0
+            && let Some(round) = &self.padded_round
+        {
+            return round.transfer_time(self.block_bytes).unwrap_or_default();
+        }
+        TimeDelta(0)
     }
 
     /// Counts a view as an outlier if it took over twice as long as usual, and the difference is not negligible. An
     /// outlier raises the average only a little, so a slow leader stands out, but a slower network becomes usual.
     fn record_view(&mut self, duration: TimeDelta, negligible: TimeDelta) {
-        let usual = self.usual_us.get_or_insert(duration.max(negligible).0);
-        if duration.0.saturating_sub(*usual) > negligible.0.max(*usual) {
+        let average = self.average_view_us.get_or_insert(duration.max(negligible).0);
+        let excess = duration.0.saturating_sub(*average);
+        if excess > *average && excess > negligible.0 {
             self.outliers = self.outliers.saturating_add(1);
-            *usual += usual.div_ceil(16);
+            *average += average.div_ceil(OUTLIER_DIVISOR);
         } else {
-            *usual = *usual - *usual / 8 + duration.0 / 8;
+            *average = *average - *average / AVERAGE_DIVISOR + duration.0 / AVERAGE_DIVISOR;
         }
     }
 }
@@ -89,7 +102,10 @@ impl<R: Rules> HotStuff<R> {
 
     /// Whether this replica gives up `view` without waiting for a proposal.
     pub(super) fn skips(&self, view: Term) -> bool {
-        let Some(leader) = self.leader(view).filter(|_| self.skips_leaders()) else { return false };
+        if !self.skips_leaders() {
+            return false;
+        }
+        let Some(leader) = self.leader(view) else { return false };
         // A commit needs three consecutive views. If other leaders fail too, the slow ones may be needed for that.
         let can_spare = self.pacemaker.failures < self.quorum.max_faulty();
         let is_slow = self.leaders.slow.iter().any(|(peer, rounds)| *peer == leader && *rounds >= SLOW_ROUNDS);
@@ -99,15 +115,16 @@ impl<R: Rules> HotStuff<R> {
     /// Records that a message has arrived from `peer`.
     pub(super) fn heard_from(&mut self, peer: NodeId) {
         self.leaders.silent.retain(|silent| *silent != peer);
-        self.leaders.has_heard_leader |= self.leader(self.view) == Some(peer);
+        if self.leader(self.view) == Some(peer) {
+            self.leaders.has_heard_leader = true;
+        }
     }
 
     /// Records that a TC has ended the current view.
     pub(super) fn note_failed_view(&mut self) {
-        let leader = self.leader(self.view).filter(|leader| *leader != self.kernel.id);
-        if let Some(leader) = leader.filter(|leader| !self.leaders.silent.contains(leader))
-            && !self.leaders.has_heard_leader
-        {
+        let Some(leader) = self.leader(self.view) else { return };
+        let is_silent = leader != self.kernel.id && !self.leaders.has_heard_leader;
+        if is_silent && !self.leaders.silent.contains(&leader) {
             self.leaders.silent.push(leader);
         }
     }
@@ -124,20 +141,26 @@ impl<R: Rules> HotStuff<R> {
         if let Some(duration) = duration {
             self.leaders.record_view(duration, negligible(timeout));
         }
+
         if let Some(round) = self.leaders.prober.finish(now, self.pacemaker.timeout.after(0), timeout) {
             let counts = self.peers().map(|peer| (peer, self.slow_rounds(now, peer, &round)));
             self.leaders.slow = counts.filter(|(_, rounds)| *rounds > 0).collect();
             self.leaders.busy.clear();
             if round.is_padded() {
-                self.leaders.padded = Some(round);
+                self.leaders.padded_round = Some(round);
             }
         }
-        let pads = self.leaders.has_expired && block_bytes > 0 && self.on(Rule::HotStuffKeepTimeout);
-        let suspects = self.leaders.outliers >= OUTLIERS_PER_PROBE || !self.leaders.slow.is_empty();
-        if (pads || suspects && self.skips_leaders()) && self.leaders.prober.is_idle() {
+
+        let needs_padding = self.leaders.has_expired && block_bytes > 0 && self.on(Rule::HotStuffKeepTimeout);
+        let suspects_leader = self.leaders.outliers >= OUTLIERS_PER_PROBE || !self.leaders.slow.is_empty();
+        let needs_probe = needs_padding || (suspects_leader && self.skips_leaders());
+        if needs_probe && self.leaders.prober.is_idle() {
             self.leaders.outliers = 0;
-            self.leaders.has_expired &= !pads;
-            let probe = self.leaders.prober.start(now, if pads { block_bytes } else { 0 });
+            if needs_padding {
+                self.leaders.has_expired = false;
+            }
+            let padding_bytes = if needs_padding { block_bytes } else { 0 };
+            let probe = self.leaders.prober.start(now, padding_bytes);
             self.broadcast(&Message::Probe(probe), None, out);
         }
     }
@@ -148,9 +171,11 @@ impl<R: Rules> HotStuff<R> {
         if !round.is_slow(round.round_trip(peer, now), 0, timeout) {
             return 0;
         }
-        let earlier = self.leaders.slow.iter().find(|(slow, _)| *slow == peer).map_or(0, |(_, rounds)| *rounds);
-        let counts = !self.leaders.busy.contains(&peer) || round.has_slow_disk(peer, timeout);
-        (earlier + u32::from(counts)).min(SLOW_ROUNDS)
+        let record = self.leaders.slow.iter().find(|(slow_peer, _)| *slow_peer == peer);
+        let earlier_rounds = record.map_or(0, |(_, rounds)| *rounds);
+        let is_excused = self.leaders.busy.contains(&peer) && !round.has_slow_disk(peer, timeout);
+        let rounds = if is_excused { earlier_rounds } else { earlier_rounds + 1 };
+        rounds.min(SLOW_ROUNDS)
     }
 
     pub(super) fn on_probe(&mut self, now: Now, from: NodeId, probe: Probe, out: &mut Effects) {

@@ -109,9 +109,10 @@ pub struct HotStuff<R: Rules = AllOn> {
     /// The committed block at the root of the block tree.
     root: CommitPoint,
     /// The highest QC whose block is in the tree.
-    high: Arc<QuorumCertificate>,
+    high_qc: Arc<QuorumCertificate>,
     /// The highest known QC, even if its block is missing.
-    newest: Arc<QuorumCertificate>,
+    newest_qc: Arc<QuorumCertificate>,
+    /// The TC that ended the latest failed view.
     entered_by: Option<Arc<TimeoutCertificate>>,
     tree: BlockTree,
     /// The latest vote from each voter.
@@ -120,21 +121,24 @@ pub struct HotStuff<R: Rules = AllOn> {
     leaders: leaders::Leaders,
     sync: SyncState,
     /// Whether the instance's initial state is still missing. Execution is suspended until the state has been fetched.
-    held: bool,
+    awaits_initial_state: bool,
     end: Option<InstanceEnd>,
     snapshots: Snapshots,
     /// Committed blocks that need a snapshot once they are applied.
-    due: VecDeque<Execution>,
+    due_checkpoints: VecDeque<Execution>,
     /// The certificate of the latest stable checkpoint whose state this replica has.
     stable: Option<Arc<StableCheckpoint>>,
     /// The latest known checkpoint certificate.
-    proven: Option<Arc<StableCheckpoint>>,
-    /// The views of the QC and the TC that were last written to storage.
-    written: (Term, Term),
+    newest_stable: Option<Arc<StableCheckpoint>>,
+    /// The view of the QC that was last written to storage.
+    written_qc_view: Term,
+    /// The view of the TC that was last written to storage.
+    written_tc_view: Term,
     /// This replica's own votes and timeouts. Each is counted once its write is durable.
-    own: VecDeque<(WriteId, OwnMessage)>,
+    own_messages: VecDeque<(WriteId, OwnMessage)>,
+    /// Whether the stored state is missing or incomplete. Such a replica ignores all input.
     store_lost: bool,
-    started: MonoTime,
+    started_at: MonoTime,
     /// When this replica last broadcast a checkpoint vote.
     checkpoint_sent_at: MonoTime,
     accuser: Accuser,
@@ -155,60 +159,72 @@ impl<R: Rules> Protocol for HotStuff<R> {
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
-        let HardState { mut promises, mut committed, mut root, high, entered_by, .. } = image.hard.clone();
+        let HardState { promises: mut voting, mut committed, mut root, high, entered_by, .. } = image.hard.clone();
         let snapshot = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
-        let restored = snapshot.map_or(LogBase::NONE, |meta| meta.base());
+        let snapshot_base = snapshot.map_or(LogBase::NONE, |meta| meta.base());
         let members = match (&config.root, snapshot, image.initial_members()) {
             (Some(_), ..) | (None, None, None) => Membership::of(config.voters.clone()),
             (None, Some(meta), _) => meta.membership.clone(),
             (None, None, Some(members)) => members.clone(),
         };
-        let beginning = config.genesis_point();
-        let held = config.root.is_some() && restored.index < beginning.index;
-        if committed == CommitPoint::default() {
-            (committed, root) = (beginning, beginning);
-        }
-        let first = beginning.block.unwrap_or_default();
-        if promises.lock == BlockId::default() {
-            promises.lock.block = first;
-        }
         let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HotStuffQuorum));
-        let signer = config.signers.signer(node).filter(|_| quorum.is_voter(node));
+        let signer = if quorum.is_voter(node) { config.signers.signer(node) } else { None };
+
+        // On the first start, the genesis block is both committed and locked.
+        let genesis = config.genesis_point();
+        let genesis_hash = genesis.block.unwrap_or_default();
+        if committed == CommitPoint::default() {
+            committed = genesis;
+            root = genesis;
+        }
+        if voting.lock == BlockId::default() {
+            voting.lock.block = genesis_hash;
+        }
+
+        // Rebuild the block tree, parents first.
         let mut tree = BlockTree::new(Root { view: root.view, block: root.block });
         let mut blocks: Vec<_> = image.hard.blocks.iter().collect();
         small_sort::sort(&mut blocks, |a, b| a.view() < b.view());
         for block in blocks {
             tree.insert(block);
         }
-        let high = high.unwrap_or_else(|| Arc::new(QuorumCertificate::before(first)));
-        let stable = image.hard.stable.clone().or_else(|| Some(Arc::clone(&config.root.as_ref()?.stable)));
-        let view = high.view.max(entered_by.as_ref().map_or(Term(0), |proof| proof.view)).next();
+
+        let high_qc = high.unwrap_or_else(|| Arc::new(QuorumCertificate::before(genesis_hash)));
+        let tc_view = entered_by.as_ref().map_or(Term(0), |proof| proof.view);
+        let view = high_qc.view.max(tc_view).next();
+
+        let initial_checkpoint = config.root.as_ref().map(|root| &root.stable);
+        let stable = image.hard.stable.as_ref().or(initial_checkpoint).cloned();
+        let awaits_initial_state = config.root.is_some() && snapshot_base.index < genesis.index;
+        let is_snapshot_missing = image.base.index > snapshot_base.index && !awaits_initial_state;
+
         let mut replica = Self {
             kernel: Kernel::recover(node, config.domain(), members, signer, config.settings.pool, image),
             quorum,
-            genesis_hash: first,
+            genesis_hash,
             view,
-            voting: promises,
+            voting,
             committed,
             root,
-            newest: Arc::clone(&high),
-            high,
+            newest_qc: Arc::clone(&high_qc),
+            high_qc,
             entered_by,
             tree,
             votes: LiteMap::new(),
             pacemaker: Pacemaker::new(&config.settings),
             leaders: leaders::Leaders::default(),
             sync: SyncState::default(),
-            held,
+            awaits_initial_state,
             end: None,
             snapshots: Snapshots::new(config.settings.for_checkpoints(), image.snapshot.as_deref()),
-            due: VecDeque::new(),
-            stable: stable.clone().filter(|_| !held),
-            proven: stable,
-            written: (Term(0), Term(0)),
-            own: VecDeque::new(),
-            store_lost: image.format.is_none() || (image.base.index > restored.index && !held),
-            started: now.mono,
+            due_checkpoints: VecDeque::new(),
+            stable: if awaits_initial_state { None } else { stable.clone() },
+            newest_stable: stable,
+            written_qc_view: Term(0),
+            written_tc_view: Term(0),
+            own_messages: VecDeque::new(),
+            store_lost: image.format.is_none() || is_snapshot_missing,
+            started_at: now.mono,
             checkpoint_sent_at: now.mono,
             accuser: accuse::accuser(config, node),
             config: Arc::new(config.clone()),
@@ -283,13 +299,22 @@ impl<R: Rules> Protocol for HotStuff<R> {
         if self.store_lost {
             return None;
         }
-        let in_log = self.kernel.persist.durable().min(self.kernel.log.last_index());
-        let can_apply = self.snapshots.is_idle() && self.sync.installing.is_none() && !self.held;
-        let owes = self.kernel.apply_requested < in_log && can_apply;
-        let start = (owes || self.lacks_root()).then_some(self.started);
-        let own =
-            [start, self.pacemaker.deadline(), self.sync.deadline(), self.end_deadline(), self.checkpoint_deadline()];
-        own.into_iter().chain([self.accuser.deadline(), self.snapshots.deadline()]).flatten().min()
+        let last_durable = self.kernel.persist.durable().min(self.kernel.log.last_index());
+        let can_apply = self.snapshots.is_idle() && self.sync.installing.is_none() && !self.awaits_initial_state;
+        let must_apply = self.kernel.apply_requested < last_durable && can_apply;
+
+        // A deadline in the past makes the executor step the replica at once.
+        let immediate = if must_apply || self.needs_initial_state() { Some(self.started_at) } else { None };
+        let deadlines = [
+            immediate,
+            self.pacemaker.deadline(),
+            self.sync.deadline(),
+            self.end_deadline(),
+            self.checkpoint_deadline(),
+            self.accuser.deadline(),
+            self.snapshots.deadline(),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     fn status(&self) -> protocol::Status<ReplicaStatus> {
@@ -311,8 +336,8 @@ impl<R: Rules> Protocol for HotStuff<R> {
         self.kernel.check_invariants()?;
         require(self.root.view <= self.committed.view, "the root of the block tree is committed")?;
         require(self.root.index <= self.committed.index, "the root's entries are committed")?;
-        require(self.high.view <= self.newest.view, "no QC is above the newest one")?;
-        require(self.high.view < self.view, "the view is above the highest QC")?;
+        require(self.high_qc.view <= self.newest_qc.view, "no QC is above the newest one")?;
+        require(self.high_qc.view < self.view, "the view is above the highest QC")?;
         require(self.voting.lock.view < self.view, "the locked block is from an earlier view")?;
         let last_vote = self.voting.vote.unwrap_or_default();
         require(last_vote.view <= self.voting.voted, "a vote closes its view to further votes")
@@ -410,7 +435,7 @@ impl<R: Rules> HotStuff<R> {
         self.continue_transfer(now, out);
         self.restore_if_durable(now, out);
         self.snapshots.stage_if_due(&self.kernel, out);
-        self.count_own(now, out);
+        self.count_own_messages(now, out);
         self.propose_if_due(now, out);
         self.update_timer(now);
         self.skip_if_due(now, out);

@@ -51,7 +51,7 @@ pub enum Message {
         /// The epoch number.
         epoch: u64,
         /// The wrapped message.
-        #[serde(deserialize_with = "flat")]
+        #[serde(deserialize_with = "deserialize_inner")]
         message: Box<Message>,
     },
     /// An epoch-change message. Never delivered to an instance.
@@ -77,7 +77,7 @@ enum InnerMessage {
     Probe(Probe),
 }
 
-fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::Error> {
+fn deserialize_inner<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::Error> {
     InnerMessage::deserialize(deserializer).map(Box::new)
 }
 
@@ -178,16 +178,16 @@ pub struct SignedCheckpoint {
     pub signature: Signature,
 }
 
-/// Whether a quorum has signed `qc`, or it is the QC for the genesis block `first`. `distinct` is the value of the rule
+/// Whether a quorum has signed `qc`, or it is the QC for the genesis block. `distinct` is the value of the rule
 /// `hotstuff.distinct-signers`.
 pub(super) fn is_well_formed_qc(
     qc: &QuorumCertificate,
-    first: Hash256,
+    genesis_hash: Hash256,
     quorum: &ByzantineQuorum,
     distinct: bool,
 ) -> bool {
-    let is_first = *qc == QuorumCertificate::before(first);
-    is_first || (is_possible(qc.view) && is_quorum(&qc.certificate, quorum, distinct))
+    let is_genesis = *qc == QuorumCertificate::before(genesis_hash);
+    is_genesis || (is_valid_view(qc.view) && is_quorum(&qc.certificate, quorum, distinct))
 }
 
 impl TimeoutCertificate {
@@ -199,13 +199,13 @@ impl TimeoutCertificate {
 
     /// The view of the highest QC reported by `voter`.
     pub(super) fn high_of(&self, voter: NodeId) -> Term {
-        let named = self.certificate.voters().zip(&self.highs).find(|(named, _)| *named == voter);
-        named.map_or(Term::MAX, |(_, high)| *high)
+        let report = self.certificate.voters().zip(&self.highs).find(|(signer, _)| *signer == voter);
+        report.map_or(Term::MAX, |(_, high)| *high)
     }
 
     /// Whether a quorum has signed, and every signer reports a QC from an earlier view.
     pub(super) fn is_well_formed(&self, quorum: &ByzantineQuorum, distinct: bool) -> bool {
-        is_possible(self.view)
+        is_valid_view(self.view)
             && self.highs.len() == self.certificate.signatures().len()
             && self.highest() < self.view
             && is_quorum(&self.certificate, quorum, distinct)
@@ -213,7 +213,7 @@ impl TimeoutCertificate {
 }
 
 /// Whether `view` is in the range that honest replicas use.
-pub(super) fn is_possible(view: Term) -> bool {
+pub(super) fn is_valid_view(view: Term) -> bool {
     view > Term(0) && view < Term::MAX
 }
 

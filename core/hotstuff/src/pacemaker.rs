@@ -29,6 +29,9 @@ use super::message::{self, Message, QuorumCertificate, Timeout, TimeoutCertifica
 use super::persist::PersistExt as _;
 use super::{Effects, Event, HotStuff, IgnoreReason, OwnMessage, Settings, ViewReason};
 
+/// The maximum number of times that a timeout is doubled. Keeps the shift from overflowing.
+pub(super) const MAX_DOUBLINGS: u32 = 40;
+
 /// A replica's view timer and the timeouts that it has received.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pacemaker {
@@ -37,10 +40,10 @@ pub(super) struct Pacemaker {
     /// The timeout of a view that follows a commit.
     pub(super) timeout: AdaptiveTimeout,
     /// When the timer was first started in this view.
-    started: Option<MonoTime>,
+    started_at: Option<MonoTime>,
     /// The shortest duration of the views that a QC has ended since the last commit. The longer ones may have waited
     /// for a faulty leader.
-    shortest: Option<TimeDelta>,
+    shortest_view: Option<TimeDelta>,
     /// The longest time since the last commit that a view took because of a large block.
     longest_transfer: TimeDelta,
     /// Whether the timer has expired since the last commit. A view can still end with a QC after that.
@@ -48,16 +51,25 @@ pub(super) struct Pacemaker {
     /// The number of failed views since the last commit.
     pub(super) failures: u32,
     /// The number of times that the timeout was retransmitted in this view. Each retransmission doubles the timer.
-    repeats: u32,
+    retransmissions: u32,
     /// The latest timeout from each voter.
     timeouts: LiteMap<NodeId, Timeout>,
     /// When this replica last responded to each voter's retransmitted timeout.
     responded_at: LiteMap<NodeId, MonoTime>,
-    /// This replica's last signed timeout: its view, the view of the highest QC, and the signature.
-    signed: Option<(Term, Term, Signature)>,
+    /// This replica's last signed timeout.
+    last_timeout: Option<SignedTimeout>,
+    /// This replica's last signed vote.
     pub(super) last_vote: Option<Vote>,
     /// The time of the next expiry in the state machine, on the node's monotonic clock.
     expiry: Option<MonoTime>,
+}
+
+/// The signature of a timeout, with the views that it covers.
+#[derive(Clone, Copy, Debug)]
+struct SignedTimeout {
+    view: Term,
+    high_qc_view: Term,
+    signature: Signature,
 }
 
 impl Pacemaker {
@@ -70,12 +82,12 @@ impl Pacemaker {
     }
 
     /// The view of this replica's last timeout.
-    pub(super) fn timed_out(&self) -> Option<Term> {
-        self.signed.map(|(view, ..)| view)
+    pub(super) fn last_timeout_view(&self) -> Option<Term> {
+        self.last_timeout.map(|timeout| timeout.view)
     }
 
     fn has_timed_out(&self, view: Term) -> bool {
-        self.timed_out() == Some(view)
+        self.last_timeout_view() == Some(view)
     }
 
     /// The voters that have timed out in this view.
@@ -93,7 +105,7 @@ impl Pacemaker {
 impl<R: Rules> HotStuff<R> {
     /// The timeout for the current view, including backoff.
     pub(super) fn view_timeout(&self) -> TimeDelta {
-        let doublings = self.pacemaker.failures.saturating_add(self.pacemaker.repeats).min(40);
+        let doublings = self.pacemaker.failures.saturating_add(self.pacemaker.retransmissions).min(MAX_DOUBLINGS);
         if self.on(Rule::HotStuffTimerIsCapped) {
             self.pacemaker.timeout.after(doublings)
         } else {
@@ -104,31 +116,34 @@ impl<R: Rules> HotStuff<R> {
     /// Starts the view timer if work is pending, and stops it otherwise.
     pub(super) fn update_timer(&mut self, now: Now) {
         self.pacemaker.expiry = self.next_expiry(now);
-        let wanted = self.wants_progress(now) && self.quorum.is_voter(self.kernel.id);
-        if !wanted {
+        let needs_timer = self.wants_progress(now) && self.quorum.is_voter(self.kernel.id);
+        if !needs_timer {
             self.pacemaker.timer = None;
-            self.pacemaker.started = None;
+            self.pacemaker.started_at = None;
         } else if self.pacemaker.timer.is_none() {
-            self.pacemaker.started.get_or_insert(now.mono);
+            self.pacemaker.started_at.get_or_insert(now.mono);
             let deadline = now.mono + self.view_timeout();
             self.pacemaker.timer = Some(Timer { kind: TimerKind::Pacemaker, armed: now.mono, deadline });
         }
     }
 
     /// Resets the backoff after a commit.
-    pub(super) fn progress_made(&mut self) {
+    pub(super) fn reset_backoff(&mut self) {
         if !self.on(Rule::HotStuffTimerIsCapped) {
             return;
         }
-        let keeps = self.on(Rule::HotStuffKeepTimeout);
+        let keeps_timeout = self.on(Rule::HotStuffKeepTimeout);
         let pacemaker = &mut self.pacemaker;
         let failures = std::mem::take(&mut pacemaker.failures);
         let has_expired = std::mem::take(&mut pacemaker.has_expired);
         let transfer = std::mem::take(&mut pacemaker.longest_transfer);
-        if let Some(shortest) = pacemaker.shortest.take().filter(|_| keeps) {
+        let shortest_view = pacemaker.shortest_view.take();
+        if keeps_timeout && let Some(shortest_view) = shortest_view {
             // The longest time needs only half the margin of the shortest.
-            let needed = shortest.max(TimeDelta(transfer.0 / 2));
-            pacemaker.timeout.record(failures.max(u32::from(has_expired)), needed);
+            let needed = shortest_view.max(TimeDelta(transfer.0 / 2));
+            // An expired timer counts as a failure even if a QC ended the view afterwards.
+            let failures = if has_expired { failures.max(1) } else { failures };
+            pacemaker.timeout.record(failures, needed);
         }
     }
 
@@ -143,7 +158,7 @@ impl<R: Rules> HotStuff<R> {
 
     pub(super) fn on_deadline(&mut self, now: Now, out: &mut Effects) {
         self.retry_fetch(now, out);
-        self.request_root(out);
+        self.request_initial_state(out);
         self.resend_checkpoint_vote(now, out);
         if self.pacemaker.timer.is_some_and(|timer| now.mono >= timer.deadline) {
             self.pacemaker.timer = None;
@@ -162,75 +177,89 @@ impl<R: Rules> HotStuff<R> {
         if view >= Term::MAX {
             return;
         }
-        let first = !self.pacemaker.has_timed_out(view);
-        if first {
+
+        let is_retransmission = self.pacemaker.has_timed_out(view);
+        if is_retransmission {
+            self.pacemaker.retransmissions = self.pacemaker.retransmissions.saturating_add(1);
+        } else {
             let waited = self.view_timeout();
             let others = self.quorum.distinct(self.pacemaker.voters(view));
-            out.note(|| match self.leader(view).filter(|_| self.skips(view)) {
-                Some(leader) => Event::LeaderSkipped { view, leader }.into(),
-                None => Event::TimedOut { view, waited, others }.into(),
+            out.note(|| match self.leader(view) {
+                Some(leader) if self.skips(view) => Event::LeaderSkipped { view, leader }.into(),
+                Some(_) | None => Event::TimedOut { view, waited, others }.into(),
             });
-        } else {
-            self.pacemaker.repeats = self.pacemaker.repeats.saturating_add(1);
         }
+
+        // Stop voting in this view.
         if self.voting.voted < view {
             self.voting.voted = view;
             self.kernel.persist.changed();
         }
-        let Some(timeout) = self.timeout() else { return };
+        let Some(timeout) = self.signed_timeout() else { return };
         let after = self.kernel.persist.barrier();
         self.broadcast(&Message::Timeout(Box::new(timeout.clone())), after, out);
+
         if !self.on(Rule::HotStuffTimeoutCertificates) {
             self.pacemaker.failures = self.pacemaker.failures.saturating_add(1);
             self.enter_view(now, view.next(), ViewReason::Alone, out);
         } else if let Some(write_id) = after {
-            self.own.push_back((write_id, OwnMessage::Timeout(Box::new(timeout))));
+            self.own_messages.push_back((write_id, OwnMessage::Timeout(Box::new(timeout))));
         } else {
             self.count_timeout(now, self.kernel.id, timeout, out);
         }
     }
 
     /// Builds this replica's timeout for the current view. Reuses the signature until the highest QC changes.
-    fn timeout(&mut self) -> Option<Timeout> {
-        let (view, high) = (self.view, Arc::clone(&self.newest));
-        let signature = match self.pacemaker.signed {
-            Some((given_up, of, signature)) if (given_up, of) == (view, high.view) => signature,
+    fn signed_timeout(&mut self) -> Option<Timeout> {
+        let view = self.view;
+        let high = Arc::clone(&self.newest_qc);
+        let signature = match self.pacemaker.last_timeout {
+            Some(last) if last.view == view && last.high_qc_view == high.view => last.signature,
             Some(_) | None => {
                 let statement = message::timeout_statement(&self.config.domain(), view, high.view);
                 self.kernel.signer.as_ref()?.sign(&statement)
             }
         };
-        self.pacemaker.signed = Some((view, high.view, signature));
-        let vote = if self.on(Rule::HotStuffVotesInTimeouts) { self.signed_vote() } else { None };
-        let vote = vote.filter(|vote| vote.view > high.view);
-        let entered_by = self.entered_by.clone().filter(|_| high.view.next() != view);
+        self.pacemaker.last_timeout = Some(SignedTimeout { view, high_qc_view: high.view, signature });
+
+        // The vote is only useful while its view has no QC.
+        let last_vote = if self.on(Rule::HotStuffVotesInTimeouts) { self.signed_vote() } else { None };
+        let vote = last_vote.filter(|vote| vote.view > high.view);
+
+        // A QC of the previous view proves the current view, so no TC is needed.
+        let entered_by = if high.view.next() == view { None } else { self.entered_by.clone() };
         Some(Timeout { view, high, entered_by, vote, signature })
     }
 
+    /// Handles a peer's timeout, after the certificates and the vote that it carries.
     pub(super) fn on_timeout(&mut self, now: Now, from: NodeId, timeout: Timeout, out: &mut Effects) {
         self.learn_certificate(now, &timeout.high, Some(from), out);
         if let Some(proof) = &timeout.entered_by {
             self.learn_timeout_certificate(now, proof, out);
         }
-        if let Some(vote) = timeout.vote.filter(|_| self.on(Rule::HotStuffVotesInTimeouts)) {
+        if self.on(Rule::HotStuffVotesInTimeouts)
+            && let Some(vote) = timeout.vote
+        {
             self.count_vote(now, from, vote, true, out);
         }
-        let again = self.pacemaker.timeouts.get(&from).is_some_and(|known| known.view >= timeout.view);
+
+        let is_retransmission = self.pacemaker.timeouts.get(&from).is_some_and(|known| known.view >= timeout.view);
         if timeout.view < self.view {
             // A timeout that was in flight when its view ended needs no response: the certificate is in flight too.
-            if again || timeout.view.next() < self.view {
+            if is_retransmission || timeout.view.next() < self.view {
                 self.send_certificates(from, &timeout.high, out);
             }
-            if !again {
+            if !is_retransmission {
                 self.pacemaker.timeouts.insert(from, timeout);
             }
             return Self::ignore(from, IgnoreReason::Outdated, out);
         }
-        if again && self.pacemaker.has_timed_out(self.view) && self.may_respond(now, from) {
+
+        if is_retransmission && self.pacemaker.has_timed_out(self.view) && self.admit_response(now, from) {
             // The sender may have missed this replica's timeout.
             let after = self.kernel.persist.barrier();
-            if let Some(own) = self.timeout() {
-                out.send(from, Message::Timeout(Box::new(own)), after);
+            if let Some(own_timeout) = self.signed_timeout() {
+                out.send(from, Message::Timeout(Box::new(own_timeout)), after);
             }
         }
         self.count_timeout(now, from, timeout, out);
@@ -238,19 +267,20 @@ impl<R: Rules> HotStuff<R> {
 
     /// Rate-limits responses to retransmitted timeouts. The receiver treats such a response as a retransmission and
     /// responds in turn, so a Byzantine node or duplicated messages could otherwise cause a message storm.
-    pub(super) fn may_respond(&mut self, now: Now, voter: NodeId) -> bool {
+    pub(super) fn admit_response(&mut self, now: Now, voter: NodeId) -> bool {
         let pause = self.config.settings.view_timeout;
-        let may = self.pacemaker.responded_at.get(&voter).is_none_or(|last| now.mono >= *last + pause);
-        if may {
-            self.pacemaker.responded_at.insert(voter, now.mono);
+        let is_too_soon = self.pacemaker.responded_at.get(&voter).is_some_and(|last| now.mono < *last + pause);
+        if is_too_soon {
+            return false;
         }
-        may
+        self.pacemaker.responded_at.insert(voter, now.mono);
+        true
     }
 
     /// Sends a lagging replica the QC and TC that it needs to enter the current view.
     fn send_certificates(&self, lagging: NodeId, high: &QuorumCertificate, out: &mut Effects) {
-        if high.view < self.newest.view {
-            out.send(lagging, Message::Certificate(Arc::clone(&self.newest)), None);
+        if high.view < self.newest_qc.view {
+            out.send(lagging, Message::Certificate(Arc::clone(&self.newest_qc)), None);
         }
         if let Some(proof) = &self.entered_by
             && proof.view.next() == self.view
@@ -281,11 +311,11 @@ impl<R: Rules> HotStuff<R> {
     }
 
     fn form_timeout_certificate(&self, view: Term, needed: u32) -> TimeoutCertificate {
-        let of_view = || self.pacemaker.timeouts.iter().filter(|(_, timeout)| timeout.view == view);
-        let signatures = of_view().map(|(voter, timeout)| (*voter, timeout.signature));
+        let timeouts = || self.pacemaker.timeouts.iter().filter(|(_, timeout)| timeout.view == view);
+        let signatures = timeouts().map(|(voter, timeout)| (*voter, timeout.signature));
         let certificate = Certificate::of(signatures, needed);
         // Both lists are sorted by voter.
-        let highs = of_view().map(|(_, timeout)| timeout.high.view).take(needed as usize).collect();
+        let highs = timeouts().map(|(_, timeout)| timeout.high.view).take(needed as usize).collect();
         TimeoutCertificate { view, highs, certificate }
     }
 
@@ -308,15 +338,21 @@ impl<R: Rules> HotStuff<R> {
         if view <= self.view {
             return;
         }
-        let duration = self.pacemaker.started.take().map(|started| now.mono - started);
-        if reason == ViewReason::Certificate {
-            self.pacemaker.shortest = self.pacemaker.shortest.into_iter().chain(duration).min();
+
+        // Record how long the old view took.
+        let duration = self.pacemaker.started_at.take().map(|started_at| now.mono - started_at);
+        if reason == ViewReason::Certificate
+            && let Some(duration) = duration
+        {
+            let shortest_view = self.pacemaker.shortest_view.unwrap_or(duration);
+            self.pacemaker.shortest_view = Some(shortest_view.min(duration));
         }
         let transfer = duration.unwrap_or_default().min(self.leaders.transfer_time());
         self.pacemaker.longest_transfer = self.pacemaker.longest_transfer.max(transfer);
         self.monitor_leaders(now, duration, out);
+
         self.view = view;
-        self.pacemaker.repeats = 0;
+        self.pacemaker.retransmissions = 0;
         self.pacemaker.timer = None;
         self.update_timer(now);
         if let Some(leader) = self.leader(view) {

@@ -57,7 +57,7 @@ impl<R: Rules> HotStuff<R> {
             promises: self.voting,
             committed: self.committed,
             root: self.root,
-            high: Some(Arc::clone(&self.high)),
+            high: Some(Arc::clone(&self.high_qc)),
             entered_by: self.entered_by.clone(),
             ..HardState::default()
         }
@@ -69,25 +69,35 @@ impl<R: Rules> HotStuff<R> {
             return;
         }
         let mut state = self.hard_state();
-        let entered = self.entered_by.as_ref().map_or(Term(0), |proof| proof.view);
-        let known = std::mem::replace(&mut self.written, (self.high.view, entered));
-        state.high = state.high.filter(|high| high.view != known.0);
-        state.entered_by = state.entered_by.filter(|proof| proof.view != known.1);
-        let last = self.kernel.log.last_index();
-        let whole = |hard: &mut HardState| {
-            let (blocks, dropped) = (std::mem::take(&mut hard.blocks), std::mem::take(&mut hard.dropped));
+        if self.high_qc.view == self.written_qc_view {
+            state.high = None;
+        }
+        self.written_qc_view = self.high_qc.view;
+
+        let tc_view = self.entered_by.as_ref().map_or(Term(0), |proof| proof.view);
+        if tc_view == self.written_tc_view {
+            state.entered_by = None;
+        }
+        self.written_tc_view = tc_view;
+
+        // The pending write already holds this step's blocks and checkpoint. Add the remaining fields.
+        let complete_write = |hard: &mut HardState| {
+            let blocks = std::mem::take(&mut hard.blocks);
+            let dropped = std::mem::take(&mut hard.dropped);
             *hard = HardState { blocks, dropped, stable: hard.stable.take(), ..state };
         };
-        self.kernel.persist.flush(whole, last, out);
+        let last_index = self.kernel.log.last_index();
+        self.kernel.persist.flush(complete_write, last_index, out);
     }
 
     /// Counts this replica's own votes and timeouts once they are durable.
-    pub(super) fn count_own(&mut self, now: Now, out: &mut Effects) {
-        while let Some((write_id, _)) = self.own.front()
-            && (self.kernel.persist.is_complete(*write_id) || !self.on(Rule::HotStuffPersistBeforeVote))
-            && let Some((_, own)) = self.own.pop_front()
-        {
-            match own {
+    pub(super) fn count_own_messages(&mut self, now: Now, out: &mut Effects) {
+        while let Some((write_id, _)) = self.own_messages.front() {
+            if !self.kernel.persist.is_complete(*write_id) && self.on(Rule::HotStuffPersistBeforeVote) {
+                return;
+            }
+            let Some((_, message)) = self.own_messages.pop_front() else { return };
+            match message {
                 OwnMessage::Vote(vote) => self.count_vote(now, self.kernel.id, vote, false, out),
                 OwnMessage::Timeout(timeout) => self.count_timeout(now, self.kernel.id, *timeout, out),
             }

@@ -34,21 +34,24 @@ pub struct VotingState {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct VotingRules {
     /// `hotstuff.vote-once-per-view`.
-    pub(super) once: bool,
+    pub(super) once_per_view: bool,
     /// `hotstuff.safe-node`.
     pub(super) safe_node: bool,
 }
 
 impl VotingState {
     /// The reason not to vote for this block, if any.
-    pub(super) fn rejection(&self, block: &Block, tree: &BlockTree, guards: VotingRules) -> Option<VoteRejection> {
-        if guards.once && block.view() <= self.voted {
+    pub(super) fn rejection(&self, block: &Block, tree: &BlockTree, rules: VotingRules) -> Option<VoteRejection> {
+        if rules.once_per_view && block.view() <= self.voted {
             return Some(VoteRejection::Voted { voted: self.voted });
         }
         let justify = block.justify().view;
         // Algorithm 1, "safeNode": the block extends the locked block, or its QC is from a later view than the lock.
         let is_safe = justify > self.lock.view || tree.extends(block.parent(), self.lock.block);
-        (guards.safe_node && !is_safe).then_some(VoteRejection::Unsafe { justify, lock: self.lock.view })
+        if rules.safe_node && !is_safe {
+            return Some(VoteRejection::Unsafe { justify, lock: self.lock.view });
+        }
+        None
     }
 
     /// Locks the parent of `certified`, because both blocks have a QC (§5, "commit phase on b*'s grandparent"). Returns

@@ -55,10 +55,12 @@ impl<R: Rules> HotStuff<R> {
     /// Returns the replica's role in the current view.
     #[must_use]
     pub fn role(&self) -> Role {
-        match (self.store_lost || !self.quorum.is_voter(self.kernel.id), self.leads(self.view)) {
-            (true, _) => Role::Learner,
-            (false, true) => Role::Leader,
-            (false, false) => Role::Follower,
+        if self.store_lost || !self.quorum.is_voter(self.kernel.id) {
+            Role::Learner
+        } else if self.leads(self.view) {
+            Role::Leader
+        } else {
+            Role::Follower
         }
     }
 
@@ -74,7 +76,7 @@ impl<R: Rules> HotStuff<R> {
             term: self.term(),
             voted_for: None,
             leader: self.leader(self.view),
-            commit: if self.held { self.kernel.applied } else { self.committed.index },
+            commit: if self.awaits_initial_state { self.kernel.applied } else { self.committed.index },
             applied: self.kernel.applied,
             durable: self.kernel.persist.durable(),
             timer: self.pacemaker.timer,
@@ -88,20 +90,26 @@ impl<R: Rules> HotStuff<R> {
         let recent = self.tree.iter().filter(|block| block.view().0 + RECENT_VIEWS > self.view.0);
         let mut recent: Vec<&Block> = recent.map(|block| &**block).collect();
         small_sort::sort(&mut recent, |a, b| (a.view(), a.hash()) < (b.view(), b.hash()));
-        let certified = |block: &Block| {
-            self.high.block == block.hash() || recent.iter().any(|child| child.parent() == block.hash())
+
+        let committed: Vec<_> = match self.committed.block {
+            Some(last) => self.tree.chain(last).map(|block| block.hash()).take(recent.len()).collect(),
+            None => Vec::new(),
         };
-        let decided = self.committed.block.into_iter().flat_map(|last| self.tree.chain(last));
-        let decided: Vec<_> = decided.map(|block| block.hash()).take(recent.len()).collect();
-        let status = |block: &Block| BlockStatus {
-            hash: block.hash(),
-            parent: block.parent(),
-            view: block.view(),
-            certified: certified(block),
-            committed: decided.contains(&block.hash()),
-            requests: block.requests(),
-        };
-        recent.iter().map(|block| status(block)).collect()
+
+        let mut statuses = Vec::with_capacity(recent.len());
+        for block in &recent {
+            let hash = block.hash();
+            let has_child = recent.iter().any(|child| child.parent() == hash);
+            statuses.push(BlockStatus {
+                hash,
+                parent: block.parent(),
+                view: block.view(),
+                certified: self.high_qc.block == hash || has_child,
+                committed: committed.contains(&hash),
+                requests: block.requests(),
+            });
+        }
+        statuses
     }
 
     /// The HotStuff-specific status without `blocks`.
@@ -109,9 +117,9 @@ impl<R: Rules> HotStuff<R> {
         ReplicaStatus {
             view: self.view,
             lock: self.voting.lock,
-            high: BlockId { view: self.high.view, block: self.high.block },
+            high: BlockId { view: self.high_qc.view, block: self.high_qc.block },
             voted: self.voting.voted,
-            timed_out: self.pacemaker.timed_out(),
+            timed_out: self.pacemaker.last_timeout_view(),
             blocks: Vec::new(),
             transfer: self.snapshots.progress(),
             convictions: self.accuser.convictions().to_vec(),

@@ -21,7 +21,7 @@ use super::message::{Fetch, Message, Proposal, QuorumCertificate};
 use super::{Block, Effects, Event, HotStuff, IgnoreReason};
 
 /// Bounds the size of a response with many small requests, whose signatures outweigh their payloads.
-const MAX_REQUESTS_PER_ANSWER: u64 = 32_768;
+const MAX_REQUESTS_PER_RESPONSE: u64 = 32_768;
 
 /// The state of fetches in progress.
 #[derive(Clone, Debug, Default)]
@@ -31,17 +31,17 @@ pub(super) struct SyncState {
     overdue: Vec<Hash256>,
     /// Whether a request has timed out since blocks last arrived from a peer.
     is_retrying: bool,
-    /// A later QC whose block is also missing and will be fetched next.
-    next: Option<(Arc<QuorumCertificate>, NodeId)>,
-    /// A proposal whose parent is missing.
-    waiting: Option<(NodeId, Arc<Proposal>)>,
+    /// A later QC whose block is also missing and will be fetched next, with the peer to request it from.
+    queued_qc: Option<(Arc<QuorumCertificate>, NodeId)>,
+    /// A proposal whose parent is missing, with its sender.
+    buffered_proposal: Option<(NodeId, Arc<Proposal>)>,
     /// The blocks that arrived during the catch-up, outside the current chain: sorted, one per view, at most
     /// `max_blocks`.
     pub(super) kept: Vec<Arc<Block>>,
     /// The write ID and last log index of a fetched snapshot that is not durable yet.
     pub(super) installing: Option<(WriteId, LogIndex)>,
     /// Whether the instance's initial state cannot be fetched, because it exceeds the size limit.
-    pub(super) root_unavailable: bool,
+    pub(super) is_initial_state_too_large: bool,
 }
 
 /// The limits on the blocks that a replica keeps while it catches up.
@@ -103,8 +103,11 @@ impl SyncState {
 
     /// Keeps the chain of blocks that responds to an overdue request.
     fn keep_if_overdue(&mut self, blocks: &[Arc<Block>], limits: KeepLimits) {
-        let first = blocks.first().map(|first| first.hash());
-        let Some(mut expected) = first.filter(|hash| self.overdue.contains(hash)) else { return };
+        let Some(first) = blocks.first() else { return };
+        let mut expected = first.hash();
+        if !self.overdue.contains(&expected) {
+            return;
+        }
         self.overdue.retain(|hash| *hash != expected);
         for block in blocks {
             if block.hash() != expected {
@@ -127,15 +130,19 @@ impl SyncState {
 
     /// Buffers a proposal until its parent arrives. Keeps only the proposal with the highest view.
     pub(super) fn buffer_proposal(&mut self, from: NodeId, proposal: &Arc<Proposal>) {
-        let later = |(_, known): &(NodeId, Arc<Proposal>)| known.block.view() < proposal.block.view();
-        if self.waiting.as_ref().is_none_or(later) {
-            self.waiting = Some((from, Arc::clone(proposal)));
+        if let Some((_, buffered)) = &self.buffered_proposal
+            && buffered.block.view() >= proposal.block.view()
+        {
+            return;
         }
+        self.buffered_proposal = Some((from, Arc::clone(proposal)));
     }
 
     /// Cancels all block fetches.
-    pub(super) fn end(&mut self) {
-        (self.fetching, self.next, self.waiting) = (None, None, None);
+    pub(super) fn cancel_fetches(&mut self) {
+        self.fetching = None;
+        self.queued_qc = None;
+        self.buffered_proposal = None;
     }
 
     /// The number of fetched blocks that are buffered.
@@ -159,15 +166,21 @@ impl<R: Rules> HotStuff<R> {
         }
         let peer = from.filter(|from| *from != self.kernel.id).or_else(|| self.peers().next());
         let Some(peer) = peer else { return };
+
+        // Only one chain is fetched at a time. Queue the latest QC.
         if let Some(fetching) = &self.sync.fetching {
-            let latest = self.sync.next.as_ref().map_or(fetching.target.view, |(next, _)| next.view);
-            if certificate.view > latest {
-                self.sync.next = Some((Arc::clone(certificate), peer));
+            let latest_view = match &self.sync.queued_qc {
+                Some((queued, _)) => queued.view,
+                None => fetching.target.view,
+            };
+            if certificate.view > latest_view {
+                self.sync.queued_qc = Some((Arc::clone(certificate), peer));
             }
             return;
         }
-        let (block, view) = (certificate.block, certificate.view);
-        out.note(|| Event::FetchBegan { block, view, from: peer }.into());
+
+        let block = certificate.block;
+        out.note(|| Event::FetchBegan { block, view: certificate.view, from: peer }.into());
         self.sync.fetching = Some(ChainFetch {
             target: Arc::clone(certificate),
             chain: Vec::new(),
@@ -178,33 +191,39 @@ impl<R: Rules> HotStuff<R> {
         self.request_blocks(now, out);
     }
 
+    /// Continues the current fetch with the kept blocks if possible, and otherwise with a request to the peer.
     fn request_blocks(&mut self, now: Now, out: &mut Effects) {
-        let (above, retry) = (self.committed.view, self.config.settings.fetch_retry);
         let Some(fetching) = &mut self.sync.fetching else { return };
-        fetching.deadline = now.mono + retry;
-        let (peer, mut missing) = (fetching.peer, fetching.missing);
-        let is_missing = |block: &&Arc<Block>| {
-            let is_missing = block.hash() == missing;
-            if is_missing {
+        fetching.deadline = now.mono + self.config.settings.fetch_retry;
+        let peer = fetching.peer;
+        let mut missing = fetching.missing;
+
+        let mut available = Vec::new();
+        for block in self.sync.kept.iter().rev() {
+            if block.hash() == missing {
                 missing = block.parent();
+                available.push(Arc::clone(block));
             }
-            is_missing
-        };
-        let known: Vec<_> = self.sync.kept.iter().rev().filter(is_missing).cloned().collect();
-        if !known.is_empty() {
-            return self.on_blocks(now, peer, &known, out);
         }
-        out.send(peer, Message::Fetch(Fetch { block: missing, above, is_retry: self.sync.is_retrying }), None);
+        if !available.is_empty() {
+            return self.on_blocks(now, peer, &available, out);
+        }
+
+        let fetch = Fetch { block: missing, above: self.committed.view, is_retry: self.sync.is_retrying };
+        out.send(peer, Message::Fetch(fetch), None);
     }
 
     /// Retries the block request with the next peer if it has timed out.
     pub(super) fn retry_fetch(&mut self, now: Now, out: &mut Effects) {
-        let late = |fetching: &&ChainFetch| now.mono >= fetching.deadline;
-        let Some(fetching) = self.sync.fetching.as_ref().filter(late) else { return };
+        let Some(fetching) = &self.sync.fetching else { return };
+        if now.mono < fetching.deadline {
+            return;
+        }
+
         let peer = self.next_peer(fetching.peer);
         self.sync.is_retrying = true;
         // Prefer a later target: all peers may have dropped a block of an abandoned branch.
-        if self.sync.next.is_some() || fetching.target.view <= self.high.view {
+        if self.sync.queued_qc.is_some() || fetching.target.view <= self.high_qc.view {
             self.sync.abandon(self.keep_limits());
             return self.fetch_next(now, peer, out);
         }
@@ -224,17 +243,7 @@ impl<R: Rules> HotStuff<R> {
         if !self.kernel.budget.admit(now.mono, from) {
             return;
         }
-        let settings = &self.config.settings;
-        let (mut bytes, mut requests) = (0, 0);
-        let fits = |block: &&Arc<Block>| {
-            let is_first = bytes == 0 && requests == 0;
-            bytes += block.batch().bytes();
-            requests += block.requests();
-            is_first || bytes <= u64::from(settings.max_batch_bytes) && requests <= MAX_REQUESTS_PER_ANSWER
-        };
-        let wanted = self.tree.chain(fetch.block).take_while(|block| block.view() > fetch.above);
-        let most = settings.max_blocks_per_answer as usize;
-        let blocks: Vec<_> = wanted.take(most).take_while(fits).cloned().collect();
+        let blocks = self.blocks_for(fetch);
         if !blocks.is_empty() {
             if !fetch.is_retry {
                 self.kernel.retransmitter.on_drained(from, Stream::Bodies);
@@ -249,13 +258,36 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
+    /// The blocks that respond to `fetch`, newest first. Only the first block may exceed the size limits.
+    fn blocks_for(&self, fetch: &Fetch) -> Vec<Arc<Block>> {
+        let settings = &self.config.settings;
+        let requested = self.tree.chain(fetch.block).take_while(|block| block.view() > fetch.above);
+
+        let mut blocks = Vec::new();
+        let mut bytes = 0;
+        let mut requests = 0;
+        for block in requested.take(settings.max_blocks_per_answer as usize) {
+            let is_first = bytes == 0 && requests == 0;
+            bytes += block.batch().bytes();
+            requests += block.requests();
+            let fits = bytes <= u64::from(settings.max_batch_bytes) && requests <= MAX_REQUESTS_PER_RESPONSE;
+            if !is_first && !fits {
+                break;
+            }
+            blocks.push(Arc::clone(block));
+        }
+        blocks
+    }
+
     /// Handles a response to the current request or to an overdue one.
     pub(super) fn on_fetched(&mut self, now: Now, from: NodeId, blocks: &[Arc<Block>], out: &mut Effects) {
         if self.sync.is_fetching() {
             self.sync.keep_if_overdue(blocks, self.keep_limits());
         }
         let skipped = blocks.iter().take_while(|block| !self.sync.is_next_missing(block)).count();
-        self.sync.is_retrying &= skipped == blocks.len();
+        if skipped < blocks.len() {
+            self.sync.is_retrying = false;
+        }
         self.on_blocks(now, from, blocks.get(skipped..).unwrap_or_default(), out);
     }
 
@@ -263,7 +295,7 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn on_blocks(&mut self, now: Now, from: NodeId, blocks: &[Arc<Block>], out: &mut Effects) {
         let limit = self.voting_window();
         let Some(fetching) = &mut self.sync.fetching else { return Self::ignore(from, IgnoreReason::Unsolicited, out) };
-        let before = fetching.chain.len();
+        let old_length = fetching.chain.len();
         let mut connects = false;
         for block in blocks {
             if connects || block.hash() != fetching.missing {
@@ -273,19 +305,20 @@ impl<R: Rules> HotStuff<R> {
             fetching.missing = block.parent();
             fetching.chain.push(Arc::clone(block));
         }
-        let news = fetching.chain.len() > before;
-        let lost = fetching.chain.last().is_some_and(|last| last.justify().view < self.committed.view);
         if connects {
             return self.connect(now, out);
         }
+
+        let bypasses_commit = fetching.chain.last().is_some_and(|last| last.justify().view < self.committed.view);
         // Honest replicas certify any number of empty blocks while views fail, so those cannot count.
-        let non_empty = fetching.chain.iter().filter(|block| !block.batch().is_null()).count();
-        if lost || non_empty > limit {
+        let non_empty_blocks = fetching.chain.iter().filter(|block| !block.batch().is_null()).count();
+        if bypasses_commit || non_empty_blocks > limit {
             // The chain is too long, or does not extend the last committed block. Wait for the next QC.
             self.sync.fetching = None;
             return Self::ignore(from, IgnoreReason::Malformed, out);
         }
-        if news {
+
+        if fetching.chain.len() > old_length {
             fetching.peer = from;
             self.request_blocks(now, out);
         } else {
@@ -297,14 +330,17 @@ impl<R: Rules> HotStuff<R> {
     /// blocks older than the snapshot: they can never connect, and no peer has their ancestors (a case found by
     /// simulation with Byzantine nodes).
     pub(super) fn resume_fetch(&mut self, now: Now, out: &mut Effects) {
-        let (committed, root) = (self.committed.view, self.root.view);
+        let root_view = self.root.view;
         let Some(fetching) = &mut self.sync.fetching else { return };
-        fetching.chain.retain(|block| block.view() > root);
-        fetching.missing = fetching.chain.last().map_or(fetching.target.block, |last| last.parent());
-        let last = fetching.chain.last();
-        if last.is_some_and(|last| self.tree.connects(last)) {
+        fetching.chain.retain(|block| block.view() > root_view);
+        let oldest = fetching.chain.last();
+        fetching.missing = oldest.map_or(fetching.target.block, |oldest| oldest.parent());
+
+        let connects = oldest.is_some_and(|oldest| self.tree.connects(oldest));
+        let bypasses_root = oldest.is_some_and(|oldest| oldest.justify().view < root_view);
+        if connects {
             self.connect(now, out);
-        } else if fetching.target.view <= committed || last.is_some_and(|last| last.justify().view < root) {
+        } else if fetching.target.view <= self.committed.view || bypasses_root {
             self.sync.fetching = None;
             self.fetch_next(now, None, out);
         } else {
@@ -314,16 +350,19 @@ impl<R: Rules> HotStuff<R> {
 
     /// Starts fetching the block of the queued QC, if that QC is still above the highest QC.
     fn fetch_next(&mut self, now: Now, peer: Option<NodeId>, out: &mut Effects) {
-        if let Some((next, from)) = self.sync.next.take().filter(|(next, _)| next.view > self.high.view) {
-            self.fetch_block(now, &next, peer.or(Some(from)), out);
+        if let Some((certificate, from)) = self.sync.queued_qc.take()
+            && certificate.view > self.high_qc.view
+        {
+            self.fetch_block(now, &certificate, peer.or(Some(from)), out);
         }
     }
 
     /// Processes the complete fetched chain, oldest block first, then the queued QC and the buffered proposal.
     fn connect(&mut self, now: Now, out: &mut Effects) {
         let Some(ChainFetch { target, chain, peer, .. }) = self.sync.fetching.take() else { return };
-        let (blocks, view) = (chain.len() as u64, target.view);
-        out.note(|| Event::Fetched { blocks, view }.into());
+        let view = target.view;
+        out.note(|| Event::Fetched { blocks: chain.len() as u64, view }.into());
+
         // Each kept block is used once. Otherwise a chain that the tree does not accept would be tried without end.
         self.sync.kept.retain(|block| block.view() > view);
         for block in chain.iter().rev() {
@@ -331,10 +370,11 @@ impl<R: Rules> HotStuff<R> {
             self.store_block(block);
         }
         self.on_certificate(now, &target, peer, out);
-        if let Some((next, from)) = self.sync.next.take() {
-            self.learn_certificate(now, &next, Some(from), out);
+
+        if let Some((certificate, from)) = self.sync.queued_qc.take() {
+            self.learn_certificate(now, &certificate, Some(from), out);
         }
-        if let Some((from, proposal)) = self.sync.waiting.take() {
+        if let Some((from, proposal)) = self.sync.buffered_proposal.take() {
             self.on_proposal(now, from, &proposal, out);
         }
     }

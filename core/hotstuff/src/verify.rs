@@ -19,7 +19,7 @@ impl<R: Rules> HotStuff<R> {
     /// Lists the signatures to verify. Lists none for a message that will be ignored, so that a Byzantine node cannot
     /// waste verification time with it.
     pub(super) fn list_claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
-        if self.ignore_reason(from, message).is_some() || (self.is_over() && message.is_consensus()) {
+        if self.ignore_reason(from, message).is_some() || (self.has_ended() && message.is_consensus()) {
             return;
         }
         let domain = self.config.domain();
@@ -83,7 +83,9 @@ impl<R: Rules> HotStuff<R> {
         proof: Option<&Arc<TimeoutCertificate>>,
         claims: &mut Vec<SignatureCheck>,
     ) {
-        if let Some(proof) = proof.filter(|_| self.on(Rule::HotStuffVerifyCertificates)) {
+        if self.on(Rule::HotStuffVerifyCertificates)
+            && let Some(proof) = proof
+        {
             let statement = |voter| message::timeout_statement(domain, proof.view, proof.high_of(voter));
             proof.certificate.claims(statement, claims);
         }
@@ -91,12 +93,12 @@ impl<R: Rules> HotStuff<R> {
 
     /// Whether a standalone QC is too old to have any effect, now or later.
     fn is_obsolete(&self, certificate: &QuorumCertificate) -> bool {
-        certificate.view <= self.committed.view.min(self.high.view)
+        certificate.view <= self.committed.view.min(self.high_qc.view)
     }
 
     /// Whether this vote is still useful, i.e. its view is above that of the highest QC.
     pub(super) fn wants_vote(&self, vote: &Vote) -> bool {
-        vote.view > self.high.view
+        vote.view > self.high_qc.view
     }
 
     /// Handles a peer's verified message, unless `ignore_reason` rejects it.
@@ -104,7 +106,7 @@ impl<R: Rules> HotStuff<R> {
         if let Some(reason) = self.ignore_reason(from, &message) {
             return Self::ignore(from, reason, out);
         }
-        if self.is_over() && message.is_consensus() {
+        if self.has_ended() && message.is_consensus() {
             return self.reply_with_end(now, from, &message, out);
         }
         self.scan_for_evidence(from, &message);
@@ -132,16 +134,21 @@ impl<R: Rules> HotStuff<R> {
 
     /// The reason to ignore this message regardless of its signatures, if any. A rejection is permanent.
     fn ignore_reason(&self, from: NodeId, message: &Message) -> Option<IgnoreReason> {
-        let gives_state = matches!(message, Message::Chunk(_)) && self.can_supply_root(from);
-        if from == self.kernel.id || !(self.quorum.is_voter(from) || gives_state) {
+        // The signers of the initial state may supply it without being voters.
+        let supplies_state = matches!(message, Message::Chunk(_)) && self.can_supply_initial_state(from);
+        let may_send = self.quorum.is_voter(from) || supplies_state;
+        if from == self.kernel.id || !may_send {
             return Some(IgnoreReason::NotAVoter);
         }
-        match message {
-            Message::Proposal(proposal) if self.leader(proposal.block.view()) != Some(from) => {
-                Some(IgnoreReason::NotTheLeader)
-            }
-            message => (!self.is_well_formed(message)).then_some(IgnoreReason::Malformed),
+        if let Message::Proposal(proposal) = message
+            && self.leader(proposal.block.view()) != Some(from)
+        {
+            return Some(IgnoreReason::NotTheLeader);
         }
+        if !self.is_well_formed(message) {
+            return Some(IgnoreReason::Malformed);
+        }
+        None
     }
 
     /// Whether the message is well formed, i.e. an honest replica could have sent it.
@@ -149,26 +156,26 @@ impl<R: Rules> HotStuff<R> {
         match message {
             Message::Proposal(proposal) => {
                 let block = &proposal.block;
-                self.is_block(block)
-                    && self.is_batch(block)
-                    && self.proves(block.view(), block.justify(), proposal.entered_by.as_ref())
+                self.is_valid_block(block)
+                    && self.is_valid_batch(block)
+                    && self.proves_view(block.view(), block.justify(), proposal.entered_by.as_ref())
                     && self.may_extend(block.justify(), proposal.entered_by.as_ref())
             }
-            Message::Vote(vote) => message::is_possible(vote.view),
-            Message::Certificate(certificate) => self.is_certificate(certificate),
+            Message::Vote(vote) => message::is_valid_view(vote.view),
+            Message::Certificate(certificate) => self.is_valid_certificate(certificate),
             Message::Timeout(timeout) => {
                 let Timeout { view, high, entered_by, vote, .. } = &**timeout;
-                let possible = |vote: &Vote| message::is_possible(vote.view) && vote.view <= *view;
-                message::is_possible(*view)
-                    && self.is_certificate(high)
+                let is_valid_vote = |vote: &Vote| message::is_valid_view(vote.view) && vote.view <= *view;
+                message::is_valid_view(*view)
+                    && self.is_valid_certificate(high)
                     && high.view < *view
-                    && vote.as_ref().is_none_or(possible)
-                    && self.proves(*view, high, entered_by.as_ref())
+                    && vote.as_ref().is_none_or(is_valid_vote)
+                    && self.proves_view(*view, high, entered_by.as_ref())
             }
-            Message::TimeoutCertificate(proof) => self.is_timeout_certificate(proof),
+            Message::TimeoutCertificate(proof) => self.is_valid_timeout_certificate(proof),
             Message::Blocks(blocks) => {
                 blocks.len() <= self.config.settings.max_blocks_per_answer as usize
-                    && blocks.iter().all(|block| self.is_block(block))
+                    && blocks.iter().all(|block| self.is_valid_block(block))
             }
             Message::Checkpoint(_)
             | Message::Stable(_)
@@ -181,37 +188,39 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    fn is_certificate(&self, certificate: &QuorumCertificate) -> bool {
+    fn is_valid_certificate(&self, certificate: &QuorumCertificate) -> bool {
         is_well_formed_qc(certificate, self.genesis_hash, &self.quorum, self.on(Rule::HotStuffDistinctSigners))
     }
 
-    fn is_timeout_certificate(&self, proof: &TimeoutCertificate) -> bool {
+    fn is_valid_timeout_certificate(&self, proof: &TimeoutCertificate) -> bool {
         proof.is_well_formed(&self.quorum, self.on(Rule::HotStuffDistinctSigners))
     }
 
-    fn is_block(&self, block: &Block) -> bool {
+    fn is_valid_block(&self, block: &Block) -> bool {
         let justify = block.justify();
-        message::is_possible(block.view()) && justify.view < block.view() && self.is_certificate(justify)
+        message::is_valid_view(block.view()) && justify.view < block.view() && self.is_valid_certificate(justify)
     }
 
     /// Whether the batch is well formed and within the size limits.
-    fn is_batch(&self, block: &Block) -> bool {
+    fn is_valid_batch(&self, block: &Block) -> bool {
         let settings = &self.config.settings;
         block.batch().is_valid(settings.max_batch_requests, settings.max_batch_bytes)
     }
 
     /// Whether the certificates prove that the view before `view` has ended.
-    fn proves(&self, view: Term, high: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
+    fn proves_view(&self, view: Term, high: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
+        if !self.on(Rule::HotStuffTimeoutCertificates) {
+            return true;
+        }
         match entered_by {
-            _ if !self.on(Rule::HotStuffTimeoutCertificates) => true,
             None => high.view.next() == view,
-            Some(proof) => self.is_timeout_certificate(proof) && proof.view.next() == view,
+            Some(proof) => self.is_valid_timeout_certificate(proof) && proof.view.next() == view,
         }
     }
 
     /// Whether `justify` is at least as high as every QC reported in the TC (DiemBFT v4, "safe to extend").
     fn may_extend(&self, justify: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
-        let told = entered_by.map_or(Term(0), |proof| proof.highest());
-        justify.view >= told || !self.on(Rule::HotStuffTimeoutCertificates)
+        let highest_reported = entered_by.map_or(Term(0), |proof| proof.highest());
+        justify.view >= highest_reported || !self.on(Rule::HotStuffTimeoutCertificates)
     }
 }

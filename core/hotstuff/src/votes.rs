@@ -19,20 +19,20 @@ impl<R: Rules> HotStuff<R> {
     /// Votes for a block of the current view that is in the tree (§5, Algorithm 3). The vote is sent only after it is
     /// durable; otherwise the replica could vote again in the same view after a crash.
     pub(super) fn vote(&mut self, block: &Block, out: &mut Effects) {
-        let (view, hash) = (block.view(), block.hash());
+        let view = block.view();
+        let hash = block.hash();
         self.voting.voted = self.voting.voted.max(view);
         self.voting.vote = Some(BlockId { view, block: hash });
         let write_id = self.kernel.persist.changed();
-        out.note(|| {
-            let (justify, lock) = (block.justify().view, self.voting.lock.view);
-            Event::Voted { view, block: hash, justify, lock }.into()
-        });
+        let justify = block.justify().view;
+        out.note(|| Event::Voted { view, block: hash, justify, lock: self.voting.lock.view }.into());
+
         let Some(vote) = self.signed_vote() else { return };
         let Some(leader) = self.leader(view) else { return };
         // Count the vote locally too, because the other votes may arrive in timeout messages.
-        self.own.push_back((write_id, OwnMessage::Vote(vote)));
+        self.own_messages.push_back((write_id, OwnMessage::Vote(vote)));
         if leader != self.kernel.id {
-            let after = self.on(Rule::HotStuffPersistBeforeVote).then_some(write_id);
+            let after = if self.on(Rule::HotStuffPersistBeforeVote) { Some(write_id) } else { None };
             out.send(leader, Message::Vote(vote), after);
         }
     }
@@ -40,7 +40,10 @@ impl<R: Rules> HotStuff<R> {
     /// The last vote, signed. Signing is deterministic, so the same vote always has the same signature.
     pub(super) fn signed_vote(&mut self) -> Option<Vote> {
         let BlockId { view, block } = self.voting.vote?;
-        if let Some(vote) = self.pacemaker.last_vote.filter(|vote| (vote.view, vote.block) == (view, block)) {
+        if let Some(vote) = self.pacemaker.last_vote
+            && vote.view == view
+            && vote.block == block
+        {
             return Some(vote);
         }
         let names_view = self.on(Rule::HotStuffCertificateNamesView);
@@ -60,34 +63,37 @@ impl<R: Rules> HotStuff<R> {
 
     /// Counts a verified vote, even one addressed to another replica.
     pub(super) fn count_vote(&mut self, now: Now, voter: NodeId, vote: Vote, in_timeout: bool, out: &mut Effects) {
-        let newer = self.votes.get(&voter).is_none_or(|known| known.view < vote.view);
-        if !newer || !self.wants_vote(&vote) {
+        let is_newer = self.votes.get(&voter).is_none_or(|known| known.view < vote.view);
+        if !is_newer || !self.wants_vote(&vote) {
             return;
         }
         self.votes.insert(voter, vote);
-        let (view, block) = (vote.view, vote.block);
+
+        let Vote { view, block, .. } = vote;
         let have = self.quorum.distinct(self.voters_for(view, block));
         let needed = self.quorum.needed();
         out.note(|| Event::VoteCounted { view, block, voter, have, needed, in_timeout }.into());
         if have < needed {
             return;
         }
-        let same = self.votes.iter().filter(|(_, vote)| (vote.view, vote.block) == (view, block));
-        let certificate = Certificate::of(same.map(|(voter, vote)| (*voter, vote.signature)), needed);
-        let formed = Arc::new(QuorumCertificate { view, block, certificate });
-        out.note(|| {
-            let voters = formed.certificate.voters().collect();
-            Event::CertificateFormed { view, block, voters }.into()
-        });
-        self.learn_certificate(now, &formed, Some(voter), out);
-        if self.leads(view) && self.skips(view.next()) {
+
+        let matching_votes = self.votes.iter().filter(|(_, vote)| vote.view == view && vote.block == block);
+        let signatures = matching_votes.map(|(voter, vote)| (*voter, vote.signature));
+        let qc = Arc::new(QuorumCertificate { view, block, certificate: Certificate::of(signatures, needed) });
+        out.note(|| Event::CertificateFormed { view, block, voters: qc.certificate.voters().collect() }.into());
+        self.learn_certificate(now, &qc, Some(voter), out);
+
+        // The leader of the view forwards the QC.
+        if !self.leads(view) {
+            return;
+        }
+        if self.skips(view.next()) {
             // The next leader would not pass the QC on in time.
-            self.broadcast(&Message::Certificate(formed), None, out);
-        } else if self.leads(view)
-            && let Some(next) = self.leader(view.next())
-            && next != self.kernel.id
+            self.broadcast(&Message::Certificate(qc), None, out);
+        } else if let Some(next_leader) = self.leader(view.next())
+            && next_leader != self.kernel.id
         {
-            out.send(next, Message::Certificate(formed), None);
+            out.send(next_leader, Message::Certificate(qc), None);
         }
     }
 
@@ -97,8 +103,8 @@ impl<R: Rules> HotStuff<R> {
     }
 
     fn voters_for(&self, view: Term, block: Hash256) -> impl Iterator<Item = NodeId> {
-        let same = move |vote: &Vote| (vote.view, vote.block) == (view, block);
-        self.votes.iter().filter(move |(_, vote)| same(vote)).map(|(voter, _)| *voter)
+        let matching_votes = self.votes.iter().filter(move |(_, vote)| vote.view == view && vote.block == block);
+        matching_votes.map(|(voter, _)| *voter)
     }
 
     /// Handles a verified QC (§5, Algorithm 3). The QC may become the highest QC, lock its block's parent, commit the
@@ -111,16 +117,17 @@ impl<R: Rules> HotStuff<R> {
         out: &mut Effects,
     ) -> bool {
         let QuorumCertificate { view, block: hash, .. } = **certificate;
-        if view <= self.high.view {
+        if view <= self.high_qc.view {
             return self.tree.contains(&hash);
         }
-        let is_of_view = |block: &Arc<Block>| block.view() == view;
-        if !self.tree.get(&hash).is_none_or(is_of_view) && self.on(Rule::HotStuffCertificateNamesView) {
+        let has_wrong_view = self.tree.get(&hash).is_some_and(|block| block.view() != view);
+        if has_wrong_view && self.on(Rule::HotStuffCertificateNamesView) {
             Self::ignore(from.unwrap_or(self.kernel.id), IgnoreReason::CertificateOfAnotherView, out);
             return false;
         }
-        if view > self.newest.view {
-            self.newest = Arc::clone(certificate);
+
+        if view > self.newest_qc.view {
+            self.newest_qc = Arc::clone(certificate);
         }
         let Some(block) = self.tree.get(&hash).cloned() else {
             if view <= self.root.view {
@@ -130,14 +137,15 @@ impl<R: Rules> HotStuff<R> {
             self.enter_view(now, view.next(), ViewReason::Certificate, out);
             return false;
         };
-        self.high = Arc::clone(certificate);
+
+        self.high_qc = Arc::clone(certificate);
         self.kernel.persist.changed();
         out.note(|| Event::HighCertificate { view, block: hash }.into());
         if self.voting.lock_parent_of(&block) {
             let BlockId { view, block } = self.voting.lock;
             out.note(|| Event::Locked { view, block }.into());
         }
-        self.commit_by(&block, out);
+        self.try_commit(&block, out);
         self.enter_view(now, view.next(), ViewReason::Certificate, out);
         true
     }
@@ -155,13 +163,13 @@ impl<R: Rules> HotStuff<R> {
     ) {
         let QuorumCertificate { view, block: hash, .. } = **certificate;
         // If signatures do not cover the view, the replica cannot tell which QC is lower.
-        if view > self.high.view || !self.on(Rule::HotStuffCertificateNamesView) {
+        if view > self.high_qc.view || !self.on(Rule::HotStuffCertificateNamesView) {
             self.learn_certificate(now, certificate, Some(from), out);
         } else if let Some(block) = self.tree.get(&hash).cloned() {
             if block.view() == view {
                 self.commit_on_fork(&block, certificate, out);
             }
-        } else if self.committed.view < view && view < self.high.view {
+        } else if self.committed.view < view && view < self.high_qc.view {
             self.fetch_block(now, certificate, Some(from), out);
         }
     }
@@ -173,7 +181,7 @@ impl<R: Rules> HotStuff<R> {
             return false;
         }
         self.set_root_hash();
-        self.high = Arc::clone(certificate);
+        self.high_qc = Arc::clone(certificate);
         self.kernel.persist.changed();
         out.note(|| Event::HighCertificate { view, block }.into());
         self.enter_view(now, view.next(), ViewReason::Certificate, out);

@@ -33,8 +33,8 @@ impl ByzantineNode {
     }
 
     fn hash(&mut self) -> Hash256 {
-        let at = self.rng.below(self.blocks.len() as u64 + 3) as usize;
-        self.blocks.get(at).map_or(Hash256([at as u8; 32]), |block| block.hash())
+        let index = self.rng.below(self.blocks.len() as u64 + 3) as usize;
+        self.blocks.get(index).map_or(Hash256([index as u8; 32]), |block| block.hash())
     }
 
     fn certificate(&mut self) -> Certificate {
@@ -42,20 +42,22 @@ impl ByzantineNode {
             return certificate_of(&[1, 2, 3].map(|voter| (n(voter), Signature([3; 64]))));
         }
         let count = self.rng.below(6);
-        let names: Vec<_> = (0..count).map(|_| (n(self.rng.below(7) as u32), Signature([3; 64]))).collect();
-        certificate_of(&names)
+        let signatures: Vec<_> = (0..count).map(|_| (n(self.rng.below(7) as u32), Signature([3; 64]))).collect();
+        certificate_of(&signatures)
     }
 
     fn justify(&mut self) -> Arc<QuorumCertificate> {
-        let at = self.rng.below(self.blocks.len() as u64 + 2) as usize;
-        match self.blocks.get(at) {
+        let index = self.rng.below(self.blocks.len() as u64 + 2) as usize;
+        match self.blocks.get(index) {
             Some(block) if self.rng.below(8) > 0 => {
-                let (view, block, certificate) = (block.view(), block.hash(), self.certificate());
-                Arc::new(QuorumCertificate { view, block, certificate })
+                let view = block.view();
+                let block = block.hash();
+                Arc::new(QuorumCertificate { view, block, certificate: self.certificate() })
             }
             Some(_) => {
-                let (view, block, certificate) = (Term(self.number()), self.hash(), self.certificate());
-                Arc::new(QuorumCertificate { view, block, certificate })
+                let view = Term(self.number());
+                let block = self.hash();
+                Arc::new(QuorumCertificate { view, block, certificate: self.certificate() })
             }
             None => Arc::default(),
         }
@@ -71,17 +73,19 @@ impl ByzantineNode {
     }
 
     fn entered_by(&mut self) -> Option<Arc<TimeoutCertificate>> {
-        (self.rng.below(3) == 0).then(|| {
-            let (view, certificate) = (Term(self.number()), self.certificate());
-            let highs = (0..self.rng.below(5)).map(|_| Term(self.number())).collect();
-            Arc::new(TimeoutCertificate { view, highs, certificate })
-        })
+        if self.rng.below(3) > 0 {
+            return None;
+        }
+        let view = Term(self.number());
+        let certificate = self.certificate();
+        let highs = (0..self.rng.below(5)).map(|_| Term(self.number())).collect();
+        Some(Arc::new(TimeoutCertificate { view, highs, certificate }))
     }
 
     fn vote(&mut self) -> Vote {
-        let known = self.rng.below(self.blocks.len() as u64 + 1) as usize;
+        let index = self.rng.below(self.blocks.len() as u64 + 1) as usize;
         let signature = Signature([1; 64]);
-        match self.blocks.get(known) {
+        match self.blocks.get(index) {
             Some(block) => Vote { view: block.view(), block: block.hash(), signature },
             None => Vote { view: Term(self.number()), block: self.hash(), signature },
         }
@@ -104,15 +108,17 @@ impl ByzantineNode {
         let signature = Signature([2; 64]);
         match self.rng.below(11) {
             0 | 1 => {
-                let (block, entered_by) = (self.block(), self.entered_by());
+                let block = self.block();
+                let entered_by = self.entered_by();
                 Message::Proposal(Arc::new(Proposal { block, entered_by, signature }))
             }
             2 | 3 => Message::Vote(self.vote()),
             4 => Message::Certificate(self.justify()),
             5 => {
-                let (high, entered_by) = (self.justify(), self.entered_by());
+                let high = self.justify();
+                let entered_by = self.entered_by();
                 let view = if self.rng.below(3) > 0 { high.view.0.saturating_add(1) } else { self.number() };
-                let vote = (self.rng.below(2) == 0).then(|| self.vote());
+                let vote = if self.rng.below(2) == 0 { Some(self.vote()) } else { None };
                 Message::Timeout(Box::new(Timeout { view: Term(view), high, entered_by, vote, signature }))
             }
             6 => match self.entered_by() {
@@ -126,11 +132,13 @@ impl ByzantineNode {
             7 => Message::Blocks((0..self.rng.below(70)).map(|_| self.block()).collect()),
             8 => Message::Checkpoint(Box::new(SignedCheckpoint { checkpoint: self.checkpoint(), signature })),
             9 => {
-                let (checkpoint, certificate) = (self.checkpoint(), self.certificate());
+                let checkpoint = self.checkpoint();
+                let certificate = self.certificate();
                 Message::Stable(Box::new(StableCheckpoint { checkpoint, certificate }))
             }
             _ => {
-                let (snapshot, request) = (self.hash(), self.number());
+                let snapshot = self.hash();
+                let request = self.number();
                 if self.rng.below(2) == 0 {
                     Message::FetchChunk(FetchChunk { snapshot, request, parts: vec![0; 34].into() })
                 } else {
@@ -143,18 +151,21 @@ impl ByzantineNode {
 
 #[test]
 fn arbitrary_messages_never_panic_or_exhaust_memory() {
-    let mut whole = 0;
+    let mut runs_without_halt = 0;
     for seed in costly_seeds(0..400) {
         let mut cluster = start_with(4, seed, |config| {
             config.settings.checkpoint_interval = 4;
             config.settings.max_blocks = 24;
         });
-        (2..=4).for_each(|other| cluster.crash(other));
+        for other in 2..=4 {
+            cluster.crash(other);
+        }
         cluster.node_mut(n(1)).hook.may_halt = false;
         let batches = (0..4).map(|number| batch(&cluster, number)).collect();
         let mut byzantine = ByzantineNode { rng: Rng::new(seed, 3), blocks: Vec::new(), batches };
         for number in 0..250 {
-            let (from, message) = (n(byzantine.rng.below(6) as u32), byzantine.message());
+            let from = n(byzantine.rng.below(6) as u32);
+            let message = byzantine.message();
             let replica = cluster.instance(1);
             let mut claims = Vec::new();
             replica.claims(from, &message, &mut claims);
@@ -164,14 +175,16 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
                 cluster.submit_to_all(1, number + 1);
             }
             let replica = cluster.instance(1);
-            let kept = [replica.votes.len(), replica.pacemaker.len()];
-            assert!(kept.into_iter().all(|kept| kept <= 4), "at most one per voter: {kept:?}");
+            assert!(replica.votes.len() <= 4, "at most one vote per voter: {}", replica.votes.len());
+            assert!(replica.pacemaker.len() <= 4, "at most one timeout per voter: {}", replica.pacemaker.len());
             assert!(replica.sync.len() <= 24 + 64, "the fetched chain is bounded: {}", replica.sync.len());
-            assert!(replica.own.len() <= 16 && replica.snapshots.votes.len() <= 4 * 4);
+            assert!(replica.own_messages.len() <= 16 && replica.snapshots.votes.len() <= 4 * 4);
         }
-        whole += u32::from(cluster.node(1).stop_reason().is_none());
+        if cluster.node(1).stop_reason().is_none() {
+            runs_without_halt += 1;
+        }
     }
-    assert!(whole > 100 || !sweep::is_whole(), "only {whole} runs ended without a halt");
+    assert!(runs_without_halt > 100 || !sweep::is_whole(), "only {runs_without_halt} runs ended without a halt");
 }
 
 #[test]

@@ -20,14 +20,14 @@ use quorumscope_testing::{bundle, costly_seeds, sign, sweep};
 
 use super::super::message::{SignedCheckpoint, proposal_statement, timeout_statement, vote_statement};
 use super::super::{Block, Message, Proposal, Timeout, Vote};
-use super::cluster::{CALM, Cluster, ClusterExt as _, n, small, start_with, switched, unwrapped};
+use super::cluster::{Cluster, ClusterExt as _, RELIABLE_NETWORK, n, small_limits, start_with, switched, unwrapped};
 use super::craft;
 
 /// State shared by all Byzantine replicas.
 struct Adversary {
     domain: Domain,
     /// The conflicting blocks that Byzantine leaders have proposed, with their views.
-    others: Vec<(Term, Hash256)>,
+    conflicting_blocks: Vec<(Term, Hash256)>,
     /// The latest timestamp in any proposal. Conflicting blocks reuse it, so that voters accept them.
     stamp: WallTime,
 }
@@ -37,58 +37,62 @@ pub(super) impl Cluster {
     /// Makes the given replicas drop or falsify 80 % of their messages. Returns a counter of the affected messages.
     ///
     /// Their logs and their messages before tampering remain honest, so the cluster still checks them.
-    fn make_byzantine(&mut self, names: Vec<NodeId>) -> Rc<Cell<u64>> {
-        let mut byzantine_nodes =
-            Adversary { domain: self.config.domain(), others: Vec::new(), stamp: self.clock(0).wall };
-        let (mut rng, count) = (Rng::new(self.seed, 99), Rc::new(Cell::new(0)));
-        let lies = Rc::clone(&count);
+    fn make_byzantine(&mut self, nodes: Vec<NodeId>) -> Rc<Cell<u64>> {
+        let mut adversary =
+            Adversary { domain: self.config.domain(), conflicting_blocks: Vec::new(), stamp: self.clock(0).wall };
+        let mut rng = Rng::new(self.seed, 99);
+        let tampered = Rc::new(Cell::new(0));
+        let counter = Rc::clone(&tampered);
         self.tamper = Some(Box::new(move |from, to, message| {
-            if let Message::Proposal(proposal) = unwrapped(&message).1 {
-                byzantine_nodes.stamp =
-                    byzantine_nodes.stamp.max(proposal.block.batch().log_time().unwrap_or_default());
+            if let (_, Message::Proposal(proposal)) = unwrapped(&message) {
+                let stamp = proposal.block.batch().log_time().unwrap_or_default();
+                adversary.stamp = adversary.stamp.max(stamp);
             }
-            if !names.contains(&from) || rng.chance_ppm(200_000) {
+            if !nodes.contains(&from) || rng.chance_ppm(200_000) {
                 return vec![message];
             }
-            lies.update(|count| count + 1);
-            if rng.chance_ppm(100_000) { Vec::new() } else { byzantine_nodes.lie_in(0, from, to, message) }
+            counter.update(|count| count + 1);
+            if rng.chance_ppm(100_000) { Vec::new() } else { adversary.falsify(0, from, to, message) }
         }));
-        count
+        tampered
     }
 }
 
 impl Adversary {
-    fn lie_in(&mut self, epoch: u64, from: NodeId, to: NodeId, message: Message) -> Vec<Message> {
+    fn falsify(&mut self, epoch: u64, from: NodeId, to: NodeId, message: Message) -> Vec<Message> {
         let domain = Domain { configuration: epoch, instance: epoch, ..self.domain };
         match message {
             Message::Later { epoch, message } => {
-                let told = self.lie_in(epoch, from, to, *message).into_iter();
-                told.map(|message| Message::Later { epoch, message: Box::new(message) }).collect()
+                let forgeries = self.falsify(epoch, from, to, *message).into_iter();
+                forgeries.map(|message| Message::Later { epoch, message: Box::new(message) }).collect()
             }
-            Message::Epoch(message) => self.lie_about_epochs(from, to, *message),
+            Message::Epoch(message) => self.falsify_epoch_message(from, to, *message),
             Message::Proposal(proposal) if to.0.is_multiple_of(2) => {
                 let Proposal { block, entered_by, .. } = (*proposal).clone();
                 let batch =
                     if block.batch().is_null() { Batch::new(Some(self.stamp), Vec::new()) } else { Batch::null() };
                 let block = Arc::new(Block::new(block.view(), Arc::clone(block.justify()), batch));
-                self.others.push((block.view(), block.hash()));
+                self.conflicting_blocks.push((block.view(), block.hash()));
                 let signature = sign(from, &proposal_statement(&domain, block.view(), &block.hash()));
                 vec![Message::Proposal(Arc::new(Proposal { block, entered_by, signature }))]
             }
             Message::Probe(_) => Vec::new(),
             Message::Vote(vote) => {
-                let others = self.others.iter().filter(|(view, _)| *view == vote.view);
-                let twice = others.map(|(view, block)| {
-                    let signature = sign(from, &vote_statement(&domain, *view, block, true));
-                    Message::Vote(Vote { view: *view, block: *block, signature })
-                });
-                twice.chain([Message::Vote(vote)]).collect()
+                let mut votes = Vec::new();
+                for &(view, block) in &self.conflicting_blocks {
+                    if view == vote.view {
+                        let signature = sign(from, &vote_statement(&domain, view, &block, true));
+                        votes.push(Message::Vote(Vote { view, block, signature }));
+                    }
+                }
+                votes.push(Message::Vote(vote));
+                votes
             }
             Message::Timeout(timeout) => {
                 // The Byzantine replica omits its vote and, if possible, its highest QC.
                 let Timeout { view, entered_by, .. } = *timeout;
-                let low = entered_by.as_ref().filter(|proof| proof.highest() == Term(0));
-                let high = if low.is_some() { Arc::default() } else { timeout.high };
+                let can_hide_qc = entered_by.as_ref().is_some_and(|proof| proof.highest() == Term(0));
+                let high = if can_hide_qc { Arc::default() } else { timeout.high };
                 let signature = sign(from, &timeout_statement(&domain, view, high.view));
                 vec![Message::Timeout(Box::new(Timeout { view, high, entered_by, vote: None, signature }))]
             }
@@ -113,10 +117,10 @@ impl Adversary {
     }
 
     /// Sends each peer a different final state, and forged proofs of an epoch in which only the sender votes.
-    fn lie_about_epochs(&self, from: NodeId, to: NodeId, message: epoch::Message) -> Vec<Message> {
+    fn falsify_epoch_message(&self, from: NodeId, to: NodeId, message: epoch::Message) -> Vec<Message> {
         let domain = |epoch| Domain { configuration: epoch, instance: epoch, ..self.domain };
         let sign = |checkpoint: &Checkpoint, epoch| sign(from, &proof::statement(checkpoint, &domain(epoch)));
-        let lie = match message {
+        let forgery = match message {
             epoch::Message::EndVote(mut vote) => {
                 vote.checkpoint.digest.0 ^= u64::from(to.0);
                 vote.signature = sign(&vote.checkpoint, vote.epoch);
@@ -135,16 +139,16 @@ impl Adversary {
             }
             here @ epoch::Message::Here { .. } => here,
         };
-        vec![Message::Epoch(Box::new(lie))]
+        vec![Message::Epoch(Box::new(forgery))]
     }
 }
 
 /// A random run with f Byzantine replicas, followed by a period without network faults. Returns the cluster and the
 /// number of tampered messages.
 fn run_and_count(nodes: u32, seed: u64) -> (Cluster, u64) {
-    let mut cluster = start_with(nodes, seed, small);
-    let lies = cluster.make_byzantine(pick_byzantine(nodes, seed));
-    cluster.network = Network { delay: (100, 2_000 + cluster.rng.below(80_000)), loss_ppm: 20_000, ..CALM };
+    let mut cluster = start_with(nodes, seed, small_limits);
+    let tampered = cluster.make_byzantine(pick_byzantine(nodes, seed));
+    cluster.network = Network { delay: (100, 2_000 + cluster.rng.below(80_000)), loss_ppm: 20_000, ..RELIABLE_NETWORK };
     for number in 1..=30 {
         cluster.submit_to_all(1 + number % 3, number);
         match cluster.rng.below(4) {
@@ -159,30 +163,38 @@ fn run_and_count(nodes: u32, seed: u64) -> (Cluster, u64) {
         cluster.pause(150);
     }
     cluster.heal_and_finish(12_000);
-    (cluster, lies.get())
+    (cluster, tampered.get())
 }
 
 pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
-    run_and_count(nodes, seed).0
+    let (cluster, _) = run_and_count(nodes, seed);
+    cluster
 }
 
 #[test]
 fn f_byzantine_replicas_break_neither_safety_nor_liveness() {
-    let lies: u64 = costly_seeds(0..200).map(|seed| run_and_count(if seed % 3 == 2 { 7 } else { 4 }, seed).1).sum();
-    assert!(lies > 7_000 || !sweep::is_whole(), "{lies}");
+    let mut tampered = 0;
+    for seed in costly_seeds(0..200) {
+        let nodes = if seed % 3 == 2 { 7 } else { 4 };
+        let (_, count) = run_and_count(nodes, seed);
+        tampered += count;
+    }
+    assert!(tampered > 7_000 || !sweep::is_whole(), "{tampered}");
 }
 
 /// Any two quorums share an honest voter. With quorums that are one vote smaller, they may share none.
 #[test]
 fn undersized_quorum_allows_split_brain() {
-    for off in [false, true] {
-        let mut cluster = start_with(6, 1, |config| config.rules = switched(Rule::HotStuffQuorum, !off));
+    for is_disabled in [false, true] {
+        let mut cluster = start_with(6, 1, |config| config.rules = switched(Rule::HotStuffQuorum, !is_disabled));
         cluster.cut_off(&[1, 2, 3]);
         for (client, half) in [(1, 1..=3), (2, 4..=6)] {
-            half.for_each(|node| cluster.request(n(node), &bundle(client, &[1], 8)));
+            for node in half {
+                cluster.request(n(node), &bundle(client, &[1], 8));
+            }
         }
         cluster.run(30_000);
-        assert_eq!((cluster.agrees(), cluster.applied.is_empty()), (!off, !off));
+        assert_eq!((cluster.agrees(), cluster.applied.is_empty()), (!is_disabled, !is_disabled));
     }
 }
 

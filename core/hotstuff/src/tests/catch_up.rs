@@ -12,23 +12,24 @@ use quorumscope_testing::sign;
 
 use super::super::message::Fetch;
 use super::super::{Block, Event, Message, VoteRejection};
-use super::cluster::{Cluster, ClusterExt as _, n, small, start_with};
-use super::craft::{ALONE, alone, batch, block, certified, genesis, propose};
+use super::cluster::{Cluster, ClusterExt as _, n, small_limits, start_with};
+use super::craft::{REPLICA, batch, block, certified, genesis, lone_replica, propose};
 
 /// A chain of certified blocks up to the view `last`, each with one request.
 pub(super) fn chain(cluster: &Cluster, last: u64) -> Vec<Arc<Block>> {
     let mut justify = genesis();
-    let next = |view| {
+    let mut blocks = Vec::new();
+    for view in 1..=last {
         let next = block(view, &justify, batch(cluster, view));
         justify = certified(cluster, &next);
-        next
-    };
-    (1..=last).map(next).collect()
+        blocks.push(next);
+    }
+    blocks
 }
 
 /// Builds a stable checkpoint at the block in `view`, and the snapshot data. Each block counts as one entry.
 fn state_after(cluster: &Cluster, view: u64) -> (StableCheckpoint, Bytes) {
-    let machine = cluster.node(ALONE).machine();
+    let machine = cluster.node(REPLICA).machine();
     let data = machine.snapshot();
     let meta = SnapshotMeta {
         index: LogIndex(view),
@@ -48,28 +49,28 @@ fn state_after(cluster: &Cluster, view: u64) -> (StableCheckpoint, Bytes) {
 /// two. The fetch stops, because the newer block directly extends the snapshot.
 #[test]
 fn installed_snapshot_cancels_fetch_of_older_blocks() {
-    let mut cluster = alone(|config| config.settings.max_blocks_per_answer = 2);
+    let mut cluster = lone_replica(|config| config.settings.max_blocks_per_answer = 2);
     let blocks = chain(&cluster, 20);
     let (proof, data) = state_after(&cluster, 19);
     let newest = certified(&cluster, &blocks[19]);
-    cluster.deliver(n(2), n(ALONE), Message::Certificate(newest));
-    cluster.deliver(n(2), n(ALONE), Message::Blocks(vec![Arc::clone(&blocks[19]), Arc::clone(&blocks[18])]));
-    cluster.deliver(n(2), n(ALONE), Message::Stable(Box::new(proof)));
+    cluster.deliver(n(2), n(REPLICA), Message::Certificate(newest));
+    cluster.deliver(n(2), n(REPLICA), Message::Blocks(vec![Arc::clone(&blocks[19]), Arc::clone(&blocks[18])]));
+    cluster.deliver(n(2), n(REPLICA), Message::Stable(Box::new(proof)));
     let tree = StateTree::from_bytes(&data);
     for _ in 0..4 {
         cluster.run(1);
         for (_, to, message) in std::mem::take(&mut cluster.sent) {
             if let Message::FetchChunk(fetch) = message {
-                cluster.deliver(to, n(ALONE), Message::Chunk(fetch.respond(Some(&tree), u32::MAX)));
+                cluster.deliver(to, n(REPLICA), Message::Chunk(fetch.respond(Some(&tree), u32::MAX)));
             }
         }
     }
-    assert_eq!(cluster.count(ALONE, |event| matches!(event, Event::StateInstalled { .. })), 1);
+    assert_eq!(cluster.count(REPLICA, |event| matches!(event, Event::StateInstalled { .. })), 1);
     cluster.sent.clear();
     cluster.run(1_000);
-    let asked = cluster.messages().filter(|message| matches!(message, Message::Fetch(_))).count();
-    assert_eq!(asked, 0, "the replica stops fetching");
-    let replica = cluster.instance(ALONE);
+    let fetches = cluster.messages().filter(|message| matches!(message, Message::Fetch(_))).count();
+    assert_eq!(fetches, 0, "the replica stops fetching");
+    let replica = cluster.instance(REPLICA);
     assert!(replica.blocks().iter().any(|known| known.view() == Term(20)), "the newest block has arrived");
     assert_eq!(replica.view(), Term(21));
     cluster.check();
@@ -78,35 +79,35 @@ fn installed_snapshot_cancels_fetch_of_older_blocks() {
 /// The first response arrives only after its request has timed out and a later QC has taken its place.
 #[test]
 fn late_responses_complete_fetch() {
-    let mut cluster = alone(|_| ());
+    let mut cluster = lone_replica(|_| ());
     let blocks = chain(&cluster, 10);
     let newest_first = |blocks: &[Arc<Block>]| Message::Blocks(blocks.iter().rev().cloned().collect());
     for block in &blocks[8..] {
-        cluster.deliver(n(2), n(ALONE), Message::Certificate(certified(&cluster, block)));
+        cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, block)));
     }
     cluster.run(40);
-    cluster.deliver(n(2), n(ALONE), newest_first(&blocks[..9]));
-    cluster.deliver(n(3), n(ALONE), newest_first(&blocks[9..]));
-    assert_eq!(cluster.count(ALONE, |event| matches!(event, Event::Fetched { blocks: 10, .. })), 1);
+    cluster.deliver(n(2), n(REPLICA), newest_first(&blocks[..9]));
+    cluster.deliver(n(3), n(REPLICA), newest_first(&blocks[9..]));
+    assert_eq!(cluster.count(REPLICA, |event| matches!(event, Event::Fetched { blocks: 10, .. })), 1);
 }
 
 #[test]
 fn retried_fetch_waits_for_previous_response() {
-    let mut cluster = alone(|_| ());
+    let mut cluster = lone_replica(|_| ());
     let blocks = chain(&cluster, 20);
-    cluster.deliver(n(2), n(ALONE), Message::Certificate(certified(&cluster, &blocks[19])));
-    cluster.deliver(n(2), n(ALONE), Message::Blocks(blocks.iter().rev().cloned().collect()));
-    let responses = [false, true, true, false].map(|is_retry| {
+    cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, &blocks[19])));
+    cluster.deliver(n(2), n(REPLICA), Message::Blocks(blocks.iter().rev().cloned().collect()));
+    for (is_retry, expected_responses) in [(false, 1), (true, 0), (true, 0), (false, 1)] {
         cluster.sent.clear();
-        cluster.deliver(n(3), n(ALONE), Message::Fetch(Fetch { block: blocks[19].hash(), above: Term(0), is_retry }));
-        cluster.messages().filter(|message| matches!(message, Message::Blocks(_))).count()
-    });
-    assert_eq!(responses, [1, 0, 0, 1]);
+        cluster.deliver(n(3), n(REPLICA), Message::Fetch(Fetch { block: blocks[19].hash(), above: Term(0), is_retry }));
+        let responses = cluster.messages().filter(|message| matches!(message, Message::Blocks(_))).count();
+        assert_eq!(responses, expected_responses);
+    }
 }
 
 /// Submits `blocks` requests, one at a time, while n4 is down and all checkpoint votes are lost. Then ends the loss.
 fn after_lost_checkpoint_votes(blocks: u64) -> Cluster {
-    let mut cluster = start_with(4, 1, small);
+    let mut cluster = start_with(4, 1, small_limits);
     cluster.crash(4);
     cluster.lose(|_, _, message| matches!(message, Message::Checkpoint(_)));
     for number in 1..=blocks {
@@ -168,7 +169,7 @@ fn restarted_replicas_vote_for_latest_checkpoint() {
 /// them, although no further request arrives.
 #[test]
 fn long_chain_of_empty_blocks_gets_checkpoint() {
-    let mut cluster = start_with(4, 1, small);
+    let mut cluster = start_with(4, 1, small_limits);
     cluster.lose(|_, _, message| matches!(message, Message::Proposal(sent) if sent.block.view().0.is_multiple_of(3)));
     cluster.submit_to_all(1, 1);
     cluster.wait_for(60_000, |cluster| cluster.instance(1).blocks().len() > 60);
@@ -181,16 +182,16 @@ fn long_chain_of_empty_blocks_gets_checkpoint() {
 /// Byzantine leaders ignore the limit, so the voters enforce it too.
 #[test]
 fn voter_rejects_requests_far_beyond_stable_checkpoint() {
-    let mut cluster = alone(|config| {
+    let mut cluster = lone_replica(|config| {
         config.settings.checkpoint_interval = 4;
         config.settings.max_blocks = 24;
     });
     let blocks = chain(&cluster, 49);
     for known in blocks[..48].chunks(16) {
-        cluster.deliver(n(2), n(ALONE), Message::Certificate(certified(&cluster, &known[15])));
-        cluster.deliver(n(2), n(ALONE), Message::Blocks(known.iter().rev().cloned().collect()));
+        cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, &known[15])));
+        cluster.deliver(n(2), n(REPLICA), Message::Blocks(known.iter().rev().cloned().collect()));
     }
     propose(&mut cluster, &blocks[48], None);
     let is_rejection = |event: &Event| matches!(event, Event::VoteRejected { reason: VoteRejection::TooLong, .. });
-    assert_eq!(cluster.count(ALONE, is_rejection), 1);
+    assert_eq!(cluster.count(REPLICA, is_rejection), 1);
 }

@@ -14,8 +14,10 @@ use super::super::{Config, Event, HotStuff, Message};
 
 pub(super) type Cluster = cluster::Cluster<Epochs<HotStuff<Switches>>>;
 
-pub(super) const CALM: Network = Network { loss_ppm: 0, duplicate_ppm: 0, delay: (1_000, 3_000), sync: (100, 500) };
-pub(super) const STORM: Network = Network { loss_ppm: 100_000, delay: (100, 400_000), sync: (100, 60_000), ..CALM };
+pub(super) const RELIABLE_NETWORK: Network =
+    Network { loss_ppm: 0, duplicate_ppm: 0, delay: (1_000, 3_000), sync: (100, 500) };
+pub(super) const FAULTY_NETWORK: Network =
+    Network { loss_ppm: 100_000, delay: (100, 400_000), sync: (100, 60_000), ..RELIABLE_NETWORK };
 
 pub(super) fn start(nodes: u32, seed: u64) -> Cluster {
     start_with(nodes, seed, |_| {})
@@ -28,12 +30,13 @@ pub(super) fn start_with(nodes: u32, seed: u64, change: impl FnOnce(&mut Config<
     config.settings.fetch_retry = TimeDelta::from_millis(30);
     change(&mut config);
     let mut cluster = Cluster::of(nodes, seed, config);
-    (cluster.network, cluster.retry_ms) = (CALM, Some(2_000));
+    cluster.network = RELIABLE_NETWORK;
+    cluster.retry_ms = Some(2_000);
     cluster
 }
 
 /// Small blocks and frequent checkpoints, so that a short run reaches state transfer.
-pub(super) fn small(config: &mut Config<Switches>) {
+pub(super) fn small_limits(config: &mut Config<Switches>) {
     config.settings.checkpoint_interval = 4;
     config.settings.max_blocks = 48;
     config.settings.max_batch_requests = 4;
@@ -51,19 +54,19 @@ pub(super) impl Cluster {
         self.replica(node).instance()
     }
 
-    /// Counts the events of `node` that satisfy `wanted`.
-    fn count(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> usize {
-        self.own_events(node).filter(wanted).count()
+    /// Counts the events of `node` that satisfy `predicate`.
+    fn count(&self, node: u32, predicate: impl Fn(&Event) -> bool) -> usize {
+        self.own_events(node).filter(predicate).count()
     }
 
     /// Asserts agreement, and that no replica has voted in a view after its timeout for that view.
     #[track_caller]
     fn check(&self) {
         self.assert_agreement();
-        let mut given_up = BTreeMap::new();
+        let mut timed_out_views = BTreeMap::new();
         for (from, _, message) in &self.sent {
             let (epoch, message) = unwrapped(message);
-            let last = given_up.entry((from, epoch)).or_insert(Term(0));
+            let last = timed_out_views.entry((from, epoch)).or_insert(Term(0));
             match message {
                 Message::Timeout(timeout) => *last = timeout.view.max(*last),
                 Message::Vote(vote) => assert!(vote.view > *last, "seed {}: {from} sent {vote:?}", self.seed),
@@ -84,12 +87,12 @@ pub(super) impl Cluster {
     #[track_caller]
     fn heal_and_finish(&mut self, millis: u64) {
         self.heal();
-        self.network = CALM;
+        self.network = RELIABLE_NETWORK;
         self.finish(millis);
     }
 
     /// Sends the given requests from client 1, one every `millis` milliseconds.
-    fn request_from_each(&mut self, numbers: impl Iterator<Item = u64>, millis: u64) {
+    fn submit_spaced(&mut self, numbers: impl Iterator<Item = u64>, millis: u64) {
         for number in numbers {
             self.submit_to_all(1, number);
             self.run(millis);

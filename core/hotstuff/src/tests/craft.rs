@@ -13,10 +13,10 @@ use super::super::{Block, Config, Message, Proposal, QuorumCertificate, Timeout,
 use super::cluster::{Cluster, ClusterExt as _, n, start_with};
 
 /// The replica under test, which leads views 4, 8, and so on. Node 2 leads view 1.
-pub(super) const ALONE: u32 = 1;
+pub(super) const REPLICA: u32 = 1;
 
 /// A cluster of four in which only node 1 is up.
-pub(super) fn alone(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
+pub(super) fn lone_replica(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
     let mut cluster = start_with(4, 1, change);
     for other in 2..=4 {
         cluster.crash(other);
@@ -25,8 +25,8 @@ pub(super) fn alone(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
 }
 
 /// The view of the replica's last committed block.
-pub(super) fn committed(cluster: &Cluster) -> u64 {
-    cluster.instance(ALONE).committed().view.0
+pub(super) fn committed_view(cluster: &Cluster) -> u64 {
+    cluster.instance(REPLICA).committed().view.0
 }
 
 fn domain(cluster: &Cluster) -> Domain {
@@ -53,9 +53,9 @@ pub(super) fn block(view: u64, justify: &Arc<QuorumCertificate>, batch: Batch) -
     Arc::new(Block::new(Term(view), Arc::clone(justify), batch))
 }
 
-pub(super) fn vote(cluster: &Cluster, by: u32, view: u64, block: Hash256) -> Vote {
+pub(super) fn vote(cluster: &Cluster, signer: u32, view: u64, block: Hash256) -> Vote {
     let statement = vote_statement(&domain(cluster), Term(view), &block, true);
-    Vote { view: Term(view), block, signature: sign(n(by), &statement) }
+    Vote { view: Term(view), block, signature: sign(n(signer), &statement) }
 }
 
 /// A QC for `block` in `view`, signed by `voters`.
@@ -76,7 +76,7 @@ pub(super) fn certificate_of(list: &[(NodeId, Signature)]) -> Certificate {
 }
 
 /// A TC for `view` from three replicas whose highest QCs are from view `high`.
-pub(super) fn given_up(cluster: &Cluster, view: u64, high: u64) -> Arc<TimeoutCertificate> {
+pub(super) fn timeout_certificate(cluster: &Cluster, view: u64, high: u64) -> Arc<TimeoutCertificate> {
     let statement = timeout_statement(&domain(cluster), Term(view), Term(high));
     let signatures = [2, 3, 4].map(|voter| (n(voter), sign(n(voter), &statement)));
     let certificate = Certificate::of(signatures.into_iter(), 3);
@@ -90,36 +90,37 @@ pub(super) fn proposal(cluster: &Cluster, block: &Arc<Block>, entered_by: Option
     Message::Proposal(Arc::new(Proposal { block: Arc::clone(block), entered_by, signature }))
 }
 
+/// The leader of `view` in a cluster of four.
 pub(super) fn leader(view: u64) -> u32 {
-    [1, 2, 3, 4][(view % 4) as usize]
+    (view % 4) as u32 + 1
 }
 
 pub(super) fn timeout(
     cluster: &Cluster,
-    by: u32,
+    signer: u32,
     view: u64,
     high: &Arc<QuorumCertificate>,
     entered_by: Option<Arc<TimeoutCertificate>>,
     vote: Option<Vote>,
 ) -> Message {
-    let signature = sign(n(by), &timeout_statement(&domain(cluster), Term(view), high.view));
+    let signature = sign(n(signer), &timeout_statement(&domain(cluster), Term(view), high.view));
     Message::Timeout(Box::new(Timeout { view: Term(view), high: Arc::clone(high), entered_by, vote, signature }))
 }
 
 /// Delivers a proposal to the replica, and waits for its write to complete.
 pub(super) fn propose(cluster: &mut Cluster, block: &Arc<Block>, entered_by: Option<Arc<TimeoutCertificate>>) {
     let message = proposal(cluster, block, entered_by);
-    cluster.deliver(n(leader(block.view().0)), n(ALONE), message);
+    cluster.deliver(n(leader(block.view().0)), n(REPLICA), message);
     cluster.run(1);
 }
 
 /// The view and block hash of each vote that the replica has sent.
 pub(super) fn votes(cluster: &Cluster) -> Vec<(u64, Hash256)> {
-    let of = |message: &Message| match message {
+    let extract = |message: &Message| match message {
         Message::Vote(vote) => Some((vote.view.0, vote.block)),
         _ => None,
     };
-    cluster.messages().filter_map(of).collect()
+    cluster.messages().filter_map(extract).collect()
 }
 
 /// Proposes a chain of certified blocks in the given views to the replica. Each block contains one request.
@@ -128,8 +129,9 @@ pub(super) fn chain(cluster: &mut Cluster, views: &[u64]) -> Vec<Arc<Block>> {
     let mut blocks: Vec<Arc<Block>> = Vec::new();
     for view in views {
         let next = block(*view, &justify, batch(cluster, *view));
-        let before = justify.view.0;
-        let entered_by = (before + 1 < *view).then(|| given_up(cluster, view - 1, before));
+        let justify_view = justify.view.0;
+        let skips_views = justify_view + 1 < *view;
+        let entered_by = if skips_views { Some(timeout_certificate(cluster, view - 1, justify_view)) } else { None };
         propose(cluster, &next, entered_by);
         justify = certified(cluster, &next);
         blocks.push(next);

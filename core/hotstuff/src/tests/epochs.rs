@@ -13,7 +13,7 @@ use quorumscope_testing::{costly_seeds, sample, sweep};
 
 use super::super::{Event, Message};
 use super::byzantine::ByzantineCluster as _;
-use super::cluster::{Cluster, ClusterExt as _, n, small, start_with, switched, unwrapped};
+use super::cluster::{Cluster, ClusterExt as _, n, small_limits, start_with, switched, unwrapped};
 use super::random::RandomFaults as _;
 
 #[easy_ext::ext]
@@ -25,8 +25,10 @@ impl Cluster {
 
     /// Asserts that `nodes` are the voters of `epoch`, have started that epoch, and have the same state.
     #[track_caller]
-    fn assert_are_in(&self, epoch: u64, nodes: &[u32]) {
-        assert_eq!((self.voters(), self.is_in(epoch), self.has_converged()), (ids(nodes), true, true));
+    fn assert_voters_in_epoch(&self, epoch: u64, nodes: &[u32]) {
+        assert_eq!(self.voters(), ids(nodes));
+        assert!(self.is_in(epoch));
+        assert!(self.has_converged());
     }
 
     fn began_without_state(&self, node: u32) -> usize {
@@ -34,9 +36,9 @@ impl Cluster {
     }
 
     /// The last log index of each epoch.
-    fn ends(&self) -> BTreeMap<u64, LogIndex> {
-        let epoch = |term: Term| (0..).find(|epoch| term < Term(0).in_instance(epoch + 1)).expect("some");
-        self.applied.values().map(|entry| (epoch(entry.term), entry.index)).collect()
+    fn epoch_ends(&self) -> BTreeMap<u64, LogIndex> {
+        let epoch_of = |term: Term| (0..).find(|epoch| term < Term(0).in_instance(epoch + 1)).expect("an epoch");
+        self.applied.values().map(|entry| (epoch_of(entry.term), entry.index)).collect()
     }
 
     /// Calls [`Self::check`], and asserts that the applied entries have no gaps and that their terms never decrease.
@@ -49,23 +51,23 @@ impl Cluster {
 }
 
 /// A cluster of four voters that have executed twenty requests, plus `spares` non-member nodes.
-fn four_and(spares: u32, seed: u64) -> Cluster {
+fn cluster_with_spares(spares: u32, seed: u64) -> Cluster {
     let mut cluster = start_with(4, seed, |config| config.settings.checkpoint_interval = 8).with_new_nodes(spares);
-    cluster.request_from_each(1..=20, 20);
+    cluster.submit_spaced(1..=20, 20);
     cluster
 }
 
 #[test]
 fn replaced_voter_set_tolerates_one_silent_replica() {
     for silent in sample(2..=5_u32) {
-        let mut cluster = four_and(1, u64::from(silent));
+        let mut cluster = cluster_with_spares(1, u64::from(silent));
         cluster.change(1, 0, &[5], &[1]);
         cluster.run(300);
-        cluster.assert_are_in(1, &[2, 3, 4, 5]);
+        cluster.assert_voters_in_epoch(1, &[2, 3, 4, 5]);
         assert_eq!((cluster.incomplete(), cluster.epoch(1)), (0, 1), "the removed replica knows the new epoch");
         let end = cluster.node(1).applied();
         cluster.crash(silent);
-        cluster.request_from_each(21..=40, 20);
+        cluster.submit_spaced(21..=40, 20);
         cluster.run(3_000);
         for number in sweep::seeds(41..201) {
             cluster.submit_to_all(1, number);
@@ -73,7 +75,7 @@ fn replaced_voter_set_tolerates_one_silent_replica() {
             assert_eq!(cluster.incomplete(), 0, "n{silent} is silent: request {number}");
         }
         cluster.check_order();
-        assert_eq!(cluster.ends()[&0], end);
+        assert_eq!(cluster.epoch_ends()[&0], end);
         assert_eq!(cluster.node(1).applied(), end, "the removed replica applies nothing more");
         assert_eq!(cluster.applied.len(), 41 + sweep::seeds(41..201).count(), "each request is applied once");
     }
@@ -81,23 +83,23 @@ fn replaced_voter_set_tolerates_one_silent_replica() {
 
 #[test]
 fn cluster_grows_and_shrinks() {
-    let mut cluster = four_and(3, 3);
+    let mut cluster = cluster_with_spares(3, 3);
     cluster.change(1, 0, &[5, 6, 7], &[]);
     cluster.run(400);
-    cluster.request_from_each(21..=30, 20);
+    cluster.submit_spaced(21..=30, 20);
     cluster.run(400);
-    cluster.assert_are_in(1, &[1, 2, 3, 4, 5, 6, 7]);
+    cluster.assert_voters_in_epoch(1, &[1, 2, 3, 4, 5, 6, 7]);
     cluster.crash(1);
     cluster.crash(7);
-    cluster.request_from_each(31..=40, 20);
+    cluster.submit_spaced(31..=40, 20);
     cluster.run(4_000);
     assert_eq!(cluster.incomplete(), 0, "two of seven may be silent");
     cluster.change(2, 1, &[], &[1, 6, 7]);
     cluster.run(4_000);
-    cluster.request_from_each(41..=50, 20);
+    cluster.submit_spaced(41..=50, 20);
     cluster.run(400);
     assert_eq!(cluster.incomplete(), 0);
-    cluster.assert_are_in(2, &[2, 3, 4, 5]);
+    cluster.assert_voters_in_epoch(2, &[2, 3, 4, 5]);
     cluster.restart(1);
     cluster.restart(7);
     cluster.run(4_000);
@@ -107,18 +109,20 @@ fn cluster_grows_and_shrinks() {
 
 #[test]
 fn all_voters_are_replaced_at_once() {
-    let mut cluster = four_and(4, 4);
+    let mut cluster = cluster_with_spares(4, 4);
     cluster.change(1, 0, &[5, 6, 7, 8], &[1, 2, 3, 4]);
     cluster.run(500);
     assert_eq!(cluster.incomplete(), 0);
-    cluster.assert_are_in(1, &[5, 6, 7, 8]);
+    cluster.assert_voters_in_epoch(1, &[5, 6, 7, 8]);
     for node in 5..=8 {
         assert_eq!(cluster.began_without_state(node), 1);
         assert_eq!(cluster.count(node, |event| matches!(event, Event::StateInstalled { .. })), 1, "n{node}");
     }
-    (1..=4).for_each(|node| cluster.crash(node));
+    for node in 1..=4 {
+        cluster.crash(node);
+    }
     cluster.crash(6);
-    cluster.request_from_each(21..=60, 20);
+    cluster.submit_spaced(21..=60, 20);
     cluster.run(4_000);
     assert_eq!(cluster.incomplete(), 0);
     cluster.check_order();
@@ -128,15 +132,16 @@ fn all_voters_are_replaced_at_once() {
 #[test]
 fn one_of_two_concurrent_changes_wins() {
     for seed in sweep::seeds(0..40) {
-        let mut cluster = four_and(2, seed);
+        let mut cluster = cluster_with_spares(2, seed);
         cluster.change(1, 0, &[5], &[1]);
         cluster.change(2, 0, &[6], &[2]);
         cluster.run(500);
         assert_eq!(cluster.epoch(3), 1, "seed {seed}");
         let voters = cluster.replica(3).members().voters.clone();
-        let (first, second) = (vec![n(2), n(3), n(4), n(5)], vec![n(1), n(3), n(4), n(6)]);
+        let first = vec![n(2), n(3), n(4), n(5)];
+        let second = vec![n(1), n(3), n(4), n(6)];
         assert!(voters == first || voters == second, "seed {seed}: {voters:?}");
-        cluster.request_from_each(21..=25, 20);
+        cluster.submit_spaced(21..=25, 20);
         cluster.run(3_000);
         assert_eq!((cluster.incomplete(), cluster.epoch(3)), (0, 1), "seed {seed}: a late duplicate changes nothing");
         cluster.check_order();
@@ -145,10 +150,10 @@ fn one_of_two_concurrent_changes_wins() {
 
 #[test]
 fn invalid_membership_change_is_void() {
-    let mut cluster = four_and(0, 5);
+    let mut cluster = cluster_with_spares(0, 5);
     cluster.change(1, 0, &[], &[9]);
     cluster.change(2, 7, &[5], &[1]);
-    cluster.request_from_each(21..=30, 20);
+    cluster.submit_spaced(21..=30, 20);
     cluster.run(300);
     assert_eq!((cluster.incomplete(), cluster.epoch(1)), (0, 0));
     let void = |reason| cluster.epoch_events(1, |event| *event == epoch::Event::ChangeVoid { reason });
@@ -159,14 +164,14 @@ fn invalid_membership_change_is_void() {
 
 #[test]
 fn only_operator_can_change_membership() {
-    for on in [true, false] {
-        let rules = switched(Rule::EpochChangeByOperatorOnly, on);
+    for is_enabled in [true, false] {
+        let rules = switched(Rule::EpochChangeByOperatorOnly, is_enabled);
         let mut cluster = start_with(4, 6, |config| config.rules = rules).with_new_nodes(1);
         cluster.submit(change_by(ClientId(9), 0, 1, swap(&[5], &[1])));
-        cluster.request_from_each(1..=10, 20);
+        cluster.submit_spaced(1..=10, 20);
         cluster.run(500);
-        assert_eq!(cluster.epoch(2), u64::from(!on));
-        assert_eq!(cluster.incomplete(), usize::from(on));
+        assert_eq!(cluster.epoch(2), if is_enabled { 0 } else { 1 });
+        assert_eq!(cluster.incomplete(), if is_enabled { 1 } else { 0 });
     }
 }
 
@@ -174,10 +179,10 @@ fn only_operator_can_change_membership() {
 /// requests exactly once.
 #[test]
 fn requests_after_epoch_end_execute_once_in_next() {
-    let run = |seed: u64, on: bool| {
+    let run = |seed: u64, is_enabled: bool| {
         let mut cluster = start_with(4, seed, |config| {
             config.settings.max_batch_requests = 2;
-            config.rules = switched(Rule::EpochEndsAtChange, on);
+            config.rules = switched(Rule::EpochEndsAtChange, is_enabled);
         })
         .with_new_nodes(1);
         for number in 1..=20 {
@@ -192,23 +197,23 @@ fn requests_after_epoch_end_execute_once_in_next() {
         cluster.run(200);
         cluster.tamper = None;
         cluster.run(2_000);
-        cluster.request_from_each(21..=30, 20);
+        cluster.submit_spaced(21..=30, 20);
         cluster.run(5_000);
         cluster
     };
-    let mut behind = 0;
+    let mut next_epoch_requests = 0;
     for seed in sweep::seeds(0..60) {
         let cluster = run(seed, true);
         cluster.check_order();
         assert_eq!((cluster.incomplete(), cluster.applied.len()), (0, 31), "seed {seed}: each request is applied once");
-        cluster.assert_are_in(1, &[2, 3, 4, 5]);
-        let end = cluster.ends()[&0];
+        cluster.assert_voters_in_epoch(1, &[2, 3, 4, 5]);
+        let end = cluster.epoch_ends()[&0];
         let change = cluster.applied.values().find(|entry| entry.client == OPERATOR).expect("the change was executed");
         let last = cluster.applied[&end].term;
         assert_eq!(change.term, last, "seed {seed}: no later block is applied");
-        behind += cluster.applied.len() as u64 - end.0;
+        next_epoch_requests += cluster.applied.len() as u64 - end.0;
     }
-    assert!(behind > 660 || !sweep::is_whole(), "only {behind} requests in the next epoch");
+    assert!(next_epoch_requests > 660 || !sweep::is_whole(), "only {next_epoch_requests} requests in the next epoch");
     assert!((0..60).any(|seed| !run(seed, false).agrees()), "without the rule replicas execute different entries");
 }
 
@@ -218,32 +223,36 @@ fn requests_after_epoch_end_execute_once_in_next() {
 /// attack does not depend on which replica ends the epoch first.
 #[test]
 fn epoch_link_requires_quorum_signatures() {
-    let run = |seed: u64, on: bool, is_forger_first: bool| {
+    let run = |seed: u64, is_enabled: bool, is_forger_first: bool| {
         let mut cluster = start_with(4, seed, |config| {
             config.settings.checkpoint_interval = 8;
-            config.rules = switched(Rule::EpochLinkOfQuorum, on);
+            config.rules = switched(Rule::EpochLinkOfQuorum, is_enabled);
         })
         .with_new_nodes(1);
         cluster.make_byzantine(vec![n(2)]);
-        cluster.request_from_each(1..=10, 20);
+        cluster.submit_spaced(1..=10, 20);
         if is_forger_first {
             cluster.cut = [1, 3, 4].map(|node| (n(node), n(5))).into();
         }
         cluster.change(1, 0, &[5], &[1]);
-        cluster.request_from_each(11..=20, 20);
+        cluster.submit_spaced(11..=20, 20);
         cluster.run(1_000);
         cluster.cut.clear();
         cluster.run(7_000);
         cluster
     };
-    let led = |cluster: &Cluster| [1, 3, 4, 5].iter().any(|node| cluster.replica(*node).members().voters == [n(2)]);
-    for (seed, is_forger_first) in sweep::seeds(0..30).flat_map(|seed| [(seed, false), (seed, true)]) {
-        let cluster = run(seed, true, is_forger_first);
-        cluster.check_order();
-        assert_eq!(cluster.incomplete(), 0, "seed {seed}");
-        assert!([1, 3, 4, 5].iter().all(|node| cluster.epoch(*node) == 1) && !led(&cluster), "seed {seed}");
+    let follows_forger =
+        |cluster: &Cluster| [1, 3, 4, 5].iter().any(|node| cluster.replica(*node).members().voters == [n(2)]);
+    for seed in sweep::seeds(0..30) {
+        for is_forger_first in [false, true] {
+            let cluster = run(seed, true, is_forger_first);
+            cluster.check_order();
+            assert_eq!(cluster.incomplete(), 0, "seed {seed}");
+            assert!([1, 3, 4, 5].iter().all(|node| cluster.epoch(*node) == 1), "seed {seed}");
+            assert!(!follows_forger(&cluster), "seed {seed}");
+        }
     }
-    assert!((0..30).any(|seed| led(&run(seed, false, true))), "without the rule, a replica follows");
+    assert!((0..30).any(|seed| follows_forger(&run(seed, false, true))), "without the rule, a replica follows");
 }
 
 #[test]
@@ -253,11 +262,11 @@ fn crash_during_membership_change_is_safe_and_live() {
         let mut cluster =
             start_with(4, u64::from(steps), |config| config.settings.checkpoint_interval = 4).with_new_nodes(1);
         cluster.network.sync = (100, 4_000);
-        cluster.request_from_each(1..=3, 20);
+        cluster.submit_spaced(1..=3, 20);
         cluster.crash_after = Some((n(node), steps));
         cluster.crash(4);
         cluster.change(1, 0, &[5], &[1]);
-        cluster.request_from_each(4..=8, 40);
+        cluster.submit_spaced(4..=8, 40);
         cluster.run(4_000);
         cluster.check_order();
         assert_eq!(cluster.incomplete(), 0, "n{node} after {steps} steps");
@@ -268,7 +277,7 @@ fn crash_during_membership_change_is_safe_and_live() {
 /// A new voter has no state. It votes at once, and executes only after it has fetched the state.
 #[test]
 fn new_voter_votes_but_waits_for_state_to_execute() {
-    let mut cluster = four_and(1, 7);
+    let mut cluster = cluster_with_spares(1, 7);
     cluster.crash(4);
     // Drop all messages to the new voter from the replicas that have the state.
     cluster.cut = [1, 2, 3].map(|node| (n(node), n(5))).into();
@@ -283,23 +292,33 @@ fn new_voter_votes_but_waits_for_state_to_execute() {
     cluster.run(4_000);
     assert_eq!((cluster.epoch(5), cluster.incomplete()), (1, 0), "three of four have voted");
     assert_eq!(cluster.node(5).applied(), LogIndex::ZERO);
-    cluster.request_from_each(22..=120, 20);
+    cluster.submit_spaced(22..=120, 20);
     cluster.run(1_000);
     assert_eq!(cluster.incomplete(), 0);
     assert_eq!(cluster.node(5).applied(), LogIndex::ZERO);
     cluster.tamper = None;
     cluster.run(4_000);
-    cluster.request_from_each(121..=125, 20);
+    cluster.submit_spaced(121..=125, 20);
     cluster.run(400);
     assert_eq!(cluster.node(5).machine().digest(), cluster.node(2).machine().digest());
     cluster.check_order();
 }
 
 /// Submits a random membership change that replaces, adds or removes voters. At least four voters remain.
-fn change_any(cluster: &mut Cluster, number: u64) {
+fn submit_random_change(cluster: &mut Cluster, number: u64) {
     let voters = cluster.voters();
-    let drawn = cluster.nodes.keys().filter(|_| cluster.rng.below(3) == 0);
-    let (mut remove, mut promote): (Vec<_>, Vec<_>) = drawn.map(|node| node.0).partition(|id| voters.contains(&n(*id)));
+    let mut remove = Vec::new();
+    let mut promote = Vec::new();
+    for node in cluster.nodes.keys() {
+        if cluster.rng.below(3) > 0 {
+            continue;
+        }
+        if voters.contains(node) {
+            remove.push(node.0);
+        } else {
+            promote.push(node.0);
+        }
+    }
     promote.truncate(7_usize.saturating_sub(voters.len()).max(1));
     remove.truncate((voters.len() + promote.len()).saturating_sub(4));
     cluster.change(number, cluster.newest_epoch(), &promote, &remove);
@@ -307,13 +326,15 @@ fn change_any(cluster: &mut Cluster, number: u64) {
 
 #[test]
 fn membership_changes_are_safe_and_live_under_faults() {
-    let (mut epochs, mut fetched) = (0, 0);
+    let mut epochs = 0;
+    let mut fetched = 0;
     for seed in costly_seeds(0..300) {
-        let (mut cluster, mut changes) = (start_with(4, seed, small).with_new_nodes(4), 0);
-        cluster.storm(None, |cluster| {
+        let mut cluster = start_with(4, seed, small_limits).with_new_nodes(4);
+        let mut changes = 0;
+        cluster.run_with_faults(None, |cluster| {
             if cluster.rng.below(6) == 0 {
                 changes += 1;
-                change_any(cluster, changes);
+                submit_random_change(cluster, changes);
             }
         });
         cluster.heal_and_finish(12_000);

@@ -13,7 +13,8 @@ use crate::accuse::attestations_in_hotstuff;
 
 /// The attestations in all messages of a run.
 fn gather(cluster: &Cluster) -> Gathered {
-    let (domain, mut gathered) = (cluster.config.domain(), Gathered::default());
+    let domain = cluster.config.domain();
+    let mut gathered = Gathered::default();
     for (from, _, message) in &cluster.sent {
         if let Message::Proposal(proposal) = message {
             gathered.show(proposal.block.header());
@@ -26,10 +27,12 @@ fn gather(cluster: &Cluster) -> Gathered {
 /// The runs contain 133 Byzantine nodes in total.
 #[test]
 fn only_byzantine_replicas_are_convicted() {
-    let (mut tally, mut decided) = (Tally::default(), 0);
+    let mut tally = Tally::default();
+    let mut convictions = 0;
     for seed in sweep::seeds(0..100) {
         let nodes = if seed % 3 == 2 { 7 } else { 4 };
-        let (cluster, byzantine_nodes) = (byzantine::run(nodes, seed), pick_byzantine(nodes, seed));
+        let cluster = byzantine::run(nodes, seed);
+        let byzantine_nodes = pick_byzantine(nodes, seed);
         gather(&cluster).judge(&cluster.config.domain(), &byzantine_nodes, seed, &mut tally);
         for node in cluster.voters().into_iter().filter(|node| !byzantine_nodes.contains(node)) {
             let recorded = cluster.node(node.0).machine().convicted();
@@ -38,12 +41,12 @@ fn only_byzantine_replicas_are_convicted() {
                 recorded.iter().all(|conviction| byzantine_nodes.contains(&conviction.culprit)),
                 "seed {seed}: {recorded:?}"
             );
-            decided += recorded.len();
+            convictions += recorded.len();
         }
     }
     if sweep::is_whole() {
         assert!(tally.offences.contains(&Offence::TwoBlocks), "{tally:?}");
-        assert!(decided > 100, "the cluster has decided it {decided} times");
+        assert!(convictions > 100, "the cluster has decided it {convictions} times");
         tally.assert_above(20_000, 100);
     }
 }
@@ -51,10 +54,10 @@ fn only_byzantine_replicas_are_convicted() {
 proptest! {
     #![proptest_config(quorumscope_testing::property_config!(costly_seeds(0..256).count() as u32))]
     #[test]
-    fn honest_statements_never_form_evidence(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
-        let nodes = if seven == 0 { 7 } else { 4 };
-        let cluster = if lying { byzantine::run(nodes, seed) } else { random::run(nodes, seed) };
-        let byzantine_nodes = if lying { pick_byzantine(nodes, seed) } else { Vec::new() };
+    fn honest_statements_never_form_evidence(seed in any::<u64>(), size in 0..4u32, has_byzantine in any::<bool>()) {
+        let nodes = if size == 0 { 7 } else { 4 };
+        let cluster = if has_byzantine { byzantine::run(nodes, seed) } else { random::run(nodes, seed) };
+        let byzantine_nodes = if has_byzantine { pick_byzantine(nodes, seed) } else { Vec::new() };
         gather(&cluster).judge(&cluster.config.domain(), &byzantine_nodes, seed, &mut Tally::default());
     }
 }

@@ -9,7 +9,9 @@ use quorumscope_testing::epochs::{change_by, swap};
 
 use super::super::{Block, Message};
 use super::cluster::{Cluster, ClusterExt as _, n};
-use super::craft::{ALONE, alone, batch, block, certified, committed, genesis, given_up, propose};
+use super::craft::{
+    REPLICA, batch, block, certified, committed_view, genesis, lone_replica, propose, timeout_certificate,
+};
 
 /// Builds a chain in views 1, 2 and 3, and a fork in view 5 that extends the second block. The first block contains a
 /// request.
@@ -26,55 +28,55 @@ fn fork_with(cluster: &Cluster, batch: Batch) -> [Arc<Block>; 4] {
 }
 
 /// Proposes the fork block in view 5.
-fn extend(cluster: &mut Cluster, other: &Arc<Block>) {
-    let entered_by = given_up(cluster, 4, 2);
+fn propose_fork(cluster: &mut Cluster, other: &Arc<Block>) {
+    let entered_by = timeout_certificate(cluster, 4, 2);
     propose(cluster, other, Some(entered_by));
 }
 
 /// Proposes the fork block in view 5, then a child that carries its QC.
 fn extend_fork(cluster: &mut Cluster, other: &Arc<Block>) {
-    extend(cluster, other);
+    propose_fork(cluster, other);
     let next = block(6, &certified(cluster, other), Batch::null());
     propose(cluster, &next, None);
-    assert_eq!(committed(cluster), 0);
+    assert_eq!(committed_view(cluster), 0);
 }
 
 /// §5: three certified blocks in consecutive views commit the first, regardless of other QCs. Otherwise two of four
 /// replicas could end their instance based on a QC that the others ignore.
 #[test]
 fn qc_on_side_branch_commits() {
-    let mut cluster = alone(|_| {});
+    let mut cluster = lone_replica(|_| {});
     let [first, second, third, other] = fork(&cluster);
     for block in [&first, &second, &third] {
         propose(&mut cluster, block, None);
     }
     extend_fork(&mut cluster, &other);
-    let beside = certified(&cluster, &third);
-    cluster.deliver(n(2), n(ALONE), Message::Certificate(beside));
-    assert_eq!(committed(&cluster), 1);
+    let side_qc = certified(&cluster, &third);
+    cluster.deliver(n(2), n(REPLICA), Message::Certificate(side_qc));
+    assert_eq!(committed_view(&cluster), 1);
 }
 
 /// The replica fetches the missing block of a QC below its highest one.
 #[test]
 fn block_of_side_branch_qc_is_fetched() {
-    let mut cluster = alone(|_| {});
+    let mut cluster = lone_replica(|_| {});
     let [first, second, third, other] = fork(&cluster);
     for block in [&first, &second] {
         propose(&mut cluster, block, None);
     }
     extend_fork(&mut cluster, &other);
-    let beside = certified(&cluster, &third);
-    cluster.deliver(n(2), n(ALONE), Message::Certificate(beside));
-    let wanted = |message: &Message| matches!(message, Message::Fetch(fetch) if fetch.block == third.hash());
-    assert!(cluster.messages().any(wanted));
-    cluster.deliver(n(2), n(ALONE), Message::Blocks(vec![third]));
-    assert_eq!(committed(&cluster), 1);
+    let side_qc = certified(&cluster, &third);
+    cluster.deliver(n(2), n(REPLICA), Message::Certificate(side_qc));
+    let is_fetch_of_third = |message: &Message| matches!(message, Message::Fetch(fetch) if fetch.block == third.hash());
+    assert!(cluster.messages().any(is_fetch_of_third));
+    cluster.deliver(n(2), n(REPLICA), Message::Blocks(vec![third]));
+    assert_eq!(committed_view(&cluster), 1);
 }
 
 /// After its instance has ended, a replica sends the QC that committed the final block, even if it has a higher QC.
 #[test]
 fn epoch_end_on_side_branch_resends_committing_qc() {
-    let mut cluster = alone(|_| {});
+    let mut cluster = lone_replica(|_| {});
     let request = change_by(OPERATOR, 0, 1, swap(&[5], &[4]));
     let [first, second, third, other] = fork_with(&cluster, Batch::new(Some(cluster.clock(0).wall), vec![request]));
     for block in [&first, &second, &third] {
@@ -82,23 +84,23 @@ fn epoch_end_on_side_branch_resends_committing_qc() {
     }
     extend_fork(&mut cluster, &other);
     cluster.sent.clear();
-    let beside = certified(&cluster, &third);
-    cluster.deliver(n(2), n(ALONE), Message::Certificate(Arc::clone(&beside)));
-    assert!(cluster.instance(ALONE).ended().is_some());
+    let side_qc = certified(&cluster, &third);
+    cluster.deliver(n(2), n(REPLICA), Message::Certificate(Arc::clone(&side_qc)));
+    assert!(cluster.instance(REPLICA).ended().is_some());
     let certificates = |cluster: &Cluster| {
-        let of = |message: &Message| match message {
+        let extract = |message: &Message| match message {
             Message::Certificate(certificate) => Some(Arc::clone(certificate)),
             _ => None,
         };
-        cluster.messages().filter_map(of).collect::<Vec<_>>()
+        cluster.messages().filter_map(extract).collect::<Vec<_>>()
     };
     cluster.run(10);
-    assert_eq!(certificates(&cluster), vec![Arc::clone(&beside); 3]);
+    assert_eq!(certificates(&cluster), vec![Arc::clone(&side_qc); 3]);
     // The replica sends the same QC after a restart.
     cluster.sent.clear();
-    cluster.restart(ALONE);
+    cluster.restart(REPLICA);
     cluster.run(10);
-    assert_eq!(certificates(&cluster), vec![beside; 3]);
+    assert_eq!(certificates(&cluster), vec![side_qc; 3]);
 }
 
 /// A replica commits using a QC that no other replica has. Blocks on another branch do not prove this commit to the
@@ -106,22 +108,22 @@ fn epoch_end_on_side_branch_resends_committing_qc() {
 /// it leads would stall.
 #[test]
 fn unannounced_side_branch_commit_keeps_timer_running() {
-    for told in [false, true] {
-        let mut cluster = alone(|_| {});
+    for is_announced in [false, true] {
+        let mut cluster = lone_replica(|_| {});
         let [first, second, third, other] = fork(&cluster);
         for block in [&first, &second, &third] {
             propose(&mut cluster, block, None);
         }
-        extend(&mut cluster, &other);
-        let by = certified(&cluster, &third);
-        cluster.deliver(n(2), n(ALONE), Message::Certificate(Arc::clone(&by)));
-        assert_eq!(committed(&cluster), 1);
-        if told {
-            let entered_by = given_up(&cluster, 5, 3);
-            propose(&mut cluster, &block(6, &by, Batch::null()), Some(entered_by));
+        propose_fork(&mut cluster, &other);
+        let side_qc = certified(&cluster, &third);
+        cluster.deliver(n(2), n(REPLICA), Message::Certificate(Arc::clone(&side_qc)));
+        assert_eq!(committed_view(&cluster), 1);
+        if is_announced {
+            let entered_by = timeout_certificate(&cluster, 5, 3);
+            propose(&mut cluster, &block(6, &side_qc, Batch::null()), Some(entered_by));
         }
         cluster.run(5_000);
-        let gives_up = |message: &Message| matches!(message, Message::Timeout(_));
-        assert_eq!(cluster.messages().any(gives_up), !told);
+        let is_timeout = |message: &Message| matches!(message, Message::Timeout(_));
+        assert_eq!(cluster.messages().any(is_timeout), !is_announced);
     }
 }

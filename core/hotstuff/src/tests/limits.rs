@@ -10,19 +10,21 @@ use quorumscope_testing::epochs::{change_by, swap};
 
 use super::super::sync::{KeepLimits, SyncState};
 use super::super::{Block, Message, QuorumCertificate};
-use super::cluster::{Cluster, ClusterExt as _, n, small, start_with, unwrapped};
-use super::craft::{ALONE, alone, block, certified, committed, genesis, given_up, propose, votes};
+use super::cluster::{Cluster, ClusterExt as _, n, small_limits, start_with, unwrapped};
+use super::craft::{
+    REPLICA, block, certified, committed_view, genesis, lone_replica, propose, timeout_certificate, votes,
+};
 
 /// A replica whose limit is 1,200 uncommitted bytes.
 fn with_byte_limit() -> Cluster {
-    alone(|config| {
+    lone_replica(|config| {
         config.settings.checkpoint_bytes = 100;
         config.settings.max_batch_bytes = 100;
     })
 }
 
 /// A block with a request of `bytes` bytes, or an empty block for 0.
-fn sized(cluster: &Cluster, view: u64, justify: &Arc<QuorumCertificate>, bytes: usize) -> Arc<Block> {
+fn sized_block(cluster: &Cluster, view: u64, justify: &Arc<QuorumCertificate>, bytes: usize) -> Arc<Block> {
     if bytes == 0 {
         return block(view, justify, Batch::null());
     }
@@ -31,8 +33,9 @@ fn sized(cluster: &Cluster, view: u64, justify: &Arc<QuorumCertificate>, bytes: 
 
 /// Proposes a block to the replica, and returns its QC.
 fn extend(cluster: &mut Cluster, view: u64, justify: &Arc<QuorumCertificate>, bytes: usize) -> Arc<QuorumCertificate> {
-    let next = sized(cluster, view, justify, bytes);
-    let entered_by = (justify.view.0 + 1 < view).then(|| given_up(cluster, view - 1, justify.view.0));
+    let next = sized_block(cluster, view, justify, bytes);
+    let skips_views = justify.view.0 + 1 < view;
+    let entered_by = if skips_views { Some(timeout_certificate(cluster, view - 1, justify.view.0)) } else { None };
     propose(cluster, &next, entered_by);
     certified(cluster, &next)
 }
@@ -47,8 +50,8 @@ fn oversized_tree_keeps_ancestors_of_later_blocks() {
     for view in [6, 7, 9] {
         tip = extend(&mut cluster, view, &tip, 0);
     }
-    assert_eq!(committed(&cluster), 5);
-    assert!(!cluster.instance(ALONE).tree.contains(&high.block));
+    assert_eq!(committed_view(&cluster), 5);
+    assert!(!cluster.instance(REPLICA).tree.contains(&high.block));
 }
 
 #[test]
@@ -56,11 +59,11 @@ fn oversized_tree_accepts_fetched_fork() {
     let mut cluster = with_byte_limit();
     let high = extend(&mut cluster, 2, &genesis(), 700);
     extend(&mut cluster, 3, &high, 0);
-    let fork = sized(&cluster, 1, &genesis(), 700);
-    let tip = sized(&cluster, 5, &certified(&cluster, &fork), 0);
-    cluster.deliver(n(2), n(ALONE), Message::Certificate(certified(&cluster, &tip)));
-    cluster.deliver(n(2), n(ALONE), Message::Blocks(vec![Arc::clone(&tip), fork]));
-    assert_eq!(cluster.instance(ALONE).high.block, tip.hash());
+    let fork = sized_block(&cluster, 1, &genesis(), 700);
+    let tip = sized_block(&cluster, 5, &certified(&cluster, &fork), 0);
+    cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, &tip)));
+    cluster.deliver(n(2), n(REPLICA), Message::Blocks(vec![Arc::clone(&tip), fork]));
+    assert_eq!(cluster.instance(REPLICA).high_qc.block, tip.hash());
 }
 
 #[test]
@@ -70,7 +73,7 @@ fn forks_are_dropped_beyond_byte_limit() {
         let fork = extend(&mut cluster, 1, &genesis(), bytes);
         let high = extend(&mut cluster, 2, &genesis(), bytes);
         extend(&mut cluster, 3, &high, 0);
-        assert_eq!(cluster.instance(ALONE).tree.contains(&fork.block), is_kept);
+        assert_eq!(cluster.instance(REPLICA).tree.contains(&fork.block), is_kept);
     }
 }
 
@@ -92,8 +95,8 @@ fn leader_holds_requests_beyond_half_of_byte_limit() {
         let high = extend(&mut cluster, 3, &genesis(), bytes);
         cluster.submit_to_all(2, 1);
         cluster.run(5);
-        cluster.deliver(n(4), n(ALONE), Message::Certificate(high));
-        let proposed = cluster.instance(ALONE).tree.iter().find(|block| block.view().0 == 4);
+        cluster.deliver(n(4), n(REPLICA), Message::Certificate(high));
+        let proposed = cluster.instance(REPLICA).tree.iter().find(|block| block.view().0 == 4);
         assert_eq!(proposed.unwrap().requests(), requests);
     }
 }
@@ -104,12 +107,12 @@ fn voter_stores_only_empty_blocks_after_many_failed_views() {
     for view in [1, 2, 3, 5, 6] {
         extend(&mut cluster, view, &genesis(), 700);
     }
-    assert_eq!(cluster.node(ALONE).disk().hard.payload_bytes(), 1_400);
+    assert_eq!(cluster.node(REPLICA).disk().hard.payload_bytes(), 1_400);
     let empty = extend(&mut cluster, 9, &genesis(), 0);
     extend(&mut cluster, 10, &empty, 700);
     let views: Vec<u64> = votes(&cluster).iter().map(|(view, _)| *view).collect();
     assert_eq!(views, [1, 2, 9, 10]);
-    assert_eq!(cluster.node(ALONE).disk().hard.payload_bytes(), 700);
+    assert_eq!(cluster.node(REPLICA).disk().hard.payload_bytes(), 700);
 }
 
 /// A QC can appear long after its view, even for a block that the replica had no space for.
@@ -117,14 +120,15 @@ fn voter_stores_only_empty_blocks_after_many_failed_views() {
 fn full_voter_follows_late_certificate() {
     for late in [0, 2] {
         let mut cluster = with_byte_limit();
-        let blocks = [1, 2, 3].map(|view| sized(&cluster, view, &genesis(), 700));
-        for (failed, block) in (0..).zip(&blocks) {
-            let entered_by = (failed > 0).then(|| given_up(&cluster, failed, 0));
+        let blocks = [1, 2, 3].map(|view| sized_block(&cluster, view, &genesis(), 700));
+        for (previous_view, block) in (0..).zip(&blocks) {
+            let entered_by =
+                if previous_view > 0 { Some(timeout_certificate(&cluster, previous_view, 0)) } else { None };
             propose(&mut cluster, block, entered_by);
         }
-        cluster.deliver(n(2), n(ALONE), Message::Certificate(certified(&cluster, &blocks[late])));
-        cluster.deliver(n(2), n(ALONE), Message::Blocks(vec![Arc::clone(&blocks[2])]));
-        assert_eq!(cluster.instance(ALONE).high.block, blocks[late].hash());
+        cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, &blocks[late])));
+        cluster.deliver(n(2), n(REPLICA), Message::Blocks(vec![Arc::clone(&blocks[2])]));
+        assert_eq!(cluster.instance(REPLICA).high_qc.block, blocks[late].hash());
     }
 }
 
@@ -153,7 +157,7 @@ fn cluster_recovers_from_failed_views_within_byte_limit() {
 #[test]
 fn catch_up_keeps_newest_blocks_within_byte_limit() {
     let cluster = with_byte_limit();
-    let blocks = [1, 2, 3].map(|view| sized(&cluster, view, &genesis(), 700));
+    let blocks = [1, 2, 3].map(|view| sized_block(&cluster, view, &genesis(), 700));
     let mut sync = SyncState::default();
     for block in &blocks {
         sync.keep(block, KeepLimits { blocks: 8, bytes: 2_000 });
@@ -164,8 +168,8 @@ fn catch_up_keeps_newest_blocks_within_byte_limit() {
 #[test]
 fn voters_without_initial_state_vote_only_for_stored_blocks() {
     for voters in [&[2][..], &[2, 3, 4, 5]] {
-        let mut cluster = start_with(1, 1, small).with_new_nodes(4);
-        cluster.request_from_each(1..=2, 20);
+        let mut cluster = start_with(1, 1, small_limits).with_new_nodes(4);
+        cluster.submit_spaced(1..=2, 20);
         cluster.lose(|_, _, message| matches!(unwrapped(message).1, Message::FetchChunk(_)));
         cluster.submit(change_by(OPERATOR, 0, 1, swap(voters, &[1])));
         cluster.run(500);
@@ -187,12 +191,12 @@ fn block_dropped_and_stored_again_in_one_write_stays_on_disk() {
     let mut cluster = with_byte_limit();
     let high = extend(&mut cluster, 2, &genesis(), 700);
     extend(&mut cluster, 3, &high, 0);
-    let fork = sized(&cluster, 1, &genesis(), 700);
-    let mut replica = cluster.instance(ALONE).clone();
-    for block in [&fork, &sized(&cluster, 5, &high, 0), &fork] {
+    let fork = sized_block(&cluster, 1, &genesis(), 700);
+    let mut replica = cluster.instance(REPLICA).clone();
+    for block in [&fork, &sized_block(&cluster, 5, &high, 0), &fork] {
         replica.store_block(block);
     }
-    let mut disk = cluster.node(ALONE).disk().hard.clone();
+    let mut disk = cluster.node(REPLICA).disk().hard.clone();
     disk.merge(replica.kernel.persist.hard().clone());
     assert!(disk.blocks.contains(&fork));
 }

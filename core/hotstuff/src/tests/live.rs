@@ -11,14 +11,18 @@ use quorumscope_testing::executor::RecordingMachine;
 use quorumscope_testing::{bundle, sample, sweep};
 
 use super::super::{Event, HotStuff, Message};
-use super::cluster::{Cluster, ClusterExt as _, STORM, n, start, start_with};
+use super::cluster::{Cluster, ClusterExt as _, FAULTY_NETWORK, n, start, start_with};
 
 /// One of four or two of seven replicas are silent, in every combination.
 #[test]
 fn commits_with_any_f_silent_leaders() {
-    let pairs = (1..=7).flat_map(|a| (a + 1..=7).map(move |b| vec![a, b]));
-    let cases = (1..=4).map(|a| (4, vec![a])).chain(pairs.map(|pair| (7, pair)));
-    for (nodes, silent) in sample(cases) {
+    let mut cases: Vec<_> = (1..=4).map(|node| (4, vec![node])).collect();
+    for first in 1..=7 {
+        for second in first + 1..=7 {
+            cases.push((7, vec![first, second]));
+        }
+    }
+    for (nodes, silent) in sample(cases.into_iter()) {
         let mut cluster = start(nodes, 1);
         for silent in &silent {
             cluster.crash(*silent);
@@ -75,7 +79,7 @@ fn requests_complete_after_network_heals() {
     for seed in sweep::seeds(0..60) {
         let nodes = if seed % 3 == 0 { 7 } else { 4 };
         let mut cluster = start(nodes, seed);
-        cluster.network = STORM;
+        cluster.network = FAULTY_NETWORK;
         for number in 1..=20 {
             cluster.submit_to_all(1 + number % 3, number);
             cluster.run(300);
@@ -88,7 +92,7 @@ fn requests_complete_after_network_heals() {
 /// fetching.
 #[test]
 fn lagging_replica_fetches_blocks_or_snapshot() {
-    for (missed, by_state) in [(5, false), (100, true)] {
+    for (missed, needs_snapshot) in [(5, false), (100, true)] {
         for seed in sweep::seeds(0..8) {
             let mut cluster = start_with(4, seed, |config| {
                 config.settings.checkpoint_interval = 8;
@@ -97,20 +101,24 @@ fn lagging_replica_fetches_blocks_or_snapshot() {
             cluster.submit_to_all(1, 1);
             cluster.run(500);
             cluster.crash(4);
-            cluster.request_from_each(2..2 + missed, 150);
+            cluster.submit_spaced(2..2 + missed, 150);
             cluster.restart(4);
             cluster.run(100);
-            if seed % 2 == 1 {
+            let restarts_twice = seed % 2 == 1;
+            if restarts_twice {
                 cluster.restart(4);
             }
             cluster.submit_to_all(1, 1_000);
             cluster.finish(5_000);
-            let (own, others) = (cluster.instance(4), cluster.instance(1));
-            assert_eq!(own.log().last_index(), others.log().last_index(), "seed {seed}");
+            let last_index = |node| cluster.instance(node).log().last_index();
+            assert_eq!(last_index(4), last_index(1), "seed {seed}");
             assert_eq!(cluster.node(4).machine().digest(), cluster.node(1).machine().digest(), "seed {seed}");
             let installed = cluster.count(4, |event| matches!(event, Event::StateInstalled { .. }));
-            assert!(!by_state || seed % 2 == 1 || installed > 0, "seed {seed}");
-            assert!(by_state || installed == 0, "seed {seed}: a few blocks are fetched");
+            if !needs_snapshot {
+                assert_eq!(installed, 0, "seed {seed}: a few blocks are fetched");
+            } else if !restarts_twice {
+                assert!(installed > 0, "seed {seed}");
+            }
         }
     }
 }
@@ -136,7 +144,7 @@ fn log_and_block_tree_stay_bounded() {
 fn clusters_of_any_size_make_progress() {
     for nodes in (1..=10).filter(|nodes| *nodes <= 5 || sweep::is_whole()) {
         let mut cluster = start(nodes, 1);
-        cluster.request_from_each(1..=10, 200);
+        cluster.submit_spaced(1..=10, 200);
         cluster.check();
         assert_eq!(cluster.incomplete(), 0, "{nodes}");
     }
@@ -147,7 +155,9 @@ fn clusters_of_any_size_make_progress() {
 fn idle_cluster_commits_tick_on_expiry() {
     for silent in [None, Some(2), Some(3)] {
         let mut cluster = start(4, 1);
-        silent.into_iter().for_each(|silent| cluster.crash(silent));
+        if let Some(node) = silent {
+            cluster.crash(node);
+        }
         let due = WallTime(cluster.now + 5_000_000);
         for node in 1..=4 {
             cluster.step(n(node), Input::ExpiryAt(Some(due)));
@@ -167,11 +177,14 @@ fn immediate_executor_replies_to_all_requests() {
     let config = start(4, 1).config;
     let mut cluster =
         executor::MemoryCluster::<HotStuff<_>, _>::new(&config, &config.voters, &RecordingMachine::default());
-    let ask = |node: &_| cluster.step(*node, Input::Requests(vec![bundle(1, &[1, 2], 8)])).unwrap();
-    let response = |output| match output {
-        Output::Response(_, number, Outcome::Replied(reply)) => (reply.by, number),
-        other => panic!("{other:?}"),
-    };
-    let responses: BTreeSet<_> = config.voters.iter().flat_map(ask).map(response).collect();
+    let mut responses = BTreeSet::new();
+    for node in &config.voters {
+        for output in cluster.step(*node, Input::Requests(vec![bundle(1, &[1, 2], 8)])).unwrap() {
+            match output {
+                Output::Response(_, number, Outcome::Replied(reply)) => responses.insert((reply.by, number)),
+                other => panic!("{other:?}"),
+            };
+        }
+    }
     assert_eq!(responses.len(), 8, "two replies from each of four replicas");
 }

@@ -6,19 +6,21 @@ use quorumscope_base::types::NodeId;
 use quorumscope_testing::{RealKeys, costly_seeds, sample, sweep};
 
 use super::super::Event;
-use super::cluster::{Cluster, ClusterExt as _, STORM, n, small, start, start_with};
+use super::cluster::{Cluster, ClusterExt as _, FAULTY_NETWORK, n, small_limits, start, start_with};
 
 #[easy_ext::ext(RandomFaults)]
 pub(super) impl Cluster {
     /// Runs forty rounds of requests with message loss, slow disks, partitions and crashes. Calls `each_round` once per
     /// round. The node `absent` crashes early and stays down.
-    fn storm(&mut self, absent: Option<NodeId>, mut each_round: impl FnMut(&mut Self)) {
-        self.network = STORM;
+    fn run_with_faults(&mut self, absent: Option<NodeId>, mut each_round: impl FnMut(&mut Self)) {
+        self.network = FAULTY_NETWORK;
         self.network.delay.1 = 1_000 + self.rng.below(200_000);
         self.network.loss_ppm = [0, 10_000, 100_000, 200_000][self.rng.below(4) as usize];
         let mut number = 0;
         for round in 0..40 {
-            if let Some(absent) = absent.filter(|_| round == 2) {
+            if round == 2
+                && let Some(absent) = absent
+            {
                 self.crash(absent.0);
             }
             for _ in 0..self.rng.below(4) {
@@ -32,7 +34,13 @@ pub(super) impl Cluster {
                 1 if Some(node) != absent => self.restart(node.0),
                 2 => self.cut_any(),
                 3 => self.cut.clear(),
-                _ => self.down().into_iter().filter(|node| Some(*node) != absent).for_each(|node| self.restart(node.0)),
+                _ => {
+                    for node in self.down() {
+                        if Some(node) != absent {
+                            self.restart(node.0);
+                        }
+                    }
+                }
             }
             self.pause(200);
         }
@@ -42,38 +50,42 @@ pub(super) impl Cluster {
 /// Runs a period of random faults, then a fault-free period. In every fifth run, one replica is down for nearly all of
 /// the first period.
 pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
-    let mut cluster = start_with(nodes, seed, small);
-    let absent = seed.is_multiple_of(5).then(|| cluster.any_node());
-    cluster.storm(absent, |_| {});
+    let mut cluster = start_with(nodes, seed, small_limits);
+    let absent = if seed.is_multiple_of(5) { Some(cluster.any_node()) } else { None };
+    cluster.run_with_faults(absent, |_| {});
     cluster.heal_and_finish(8_000);
     cluster
 }
 
 #[test]
 fn random_faults_preserve_safety_and_liveness() {
-    let (mut fetched, mut installed, mut completed, mut stable) = (0, 0, 0, 0);
+    let mut fetched = 0;
+    let mut installed = 0;
+    let mut failed_views = 0;
+    let mut stable = 0;
     for seed in costly_seeds(0..300) {
         let cluster = run(if seed % 4 == 3 { 7 } else { 4 }, seed);
         for NodeId(node) in cluster.voters() {
             fetched += cluster.count(node, |event| matches!(event, Event::Fetched { .. }));
             installed += cluster.count(node, |event| matches!(event, Event::StateInstalled { .. }));
             stable += cluster.count(node, |event| matches!(event, Event::CheckpointStable { .. }));
-            completed += cluster.count(node, |event| matches!(event, Event::TimeoutCertificateFormed { .. }));
+            failed_views += cluster.count(node, |event| matches!(event, Event::TimeoutCertificateFormed { .. }));
         }
     }
-    let seen = [fetched, installed, completed, stable];
-    assert!(seen.iter().all(|count| *count > 10) || !sweep::is_whole(), "each path is taken: {seen:?}");
+    let counts = [fetched, installed, failed_views, stable];
+    assert!(counts.iter().all(|count| *count > 10) || !sweep::is_whole(), "each path is taken: {counts:?}");
 }
 
 /// The locked block and the last voted view must survive a crash at any step.
 #[test]
 fn crash_at_any_step_is_safe_and_live() {
-    for (node, steps) in sample([1, 2, 3].into_iter().flat_map(|node| (1..120).map(move |steps| (node, steps)))) {
+    let crash_points = [1, 2, 3].into_iter().flat_map(|node| (1..120).map(move |steps| (node, steps)));
+    for (node, steps) in sample(crash_points) {
         let mut cluster = start(4, u64::from(steps));
         cluster.crash_after = Some((n(node), steps));
         cluster.network.sync = (100, 4_000);
         cluster.crash(4);
-        cluster.request_from_each(1..=6, 40);
+        cluster.submit_spaced(1..=6, 40);
         cluster.run(4_000);
         cluster.check();
         assert_eq!(cluster.incomplete(), 0, "n{node} after {steps} steps");
@@ -89,7 +101,9 @@ fn full_cluster_crash_loses_no_acknowledged_request() {
                 cluster.submit_to_all(1 + number, round * 5 + number);
             }
             cluster.pause(60);
-            (1..=4).for_each(|node| cluster.restart(node));
+            for node in 1..=4 {
+                cluster.restart(node);
+            }
         }
         cluster.finish(5_000);
     }
@@ -99,8 +113,10 @@ fn full_cluster_crash_loses_no_acknowledged_request() {
 fn commits_with_real_signatures() {
     for (nodes, silent) in sample([(4, &[2][..]), (7, &[3, 4])].into_iter()) {
         let mut cluster = start_with(nodes, 1, |config| config.signers = Arc::new(RealKeys)).with_real_keys();
-        silent.iter().for_each(|silent| cluster.crash(*silent));
-        cluster.request_from_each(1..=12, 400);
+        for node in silent {
+            cluster.crash(*node);
+        }
+        cluster.submit_spaced(1..=12, 400);
         cluster.check();
         assert_eq!((cluster.incomplete(), cluster.forged), (0, 0));
     }

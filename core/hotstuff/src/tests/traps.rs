@@ -3,27 +3,30 @@
 use super::super::Message;
 use super::catch_up::chain;
 use super::cluster::{Cluster, ClusterExt as _, n};
-use super::craft::{ALONE, alone, certified};
+use super::craft::{REPLICA, certified, lone_replica};
 
 /// Block fetching must be bounded. A replica abandons a fetched chain that exceeds twice `max_blocks` without
 /// connecting to the block tree.
 #[test]
 fn block_fetch_aborts_beyond_tree_limit() {
-    const KEPT: usize = 24;
-    const ANSWER: usize = 4;
-    let mut cluster = alone(|config| {
-        config.settings.max_blocks = KEPT as u32 / 2;
-        config.settings.max_blocks_per_answer = ANSWER as u32;
+    const MAX_CHAIN_BLOCKS: usize = 24;
+    const BLOCKS_PER_RESPONSE: usize = 4;
+    let mut cluster = lone_replica(|config| {
+        config.settings.max_blocks = MAX_CHAIN_BLOCKS as u32 / 2;
+        config.settings.max_blocks_per_answer = BLOCKS_PER_RESPONSE as u32;
     });
     let blocks = chain(&cluster, 200);
-    cluster.deliver(n(2), n(ALONE), Message::Certificate(certified(&cluster, &blocks[199])));
+    cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, &blocks[199])));
     let mut longest = 0;
-    for response in blocks.rchunks(ANSWER) {
-        cluster.deliver(n(2), n(ALONE), Message::Blocks(response.iter().rev().cloned().collect()));
-        longest = longest.max(cluster.instance(ALONE).sync.len());
+    for response in blocks.rchunks(BLOCKS_PER_RESPONSE) {
+        cluster.deliver(n(2), n(REPLICA), Message::Blocks(response.iter().rev().cloned().collect()));
+        longest = longest.max(cluster.instance(REPLICA).sync.len());
     }
-    assert!((KEPT..=KEPT + ANSWER).contains(&longest), "{longest} blocks were kept");
-    assert_eq!(cluster.instance(ALONE).sync.len(), 0, "nothing is fetched any more");
+    assert!(
+        (MAX_CHAIN_BLOCKS..=MAX_CHAIN_BLOCKS + BLOCKS_PER_RESPONSE).contains(&longest),
+        "{longest} blocks were kept"
+    );
+    assert_eq!(cluster.instance(REPLICA).sync.len(), 0, "nothing is fetched any more");
     cluster.check();
 }
 
