@@ -14,7 +14,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::crypto::{Domain, Family};
+use quorumscope_base::crypto::Domain;
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now};
@@ -32,15 +32,17 @@ const ROUNDS: usize = 0;
 const OPENING: usize = 1;
 const BFT: usize = 2;
 
-pub(super) fn accuser<R: Rules>(config: &Config<R>, me: NodeId, era: u64) -> Accuser {
+/// Creates the evidence detector of `node`. It is off if a rule is disabled, because honest replicas may then conflict.
+pub(super) fn accuser<R: Rules>(config: &Config<R>, node: NodeId, era: u64) -> Accuser {
     let settings = &config.settings.bft;
-    let (longest, pause) = (settings.limits.request_bytes, settings.request_timeout.0);
-    Accuser::new(settings.evidence && config.rules.all_on(), me, &domains(config, era), longest, pause)
+    let is_enabled = settings.evidence && config.rules.all_on();
+    let (initial_timeout, _) = settings.request_timeout;
+    Accuser::new(is_enabled, node, &domains(config, era), settings.limits.request_bytes, initial_timeout)
 }
 
+/// The signature domains of `era`, indexed by `ROUNDS`, `OPENING` and `BFT`.
 fn domains<R: Rules>(config: &Config<R>, era: u64) -> [Domain; 3] {
-    let families = [(ROUNDS, Family::Hybrid), (OPENING, Family::Pbft), (BFT, Family::Pbft)];
-    families.map(|(phase, family)| config.domain(era, phase as u64, family))
+    [config.rounds_domain(era), config.opening_domain(era), config.pbft_domain(era)]
 }
 
 impl<R: Rules> Hybrid<R> {
@@ -51,7 +53,8 @@ impl<R: Rules> Hybrid<R> {
 
     /// Checks the attestations in a verified message from the current era for conflicts.
     pub(super) fn scan_for_evidence(&mut self, from: NodeId, message: &Message) {
-        let (accuser, quorum) = (&mut self.accuser, &self.quorum);
+        let accuser = &mut self.accuser;
+        let quorum = &self.quorum;
         match message {
             Message::Rounds(message) => {
                 accuser.scan(ROUNDS, |mut take| attestations_in_rounds(message, from, &mut take))
@@ -87,31 +90,33 @@ impl<R: Rules> Hybrid<R> {
         if due.is_empty() {
             return;
         }
-        if self.has_cause() {
+        if self.has_current_evidence() {
             self.monitor.convict(now.mono);
         }
         for (evidence, request) in due {
             self.broadcast(&Message::Evidence(evidence), None, out);
             match self.phase() {
                 Phase::Bft => self.step_bft(now, Input::Requests(vec![request]), out),
-                Phase::Rounds if !self.has_cause() => self.step_rounds(now, Input::Requests(vec![request]), out),
+                Phase::Rounds if !self.has_current_evidence() => {
+                    self.step_rounds(now, Input::Requests(vec![request]), out)
+                }
                 Phase::Rounds | Phase::Stopped | Phase::Opened => {}
             }
         }
     }
 
     /// Whether the replica holds evidence from the current era whose conviction is not yet committed.
-    pub(super) fn has_cause(&self) -> bool {
-        self.cause().is_some()
+    pub(super) fn has_current_evidence(&self) -> bool {
+        self.current_evidence().is_some()
     }
 
-    /// The evidence for [`Self::has_cause`].
-    pub(super) fn cause(&self) -> Option<&Arc<Evidence>> {
-        self.accuser.evidence_since(config::instance(self.era, 0))
+    /// The evidence for [`Self::has_current_evidence`].
+    pub(super) fn current_evidence(&self) -> Option<&Arc<Evidence>> {
+        self.accuser.evidence_since(config::instance(self.era, config::ROUNDS_PHASE))
     }
 
     /// Whether the replica holds evidence from any era whose conviction is not yet committed.
-    pub(super) fn has_open_case(&self) -> bool {
+    pub(super) fn has_pending_evidence(&self) -> bool {
         self.accuser.open().next().is_some()
     }
 
@@ -121,9 +126,9 @@ impl<R: Rules> Hybrid<R> {
             let era = config::era_of(instance);
             if era >= self.era {
                 self.convict(now, culprit, out);
-            } else if self.convicted.iter().all(|(_, known)| *known != culprit) {
+            } else if self.conviction_era(culprit).is_none() {
                 self.convicted.push((era, culprit));
-                self.write_numbers(out);
+                self.persist_phase(out);
                 self.rounds.exclude(&self.excluded());
             }
         }
@@ -132,16 +137,21 @@ impl<R: Rules> Hybrid<R> {
     /// Records a conviction. The threat level becomes *critical*, and `node` cannot lead the two-round protocol in
     /// later eras. Has no effect if `node` was already convicted in an older era.
     pub fn convict(&mut self, now: Now, node: NodeId, out: &mut Effects) {
-        let known = self.convicted.iter().find(|(_, known)| *known == node).map(|(era, _)| *era);
-        if self.index_of(node).is_none() || known.is_some_and(|era| era < self.era) {
+        let conviction_era = self.conviction_era(node);
+        if self.index_of(node).is_none() || conviction_era.is_some_and(|era| era < self.era) {
             return;
         }
-        if known.is_none() {
+        if conviction_era.is_none() {
             self.convicted.push((self.era, node));
-            self.write_numbers(out);
+            self.persist_phase(out);
         }
         self.monitor.convict(now.mono);
         self.advance(now, out);
+    }
+
+    /// The era in which `node` was convicted, if any.
+    pub(super) fn conviction_era(&self, node: NodeId) -> Option<u64> {
+        self.convicted.iter().find(|(_, culprit)| *culprit == node).map(|(era, _)| *era)
     }
 }
 
@@ -154,12 +164,20 @@ pub(crate) fn attestations_in_rounds(
     match message {
         rounds::Message::Append(append) => {
             attestations_in_ack(from, &append.ack, take);
-            append.prepared.iter().for_each(|prepared| attestations_in_acks(&prepared.acks, take));
-            append.committed.iter().for_each(|committed| attestations_in_acks(&committed.acks, take));
+            if let Some(prepared) = &append.prepared {
+                attestations_in_acks(&prepared.acks, take);
+            }
+            if let Some(committed) = &append.committed {
+                attestations_in_acks(&committed.acks, take);
+            }
         }
         rounds::Message::Ack(ack) => attestations_in_ack(from, ack, take),
         rounds::Message::Vote(vote) => attestations_in_vote(vote, take),
-        rounds::Message::Lead(lead) => lead.votes.iter().for_each(|vote| attestations_in_vote(vote, take)),
+        rounds::Message::Lead(proof) => {
+            for vote in &proof.votes {
+                attestations_in_vote(vote, take);
+            }
+        }
         rounds::Message::Decided(decided) => attestations_in_acks(&decided.committed.acks, take),
         rounds::Message::Requests(..)
         | rounds::Message::Wishes(_)
@@ -180,31 +198,27 @@ pub(crate) fn attestations_in_stop(stop: &Stop, take: &mut impl FnMut(NodeId, Si
     let prepared = stop.prepared.as_ref().map(|prepared| prepared.mark);
     let attestation = Attestation::Stopped { replica: stop.replica, stable, prepared };
     take(stop.replica, SignedAttestation { attestation, signature: stop.signature });
-    stop.prepared.iter().for_each(|prepared| attestations_in_acks(&prepared.acks, take));
+    if let Some(prepared) = &stop.prepared {
+        attestations_in_acks(&prepared.acks, take);
+    }
 }
 
-fn attestations_in_ack(by: NodeId, ack: &Ack, take: &mut impl FnMut(NodeId, SignedAttestation)) {
-    take(
-        by,
-        SignedAttestation {
-            attestation: Attestation::Acknowledged { mark: ack.mark, named: ack.named },
-            signature: ack.signature,
-        },
-    );
+fn attestations_in_ack(signer: NodeId, ack: &Ack, take: &mut impl FnMut(NodeId, SignedAttestation)) {
+    let attestation = Attestation::Acknowledged { mark: ack.mark, named: ack.named };
+    take(signer, SignedAttestation { attestation, signature: ack.signature });
 }
 
 fn attestations_in_acks(acks: &[(NodeId, Ack)], take: &mut impl FnMut(NodeId, SignedAttestation)) {
-    acks.iter().for_each(|(voter, ack)| attestations_in_ack(*voter, ack, take));
+    for (voter, ack) in acks {
+        attestations_in_ack(*voter, ack, take);
+    }
 }
 
 fn attestations_in_vote(vote: &rounds::Vote, take: &mut impl FnMut(NodeId, SignedAttestation)) {
     let prepared = vote.prepared.as_ref().map(|prepared| prepared.mark);
-    take(
-        vote.by,
-        SignedAttestation {
-            attestation: Attestation::VotedIn { term: vote.term, prepared },
-            signature: vote.signature,
-        },
-    );
-    vote.prepared.iter().for_each(|prepared| attestations_in_acks(&prepared.acks, take));
+    let attestation = Attestation::VotedIn { term: vote.term, prepared };
+    take(vote.by, SignedAttestation { attestation, signature: vote.signature });
+    if let Some(prepared) = &vote.prepared {
+        attestations_in_acks(&prepared.acks, take);
+    }
 }

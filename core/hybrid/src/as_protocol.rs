@@ -65,7 +65,7 @@ impl<R: Rules> Protocol for Hybrid<R> {
 
     fn disputed_checkpoint(&self) -> Option<LogIndex> {
         match &self.bft {
-            Some(bft) => bft.disputed_checkpoint().or_else(|| self.disputed_root()),
+            Some(bft) => bft.disputed_checkpoint().or_else(|| self.disputed_final_state()),
             None => self.rounds.disputed_checkpoint(),
         }
     }

@@ -30,6 +30,11 @@ const OPENING_WINDOW: u32 = 128;
 /// The two-round protocol, the opening and PBFT.
 const INSTANCES_PER_ERA: u64 = 3;
 
+// The position of each instance within its era.
+pub(super) const ROUNDS_PHASE: u64 = 0;
+pub(super) const OPENING_PHASE: u64 = 1;
+pub(super) const PBFT_PHASE: u64 = 2;
+
 /// The highest valid era, which no cluster reaches in practice. Replicas reject later eras, so terms cannot overflow.
 pub(super) const MAX_ERA: u64 = 1 << 19;
 
@@ -66,7 +71,7 @@ impl<R: Rules> Config<R> {
     }
 
     /// The configuration of an inner protocol. Evidence handling is disabled, because `Hybrid` does it for all phases.
-    fn with(&self, settings: pbft::Settings) -> pbft::Config<R> {
+    fn inner_config(&self, settings: pbft::Settings) -> pbft::Config<R> {
         let settings = pbft::Settings { evidence: false, ..settings };
         pbft::Config { settings, rules: self.rules.clone(), signers: Arc::clone(&self.signers), epoch: None }
     }
@@ -74,9 +79,15 @@ impl<R: Rules> Config<R> {
     /// Returns the configuration of the two-round protocol in `era`.
     #[must_use]
     pub fn rounds(&self, era: u64) -> pbft::Config<R> {
-        let config = self.with(pbft::Settings { instance: instance(era, 0), ..self.settings.bft.clone() });
-        let of_era = |epoch: &pbft::Epoch| pbft::Epoch { root: epoch.root.clone().filter(|_| era == self.first_era()) };
-        pbft::Config { epoch: self.epoch.as_ref().map(of_era), ..config }
+        let settings = pbft::Settings { instance: instance(era, ROUNDS_PHASE), ..self.settings.bft.clone() };
+        let mut epoch = self.epoch.clone();
+        // Only the first era starts from the epoch's initial state.
+        if era != self.first_era()
+            && let Some(epoch) = &mut epoch
+        {
+            epoch.root = None;
+        }
+        pbft::Config { epoch, ..self.inner_config(settings) }
     }
 
     /// Returns the epoch's first era: the one after the era in which the previous epoch ended.
@@ -90,8 +101,8 @@ impl<R: Rules> Config<R> {
     #[must_use]
     pub fn opening(&self, era: u64) -> pbft::Config<R> {
         let limits = Limits { request_bytes: MAX_OPENING_BYTES, bytes: u32::MAX, ..self.settings.bft.limits };
-        self.with(pbft::Settings {
-            instance: instance(era, 1),
+        self.inner_config(pbft::Settings {
+            instance: instance(era, OPENING_PHASE),
             max_batch_requests: 1,
             pipeline: 1,
             checkpoint_interval: OPENING_WINDOW / 2,
@@ -105,7 +116,8 @@ impl<R: Rules> Config<R> {
     /// Returns the configuration of PBFT in `era`.
     #[must_use]
     pub fn bft(&self, era: u64) -> pbft::Config<R> {
-        let mut config = self.with(pbft::Settings { instance: instance(era, 2), ..self.settings.bft.clone() });
+        let settings = pbft::Settings { instance: instance(era, PBFT_PHASE), ..self.settings.bft.clone() };
+        let mut config = self.inner_config(settings);
         if self.epoch.is_some() && era < MAX_ERA {
             // PBFT can end an epoch, but never starts one, so it has no root.
             config.epoch = Some(pbft::Epoch { root: None });
@@ -118,6 +130,26 @@ impl<R: Rules> Config<R> {
     #[must_use]
     pub fn domain(&self, era: u64, phase: u64, family: Family) -> Domain {
         Domain { instance: instance(era, phase), family, ..self.settings.bft.domain() }
+    }
+
+    /// The signature domain of the two-round protocol in `era`.
+    pub(super) fn rounds_domain(&self, era: u64) -> Domain {
+        self.domain(era, ROUNDS_PHASE, Family::Hybrid)
+    }
+
+    /// The signature domain of the opening in `era`.
+    pub(super) fn opening_domain(&self, era: u64) -> Domain {
+        self.domain(era, OPENING_PHASE, Family::Pbft)
+    }
+
+    /// The signature domain of PBFT in `era`.
+    pub(super) fn pbft_domain(&self, era: u64) -> Domain {
+        self.domain(era, PBFT_PHASE, Family::Pbft)
+    }
+
+    /// The signature domain of the `Calm` statements that end PBFT in `era`.
+    pub(super) fn calm_domain(&self, era: u64) -> Domain {
+        self.domain(era, PBFT_PHASE, Family::Hybrid)
     }
 }
 

@@ -44,7 +44,7 @@ impl<R: Rules> Instance for Hybrid<R> {
         Config { settings, epoch: Some(pbft::Epoch { root }), ..config.clone() }
     }
 
-    fn begin(config: &Config<R>, root: &Root, state: Option<&Arc<Snapshot>>, before: &Self) -> DiskImage<HardState> {
+    fn begin(config: &Config<R>, root: &Root, state: Option<&Arc<Snapshot>>, previous: &Self) -> DiskImage<HardState> {
         let era = config.first_era();
         let stable = Stable::of_epoch(root, &Rounds::domain(&config.rounds(era)));
         let (committed, committed_hash) = match state {
@@ -57,23 +57,23 @@ impl<R: Rules> Instance for Hybrid<R> {
             committed_hash,
             ..rounds::HardState::default()
         };
-        let convicted = before.convicted.clone();
+        let convicted = previous.convicted.clone();
         let hard = HardState { era, rounds: Some(Box::new(rounds)), convicted, ..HardState::default() };
         let (log, base, snapshot) = match state {
             Some(state) => (Vec::new(), state.meta.base(), Some(state)),
-            None => (before.log().shared(), before.log().base(), before.newest_snapshot()),
+            None => (previous.log().shared(), previous.log().base(), previous.newest_snapshot()),
         };
         DiskImage { hard, log, base, snapshot: snapshot.cloned(), ..DiskImage::empty() }
     }
 
-    fn succeed(&mut self, before: &Self) {
-        self.writes = before.writes.clone();
-        self.writes.forget();
+    fn succeed(&mut self, previous: &Self) {
+        self.writes = previous.writes.clone();
+        self.writes.discard_pending();
         self.rounds.resume();
-        self.rounds.inherit_timeout(before.timeout());
-        self.expiry = before.expiry;
-        self.rounds.set_expiry(before.expiry);
-        self.accuser.succeed(&before.accuser);
+        self.rounds.inherit_timeout(previous.timeout());
+        self.expiry = previous.expiry;
+        self.rounds.set_expiry(previous.expiry);
+        self.accuser.succeed(&previous.accuser);
     }
 
     fn issue(&mut self) -> WriteId {
@@ -143,14 +143,14 @@ impl<R: Rules> Hybrid<R> {
 
     /// Whether the message is a snapshot chunk from a signer of the epoch's initial state, which may no longer be a
     /// voter.
-    pub(super) fn is_part_of_root(&self, from: NodeId, message: &Message) -> bool {
+    pub(super) fn supplies_initial_state(&self, from: NodeId, message: &Message) -> bool {
         let message = if let Message::Later { message, .. } = message { message } else { message };
         matches!(message, Message::Rounds(rounds::Message::Chunk(_))) && self.rounds.is_source(from)
     }
 
     /// Handles an input on a non-voter. The node sends nothing, but tracks completed work, because it may become a
     /// voter later.
-    pub(super) fn step_silently(&mut self, input: Input<Message>, out: &mut Effects) {
+    pub(super) fn step_non_voter(&mut self, input: Input<Message>, out: &mut Effects) {
         match input {
             Input::Written(write_id) => drop(self.writes.complete(write_id)),
             Input::ExpiryAt(at) => self.expiry = at,

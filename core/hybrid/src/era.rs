@@ -15,7 +15,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::crypto::{Family, Hash256};
+use quorumscope_base::crypto::Hash256;
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::Snapshot;
@@ -54,8 +54,8 @@ impl<R: Rules> Hybrid<R> {
                 self.record_era_proof(now, EraProof { era, from, stable: Arc::new(*stable) });
             }
             Message::Bft(pbft::Message::Stable(stable)) if stable.proof.is_proven(&self.quorum) => {
-                self.enter(now, era, None, None, out);
-                self.held = true;
+                self.enter_era(now, era, None, None, out);
+                self.awaits_snapshot = true;
                 self.begin_bft(now, out);
                 self.step_bft(now, Input::Receive { from, message: pbft::Message::Stable(stable) }, out);
             }
@@ -72,17 +72,18 @@ impl<R: Rules> Hybrid<R> {
             | Message::Later { .. }
             | Message::InEpoch { .. }
             | Message::Epoch(_) => {
-                let soon = self.polled_at + self.config.settings.bft.retransmit;
-                self.poll_at = self.poll_at.min(soon.max(now.mono));
+                // Any other message proves nothing. Poll the peers soon, which makes them send the proof.
+                let earliest_poll = self.polled_at + self.config.settings.bft.retransmit;
+                self.poll_at = self.poll_at.min(earliest_poll.max(now.mono));
             }
         }
     }
 
     /// Records the proof of a later era. The replica waits briefly, in case it reaches that era by itself.
-    pub(super) fn record_era_proof(&mut self, now: Now, ahead: EraProof) {
-        if self.next.as_ref().is_none_or(|known| known.rank() < ahead.rank()) {
+    pub(super) fn record_era_proof(&mut self, now: Now, proof: EraProof) {
+        if self.next_era.as_ref().is_none_or(|known| known.rank() < proof.rank()) {
             self.poll_at = self.poll_at.min(now.mono + self.config.settings.bft.retransmit);
-            self.next = Some(ahead);
+            self.next_era = Some(proof);
         }
     }
 
@@ -91,15 +92,18 @@ impl<R: Rules> Hybrid<R> {
         if self.awaits_final_state() {
             return;
         }
-        let Some(EraProof { era, from, stable }) = self.next.take().filter(|next| next.era > self.era) else { return };
-        self.enter(now, era, Some(&stable), None, out);
+        let Some(EraProof { era, from, stable }) = self.next_era.take() else { return };
+        if era <= self.era {
+            return;
+        }
+        self.enter_era(now, era, Some(&stable), None, out);
         let message = rounds::Message::Stable(Box::new((*stable).clone()));
         self.step_rounds(now, Input::Receive { from, message }, out);
     }
 
     /// Enters `era` at the two-round checkpoint `stable`. `state` is the checkpoint's snapshot, if available. If
     /// `stable` is `None`, the replica does not take part in the era's two-round protocol.
-    pub(super) fn enter(
+    pub(super) fn enter_era(
         &mut self,
         now: Now,
         era: u64,
@@ -111,19 +115,21 @@ impl<R: Rules> Hybrid<R> {
             Some(bft) => bft.waiting().cloned().collect(),
             None => self.rounds.retire(),
         };
-        let (sequence, chain) = match (stable, &state) {
-            (Some(stable), Some(_)) => (stable.proof.checkpoint.sequence, stable.chain),
-            (Some(_) | None, _) => (Sequence(0), Hash256::ZERO),
+
+        // Build the disk image from which the new instance starts.
+        let (committed, committed_hash) = match stable {
+            Some(stable) if state.is_some() => (stable.proof.checkpoint.sequence, stable.chain),
+            Some(_) | None => (Sequence(0), Hash256::ZERO),
         };
         let hard = rounds::HardState {
             stable: stable.cloned(),
             stopped: stable.is_none(),
-            committed: sequence,
-            committed_hash: chain,
+            committed,
+            committed_hash,
             ..rounds::HardState::default()
         };
         let log = self.log();
-        let end = log.last_index();
+        let last_index = log.last_index();
         let image = match &state {
             Some(state) => DiskImage {
                 hard: hard.clone(),
@@ -133,6 +139,7 @@ impl<R: Rules> Hybrid<R> {
             },
             None => DiskImage { hard: hard.clone(), base: log.base(), log: log.shared(), ..self.empty_image() },
         };
+
         self.era = era;
         let timeout = self.timeout();
         self.rounds = Rounds::recover(&self.config.rounds(era), self.id, &image, now);
@@ -140,7 +147,9 @@ impl<R: Rules> Hybrid<R> {
         self.rounds.resume();
         self.rounds.exclude(&self.excluded());
         self.reset_era(now);
-        self.write_era(hard, state, end, out);
+        self.write_era(hard, state, last_index, out);
+
+        // Pass the pending work to the new instance.
         self.step_rounds(now, Input::ExpiryAt(self.expiry), out);
         let waiting = client_requests(waiting);
         if !waiting.is_empty() {
@@ -151,28 +160,41 @@ impl<R: Rules> Hybrid<R> {
     /// Discards the state of the previous era.
     fn reset_era(&mut self, now: Now) {
         let voters = self.quorum.voters().len();
-        self.rounds_domain = self.config.domain(self.era, 0, Family::Hybrid);
-        (self.opening, self.opened, self.bft) = (None, None, None);
-        (self.held, self.fallback, self.next) = (false, None, None);
+        self.rounds_domain = self.config.rounds_domain(self.era);
+        self.opening = None;
+        self.opening_decision = None;
+        self.bft = None;
+        self.awaits_snapshot = false;
+        self.fallback_checkpoint = None;
+        self.next_era = None;
         self.monitor = ThreatMonitor::new(self.config.settings.threat);
-        (self.alarms, self.stops) = (vec![None; voters], vec![None; voters]);
-        (self.calm, self.roots) = (vec![None; voters], vec![None; voters]);
-        (self.has_proposed_stops, self.has_requested_leave) = (false, false);
-        (self.calm_since, self.poll_at) = (now.mono, now.mono);
+        self.alarms = vec![None; voters];
+        self.stops = vec![None; voters];
+        self.calm_signatures = vec![None; voters];
+        self.final_state_votes = vec![None; voters];
+        self.has_proposed_stops = false;
+        self.has_requested_leave = false;
+        self.calm_since = now.mono;
+        self.poll_at = now.mono;
         self.recovered_evidence = None;
-        self.writes.forget();
+        self.writes.discard_pending();
         self.accuser.watch_domains(&self.domains());
     }
 
-    /// Starts the new era atomically: one write stores the checkpoint and the snapshot that replaces the log. The last
-    /// log index `end` is beyond the snapshot only if `Rule::HybridLeaveEndsInstance` is disabled.
-    fn write_era(&mut self, hard: rounds::HardState, state: Option<Arc<Snapshot>>, end: LogIndex, out: &mut Effects) {
+    /// Starts the new era atomically: one write stores the checkpoint and the snapshot that replaces the log.
+    /// `last_index` is beyond the snapshot only if `Rule::HybridLeaveEndsInstance` is disabled.
+    fn write_era(
+        &mut self,
+        hard: rounds::HardState,
+        state: Option<Arc<Snapshot>>,
+        last_index: LogIndex,
+        out: &mut Effects,
+    ) {
         let write_id = self.writes.issue();
-        let hard = Some(super::HardState { rounds: Some(Box::new(hard)), ..self.numbers() });
+        let hard = Some(super::HardState { rounds: Some(Box::new(hard)), ..self.common_hard_state() });
         let compact = state.as_ref().map(|state| state.meta.base());
-        let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
-        let append = Default::default();
-        out.write(|| Write { write_id, hard, truncate, append, snapshot: state, compact });
+        let truncate = compact.filter(|base| base.index < last_index).map(|base| base.index.next());
+        out.write(|| Write { write_id, hard, truncate, append: Default::default(), snapshot: state, compact });
     }
 
     /// The nodes excluded from leading: those convicted before the current era, so that the leader rotation is fixed
@@ -181,11 +203,16 @@ impl<R: Rules> Hybrid<R> {
         self.convicted.iter().filter(|(era, _)| *era < self.era).map(|(_, node)| *node).collect()
     }
 
+    /// Applies the rate limit to a message that helps `peer` catch up. Returns whether it may be sent.
+    pub(super) fn admit_catch_up(&mut self, now: Now, peer: NodeId) -> bool {
+        let Some(index) = self.index_of(peer) else { return false };
+        let pause = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
+        self.catch_up_limiter.allow(index, self.quorum.voters().len(), now, pause)
+    }
+
     /// Sends the proof of the current era to a peer that is in an older one.
     pub(super) fn send_era_proof(&mut self, now: Now, to: NodeId, out: &mut Effects) {
-        let pause = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
-        let (index, voters) = (self.index_of(to), self.quorum.voters().len());
-        if !index.is_some_and(|index| self.catch_up_limiter.allow(index, voters, now, pause)) {
+        if !self.admit_catch_up(now, to) {
             return;
         }
         if let Some(proof) = self.bft.as_ref().and_then(|bft| bft.stable_checkpoint()) {

@@ -113,15 +113,17 @@ pub(super) struct LastReport {
 impl<R: Rules> Hybrid<R> {
     /// Marks the current state as already reported. Called on startup.
     pub(super) fn mark_reported(&mut self) {
-        let (phase, alarms, stops) = (self.phase(), self.alarmed(), self.received_stops());
+        let phase = self.phase();
+        let alarms = self.alarmed();
+        let stops = self.received_stops();
         let has_ended = self.rounds.ended().is_some();
         self.last_report = LastReport { era: self.era, phase, alarms, stops, has_ended, ..LastReport::default() };
     }
 
     /// The replicas that raised an alarm.
     pub(super) fn alarmed(&self) -> Vec<NodeId> {
-        let said = self.quorum.voters().iter().zip(&self.alarms);
-        said.filter(|(_, said)| said.is_some()).map(|(voter, _)| *voter).collect()
+        let slots = self.quorum.voters().iter().zip(&self.alarms);
+        slots.filter(|(_, alarm)| alarm.is_some()).map(|(voter, _)| *voter).collect()
     }
 
     /// The replicas whose stop statements have arrived.
@@ -133,75 +135,98 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn note_changes(&mut self, now: Now, out: &mut Effects) {
         self.note_threat(now, out);
         if self.era > self.last_report.era {
-            let (era, last) = (self.era, self.log().last_index());
+            let era = self.era;
+            let last = self.log().last_index();
             out.note(|| Event::Returned { era, last }.into());
-            let signs = core::mem::take(&mut self.last_report.suspicions);
-            self.last_report =
-                LastReport { era, level: self.last_report.level, suspicions: signs, ..LastReport::default() };
+            let suspicions = core::mem::take(&mut self.last_report.suspicions);
+            self.last_report = LastReport { era, level: self.last_report.level, suspicions, ..LastReport::default() };
         }
-        let (alarms, stops, phase) = (self.alarmed(), self.received_stops(), self.phase());
-        let count = |list: &[NodeId]| u32::try_from(list.len()).unwrap_or(u32::MAX);
+
+        // The remaining events follow the order of the phases.
+        let alarms = self.alarmed();
+        let stops = self.received_stops();
+        let phase = self.phase();
         if alarms.len() > self.last_report.alarms.len() {
-            let (count, needed) = (count(&alarms), self.quorum.one_honest());
-            for from in alarms.iter().copied().filter(|from| !self.last_report.alarms.contains(from)) {
-                let own = from == self.id;
-                out.note(|| match own {
-                    true => Event::Alarmed { count, needed }.into(),
-                    false => Event::AlarmReceived { from, count, needed }.into(),
-                });
-            }
+            self.note_new_alarms(&alarms, out);
         }
         if phase > Phase::Rounds && self.last_report.phase == Phase::Rounds {
             let reason = self.stop_reason(&alarms, &stops);
             out.note(|| Event::Stopped { reason }.into());
         }
         if stops.len() > self.last_report.stops.len() {
-            let (count, needed) = (count(&stops), self.quorum.needed());
-            for stop in self.stops.iter().flatten().filter(|stop| !self.last_report.stops.contains(&stop.replica)) {
-                let shows = stop.prepared.as_ref().map(|prepared| prepared.mark.rank());
-                out.note(|| Event::StopReceived { from: stop.replica, shows, count, needed }.into());
-            }
+            self.note_new_stops(&stops, out);
         }
         if phase >= Phase::Opened && self.last_report.phase < Phase::Opened {
             self.note_opening(out);
         }
         if phase == Phase::Bft && self.last_report.phase < Phase::Bft {
-            let (last, held) = (self.log().last_index(), self.held);
-            out.note(|| Event::Switched { last, held }.into());
+            let last = self.log().last_index();
+            out.note(|| Event::Switched { last, held: self.awaits_snapshot }.into());
         }
-        (self.last_report.alarms, self.last_report.stops, self.last_report.phase) = (alarms, stops, phase);
-        self.note_change(phase, out);
+
+        self.last_report.alarms = alarms;
+        self.last_report.stops = stops;
+        self.last_report.phase = phase;
+        self.note_epoch_end(phase, out);
+    }
+
+    fn note_new_alarms(&self, alarms: &[NodeId], out: &mut Effects) {
+        let count = u32::try_from(alarms.len()).unwrap_or(u32::MAX);
+        let needed = self.quorum.one_honest();
+        for from in alarms.iter().copied().filter(|from| !self.last_report.alarms.contains(from)) {
+            if from == self.id {
+                out.note(|| Event::Alarmed { count, needed }.into());
+            } else {
+                out.note(|| Event::AlarmReceived { from, count, needed }.into());
+            }
+        }
+    }
+
+    fn note_new_stops(&self, signers: &[NodeId], out: &mut Effects) {
+        let count = u32::try_from(signers.len()).unwrap_or(u32::MAX);
+        let needed = self.quorum.needed();
+        for stop in self.stops.iter().flatten().filter(|stop| !self.last_report.stops.contains(&stop.replica)) {
+            let prepared = stop.prepared.as_ref().map(|prepared| prepared.mark.rank());
+            out.note(|| Event::StopReceived { from: stop.replica, shows: prepared, count, needed }.into());
+        }
     }
 
     /// Emits an event for a membership change that was executed in the start history.
-    fn note_change(&mut self, phase: Phase, out: &mut Effects) {
-        if let Some((sequence, _)) = self.rounds.ended().filter(|_| !self.last_report.has_ended) {
-            if phase == Phase::Opened {
-                out.note(|| Event::EndedByConclusion { sequence }.into());
-            }
-            self.last_report.has_ended = true;
+    fn note_epoch_end(&mut self, phase: Phase, out: &mut Effects) {
+        if self.last_report.has_ended {
+            return;
         }
+        let Some((sequence, _)) = self.rounds.ended() else { return };
+        if phase == Phase::Opened {
+            out.note(|| Event::EndedByConclusion { sequence }.into());
+        }
+        self.last_report.has_ended = true;
     }
 
     fn note_threat(&mut self, now: Now, out: &mut Effects) {
-        let (from, to) = (self.last_report.level, self.monitor.level(now.mono));
+        let from = self.last_report.level;
+        let to = self.monitor.level(now.mono);
         self.last_report.suspicions.clear();
         self.last_report.suspicions.extend(self.monitor.suspicions(now.mono));
         if from == to {
             return;
         }
-        let of_peers = self.quorum.voters().iter().map(|peer| (self.monitor.level_of(*peer, now.mono), *peer));
-        let worst = of_peers.filter(|(level, _)| *level == to && to > Level::None).map(|(_, peer)| peer).next();
+
+        let worst = if to == Level::None {
+            None
+        } else {
+            self.quorum.voters().iter().copied().find(|peer| self.monitor.level_of(*peer, now.mono) == to)
+        };
         out.note(|| Event::ThreatChanged { from, to, worst }.into());
         self.last_report.level = to;
     }
 
     fn stop_reason(&self, alarms: &[NodeId], stops: &[NodeId]) -> StopReason {
         let others: Vec<NodeId> = stops.iter().copied().filter(|from| *from != self.id).collect();
-        let is_enough = |list: &[NodeId]| list.len() as u64 >= u64::from(self.quorum.one_honest());
-        if is_enough(&others) && !is_enough(alarms) {
+        let includes_honest = |nodes: &[NodeId]| nodes.len() as u64 >= u64::from(self.quorum.one_honest());
+        if includes_honest(&others) && !includes_honest(alarms) {
             StopReason::OthersStopped(others)
-        } else if self.opened.is_some() && !is_enough(alarms) {
+        } else if self.opening_decision.is_some() && !includes_honest(alarms) {
             StopReason::Decided
         } else {
             StopReason::Alarms(alarms.to_vec())
@@ -209,12 +234,12 @@ impl<R: Rules> Hybrid<R> {
     }
 
     fn note_opening(&self, out: &mut Effects) {
-        let Some(stops) = self.opened.as_ref().and_then(|opened| self.statements_in(&opened.value)) else {
+        let Some(stops) = self.opening_decision.as_ref().and_then(|opened| self.statements_in(&opened.value)) else {
             return;
         };
-        let by = stops.iter().map(|stop| stop.replica).collect();
-        let goes_on = super::history::begin(&stops).prepared.map(|prepared| prepared.mark.rank());
-        out.note(|| Event::Opened { by, goes_on }.into());
+        let signers = stops.iter().map(|stop| stop.replica).collect();
+        let history_end = super::history::begin(&stops).prepared.map(|prepared| prepared.mark.rank());
+        out.note(|| Event::Opened { by: signers, goes_on: history_end }.into());
     }
 }
 

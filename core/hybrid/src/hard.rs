@@ -58,7 +58,9 @@ impl Hard for HardState {
         }
         let Self { era, rounds, alarms, evidence, opening, opened, begun, held, bft, ended, convicted, epoch } = later;
         self.epoch.merge(epoch);
-        (self.era, self.ended, self.convicted) = (era, ended, convicted);
+        self.era = era;
+        self.ended = ended;
+        self.convicted = convicted;
         merge(&mut self.rounds, rounds);
         if !alarms.is_empty() {
             self.alarms = alarms;
@@ -67,7 +69,8 @@ impl Hard for HardState {
         merge(&mut self.opening, opening);
         merge(&mut self.bft, bft);
         self.opened = opened.or(self.opened.take());
-        (self.begun, self.held) = (begun, held);
+        self.begun = begun;
+        self.held = held;
     }
 
     fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
@@ -93,7 +96,7 @@ mod tests {
         assert_eq!(hard, new);
         let epoch = epoch::HardState { number: 1, ..epoch::HardState::default() };
         let begun = HardState { epoch, ..new };
-        hard.merge(HardState { opening: Some(Box::default()), ..HardState { era: 1, ..HardState::default() } });
+        hard.merge(HardState { era: 1, opening: Some(Box::default()), ..HardState::default() });
         hard.merge(begun.clone());
         assert_eq!(hard, begun, "a later epoch changes nothing either");
         hard.merge(HardState { era: 2, ..HardState::default() });

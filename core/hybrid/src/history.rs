@@ -48,8 +48,8 @@ impl Stop {
 
     /// Lists the signatures to verify, including those in the embedded certificates.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
-        let (by, statement) = (Identity::Node(self.replica), self.statement(domain));
-        claims.push(SignatureCheck { by, statement, signature: self.signature });
+        let statement = self.statement(domain);
+        claims.push(SignatureCheck { by: Identity::Node(self.replica), statement, signature: self.signature });
         if let Some(stable) = &self.stable {
             stable.claims(domain, claims);
         }
@@ -64,7 +64,7 @@ impl Stop {
     pub fn is_well_formed(&self, quorum: &ByzantineQuorum, root: Option<&Stable>) -> bool {
         quorum.is_voter(self.replica)
             && self.stable.as_ref().is_none_or(|stable| stable.is_proven_after(root, quorum))
-            && self.prepared.as_ref().is_none_or(|prepared| prepared.is_enough(quorum))
+            && self.prepared.as_ref().is_none_or(|prepared| prepared.has_quorum(quorum))
     }
 }
 
@@ -100,9 +100,10 @@ pub fn is_quorum(stops: &[Arc<Stop>], quorum: &ByzantineQuorum, root: Option<&St
 /// of equal rank certify the same history.
 #[must_use]
 pub fn begin(stops: &[Arc<Stop>]) -> StartHistory {
-    let sequence_of = |stable: &&Arc<Stable>| stable.proof.checkpoint.sequence;
-    let stable = stops.iter().filter_map(|stop| stop.stable.as_ref()).max_by_key(sequence_of).cloned();
-    let rank = |prepared: &&Arc<Prepared>| prepared.mark.rank();
-    let prepared = stops.iter().filter_map(|stop| stop.prepared.as_ref()).max_by_key(rank).cloned();
-    StartHistory { stable, prepared }
+    let checkpoints = stops.iter().filter_map(|stop| stop.stable.as_ref());
+    let certificates = stops.iter().filter_map(|stop| stop.prepared.as_ref());
+    StartHistory {
+        stable: checkpoints.max_by_key(|stable| stable.proof.checkpoint.sequence).cloned(),
+        prepared: certificates.max_by_key(|prepared| prepared.mark.rank()).cloned(),
+    }
 }

@@ -19,7 +19,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::crypto::{Domain, Family, Hash256, Identity, Signature, SignatureCheck};
+use quorumscope_base::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck};
 use quorumscope_base::entry::{DurabilityClass, Proposal, Tags};
 use quorumscope_base::protocol::{Input, Protocol as _};
 use quorumscope_base::quorum::ByzantineQuorum;
@@ -39,8 +39,10 @@ use super::{Effects, Hybrid};
 /// Decodes the `Calm` statements in a bundle, without validating them.
 pub(super) fn decode(bundle: &Bundle) -> Option<Vec<(NodeId, Signature)>> {
     let [proposal] = bundle.proposals() else { return None };
-    let asks = is_from_replica(bundle) && !submission::is_marked(&proposal.payload);
-    asks.then(|| postcard::from_bytes(&proposal.payload).ok())?
+    if !is_from_replica(bundle) || submission::is_marked(&proposal.payload) {
+        return None;
+    }
+    postcard::from_bytes(&proposal.payload).ok()
 }
 
 /// Whether the bundle comes from a replica and not from a client.
@@ -52,31 +54,31 @@ pub(super) fn is_from_replica(bundle: &Bundle) -> bool {
 /// they accept the batch.
 #[must_use]
 pub fn ends_pbft(batch: &Batch, quorum: &ByzantineQuorum) -> bool {
-    let is_enough = |words: Vec<(NodeId, Signature)>| {
-        words.is_sorted_by(|a, b| a.0 < b.0) && quorum.is_quorum(words.iter().map(|(voter, _)| *voter))
-    };
-    batch.bundles().iter().filter_map(|bundle| decode(bundle)).any(is_enough)
+    for statements in batch.bundles().iter().filter_map(|bundle| decode(bundle)) {
+        let signers = || statements.iter().map(|(voter, _)| *voter);
+        if signers().is_sorted_by(|a, b| a < b) && quorum.is_quorum(signers()) {
+            return true;
+        }
+    }
+    false
 }
 
-fn ends(value: &Value, quorum: &ByzantineQuorum) -> bool {
+fn has_calm_quorum(value: &Value, quorum: &ByzantineQuorum) -> bool {
     ends_pbft(value.batch(), quorum)
 }
 
-/// A deliberately broken variant of `ends` for simulations: one voter's statement is enough.
-fn ends_without_quorum(value: &Value, quorum: &ByzantineQuorum) -> bool {
-    let is_enough = |words: Vec<(NodeId, Signature)>| words.iter().any(|(voter, _)| quorum.is_voter(*voter));
-    value.batch().bundles().iter().filter_map(|bundle| decode(bundle)).any(is_enough)
+/// A deliberately broken variant of `has_calm_quorum` for simulations: one voter's statement is enough.
+fn has_calm_voter(value: &Value, quorum: &ByzantineQuorum) -> bool {
+    let mut statements = value.batch().bundles().iter().filter_map(|bundle| decode(bundle)).flatten();
+    statements.any(|(signer, _)| quorum.is_voter(signer))
 }
 
 /// Lists the signatures of `Calm` statements for verification.
-pub(super) fn claims(words: &[(NodeId, Signature)], domain: &Domain, claims: &mut Vec<SignatureCheck>) {
+pub(super) fn claims(statements: &[(NodeId, Signature)], domain: &Domain, claims: &mut Vec<SignatureCheck>) {
     let statement = calm(domain);
-    let of = |(by, signature): &(NodeId, Signature)| SignatureCheck {
-        by: Identity::Node(*by),
-        statement: statement.clone(),
-        signature: *signature,
-    };
-    claims.extend(words.iter().map(of));
+    for &(signer, signature) in statements {
+        claims.push(SignatureCheck { by: Identity::Node(signer), statement: statement.clone(), signature });
+    }
 }
 
 /// Returns the first checkpoint of an era's two-round instance, with the initial chain hash.
@@ -86,8 +88,9 @@ pub fn root(checkpoint: Checkpoint, domain: &Domain) -> ChainCheckpoint {
 }
 
 impl<R: Rules> Hybrid<R> {
-    pub(super) fn ending(&self) -> pbft::EndPredicate {
-        if self.on(Rule::HybridLeaveOnWordsOfQuorum) { ends } else { ends_without_quorum }
+    /// The test with which PBFT recognizes its final batch.
+    pub(super) fn end_predicate(&self) -> pbft::EndPredicate {
+        if self.on(Rule::HybridLeaveOnWordsOfQuorum) { has_calm_quorum } else { has_calm_voter }
     }
 
     /// Advances the return from PBFT to the two-round protocol.
@@ -97,30 +100,37 @@ impl<R: Rules> Hybrid<R> {
             return;
         }
         self.check_calm(now, out);
-        self.broadcast_root(out);
-        self.count_roots(now);
+        self.sign_final_state(out);
+        self.count_final_state_votes(now);
         self.enter_next_era(now, out);
     }
 
     /// When this replica's dwell time ends, or `None` if it is not waiting to sign a `Calm` statement.
-    pub(super) fn calm_at(&self) -> Option<MonoTime> {
+    pub(super) fn dwell_deadline(&self) -> Option<MonoTime> {
         let has_ended = self.bft.as_ref()?.ended().is_some();
-        let has_said = self.calm.get(self.index_of(self.id)?).is_some_and(Option::is_some);
-        let settings = &self.config.settings.threat;
-        let dwell =
-            settings.dwell_after(self.era.saturating_sub(self.config.first_era()), self.on(Rule::HybridDwellDoubles));
-        let is_open = self.has_open_case();
-        (!has_ended && !has_said && !is_open && self.era < MAX_ERA).then(|| self.calm_since + dwell)
+        let own_index = self.index_of(self.id)?;
+        let has_signed = self.calm_signatures.get(own_index).is_some_and(Option::is_some);
+        if has_ended || has_signed || self.has_pending_evidence() || self.era >= MAX_ERA {
+            return None;
+        }
+
+        let returns = self.era.saturating_sub(self.config.first_era());
+        let dwell = self.config.settings.threat.dwell_after(returns, self.on(Rule::HybridDwellDoubles));
+        Some(self.calm_since + dwell)
     }
 
+    /// Signs a `Calm` statement once the dwell time has passed, and withdraws it if the threat level is high again.
     fn check_calm(&mut self, now: Now, out: &mut Effects) {
-        let (Some(signer), Some(index)) = (self.signer.clone(), self.index_of(self.id)) else { return };
-        self.calm_since = self.monitor.calm_from().map_or(self.calm_since, |calm| self.calm_since.max(calm));
-        if self.calm_since > now.mono {
-            self.calm[index] = None;
+        let Some(signer) = self.signer.clone() else { return };
+        let Some(index) = self.index_of(self.id) else { return };
+        if let Some(calm_from) = self.monitor.calm_from() {
+            self.calm_since = self.calm_since.max(calm_from);
         }
-        if self.calm_at().is_some_and(|at| at <= now.mono) {
-            self.calm[index] = Some(signer.sign(&calm(&self.config.domain(self.era, 2, Family::Hybrid))));
+        if self.calm_since > now.mono {
+            self.calm_signatures[index] = None;
+        }
+        if self.dwell_deadline().is_some_and(|deadline| deadline <= now.mono) {
+            self.calm_signatures[index] = Some(signer.sign(&calm(&self.config.calm_domain(self.era))));
             self.broadcast_calm(out);
         }
         if !self.has_requested_leave {
@@ -130,17 +140,24 @@ impl<R: Rules> Hybrid<R> {
 
     /// Broadcasts all `Calm` statements that this replica has collected.
     pub(super) fn broadcast_calm(&self, out: &mut Effects) {
-        let known = self.quorum.voters().iter().zip(&self.calm);
-        let list: Vec<(NodeId, Signature)> = known.filter_map(|(voter, signed)| Some((*voter, (*signed)?))).collect();
-        if !list.is_empty() && self.bft.as_ref().is_some_and(|bft| bft.ended().is_none()) {
-            self.broadcast(&Message::Calm(list), None, out);
+        let statements = self.with_voters(&self.calm_signatures);
+        if !statements.is_empty() && self.is_pbft_running() {
+            self.broadcast(&Message::Calm(statements), None, out);
         }
     }
 
-    pub(super) fn on_calm(&mut self, words: &[(NodeId, Signature)]) {
-        for (by, signature) in words {
-            if let Some(index) = self.index_of(*by).filter(|_| *by != self.id) {
-                self.calm[index] = Some(*signature);
+    /// Whether PBFT has started and not yet ended on this replica.
+    fn is_pbft_running(&self) -> bool {
+        self.bft.as_ref().is_some_and(|bft| bft.ended().is_none())
+    }
+
+    /// Records the `Calm` statements of other voters. This replica's own may have been withdrawn since.
+    pub(super) fn on_calm(&mut self, statements: &[(NodeId, Signature)]) {
+        for &(signer, signature) in statements {
+            if signer != self.id
+                && let Some(index) = self.index_of(signer)
+            {
+                self.calm_signatures[index] = Some(signature);
             }
         }
     }
@@ -148,16 +165,19 @@ impl<R: Rules> Hybrid<R> {
     /// Submits a quorum of `Calm` statements as a request to end PBFT.
     pub(super) fn request_leave(&mut self, now: Now, out: &mut Effects) {
         let Some(signer) = self.signer.clone() else { return };
-        if self.bft.as_ref().is_none_or(|bft| bft.ended().is_some()) {
+        if !self.is_pbft_running() {
             return;
         }
         let needed = if self.on(Rule::HybridLeaveOnWordsOfQuorum) { self.quorum.needed() as usize } else { 1 };
-        let known = self.quorum.voters().iter().zip(&self.calm);
-        let mut words: Vec<(NodeId, Signature)> =
-            known.filter_map(|(voter, signed)| Some((*voter, (*signed)?))).collect();
-        words.truncate(needed);
-        let Some(payload) = postcard::to_allocvec(&words).ok().filter(|_| words.len() == needed) else { return };
-        let (client, number) = (request::client_of(self.id), RequestNumber(self.era + 1));
+        let mut statements = self.with_voters(&self.calm_signatures);
+        if statements.len() < needed {
+            return;
+        }
+        statements.truncate(needed);
+
+        let Ok(payload) = postcard::to_allocvec(&statements) else { return };
+        let client = request::client_of(self.id);
+        let number = RequestNumber(self.era + 1);
         let proposal =
             Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() };
         let cluster = self.config.settings.bft.cluster;
@@ -167,49 +187,55 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Signs and broadcasts the final state once PBFT has ended on this replica.
-    fn broadcast_root(&mut self, out: &mut Effects) {
-        let (Some(signer), Some(index)) = (self.signer.clone(), self.index_of(self.id)) else { return };
+    fn sign_final_state(&mut self, out: &mut Effects) {
+        let Some(signer) = self.signer.clone() else { return };
+        let Some(index) = self.index_of(self.id) else { return };
         let Some((checkpoint, _)) = self.bft.as_ref().and_then(|bft| bft.final_state()) else { return };
-        if self.roots[index].is_none() {
-            let domain = self.config.domain(self.era + 1, 0, Family::Hybrid);
-            let sealed = root(checkpoint, &domain);
-            self.roots[index] = Some((sealed, signer.sign(&sealed.statement(&domain))));
-            self.resend_root(out);
+        if self.final_state_votes[index].is_none() {
+            let domain = self.config.rounds_domain(self.era + 1);
+            let state = root(checkpoint, &domain);
+            self.final_state_votes[index] = Some((state, signer.sign(&state.statement(&domain))));
+            self.broadcast_final_state_vote(out);
         }
     }
 
-    pub(super) fn resend_root(&self, out: &mut Effects) {
-        if let Some(own) = self.index_of(self.id).and_then(|index| self.roots[index]) {
-            self.broadcast(&Message::Root(Box::new(own)), None, out);
+    pub(super) fn broadcast_final_state_vote(&self, out: &mut Effects) {
+        if let Some(vote) = self.index_of(self.id).and_then(|index| self.final_state_votes[index]) {
+            self.broadcast(&Message::Root(Box::new(vote)), None, out);
         }
     }
 
     /// Records a replica's signature on the final state. It replaces that replica's earlier one, which may be from
     /// before a restart with a corrected state machine.
-    pub(super) fn on_root(&mut self, now: Now, from: NodeId, signed: (ChainCheckpoint, Signature)) {
-        let is_sound = signed.0 == root(signed.0.checkpoint, &self.config.domain(self.era + 1, 0, Family::Hybrid));
+    pub(super) fn on_final_state_vote(&mut self, now: Now, from: NodeId, vote: (ChainCheckpoint, Signature)) {
+        let (state, _) = vote;
+        let has_valid_chain = state == root(state.checkpoint, &self.config.rounds_domain(self.era + 1));
         match self.index_of(from) {
-            Some(index) if is_sound => self.roots[index] = Some(signed),
+            Some(index) if has_valid_chain => self.final_state_votes[index] = Some(vote),
             Some(_) | None => self.suspect(from, now),
         }
     }
 
     /// Looks for a quorum that has signed the same final state. The next era starts from it.
-    fn count_roots(&mut self, now: Now) {
-        let voters = self.quorum.voters();
-        let known = || voters.iter().zip(&self.roots).filter_map(|(voter, signed)| Some((*voter, (*signed)?)));
-        let same = |sealed: ChainCheckpoint| known().filter(move |(_, signed)| signed.0 == sealed);
-        let is_enough = |sealed: &ChainCheckpoint| {
-            let proven = self.quorum.is_quorum(same(*sealed).map(|(voter, _)| voter));
-            proven || !self.on(Rule::HybridReturnFromProven)
-        };
-        let Some(sealed) = known().map(|(_, signed)| signed.0).find(is_enough) else { return };
-        let signatures = same(sealed).map(|(voter, signed)| (voter, signed.1));
-        let certificate = Certificate::of(signatures, self.quorum.needed());
+    fn count_final_state_votes(&mut self, now: Now) {
+        let votes = self.with_voters(&self.final_state_votes);
+        for (_, (state, _)) in &votes {
+            let matching_votes = || votes.iter().filter(|(_, (other, _))| other == state);
+            let has_quorum = self.quorum.is_quorum(matching_votes().map(|(voter, _)| *voter));
+            if has_quorum || !self.on(Rule::HybridReturnFromProven) {
+                let signatures = matching_votes().map(|(voter, (_, signature))| (*voter, *signature));
+                let certificate = Certificate::of(signatures, self.quorum.needed());
+                return self.on_final_state_proven(now, *state, certificate);
+            }
+        }
+    }
+
+    fn on_final_state_proven(&mut self, now: Now, state: ChainCheckpoint, certificate: Certificate) {
         // A sole voter has the state itself.
-        let Some(from) = certificate.voters().find(|voter| *voter != self.id || voters.len() == 1) else { return };
-        let proof = StableCheckpoint { checkpoint: sealed.checkpoint, certificate };
-        let stable = Arc::new(Stable { proof, chain: sealed.chain });
+        let is_sole_voter = self.quorum.voters().len() == 1;
+        let Some(from) = certificate.voters().find(|voter| *voter != self.id || is_sole_voter) else { return };
+        let proof = StableCheckpoint { checkpoint: state.checkpoint, certificate };
+        let stable = Arc::new(Stable { proof, chain: state.chain });
         self.record_era_proof(now, EraProof { era: self.era + 1, from, stable });
     }
 
@@ -218,7 +244,7 @@ impl<R: Rules> Hybrid<R> {
         let Some((checkpoint, snapshot)) = self.bft.as_ref().and_then(|bft| bft.final_state()) else { return };
         let Some(EraProof { era, stable, .. }) = self.proof_of_end().cloned() else { return };
         if stable.proof.checkpoint == checkpoint {
-            self.enter(now, era, Some(&stable), Some(snapshot), out);
+            self.enter_era(now, era, Some(&stable), Some(snapshot), out);
         } else if self.on(Rule::HybridReturnFromProven) {
             out.diverged(checkpoint.index);
         }
@@ -227,7 +253,7 @@ impl<R: Rules> Hybrid<R> {
     /// The proof of the next era, if it is for the sequence number at which PBFT has ended on this replica.
     fn proof_of_end(&self) -> Option<&EraProof> {
         let end = self.bft.as_ref()?.ended()?;
-        self.next.as_ref().filter(|next| next.rank() == (self.era + 1, end))
+        self.next_era.as_ref().filter(|next| next.rank() == (self.era + 1, end))
     }
 
     /// Whether the state machine is computing the proven final state, so that a state transfer is needless.
@@ -238,10 +264,10 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// The index of PBFT's final state, if the replicas have signed different ones.
-    pub(super) fn disputed_root(&self) -> Option<LogIndex> {
-        let (own, _) = self.bft.as_ref()?.final_state()?;
-        let votes = self.roots.iter().flatten().map(|(sealed, _)| sealed.checkpoint);
-        own.is_disputed(votes, &self.quorum, true).then_some(own.index)
+    pub(super) fn disputed_final_state(&self) -> Option<LogIndex> {
+        let (checkpoint, _) = self.bft.as_ref()?.final_state()?;
+        let votes = self.final_state_votes.iter().flatten().map(|(state, _)| state.checkpoint);
+        if checkpoint.is_disputed(votes, &self.quorum, true) { Some(checkpoint.index) } else { None }
     }
 
     /// Whether PBFT has ended on this replica, which is now waiting for a quorum to sign the final state.

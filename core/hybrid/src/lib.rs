@@ -56,7 +56,7 @@ use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input, Protocol as _};
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::{AllOn, Rule, Rules};
-use quorumscope_base::snapshot::{LogBase, Snapshot};
+use quorumscope_base::snapshot::LogBase;
 use quorumscope_base::storage::{DiskImage, StoreIdentity};
 use quorumscope_base::types::{Incarnation, MonoTime, NodeId, Now, WallTime, WriteId};
 use quorumscope_bft::ReplicaEvent;
@@ -85,28 +85,33 @@ pub struct Hybrid<R: Rules = AllOn> {
 
     /// The two-round protocol. Once stopped, it still serves its history to lagging peers.
     rounds: Rounds<R>,
+    /// The PBFT instance that decides the start history, until it has decided.
     opening: Option<Pbft<R>>,
-    opened: Option<Arc<pbft::Committed>>,
+    /// The opening's decision, with its commit certificate.
+    opening_decision: Option<Arc<pbft::Committed>>,
+    /// The main PBFT instance, once it has started in this era.
     bft: Option<Pbft<R>>,
     /// Whether PBFT is waiting for a snapshot and cannot execute yet.
-    held: bool,
+    awaits_snapshot: bool,
     /// A PBFT checkpoint to start from if the start history has been pruned, and the peer that sent it.
-    fallback: Option<(NodeId, Box<pbft::Stable>)>,
+    fallback_checkpoint: Option<(NodeId, Box<pbft::Stable>)>,
 
     monitor: ThreatMonitor,
     /// The alarm signature of each voter, by voter index.
     alarms: Vec<Option<Signature>>,
+    /// The stop statement of each voter, by voter index.
     stops: Vec<Option<Arc<Stop>>>,
     has_proposed_stops: bool,
 
-    /// The `Calm` signature of each voter, by voter index. `calm_since` is the start of this replica's dwell time.
-    calm: Vec<Option<Signature>>,
+    /// The `Calm` signature of each voter, by voter index.
+    calm_signatures: Vec<Option<Signature>>,
+    /// The start of this replica's dwell time.
     calm_since: MonoTime,
     has_requested_leave: bool,
     /// Each voter's signature on PBFT's final state, by voter index.
-    roots: Vec<Option<(ChainCheckpoint, Signature)>>,
+    final_state_votes: Vec<Option<(ChainCheckpoint, Signature)>>,
     /// Proof that a later era has started.
-    next: Option<EraProof>,
+    next_era: Option<EraProof>,
     /// The convicted nodes, each with the era of its conviction.
     convicted: Vec<(u64, NodeId)>,
     /// The evidence that made this replica stop before its restart. `accuser` retransmits all other evidence.
@@ -114,7 +119,9 @@ pub struct Hybrid<R: Rules = AllOn> {
     accuser: Accuser,
 
     writes: WriteMap,
+    /// When this replica next broadcasts its phase.
     poll_at: MonoTime,
+    /// When this replica last broadcast its phase.
     polled_at: MonoTime,
     catch_up_limiter: RateLimiter,
     expiry: Option<WallTime>,
@@ -128,46 +135,47 @@ impl<R: Rules> Hybrid<R> {
         let settings = &config.settings.bft;
         let members = image.initial_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
         let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HybridQuorum));
-        let speaks = image.format.is_some() && quorum.is_voter(node);
+        let can_sign = image.format.is_some() && quorum.is_voter(node);
         let HardState { era, rounds, alarms, evidence, opening, opened, begun, held, bft, ended, convicted, epoch: _ } =
             image.hard.clone();
-        let rounds = rounds.map(|hard| *hard).unwrap_or_default();
-        let sealed = rounds.stable.as_ref().map(|stable| stable.proof.checkpoint.index);
-        // After PBFT has started, the stored snapshot may still belong to the two-round protocol, which serves it to
-        // peers.
-        let is_of_rounds = |snapshot: &Arc<Snapshot>| !begun || Some(snapshot.meta.index) == sealed;
-        let with = |hard: rounds::HardState| DiskImage {
-            hard,
+
+        // After PBFT has started, the log belongs to PBFT. The stored snapshot may still belong to the two-round
+        // protocol, which serves it to peers.
+        let rounds_hard = rounds.map(|hard| *hard).unwrap_or_default();
+        let stable_index = rounds_hard.stable.as_ref().map(|stable| stable.proof.checkpoint.index);
+        let rounds_image = DiskImage {
+            hard: rounds_hard,
             format: image.format.clone(),
             incarnation: image.incarnation,
             log: if begun { Vec::new() } else { image.log.clone() },
             base: image.base,
-            snapshot: image.snapshot.clone().filter(is_of_rounds),
+            snapshot: image.snapshot.clone().filter(|snapshot| !begun || Some(snapshot.meta.index) == stable_index),
         };
+
         let rounds_config = config.rounds(era);
         let voters = quorum.voters().len();
         let mut replica = Self {
             id: node,
             format: image.format.clone(),
             incarnation: image.incarnation,
-            signer: if speaks { config.signers.signer(node) } else { None },
+            signer: if can_sign { config.signers.signer(node) } else { None },
             rounds_domain: Rounds::domain(&rounds_config),
             era,
-            rounds: Rounds::recover(&rounds_config, node, &with(rounds), now),
+            rounds: Rounds::recover(&rounds_config, node, &rounds_image, now),
             opening: None,
-            opened,
+            opening_decision: opened,
             bft: None,
-            held,
-            fallback: None,
+            awaits_snapshot: held,
+            fallback_checkpoint: None,
             monitor: ThreatMonitor::new(config.settings.threat),
             alarms: vec![None; voters],
             stops: vec![None; voters],
             has_proposed_stops: false,
-            calm: vec![None; voters],
+            calm_signatures: vec![None; voters],
             calm_since: now.mono,
             has_requested_leave: false,
-            roots: vec![None; voters],
-            next: None,
+            final_state_votes: vec![None; voters],
+            next_era: None,
             convicted,
             recovered_evidence: evidence,
             accuser: accuse::accuser(config, node, era),
@@ -181,25 +189,32 @@ impl<R: Rules> Hybrid<R> {
             quorum,
         };
         replica.rounds.exclude(&replica.excluded());
+
+        // Recover the PBFT instance of the stored phase, if there is one.
         if begun {
-            let (log, base, snapshot) = (image.log.clone(), image.base, image.snapshot.clone());
-            let hard = bft.map(|bft| *bft).unwrap_or_default();
-            let image = DiskImage { hard, log, base, snapshot, ..replica.empty_image() };
+            let image = DiskImage {
+                hard: bft.map(|bft| *bft).unwrap_or_default(),
+                log: image.log.clone(),
+                base: image.base,
+                snapshot: image.snapshot.clone(),
+                ..replica.empty_image()
+            };
             let mut bft = Pbft::recover(&replica.config.bft(era), node, &image, 0, now);
             if held {
                 bft.suspend();
             }
-            bft.ends_with(replica.ending(), ended);
+            bft.ends_with(replica.end_predicate(), ended);
             replica.bft = Some(bft);
             replica.rounds.retire();
-        } else if replica.opened.is_none() && replica.rounds.has_stopped() {
+        } else if replica.opening_decision.is_none() && replica.rounds.has_stopped() {
             let image = DiskImage { hard: opening.map(|hard| *hard).unwrap_or_default(), ..replica.empty_image() };
             replica.opening = Some(Pbft::recover(&replica.config.opening(era), node, &image, 0, now));
             replica.on_alarms(&alarms);
-            if let Some(own) = replica.rounds.statement() {
-                replica.on_stop(&own);
+            if let Some(stop) = replica.rounds.statement() {
+                replica.on_stop(&stop);
             }
         }
+
         if replica.phase() != Phase::Rounds || era > 0 {
             replica.poll_at = now.mono;
         }
@@ -209,14 +224,20 @@ impl<R: Rules> Hybrid<R> {
 
     /// An empty disk image with this replica's format and incarnation.
     fn empty_image<H: Default>(&self) -> DiskImage<H> {
-        let (format, incarnation) = (self.format.clone(), self.incarnation);
-        DiskImage { format, incarnation, hard: H::default(), log: Vec::new(), base: LogBase::NONE, snapshot: None }
+        DiskImage {
+            format: self.format.clone(),
+            incarnation: self.incarnation,
+            hard: H::default(),
+            log: Vec::new(),
+            base: LogBase::NONE,
+            snapshot: None,
+        }
     }
 
     /// Handles one input and records its effects. See [`Protocol::step`](protocol::Protocol::step).
     pub fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
         if self.signer.is_none() {
-            return self.step_silently(input, out);
+            return self.step_non_voter(input, out);
         }
         match input {
             Input::Receive { from, message } => self.receive(now, from, message, out),
@@ -246,18 +267,18 @@ impl<R: Rules> Hybrid<R> {
     }
 
     fn on_deadline(&mut self, now: Now, out: &mut Effects) {
-        let due = |deadline: Option<MonoTime>| deadline.is_some_and(|deadline| deadline <= now.mono);
-        if !due(self.next_deadline()) {
+        let is_due = |deadline: Option<MonoTime>| deadline.is_some_and(|deadline| deadline <= now.mono);
+        if !is_due(self.next_deadline()) {
             // The wall clock has jumped, so the current protocol must reschedule the next expiry.
             return self.step_current(now, Input::DeadlineReached, out);
         }
-        if self.bft.is_none() && due(self.rounds.next_deadline()) {
+        if self.bft.is_none() && is_due(self.rounds.next_deadline()) {
             self.step_rounds(now, Input::DeadlineReached, out);
         }
-        if due(self.opening.as_ref().and_then(|opening| opening.next_deadline())) {
+        if is_due(self.opening.as_ref().and_then(|opening| opening.next_deadline())) {
             self.step_opening(now, Input::DeadlineReached, out);
         }
-        if due(self.bft.as_ref().and_then(|bft| bft.next_deadline())) {
+        if is_due(self.bft.as_ref().and_then(|bft| bft.next_deadline())) {
             self.step_bft(now, Input::DeadlineReached, out);
         }
         if self.poll_at <= now.mono {
@@ -293,16 +314,16 @@ impl<R: Rules> Hybrid<R> {
     pub fn next_deadline(&self) -> Option<MonoTime> {
         self.signer.as_ref()?;
         let rounds = if self.bft.is_none() { self.rounds.next_deadline() } else { None };
-        let others = [&self.opening, &self.bft].into_iter().flatten().filter_map(Pbft::next_deadline);
-        let calm = if self.phase() == Phase::Bft { self.calm_at() } else { None };
-        let accuser = self.accuser.deadline();
-        Some(rounds.into_iter().chain(others).chain(calm).chain(accuser).fold(self.poll_at, MonoTime::min))
+        let opening = self.opening.as_ref().and_then(Pbft::next_deadline);
+        let bft = self.bft.as_ref().and_then(Pbft::next_deadline);
+        let dwell_end = if self.phase() == Phase::Bft { self.dwell_deadline() } else { None };
+        [Some(self.poll_at), rounds, opening, bft, dwell_end, self.accuser.deadline()].into_iter().flatten().min()
     }
 
     /// Counts a suspicious message from `from`. Ignores convicted nodes and non-voters, which could otherwise keep the
     /// cluster in PBFT forever.
     fn suspect(&mut self, from: NodeId, now: Now) {
-        if self.index_of(from).is_some() && !self.convicted.iter().any(|(_, node)| *node == from) {
+        if self.index_of(from).is_some() && self.conviction_era(from).is_none() {
             self.monitor.suspect(from, now.mono);
         }
     }
@@ -316,11 +337,14 @@ impl<R: Rules> Hybrid<R> {
     /// Returns the replica's current phase.
     #[must_use]
     pub fn phase(&self) -> Phase {
-        match (&self.bft, &self.opened) {
-            (Some(_), _) => Phase::Bft,
-            (None, Some(_)) if self.rounds.has_stopped() => Phase::Opened,
-            (None, _) if self.rounds.has_stopped() => Phase::Stopped,
-            (None, _) => Phase::Rounds,
+        if self.bft.is_some() {
+            Phase::Bft
+        } else if !self.rounds.has_stopped() {
+            Phase::Rounds
+        } else if self.opening_decision.is_some() {
+            Phase::Opened
+        } else {
+            Phase::Stopped
         }
     }
 
@@ -328,9 +352,9 @@ impl<R: Rules> Hybrid<R> {
     #[must_use]
     pub fn instance(&self) -> u64 {
         let phase = match self.phase() {
-            Phase::Rounds => 0,
-            Phase::Stopped | Phase::Opened => 1,
-            Phase::Bft => 2,
+            Phase::Rounds => config::ROUNDS_PHASE,
+            Phase::Stopped | Phase::Opened => config::OPENING_PHASE,
+            Phase::Bft => config::PBFT_PHASE,
         };
         config::instance(self.era, phase)
     }
@@ -352,6 +376,17 @@ impl<R: Rules> Hybrid<R> {
 
     fn index_of(&self, voter: NodeId) -> Option<usize> {
         self.quorum.voters().binary_search(&voter).ok()
+    }
+
+    /// Pairs each value in `slots`, which is indexed like the voters, with its voter. Skips empty slots.
+    fn with_voters<T: Copy>(&self, slots: &[Option<T>]) -> Vec<(NodeId, T)> {
+        let mut pairs = Vec::new();
+        for (voter, slot) in self.quorum.voters().iter().zip(slots) {
+            if let Some(value) = slot {
+                pairs.push((*voter, *value));
+            }
+        }
+        pairs
     }
 
     fn broadcast(&self, message: &Message, after: Option<WriteId>, out: &mut Effects) {

@@ -82,7 +82,7 @@ pub enum Message {
         /// The era number.
         era: u64,
         /// The wrapped message, which cannot itself be a `Later`.
-        #[serde(deserialize_with = "flat")]
+        #[serde(deserialize_with = "deserialize_inner")]
         message: Box<Message>,
     },
     /// Wraps a message from any epoch but the first. [`epoch`] handles this variant and `Epoch`.
@@ -115,7 +115,7 @@ enum InnerMessage {
     Evidence(Arc<Evidence>),
 }
 
-fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::Error> {
+fn deserialize_inner<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::Error> {
     InnerMessage::deserialize(deserializer).map(Box::new)
 }
 
@@ -123,20 +123,20 @@ fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::E
 mod in_era {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    use super::{Message, flat};
+    use super::{Message, deserialize_inner};
 
     #[derive(Deserialize)]
-    struct Of(u64, #[serde(deserialize_with = "flat")] Box<Message>);
+    struct EraMessage(u64, #[serde(deserialize_with = "deserialize_inner")] Box<Message>);
 
     pub(super) fn serialize<S: Serializer>(message: &Message, serializer: S) -> Result<S::Ok, S::Error> {
         match message {
             Message::Later { era, message } => (*era, &**message).serialize(serializer),
-            first => (0_u64, first).serialize(serializer),
+            first_era => (0_u64, first_era).serialize(serializer),
         }
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::Error> {
-        let Of(era, message) = Of::deserialize(deserializer)?;
+        let EraMessage(era, message) = EraMessage::deserialize(deserializer)?;
         Ok(match era {
             0 => message,
             era => Box::new(Message::Later { era, message }),
@@ -151,15 +151,15 @@ mod tests {
     #[test]
     fn era_envelope_round_trips_and_rejects_nesting() {
         let later = |message| Message::Later { era: 3, message: Box::new(message) };
-        let said = vec![(NodeId(2), Signature([7; 64]))];
-        for message in [Message::Alarms(said.clone()), Message::InPhase(Phase::Bft), Message::Calm(said)] {
+        let signatures = vec![(NodeId(2), Signature([7; 64]))];
+        for message in [Message::Alarms(signatures.clone()), Message::InPhase(Phase::Bft), Message::Calm(signatures)] {
             let bytes = postcard::to_allocvec(&later(message.clone())).expect("bytes");
             assert_eq!(postcard::from_bytes(&bytes), Ok(later(message)));
         }
         for era in [0, 3] {
-            let said = Message::InPhase(Phase::Bft);
-            let said = if era == 0 { said } else { later(said) };
-            let message = Message::InEpoch { epoch: 2, message: Box::new(said) };
+            let inner = Message::InPhase(Phase::Bft);
+            let inner = if era == 0 { inner } else { later(inner) };
+            let message = Message::InEpoch { epoch: 2, message: Box::new(inner) };
             let bytes = postcard::to_allocvec(&message).expect("bytes");
             assert_eq!(postcard::from_bytes(&bytes), Ok(message.clone()));
             let text = serde_json::to_string(&message).expect("a text");

@@ -14,8 +14,10 @@ use super::config::MAX_ERA;
 use super::{Effects, Hybrid, Message, rounds};
 
 impl<R: Rules> Hybrid<R> {
+    /// Handles a peer's verified message.
     pub(super) fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
-        if (self.index_of(from).is_none() && !self.is_part_of_root(from, &message)) || from == self.id {
+        let may_send = self.index_of(from).is_some() || self.supplies_initial_state(from, &message);
+        if !may_send || from == self.id {
             return;
         }
         let (era, message) = match message {
@@ -24,25 +26,26 @@ impl<R: Rules> Hybrid<R> {
         };
         match era.cmp(&self.era) {
             Ordering::Less => self.send_era_proof(now, from, out),
-            Ordering::Equal => self.receive_now(now, from, message, out),
+            Ordering::Equal => self.receive_in_current_era(now, from, message, out),
             Ordering::Greater if era <= MAX_ERA => self.on_later_era(now, from, era, message, out),
             Ordering::Greater => self.suspect(from, now),
         }
     }
 
     /// Handles a message from the current era.
-    fn receive_now(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
+    fn receive_in_current_era(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
         self.scan_for_evidence(from, &message);
         match message {
             Message::Rounds(message) => {
-                let asks = matches!(
+                // After PBFT has started, the two-round protocol only serves lagging peers.
+                let is_request = matches!(
                     message,
                     rounds::Message::StatusReport(_)
                         | rounds::Message::FetchLinks { .. }
                         | rounds::Message::FetchChunk(_)
                         | rounds::Message::Probe(Probe::Echo(_))
                 );
-                if asks || self.bft.is_none() {
+                if is_request || self.bft.is_none() {
                     self.step_rounds(now, Input::Receive { from, message }, out);
                 }
             }
@@ -57,16 +60,16 @@ impl<R: Rules> Hybrid<R> {
             Message::InEpoch { .. } | Message::Epoch(_) => {}
             Message::Bft(pbft::Message::Stable(stable)) if self.bft.is_none() => {
                 if stable.proof.is_proven(&self.quorum) {
-                    self.fallback = Some((from, stable));
+                    self.fallback_checkpoint = Some((from, stable));
                 }
             }
             Message::Bft(message) => self.step_bft(now, Input::Receive { from, message }, out),
             Message::Alarms(alarms) => self.on_alarms(&alarms),
             Message::Stop(stop) => self.on_stop(&stop),
-            Message::Opened(decided) => self.on_opened(now, *decided, out),
+            Message::Opened(decision) => self.on_opened(now, *decision, out),
             Message::InPhase(phase) => self.on_in_phase(now, from, phase, out),
-            Message::Calm(words) => self.on_calm(&words),
-            Message::Root(said) => self.on_root(now, from, *said),
+            Message::Calm(statements) => self.on_calm(&statements),
+            Message::Root(vote) => self.on_final_state_vote(now, from, *vote),
             Message::Evidence(evidence) => self.on_evidence(now, from, evidence, out),
         }
     }

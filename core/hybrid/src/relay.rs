@@ -23,6 +23,16 @@ pub(super) enum Part {
     Bft,
 }
 
+/// A write of an inner protocol that is not durable yet.
+#[derive(Clone, Copy, Debug)]
+struct PendingWrite {
+    /// The write's sequence number in `Hybrid`.
+    outer_sequence: u64,
+    issuer: Part,
+    /// The write's sequence number in `issuer`.
+    inner_sequence: u64,
+}
+
 /// Maps a replica's writes to the inner protocols that issued them.
 #[derive(Clone, Debug)]
 pub(super) struct WriteMap {
@@ -31,9 +41,8 @@ pub(super) struct WriteMap {
     completed: u64,
     /// The latest write of any PBFT instance after an opening, including one that has ended.
     last_by_bft: u64,
-    /// Pending writes of the inner protocols, as (outer sequence number, protocol, inner sequence number). Writes
-    /// issued by `Hybrid` itself are not listed.
-    outstanding: VecDeque<(u64, Part, u64)>,
+    /// Pending writes of the inner protocols, oldest first. Writes issued by `Hybrid` itself are not listed.
+    outstanding: VecDeque<PendingWrite>,
 }
 
 impl WriteMap {
@@ -50,14 +59,23 @@ impl WriteMap {
         self.write_id(self.issued)
     }
 
+    /// Allocates an outer ID for the write `inner_id` of `issuer`.
+    fn register(&mut self, issuer: Part, inner_id: WriteId) {
+        let outer_sequence = self.issue().sequence;
+        self.outstanding.push_back(PendingWrite { outer_sequence, issuer, inner_sequence: inner_id.sequence });
+        if issuer == Part::Bft {
+            self.last_by_bft = outer_sequence;
+        }
+    }
+
     /// Discards the pending writes of inner protocols that have ended.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn discard_pending(&mut self) {
         self.outstanding.clear();
     }
 
     /// The write whose completion makes all writes so far durable. `None` if they already are.
     pub(super) fn barrier(&self) -> Option<WriteId> {
-        (self.issued > self.completed).then(|| self.write_id(self.issued))
+        if self.issued > self.completed { Some(self.write_id(self.issued)) } else { None }
     }
 
     /// Whether a write of [`Part::Bft`] is pending.
@@ -67,29 +85,28 @@ impl WriteMap {
 
     /// Whether the latest write is pending, and was issued by `part`.
     pub(super) fn is_last_by(&self, part: Part) -> bool {
-        self.outstanding.back().is_some_and(|(outer, issuer, _)| *outer == self.issued && *issuer == part)
+        self.outstanding.back().is_some_and(|write| write.outer_sequence == self.issued && write.issuer == part)
     }
 
     /// The outer ID for an inner protocol's write, or `None` if the write is already durable.
-    fn of(&self, part: Part, write_id: WriteId) -> Option<WriteId> {
-        let same = |(_, whose, sequence): &&(u64, Part, u64)| *whose == part && *sequence == write_id.sequence;
-        self.outstanding.iter().find(same).map(|(outer, ..)| self.write_id(*outer))
+    fn outer_id(&self, part: Part, inner_id: WriteId) -> Option<WriteId> {
+        let write =
+            self.outstanding.iter().find(|write| write.issuer == part && write.inner_sequence == inner_id.sequence)?;
+        Some(self.write_id(write.outer_sequence))
     }
 
     /// Marks all writes up to `write_id` as durable. Returns the inner protocol and inner ID of each, in order.
     pub(super) fn complete(&mut self, write_id: WriteId) -> Vec<(Part, WriteId)> {
-        let mut done = Vec::new();
         if write_id.incarnation != self.incarnation {
-            return done;
+            return Vec::new();
         }
         self.completed = self.completed.max(write_id.sequence);
-        while let Some((outer, part, inner)) = self.outstanding.front().copied()
-            && outer <= write_id.sequence
-        {
-            self.outstanding.pop_front();
-            done.push((part, self.write_id(inner)));
+
+        let mut durable = Vec::new();
+        while let Some(write) = self.outstanding.pop_front_if(|write| write.outer_sequence <= write_id.sequence) {
+            durable.push((write.issuer, self.write_id(write.inner_sequence)));
         }
-        done
+        durable
     }
 }
 
@@ -97,59 +114,57 @@ impl WriteMap {
 type Wrappers<M, E> = (fn(M) -> Message, fn(E) -> PartEvent);
 
 impl<R: Rules> Hybrid<R> {
-    /// Forwards an inner protocol's effects to the executor. `applies` is true if that protocol currently drives the
+    /// Forwards an inner protocol's effects to the executor. `is_current` is true if that protocol currently drives the
     /// state machine and serves clients.
     pub(super) fn relay<M, H, E>(
         &mut self,
         part: Part,
         mut inner: protocol::Effects<M, H, ReplicaEvent<E>>,
-        applies: bool,
+        is_current: bool,
         (wrap, wrap_event): Wrappers<M, E>,
         store: &dyn Fn(&mut HardState, H),
         out: &mut Effects,
     ) {
+        // A message can precede the write that it waits for, so register the writes first.
         for effect in inner.as_slice() {
             if let Effect::Write(write) = effect {
-                let outer = self.writes.issue().sequence;
-                self.writes.outstanding.push_back((outer, part, write.write_id.sequence));
-                if part == Part::Bft {
-                    self.writes.last_by_bft = outer;
-                }
+                self.writes.register(part, write.write_id);
             }
         }
+
         for effect in inner.drain() {
             match effect {
                 Effect::Send { to, message, after } => {
-                    let after = after.and_then(|write_id| self.writes.of(part, write_id));
+                    let after = after.and_then(|write_id| self.writes.outer_id(part, write_id));
                     self.send(to, wrap(message), after, out);
                 }
                 Effect::Write(write) => {
-                    let Some(write_id) = self.writes.of(part, write.write_id) else { continue };
-                    let mut hard = self.numbers();
+                    let Some(write_id) = self.writes.outer_id(part, write.write_id) else { continue };
+                    let mut hard = self.common_hard_state();
                     if let Some(inner) = write.hard {
                         store(&mut hard, inner);
                     }
                     let Write { truncate, append, snapshot, compact, .. } = write;
-                    let (append, hard) = (if applies { append } else { Default::default() }, Some(hard));
-                    out.write(|| Write { write_id, hard, truncate, append, snapshot, compact });
+                    let append = if is_current { append } else { Default::default() };
+                    out.write(|| Write { write_id, hard: Some(hard), truncate, append, snapshot, compact });
                 }
-                Effect::Apply { from, through } if applies => out.apply(from, through),
-                Effect::Snapshot { index } if applies => out.snapshot(index),
-                Effect::Checkpoint { index, is_final } if applies => out.checkpoint(index, is_final),
-                Effect::Stage(snapshot) if applies => out.stage(snapshot),
-                Effect::Restore { index } if applies => out.restore(index),
-                Effect::Project { index, edge } if applies => out.project(index, edge),
-                Effect::Respond { client, number, outcome } if applies => {
+                Effect::Apply { from, through } if is_current => out.apply(from, through),
+                Effect::Snapshot { index } if is_current => out.snapshot(index),
+                Effect::Checkpoint { index, is_final } if is_current => out.checkpoint(index, is_final),
+                Effect::Stage(snapshot) if is_current => out.stage(snapshot),
+                Effect::Restore { index } if is_current => out.restore(index),
+                Effect::Project { index, edge } if is_current => out.project(index, edge),
+                Effect::Respond { client, number, outcome } if is_current => {
                     out.respond(client, number, outcome);
                 }
-                Effect::Read { request, index, consistency } if applies => out.read(request, index, consistency),
+                Effect::Read { request, index, consistency } if is_current => out.read(request, index, consistency),
                 Effect::RespondToOperator(response) => out.respond_to_operator(response),
                 Effect::Diverged(index) => out.diverged(index),
                 Effect::Fatal(fact) => out.fatal(fact),
                 Effect::Note(ReplicaEvent::Own(event)) => out.note(|| ReplicaEvent::Own(wrap_event(event))),
                 Effect::Note(ReplicaEvent::Evidence(event)) => out.note(|| event.into()),
                 Effect::Note(ReplicaEvent::Epoch(event)) => out.note(|| event.into()),
-                Effect::Evaluated(evaluation) if applies => out.evaluated(evaluation),
+                Effect::Evaluated(evaluation) if is_current => out.evaluated(evaluation),
                 Effect::Evaluated(_)
                 | Effect::Apply { .. }
                 | Effect::Snapshot { .. }
@@ -164,17 +179,22 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Persists the era, the phase and the convictions.
-    pub(super) fn write_numbers(&mut self, out: &mut Effects) {
+    pub(super) fn persist_phase(&mut self, out: &mut Effects) {
         let write_id = self.writes.issue();
-        let hard = HardState { opened: self.opened.clone(), ..self.numbers() };
+        let hard = HardState { opened: self.opening_decision.clone(), ..self.common_hard_state() };
         let append = Default::default();
         out.write(|| Write { write_id, hard: Some(hard), truncate: None, append, snapshot: None, compact: None });
     }
 
     /// The hard-state fields included in every write.
-    pub(super) fn numbers(&self) -> HardState {
-        let ended = self.bft.as_ref().and_then(|bft| bft.ended());
-        let (era, convicted) = (self.era, self.convicted.clone());
-        HardState { era, begun: self.bft.is_some(), held: self.held, ended, convicted, ..HardState::default() }
+    pub(super) fn common_hard_state(&self) -> HardState {
+        HardState {
+            era: self.era,
+            begun: self.bft.is_some(),
+            held: self.awaits_snapshot,
+            ended: self.bft.as_ref().and_then(|bft| bft.ended()),
+            convicted: self.convicted.clone(),
+            ..HardState::default()
+        }
     }
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::message::Phase;
 use super::threat::Level;
-use super::{Hybrid, rounds};
+use super::{Hybrid, config, rounds};
 
 /// The hybrid-specific part of a replica's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -44,7 +44,9 @@ impl<R: Rules> Hybrid<R> {
         match (&self.bft, &self.opening) {
             (Some(bft), _) => bft.view().in_instance(bft.instance()),
             (None, Some(opening)) => opening.view().in_instance(opening.instance()),
-            (None, None) if self.opened.is_some() => Term(0).in_instance(super::config::instance(self.era, 1)),
+            (None, None) if self.opening_decision.is_some() => {
+                Term(0).in_instance(config::instance(self.era, config::OPENING_PHASE))
+            }
             (None, None) => self.rounds.term().in_instance(self.rounds.instance()),
         }
     }
@@ -65,7 +67,7 @@ impl<R: Rules> Hybrid<R> {
         Status {
             role: self.role(),
             term: self.term(),
-            leader: self.rounds.led_by(),
+            leader: self.rounds.active_leader(),
             commit: self.log().last_index(),
             applied: self.rounds.applied(),
             durable: self.rounds.durable(),
@@ -79,7 +81,7 @@ impl<R: Rules> Hybrid<R> {
     #[must_use]
     pub fn replica(&self) -> ReplicaStatus {
         ReplicaStatus {
-            rounds: self.bft.is_none().then(|| self.rounds.replica()),
+            rounds: if self.bft.is_none() { Some(self.rounds.replica()) } else { None },
             bft: self.bft.as_ref().map(|bft| bft.replica()),
             ..self.summary()
         }
@@ -93,7 +95,7 @@ impl<R: Rules> Hybrid<R> {
             signs: self.last_report.suspicions.clone(),
             alarms: self.alarmed(),
             stops: self.received_stops(),
-            rounds: self.bft.is_none().then(|| self.rounds.summary()),
+            rounds: if self.bft.is_none() { Some(self.rounds.summary()) } else { None },
             bft: self.bft.as_ref().map(|bft| bft.summary()),
             convictions: self.accuser.convictions().to_vec(),
         }

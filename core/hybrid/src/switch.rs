@@ -16,7 +16,7 @@ use quorumscope_base::protocol::{Input, Protocol as _};
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::types::{NodeId, Now, RequestNumber, Sequence, TimeDelta, WriteId};
+use quorumscope_base::types::{NodeId, Now, RequestNumber, Sequence, WriteId};
 use quorumscope_bft::evidence::submission;
 use quorumscope_bft::{Bundle, request};
 use quorumscope_pbft::{self as pbft, Pbft};
@@ -29,6 +29,9 @@ use super::rounds::Stable;
 use super::threat::Level;
 use super::{Effects, Hybrid, PartEvent};
 
+/// The only sequence number that the opening decides.
+const OPENING_SEQUENCE: Sequence = Sequence(1);
+
 /// The stop statements in a value proposed to the opening instance, if they form a valid quorum.
 pub(super) fn statements(
     value: &pbft::Value,
@@ -37,22 +40,24 @@ pub(super) fn statements(
 ) -> Option<Vec<Arc<Stop>>> {
     let [bundle] = value.batch().bundles() else { return None };
     let stops = decode(bundle)?;
-    is_quorum(&stops, quorum, root).then_some(stops)
+    if is_quorum(&stops, quorum, root) { Some(stops) } else { None }
 }
 
 /// Decodes the stop statements in a bundle, without validating them.
 pub(super) fn decode(bundle: &Bundle) -> Option<Vec<Arc<Stop>>> {
     let [proposal] = bundle.proposals() else { return None };
-    (request::is_node(proposal.client) && !submission::is_marked(&proposal.payload))
-        .then(|| postcard::from_bytes(&proposal.payload).ok())?
+    if !request::is_node(proposal.client) || submission::is_marked(&proposal.payload) {
+        return None;
+    }
+    postcard::from_bytes(&proposal.payload).ok()
 }
 
 impl<R: Rules> Hybrid<R> {
     /// Performs all phase transitions that are currently possible.
     pub(super) fn advance(&mut self, now: Now, out: &mut Effects) {
         self.check_threat(now, out);
-        let phase = self.phase();
-        if phase == Phase::Rounds && self.should_stop() {
+        let old_phase = self.phase();
+        if old_phase == Phase::Rounds && self.should_stop() {
             self.stop(now, out);
         }
         if self.phase() == Phase::Stopped {
@@ -65,7 +70,7 @@ impl<R: Rules> Hybrid<R> {
         if self.phase() == Phase::Bft {
             self.advance_return(now, out);
         }
-        if self.phase() != phase {
+        if self.phase() != old_phase {
             self.poll_at = now.mono;
             self.accuser.expedite(now.mono);
         }
@@ -78,7 +83,8 @@ impl<R: Rules> Hybrid<R> {
             return;
         }
         self.monitor.on_stalled_terms(self.rounds.stalled_terms(), now.mono);
-        let (Some(signer), Some(index)) = (self.signer.clone(), self.index_of(self.id)) else { return };
+        let Some(signer) = self.signer.clone() else { return };
+        let Some(index) = self.index_of(self.id) else { return };
         let is_new = self.alarms.get(index).is_some_and(Option::is_none);
         if is_new && self.monitor.level(now.mono) >= Level::High {
             self.alarms[index] = Some(signer.sign(&alarm(&self.rounds_domain)));
@@ -86,43 +92,37 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    fn known_alarms(&self) -> Vec<(NodeId, Signature)> {
-        let by_voter = self.quorum.voters().iter().zip(&self.alarms);
-        by_voter.filter_map(|(voter, signature)| Some((*voter, (*signature)?))).collect()
-    }
-
     fn broadcast_alarms(&self, out: &mut Effects) {
-        let list = self.known_alarms();
-        if !list.is_empty() {
-            self.broadcast(&Message::Alarms(list), None, out);
+        let alarms = self.with_voters(&self.alarms);
+        if !alarms.is_empty() {
+            self.broadcast(&Message::Alarms(alarms), None, out);
         }
     }
 
+    /// Records the alarms of voters.
     pub(super) fn on_alarms(&mut self, alarms: &[(NodeId, Signature)]) {
-        for (by, signature) in alarms {
-            if let Some(index) = self.index_of(*by) {
-                self.alarms[index] = Some(*signature);
+        for &(signer, signature) in alarms {
+            if let Some(index) = self.index_of(signer) {
+                self.alarms[index] = Some(signature);
             }
         }
     }
 
+    /// Records a voter's first well-formed stop statement.
     pub(super) fn on_stop(&mut self, stop: &Arc<Stop>) {
-        if let Some(index) =
-            self.index_of(stop.replica).filter(|_| stop.is_well_formed(&self.quorum, self.rounds.epoch_root()))
-        {
-            self.stops[index].get_or_insert_with(|| Arc::clone(stop));
+        let Some(index) = self.index_of(stop.replica) else { return };
+        if self.stops[index].is_none() && stop.is_well_formed(&self.quorum, self.rounds.epoch_root()) {
+            self.stops[index] = Some(Arc::clone(stop));
         }
     }
 
     /// Whether the replica has f+1 alarms, f+1 stop statements, the opening's decision, or evidence of Byzantine
     /// behaviour in this era.
     fn should_stop(&self) -> bool {
-        let needed = if self.on(Rule::HybridAlarmsOfSeveral) { self.quorum.one_honest() } else { 1 };
-        let count = |set: usize| u32::try_from(set).unwrap_or(u32::MAX) >= needed;
-        count(self.alarms.iter().flatten().count())
-            || count(self.stops.iter().flatten().count())
-            || self.opened.is_some()
-            || self.has_cause()
+        let needed = if self.on(Rule::HybridAlarmsOfSeveral) { self.quorum.one_honest() as usize } else { 1 };
+        let alarms = self.alarms.iter().flatten().count();
+        let stops = self.stops.iter().flatten().count();
+        alarms >= needed || stops >= needed || self.opening_decision.is_some() || self.has_current_evidence()
     }
 
     /// Permanently stops this two-round instance. The stop statement is durable before it is sent.
@@ -130,8 +130,8 @@ impl<R: Rules> Hybrid<R> {
         self.broadcast_alarms(out);
         let mut inner = out.empty_like();
         self.rounds.stop(now, &mut inner);
-        let alarms = self.known_alarms();
-        let evidence = self.cause().cloned();
+        let alarms = self.with_voters(&self.alarms);
+        let evidence = self.current_evidence().cloned();
         // The write that stores the stop also stores its causes.
         let store = |hard: &mut super::HardState, inner| {
             hard.rounds = Some(Box::new(inner));
@@ -144,10 +144,10 @@ impl<R: Rules> Hybrid<R> {
 
     /// Broadcasts this replica's stop statement and starts the opening instance, which decides which statements to use.
     pub(super) fn begin_opening(&mut self, now: Now, out: &mut Effects) {
-        let Some(own) = self.rounds.statement() else { return };
-        self.on_stop(&own);
-        self.broadcast(&Message::Stop(own), self.stop_barrier(), out);
-        if self.opened.is_none() && self.opening.is_none() {
+        let Some(stop) = self.rounds.statement() else { return };
+        self.on_stop(&stop);
+        self.broadcast(&Message::Stop(stop), self.stop_barrier(), out);
+        if self.opening_decision.is_none() && self.opening.is_none() {
             let image = self.empty_image();
             let mut opening = Pbft::recover(&self.config.opening(self.era), self.id, &image, 0, now);
             pbft::internal::inherit_timeout(&mut opening, self.timeout());
@@ -157,14 +157,19 @@ impl<R: Rules> Hybrid<R> {
 
     /// Proposes a quorum of stop statements to the opening, once this replica has one.
     fn propose_stops(&mut self, now: Now, out: &mut Effects) {
-        let Some(signer) = self.signer.clone().filter(|_| !self.has_proposed_stops) else { return };
+        if self.has_proposed_stops {
+            return;
+        }
+        let Some(signer) = self.signer.clone() else { return };
         let mut stops: Vec<Arc<Stop>> = self.stops.iter().flatten().cloned().collect();
         stops.truncate(self.quorum.needed() as usize);
         if !is_quorum(&stops, &self.quorum, self.rounds.epoch_root()) {
             return;
         }
+
         let Ok(payload) = postcard::to_allocvec(&stops) else { return };
-        let (client, number) = (request::client_of(self.id), RequestNumber(1));
+        let client = request::client_of(self.id);
+        let number = RequestNumber(1);
         let proposal =
             Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() };
         let cluster = self.config.settings.bft.cluster;
@@ -174,32 +179,34 @@ impl<R: Rules> Hybrid<R> {
     }
 
     fn take_decision(&mut self, out: &mut Effects) {
-        let decided = self.opening.as_ref().and_then(|opening| opening.committed(Sequence(1)));
-        if let Some(decided) = decided {
-            self.open(Arc::new(decided), out);
+        if let Some(opening) = &self.opening
+            && let Some(decision) = opening.committed(OPENING_SEQUENCE)
+        {
+            self.store_decision(Arc::new(decision), out);
         }
     }
 
     /// Stores the opening's decision.
-    fn open(&mut self, decided: Arc<pbft::Committed>, out: &mut Effects) {
-        (self.opened, self.opening) = (Some(decided), None);
-        self.write_numbers(out);
+    fn store_decision(&mut self, decision: Arc<pbft::Committed>, out: &mut Effects) {
+        self.opening_decision = Some(decision);
+        self.opening = None;
+        self.persist_phase(out);
     }
 
     /// Handles the opening's decision, which a peer sends with its proof.
-    pub(super) fn on_opened(&mut self, now: Now, decided: pbft::Committed, out: &mut Effects) {
-        let subject = decided.proof.subject;
-        let proven = subject.sequence == Sequence(1)
-            && subject.hash == decided.value.hash()
-            && decided.proof.certificate.is_quorum(&self.quorum)
-            && self.statements_in(&decided.value).is_some();
-        if self.opened.is_some() || !proven {
+    pub(super) fn on_opened(&mut self, now: Now, decision: pbft::Committed, out: &mut Effects) {
+        let subject = decision.proof.subject;
+        let is_proven = subject.sequence == OPENING_SEQUENCE
+            && subject.hash == decision.value.hash()
+            && decision.proof.certificate.is_quorum(&self.quorum)
+            && self.statements_in(&decision.value).is_some();
+        if self.opening_decision.is_some() || !is_proven {
             return;
         }
         if self.phase() == Phase::Rounds {
             self.stop(now, out);
         }
-        self.open(Arc::new(decided), out);
+        self.store_decision(Arc::new(decision), out);
     }
 
     /// The stop statements in a value proposed to the opening instance, if they form a valid quorum.
@@ -208,13 +215,15 @@ impl<R: Rules> Hybrid<R> {
     }
 
     fn start_history(&self) -> Option<StartHistory> {
-        Some(begin(&self.statements_in(&self.opened.as_ref()?.value)?))
+        let decision = self.opening_decision.as_ref()?;
+        let stops = self.statements_in(&decision.value)?;
+        Some(begin(&stops))
     }
 
     /// Executes the available part of the start history. Starts PBFT once all of it is applied.
     fn conclude(&mut self, now: Now, out: &mut Effects) {
-        let Some(beginning) = self.start_history() else { return };
-        let end = beginning.prepared.as_ref().map(|prepared| prepared.mark);
+        let Some(history) = self.start_history() else { return };
+        let end = history.prepared.as_ref().map(|prepared| prepared.mark);
         let mut inner = out.empty_like();
         self.rounds.conclude(now, end, &mut inner);
         self.relay_rounds(inner, out);
@@ -224,15 +233,16 @@ impl<R: Rules> Hybrid<R> {
         }
         if self.rounds.has_concluded(end) {
             self.begin_bft(now, out);
-        } else if let Some((from, stable)) = self.fallback.take() {
+        } else if let Some((from, stable)) = self.fallback_checkpoint.take() {
             // All peers have pruned the missing links. Start from a later snapshot, and execute nothing until it
             // arrives.
-            self.held = true;
+            self.awaits_snapshot = true;
             self.begin_bft(now, out);
             self.step_bft(now, Input::Receive { from, message: pbft::Message::Stable(stable) }, out);
         }
     }
 
+    /// Starts PBFT from the log of the two-round protocol, and passes the pending work to it.
     pub(super) fn begin_bft(&mut self, now: Now, out: &mut Effects) {
         let log = self.rounds.log();
         let image = DiskImage {
@@ -244,12 +254,13 @@ impl<R: Rules> Hybrid<R> {
         let last = log.last_index();
         let mut bft = Pbft::recover(&self.config.bft(self.era), self.id, &image, 0, now);
         pbft::internal::inherit_timeout(&mut bft, self.timeout());
-        bft.resume(last, self.held);
-        bft.ends_with(self.ending(), None);
+        bft.resume(last, self.awaits_snapshot);
+        bft.ends_with(self.end_predicate(), None);
         self.bft = Some(bft);
         self.calm_since = now.mono;
+
         let waiting = client_requests(self.rounds.retire());
-        self.write_numbers(out);
+        self.persist_phase(out);
         self.step_bft(now, Input::ExpiryAt(self.expiry), out);
         if !waiting.is_empty() {
             self.step_bft(now, Input::Requests(waiting), out);
@@ -259,27 +270,31 @@ impl<R: Rules> Hybrid<R> {
     /// Broadcasts this replica's phase, and retransmits the statements that its peers may have missed.
     pub(super) fn poll_peers(&mut self, now: Now, out: &mut Effects) {
         self.skip_to_era(now, out);
-        let (phase, settings) = (self.phase(), &self.config.settings.bft);
-        let waits = matches!(phase, Phase::Stopped | Phase::Opened) || self.is_leaving();
+        let phase = self.phase();
+        let settings = &self.config.settings.bft;
+        let is_waiting = matches!(phase, Phase::Stopped | Phase::Opened) || self.is_leaving();
+        let interval = if is_waiting { settings.retransmit } else { settings.idle_status };
         self.polled_at = now.mono;
-        self.poll_at = now.mono + if waits { settings.retransmit } else { settings.idle_status };
+        self.poll_at = now.mono + interval;
         self.broadcast(&Message::InPhase(phase), None, out);
-        let is_alarmed = self.alarms.iter().any(Option::is_some);
-        if phase == Phase::Stopped || (phase == Phase::Rounds && is_alarmed) {
-            self.broadcast_alarms(out);
-        }
-        if let Some(own) = self.rounds.statement().filter(|_| phase == Phase::Stopped) {
-            self.broadcast(&Message::Stop(own), self.stop_barrier(), out);
-        }
-        if phase == Phase::Stopped
-            && let Some(evidence) = &self.recovered_evidence
-        {
-            self.broadcast(&Message::Evidence(Arc::clone(evidence)), None, out);
-        }
-        if phase == Phase::Bft {
-            self.broadcast_calm(out);
-            self.request_leave(now, out);
-            self.resend_root(out);
+
+        match phase {
+            Phase::Rounds => self.broadcast_alarms(out),
+            Phase::Stopped => {
+                self.broadcast_alarms(out);
+                if let Some(stop) = self.rounds.statement() {
+                    self.broadcast(&Message::Stop(stop), self.stop_barrier(), out);
+                }
+                if let Some(evidence) = &self.recovered_evidence {
+                    self.broadcast(&Message::Evidence(Arc::clone(evidence)), None, out);
+                }
+            }
+            Phase::Opened => {}
+            Phase::Bft => {
+                self.broadcast_calm(out);
+                self.request_leave(now, out);
+                self.broadcast_final_state_vote(out);
+            }
         }
     }
 
@@ -291,46 +306,47 @@ impl<R: Rules> Hybrid<R> {
 
     /// Helps a peer in an earlier phase to catch up.
     pub(super) fn on_in_phase(&mut self, now: Now, from: NodeId, phase: Phase, out: &mut Effects) {
-        let (own, voters) = (self.phase(), self.quorum.voters().len());
-        let pause = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
-        let Some(index) = self.index_of(from) else { return };
-        if phase >= own || !self.catch_up_limiter.allow(index, voters, now, pause) {
+        if phase >= self.phase() || !self.admit_catch_up(now, from) {
             return;
         }
-        match (self.opened.clone(), &self.bft) {
-            (Some(opened), _) if phase < Phase::Opened => {
-                let opened = Message::Opened(Box::new((*opened).clone()));
-                self.send(from, opened, self.writes.barrier(), out);
+        if phase < Phase::Opened
+            && let Some(decision) = &self.opening_decision
+        {
+            let message = Message::Opened(Box::new((**decision).clone()));
+            self.send(from, message, self.writes.barrier(), out);
+        } else if let Some(bft) = &self.bft {
+            if let Some(proof) = bft.stable_checkpoint() {
+                let stable = pbft::Stable { proof: Arc::clone(proof), gone: true };
+                self.send(from, Message::Bft(pbft::Message::Stable(Box::new(stable))), None, out);
             }
-            (_, Some(bft)) => {
-                if let Some(proof) = bft.stable_checkpoint() {
-                    let stable = pbft::Stable { proof: Arc::clone(proof), gone: true };
-                    self.send(from, Message::Bft(pbft::Message::Stable(Box::new(stable))), None, out);
-                }
-            }
-            _ => self.broadcast_alarms(out),
+        } else {
+            self.broadcast_alarms(out);
         }
     }
 
     /// Whether a message may be delivered to the opening instance, which prepares only a quorum of stop statements and
     /// only at sequence number 1.
     pub(super) fn is_admissible(&self, message: &pbft::Message) -> bool {
-        let index = message.value().map_or(Sequence(1), |(sequence, _)| sequence);
-        !self.on(Rule::HybridOpeningHoldsStatements) || (index == Sequence(1) && self.has_valid_stops(message))
+        if !self.on(Rule::HybridOpeningHoldsStatements) {
+            return true;
+        }
+        let has_valid_sequence = message.value().is_none_or(|(sequence, _)| sequence == OPENING_SEQUENCE);
+        has_valid_sequence && self.has_valid_stops(message)
     }
 
     /// Whether every value in this opening message is a quorum of stop statements. Ignores the sequence number.
     pub(super) fn has_valid_stops(&self, message: &pbft::Message) -> bool {
-        let (quorum, root) = (&self.quorum, self.rounds.epoch_root());
         if let pbft::Message::Requests(relayed) = message {
-            return relayed
-                .bundles
-                .iter()
-                .all(|bundle| decode(bundle).is_some_and(|stops| is_quorum(&stops, quorum, root)));
+            let root = self.rounds.epoch_root();
+            let has_quorum =
+                |bundle: &Arc<Bundle>| decode(bundle).is_some_and(|stops| is_quorum(&stops, &self.quorum, root));
+            return relayed.bundles.iter().all(has_quorum);
         }
         // Membership is fixed within an instance, so no honest replica sends epoch messages to the opening.
-        !matches!(message, pbft::Message::Later { .. } | pbft::Message::Epoch(_))
-            && message.value().is_none_or(|(_, value)| statements(value, quorum, root).is_some())
+        if matches!(message, pbft::Message::Later { .. } | pbft::Message::Epoch(_)) {
+            return false;
+        }
+        message.value().is_none_or(|(_, value)| self.statements_in(value).is_some())
     }
 
     pub(super) fn step_opening(&mut self, now: Now, input: Input<pbft::Message>, out: &mut Effects) {
@@ -345,7 +361,9 @@ impl<R: Rules> Hybrid<R> {
         let Some(bft) = &mut self.bft else { return };
         let mut inner = out.empty_like();
         self.rounds.with_budget(bft, |bft| bft.step(now, input, &mut inner));
-        self.held = self.held && bft.executed() == Sequence(0);
+        if bft.executed() > Sequence(0) {
+            self.awaits_snapshot = false;
+        }
         let store = |hard: &mut super::HardState, inner| hard.bft = Some(Box::new(inner));
         self.relay(Part::Bft, inner, true, (Message::Bft, PartEvent::Bft), &store, out);
     }

@@ -12,7 +12,7 @@ use quorumscope_pbft::testing::pbft_settings;
 use super::{Config, Hybrid, Message, PartEvent, Settings, rounds, threat};
 
 /// Threat settings with which the hybrid protocol switches back to two rounds within about two seconds.
-pub const FORGETFUL: threat::Settings = threat::Settings {
+pub const SHORT_DWELL: threat::Settings = threat::Settings {
     window: TimeDelta::from_millis(500),
     dwell: TimeDelta::from_millis(700),
     longest_dwell: TimeDelta::from_millis(2_800),
@@ -35,7 +35,10 @@ impl TestProtocol for Hybrid<Switches> {
             Message::Rounds(message) => rounds_promise(message),
             Message::Opening(message) => Some(within(1, Pbft::promise(message)?)),
             Message::Bft(message) => Some(within(2, Pbft::promise(message)?)),
-            Message::Root(said) => Some((vec![6], said.0.chain)),
+            Message::Root(vote) => {
+                let (state, _) = &**vote;
+                Some((vec![6], state.chain))
+            }
             Message::Stop(stop) => Some((vec![7, u64::from(stop.replica.0)], hash_of(&**stop))),
             Message::Later { era, message } => Some(within(1_000 + era, Self::promise(message)?)),
             _ => None,
@@ -48,7 +51,7 @@ impl EpochProtocol for Hybrid<Switches> {
     const ORDERED_AT_MOST: usize = 2;
 
     fn config_in_epochs(settings: TestSettings, rules: Switches) -> Self::Config {
-        hybrid_config(settings, FORGETFUL, rules)
+        hybrid_config(settings, SHORT_DWELL, rules)
     }
 }
 
@@ -59,7 +62,8 @@ pub(crate) fn rounds_promise(message: &rounds::Message) -> Option<Promise> {
         rounds::Message::Append(append) => Some(acknowledged(append.ack.mark)),
         rounds::Message::Ack(ack) => Some(acknowledged(ack.mark)),
         rounds::Message::Vote(vote) => {
-            Some((vec![2, vote.term.0], vote.prepared.as_ref().map_or(Hash256::ZERO, |shown| shown.mark.hash)))
+            let prepared_hash = vote.prepared.as_ref().map_or(Hash256::ZERO, |prepared| prepared.mark.hash);
+            Some((vec![2, vote.term.0], prepared_hash))
         }
         _ => None,
     }

@@ -47,6 +47,9 @@ const MAX_COUNT: u64 = 10;
 /// This many consecutive terms that fail to execute a pending request make the level *high*.
 const STALLED_TERMS: u32 = 2;
 
+/// The maximum number of times that the dwell time is doubled. Keeps the shift from overflowing.
+const MAX_DOUBLINGS: u64 = 32;
+
 impl Level {
     /// Returns the level for `suspicions` suspicious messages from one peer.
     #[must_use]
@@ -89,11 +92,14 @@ impl Settings {
     /// `hybrid.dwell-doubles`.
     #[must_use]
     pub fn dwell_after(&self, returns: u64, grows: bool) -> TimeDelta {
-        let doublings = if grows { returns.min(32) } else { 0 };
-        TimeDelta(self.dwell.0.saturating_mul(1 << doublings).min(self.longest_dwell.0.max(self.dwell.0)))
+        let doublings = if grows { returns.min(MAX_DOUBLINGS) } else { 0 };
+        let doubled = TimeDelta(self.dwell.0.saturating_mul(1 << doublings));
+        let cap = self.longest_dwell.max(self.dwell);
+        doubled.min(cap)
     }
 
-    fn leak(&self) -> u64 {
+    /// The time in which a peer's count drops by one, in microseconds.
+    fn decay_interval_us(&self) -> u64 {
         (self.window.0 / MAX_COUNT).max(1)
     }
 }
@@ -109,12 +115,13 @@ struct PeerCount {
 
 impl PeerCount {
     /// The count after applying the decay up to `now`.
-    fn at(self, now: MonoTime, settings: &Settings) -> Self {
-        let leaked = (now - self.since).0 / settings.leak();
-        if leaked >= self.suspicions {
+    fn decayed(self, now: MonoTime, settings: &Settings) -> Self {
+        let interval_us = settings.decay_interval_us();
+        let intervals = (now - self.since).0 / interval_us;
+        if intervals >= self.suspicions {
             return Self { suspicions: 0, since: now, ..self };
         }
-        Self { suspicions: self.suspicions - leaked, since: self.since + TimeDelta(leaked * settings.leak()), ..self }
+        Self { suspicions: self.suspicions - intervals, since: self.since + TimeDelta(intervals * interval_us), ..self }
     }
 }
 
@@ -123,16 +130,17 @@ impl PeerCount {
 pub struct ThreatMonitor {
     settings: Settings,
     counts: Vec<PeerCount>,
-    /// The time of the last conviction. `stalled` is the last time that consecutive terms made no progress.
-    convicted: Option<MonoTime>,
-    stalled: Option<MonoTime>,
+    /// The time of the last conviction.
+    convicted_at: Option<MonoTime>,
+    /// The last time that consecutive terms made no progress.
+    stalled_at: Option<MonoTime>,
 }
 
 impl ThreatMonitor {
     /// Creates a monitor at threat level `None`.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
-        Self { settings, counts: Vec::new(), convicted: None, stalled: None }
+        Self { settings, counts: Vec::new(), convicted_at: None, stalled_at: None }
     }
 
     /// Counts a forged signature or a malformed message from this authenticated peer.
@@ -140,7 +148,7 @@ impl ThreatMonitor {
         let settings = self.settings;
         match self.counts.iter_mut().find(|count| count.peer == peer) {
             Some(count) => {
-                *count = count.at(now, &settings);
+                *count = count.decayed(now, &settings);
                 count.suspicions = (count.suspicions + 1).min(MAX_COUNT);
             }
             None => self.counts.push(PeerCount { peer, suspicions: 1, since: now }),
@@ -149,19 +157,19 @@ impl ThreatMonitor {
 
     /// Records a conviction, which makes the level *critical* for one window.
     pub fn convict(&mut self, now: MonoTime) {
-        self.convicted = Some(now);
+        self.convicted_at = Some(now);
     }
 
     /// Records that `terms` consecutive terms have failed to execute the oldest pending request.
     pub fn on_stalled_terms(&mut self, terms: u32, now: MonoTime) {
         if terms >= STALLED_TERMS {
-            self.stalled = Some(now);
+            self.stalled_at = Some(now);
         }
     }
 
     /// Returns each peer's current count of suspicious messages, omitting counts of zero.
     pub fn suspicions(&self, now: MonoTime) -> impl Iterator<Item = (NodeId, u64)> {
-        let counts = self.counts.iter().map(move |count| (count.peer, count.at(now, &self.settings).suspicions));
+        let counts = self.counts.iter().map(move |count| (count.peer, count.decayed(now, &self.settings).suspicions));
         counts.filter(|(_, suspicions)| *suspicions > 0)
     }
 
@@ -169,29 +177,38 @@ impl ThreatMonitor {
     #[must_use]
     pub fn level_of(&self, peer: NodeId, now: MonoTime) -> Level {
         let count = self.counts.iter().find(|count| count.peer == peer);
-        count.map_or(Level::None, |count| Level::of(count.at(now, &self.settings).suspicions))
+        count.map_or(Level::None, |count| Level::of(count.decayed(now, &self.settings).suspicions))
     }
 
     /// Returns when the level falls below *high* if nothing else is recorded, or `None` if the monitor has no record of
     /// a level that high.
     #[must_use]
     pub fn calm_from(&self) -> Option<MonoTime> {
-        let (window, leak) = (self.settings.window, self.settings.leak());
-        let lasts = [self.convicted, self.stalled].into_iter().flatten().map(|since| since + window);
-        let high = self.counts.iter().filter(|count| count.suspicions >= HIGH_THRESHOLD);
-        lasts.chain(high.map(|count| count.since + TimeDelta((count.suspicions + 1 - HIGH_THRESHOLD) * leak))).max()
+        // A conviction or stalled terms keep the level high for one window.
+        let last_incident = self.convicted_at.max(self.stalled_at);
+        let mut calm_from = last_incident.map(|time| time + self.settings.window);
+
+        // A count must decay to just below the threshold.
+        for count in self.counts.iter().filter(|count| count.suspicions >= HIGH_THRESHOLD) {
+            let excess = count.suspicions + 1 - HIGH_THRESHOLD;
+            let decayed_at = count.since + TimeDelta(excess * self.settings.decay_interval_us());
+            calm_from = calm_from.max(Some(decayed_at));
+        }
+        calm_from
     }
 
     /// Returns the replica's overall threat level.
     #[must_use]
     pub fn level(&self, now: MonoTime) -> Level {
-        let lasts = |since: Option<MonoTime>| since.is_some_and(|since| now - since < self.settings.window);
-        if lasts(self.convicted) {
+        let is_recent = |time: MonoTime| now - time < self.settings.window;
+        if self.convicted_at.is_some_and(is_recent) {
             return Level::Critical;
         }
-        let worst = self.counts.iter().map(|count| Level::of(count.at(now, &self.settings).suspicions)).max();
-        let fruitless = if lasts(self.stalled) { Level::High } else { Level::None };
-        worst.unwrap_or_default().max(fruitless)
+        if self.stalled_at.is_some_and(is_recent) {
+            return Level::High;
+        }
+        let peer_levels = self.counts.iter().map(|count| Level::of(count.decayed(now, &self.settings).suspicions));
+        peer_levels.max().unwrap_or_default()
     }
 }
 
@@ -199,46 +216,52 @@ impl ThreatMonitor {
 mod tests {
     use super::*;
 
-    const WINDOW: Settings =
+    const SETTINGS: Settings =
         Settings { window: TimeDelta(1_000), dwell: TimeDelta(300), longest_dwell: TimeDelta(1_000) };
 
-    fn after(suspicions: u64) -> ThreatMonitor {
-        let mut monitor = ThreatMonitor::new(WINDOW);
-        (0..suspicions).for_each(|_| monitor.suspect(NodeId(2), MonoTime(0)));
+    fn monitor_with(suspicions: u64) -> ThreatMonitor {
+        let mut monitor = ThreatMonitor::new(SETTINGS);
+        for _ in 0..suspicions {
+            monitor.suspect(NodeId(2), MonoTime(0));
+        }
         monitor
     }
 
     /// Threat levels: low (1–2 signature failures), medium (3–5), high (6–10), critical (tampering or equivocation).
     #[test]
     fn threat_level_follows_suspicion_thresholds() {
-        let levels: Vec<Level> = (0..=12).map(|suspicions| after(suspicions).level(MonoTime(0))).collect();
+        let levels: Vec<Level> = (0..=12).map(|suspicions| monitor_with(suspicions).level(MonoTime(0))).collect();
         let mut expected = vec![Level::None, Level::Low, Level::Low, Level::Medium, Level::Medium, Level::Medium];
         expected.resize(13, Level::High);
         assert_eq!(levels, expected);
-        let mut monitor = after(1);
+        let mut monitor = monitor_with(1);
         monitor.convict(MonoTime(0));
         assert_eq!((monitor.level(MonoTime(999)), monitor.level(MonoTime(1_000))), (Level::Critical, Level::None));
     }
 
     #[test]
     fn suspicion_decays_within_window() {
-        let monitor = after(6);
-        let levels = [99, 100, 399, 400, 599, 600].map(|at| monitor.level(MonoTime(at)));
+        let monitor = monitor_with(6);
+        let levels = [99, 100, 399, 400, 599, 600].map(|time| monitor.level(MonoTime(time)));
         use Level::{High, Low, Medium, None};
         assert_eq!(levels, [High, Medium, Medium, Low, Low, None]);
-        assert_eq!(after(1_000_000).level(MonoTime(1_000)), None);
-        let mut slow = ThreatMonitor::new(WINDOW);
-        (0..1_000).for_each(|at| slow.suspect(NodeId(2), MonoTime(at * 100)));
+        assert_eq!(monitor_with(1_000_000).level(MonoTime(1_000)), None);
+        let mut slow = ThreatMonitor::new(SETTINGS);
+        for time in 0..1_000 {
+            slow.suspect(NodeId(2), MonoTime(time * 100));
+        }
         assert_eq!(slow.level(MonoTime(99_900)), Low, "rare suspicions decay as fast as they arrive");
     }
 
     #[test]
     fn suspicion_is_counted_per_peer() {
-        let mut monitor = after(2);
-        (0..2).for_each(|_| monitor.suspect(NodeId(3), MonoTime(0)));
+        let mut monitor = monitor_with(2);
+        for _ in 0..2 {
+            monitor.suspect(NodeId(3), MonoTime(0));
+        }
         assert_eq!(monitor.level(MonoTime(0)), Level::Low);
-        let of = [2, 3, 4].map(|peer| monitor.level_of(NodeId(peer), MonoTime(0)));
-        assert_eq!(of, [Level::Low, Level::Low, Level::None]);
+        let levels = [2, 3, 4].map(|peer| monitor.level_of(NodeId(peer), MonoTime(0)));
+        assert_eq!(levels, [Level::Low, Level::Low, Level::None]);
         assert_eq!(monitor.suspicions(MonoTime(0)).collect::<Vec<_>>(), [(NodeId(2), 2), (NodeId(3), 2)]);
         assert_eq!(monitor.suspicions(MonoTime(1_000)).next(), None, "expired suspicions are not listed");
     }
@@ -246,7 +269,7 @@ mod tests {
     /// docs/reference/hybrid.md, section 2: two consecutive terms without progress make the threat level *high*.
     #[test]
     fn two_consecutive_failed_terms_raise_high_threat() {
-        let mut monitor = ThreatMonitor::new(WINDOW);
+        let mut monitor = ThreatMonitor::new(SETTINGS);
         monitor.on_stalled_terms(1, MonoTime(0));
         assert_eq!(monitor.level(MonoTime(0)), Level::None);
         monitor.on_stalled_terms(2, MonoTime(0));
@@ -255,9 +278,11 @@ mod tests {
 
     #[test]
     fn calm_starts_when_level_drops_below_high() {
-        let mut monitor = ThreatMonitor::new(WINDOW);
+        let mut monitor = ThreatMonitor::new(SETTINGS);
         assert_eq!(monitor.calm_from(), None);
-        (0..8).for_each(|_| monitor.suspect(NodeId(2), MonoTime(50)));
+        for _ in 0..8 {
+            monitor.suspect(NodeId(2), MonoTime(50));
+        }
         let calm = monitor.calm_from().expect("the level was high");
         assert_eq!((monitor.level(MonoTime(calm.0 - 1)), monitor.level(calm)), (Level::High, Level::Medium));
         monitor.convict(MonoTime(70));
@@ -267,8 +292,8 @@ mod tests {
     /// docs/reference/hybrid.md, section 5: the dwell time doubles with each switch.
     #[test]
     fn dwell_time_doubles_up_to_cap() {
-        let of = |grows| [0, 1, 2, 60].map(|returns| WINDOW.dwell_after(returns, grows).0);
-        assert_eq!(of(true), [300, 600, 1_000, 1_000]);
-        assert_eq!(of(false), [300; 4], "without the rule, the dwell time does not grow");
+        let dwell_times = |grows| [0, 1, 2, 60].map(|returns| SETTINGS.dwell_after(returns, grows).0);
+        assert_eq!(dwell_times(true), [300, 600, 1_000, 1_000]);
+        assert_eq!(dwell_times(false), [300; 4], "without the rule, the dwell time does not grow");
     }
 }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::crypto::{Family, Identity, SignatureCheck};
+use quorumscope_base::crypto::{Identity, SignatureCheck};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::NodeId;
 use quorumscope_bft::{Bundle, bundle_claims};
@@ -25,27 +25,34 @@ impl<R: Rules> Hybrid<R> {
     }
 
     fn claims_in(&self, era: u64, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
-        let rounds = self.config.domain(era, 0, Family::Hybrid);
+        let rounds = self.config.rounds_domain(era);
         match message {
             Message::Rounds(message) => message.claims(&rounds, from, claims),
             Message::Opening(message) => self.opening_claims(era, from, message, claims),
             Message::Bft(message) => {
-                message.claims(&self.config.domain(era, 2, Family::Pbft), &self.quorum, from, claims);
-                bundles(message).iter().for_each(|bundle| self.calm_claims(era, bundle, claims));
+                message.claims(&self.config.pbft_domain(era), &self.quorum, from, claims);
+                for bundle in bundles(message) {
+                    self.calm_claims(era, bundle, claims);
+                }
             }
-            Message::Alarms(alarms) => claims.extend(alarms.iter().map(|(by, signature)| SignatureCheck {
-                by: Identity::Node(*by),
-                statement: message::alarm(&rounds),
-                signature: *signature,
-            })),
+            Message::Alarms(alarms) => {
+                for &(signer, signature) in alarms {
+                    claims.push(SignatureCheck {
+                        by: Identity::Node(signer),
+                        statement: message::alarm(&rounds),
+                        signature,
+                    });
+                }
+            }
             Message::Stop(stop) => stop.claims(&rounds, claims),
-            Message::Opened(decided) => {
-                self.opening_claims(era, from, &pbft::Message::Committed(decided.clone()), claims);
+            Message::Opened(decision) => {
+                self.opening_claims(era, from, &pbft::Message::Committed(decision.clone()), claims);
             }
-            Message::Calm(words) => leave::claims(words, &self.config.domain(era, 2, Family::Hybrid), claims),
-            Message::Root(said) => {
-                let statement = said.0.statement(&self.config.domain(era.saturating_add(1), 0, Family::Hybrid));
-                claims.push(SignatureCheck { by: Identity::Node(from), statement, signature: said.1 });
+            Message::Calm(statements) => leave::claims(statements, &self.config.calm_domain(era), claims),
+            Message::Root(vote) => {
+                let (state, signature) = **vote;
+                let statement = state.statement(&self.config.rounds_domain(era.saturating_add(1)));
+                claims.push(SignatureCheck { by: Identity::Node(from), statement, signature });
             }
             Message::Evidence(evidence) if self.accuser.is_obsolete(evidence) => {}
             Message::Evidence(evidence) => claims.extend(evidence.claims(rounds.cluster)),
@@ -56,8 +63,8 @@ impl<R: Rules> Hybrid<R> {
 
     /// Lists the signatures in a message of the opening, including those of the stop statements in its requests.
     fn opening_claims(&self, era: u64, from: NodeId, message: &pbft::Message, claims: &mut Vec<SignatureCheck>) {
-        message.claims(&self.config.domain(era, 1, Family::Pbft), &self.quorum, from, claims);
-        let rounds = self.config.domain(era, 0, Family::Hybrid);
+        message.claims(&self.config.opening_domain(era), &self.quorum, from, claims);
+        let rounds = self.config.rounds_domain(era);
         for stop in bundles(message).iter().filter_map(|bundle| switch::decode(bundle)).flatten() {
             stop.claims(&rounds, claims);
         }
@@ -65,8 +72,8 @@ impl<R: Rules> Hybrid<R> {
 
     /// Lists the signatures of the `Calm` statements in a request to end PBFT.
     fn calm_claims(&self, era: u64, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
-        if let Some(words) = leave::decode(bundle) {
-            leave::claims(&words, &self.config.domain(era, 2, Family::Hybrid), claims);
+        if let Some(statements) = leave::decode(bundle) {
+            leave::claims(&statements, &self.config.calm_domain(era), claims);
         }
     }
 

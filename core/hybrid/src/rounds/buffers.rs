@@ -38,8 +38,11 @@ impl<R: Rules> Rounds<R> {
             return false;
         }
         let pipeline_end = Sequence(self.committed.0.saturating_add(self.config.settings.pipeline.into()));
-        let held: u64 = self.chain.following(pipeline_end).map(|held| held.batch().bytes()).sum();
-        link.sequence() <= pipeline_end || held + link.batch().bytes() <= self.snapshots.window_bytes()
+        if link.sequence() <= pipeline_end {
+            return true;
+        }
+        let excess_bytes: u64 = self.chain.following(pipeline_end).map(|stored| stored.batch().bytes()).sum();
+        excess_bytes + link.batch().bytes() <= self.snapshots.window_bytes()
     }
 
     /// The payload bytes of the messages that wait for an earlier link.

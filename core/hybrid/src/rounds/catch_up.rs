@@ -8,26 +8,27 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::rules::Rules;
+use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{NodeId, Now, Sequence, TimeDelta};
 use quorumscope_bft::Bundle;
 use quorumscope_bft::internal::Retransmission;
 use quorumscope_bft::probe::Stream;
 
 use super::event::{Event, IgnoreReason};
-use super::link::{ChainLink, wire_bytes};
+use super::link::{ChainLink, are_consecutive, wire_bytes};
 use super::message::{Decided, Message, StatusReport};
 use super::{Effects, MAX_LINKS_PER_RESPONSE, Rounds};
 
 impl<R: Rules> Rounds<R> {
     /// Whether this replica is waiting for messages from its peers.
     pub(super) fn is_waiting(&self) -> bool {
-        let behind = self.committed < self.low() || self.snapshots.fetching().is_some();
-        let unfinished = self.chain.last() > self.committed || self.timers.pending_work(&self.kernel.pool).is_some();
+        let is_behind = self.committed < self.stable_sequence() || self.snapshots.fetching().is_some();
         if self.is_silent() {
-            return self.fetching.is_some() || behind;
+            return self.missing_history.is_some() || is_behind;
         }
-        !self.active || !self.rooted || behind || unfinished || self.wished > self.term
+        let is_changing_term = !self.is_active || !self.is_aligned || self.wished_term > self.term;
+        let has_work = self.chain.last() > self.committed || self.timers.pending_work(&self.kernel.pool).is_some();
+        is_behind || is_changing_term || has_work
     }
 
     /// Broadcasts a status report, and retransmits messages that peers may have missed.
@@ -37,23 +38,23 @@ impl<R: Rules> Rounds<R> {
         }
         let report = StatusReport {
             term: self.term,
-            active: self.active && self.rooted,
-            stable: self.low(),
+            active: self.is_active && self.is_aligned,
+            stable: self.stable_sequence(),
             committed: self.committed,
-            last: if self.rooted { self.chain.last() } else { self.committed },
+            last: if self.is_aligned { self.chain.last() } else { self.committed },
         };
         self.broadcast(&Message::StatusReport(report), None, out);
-        if self.wished > self.term && !self.is_silent() {
+        if self.wished_term > self.term && !self.is_silent() {
             self.broadcast_wishes(out);
         }
         self.cast_vote(now, out);
         self.fetch_links(out);
-        if self.leads() && self.rooted {
+        if self.leads() && self.is_aligned {
             self.heartbeat(None, out);
         }
         self.resend_checkpoint(out);
         self.relay_again(out);
-        self.fetch_root(out);
+        self.fetch_initial_state(out);
     }
 
     /// Forwards new requests to the leader.
@@ -71,52 +72,69 @@ impl<R: Rules> Rounds<R> {
 
     /// The leader, if this replica is one of its active followers.
     fn relay_target(&self) -> Option<NodeId> {
-        self.leader().filter(|leader| *leader != self.kernel.id && self.active && !self.is_silent())
+        self.active_leader().filter(|leader| *leader != self.kernel.id)
     }
 
-    fn pause(&self) -> TimeDelta {
+    /// The minimum time between two responses of one kind to the same peer.
+    fn response_interval(&self) -> TimeDelta {
         TimeDelta(self.config.settings.retransmit.0 / 2)
     }
 
+    /// Sends a peer the data that its report shows to be missing.
     pub(super) fn on_status_report(&mut self, now: Now, from: NodeId, report: &StatusReport, out: &mut Effects) {
-        let StatusReport { term, active, stable, committed, last } = *report;
-        if committed >= Sequence::MAX || last >= Sequence::MAX {
+        if report.committed >= Sequence::MAX || report.last >= Sequence::MAX {
             return self.ignore(from, IgnoreReason::Malformed, out);
         }
-        if committed > self.committed || term > self.term {
+        if report.committed > self.committed || report.term > self.term {
             self.timers.poll_soon(now);
         }
-        let (index, voters, pause) = (self.index_of(from), self.quorum.voters().len(), self.pause());
-        let is_due = index.is_some_and(|index| self.response_limiter.allow(index, voters, now, pause));
-        if !is_due || !self.kernel.budget.admit(now.mono, from) {
+
+        let voters = self.quorum.voters().len();
+        let interval = self.response_interval();
+        let Some(index) = self.index_of(from) else { return self.ignore(from, IgnoreReason::NotNeeded, out) };
+        if !self.status_limiter.allow(index, voters, now, interval) || !self.kernel.budget.admit(now.mono, from) {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
-        if term < self.term && !self.active {
+
+        // The wishes or the votes that lead to the current term.
+        if report.term < self.term && !self.is_active {
             self.broadcast_wishes(out);
         }
-        if let Some(lead) = self.lead.clone().filter(|lead| self.active && (lead.term, active) > (term, true)) {
-            out.send(from, Message::Lead(lead), self.kernel.persist.barrier());
-        } else if let Some(lead) = self.lead.clone().filter(|lead| self.active && lead.term == term && !active) {
-            out.send(from, Message::Lead(lead), self.kernel.persist.barrier());
+        if self.is_active
+            && let Some(proof) = &self.term_proof
+        {
+            let lacks_proof = report.term < proof.term || (report.term == proof.term && !report.active);
+            if lacks_proof {
+                out.send(from, Message::Lead(Arc::clone(proof)), self.kernel.persist.barrier());
+            }
         }
-        let gone = self.chain.hash_at(committed).is_none() && committed < self.low();
-        if let Some(proof) = self.stable.clone().filter(|_| gone || stable < self.low()) {
-            out.send(from, Message::Stable(Box::new((*proof).clone())), None);
+
+        // The stable checkpoint.
+        let needs_pruned_links =
+            self.chain.hash_at(report.committed).is_none() && report.committed < self.stable_sequence();
+        let lacks_checkpoint = needs_pruned_links || report.stable < self.stable_sequence();
+        if lacks_checkpoint && let Some(stable) = &self.stable {
+            out.send(from, Message::Stable(Box::new((**stable).clone())), None);
         }
-        let follows = self.leads() && self.rooted && term == self.term;
-        // A follower that has the links needs only their certificate, which the heartbeat carries.
-        if !(follows && active && last >= self.committed) {
-            self.send_decided(from, committed, out);
+
+        // The links. A follower that has them needs only their certificate, which the heartbeat carries.
+        let is_own_follower = self.leads() && self.is_aligned && report.term == self.term;
+        let is_heartbeat_enough = is_own_follower && report.active && report.last >= self.committed;
+        if !is_heartbeat_enough {
+            self.send_decided(from, report.committed, out);
         }
-        if follows {
-            self.heartbeat(Some((from, last)), out);
+        if is_own_follower {
+            self.heartbeat(Some((from, report.last)), out);
         }
     }
 
     /// Sends the committed links after `after`, as one message per commit certificate.
     fn send_decided(&mut self, to: NodeId, mut after: Sequence, out: &mut Effects) {
-        let limit = u64::from(self.config.settings.max_batch_bytes);
-        let (mut count, mut bytes) = (0, 0);
+        let max_bytes = u64::from(self.config.settings.max_batch_bytes);
+        // A replica that is behind must be able to execute links faster than the cluster commits more.
+        let max_links = MAX_LINKS_PER_RESPONSE.max(self.window() as usize);
+        let mut count = 0;
+        let mut bytes = 0;
         // If the first link was lost, the peer is behind and needs the latest ones too.
         let position = after.next().0;
         let mut commits = Retransmission::new(Stream::Commits, self.committed.0);
@@ -124,8 +142,7 @@ impl<R: Rules> Rounds<R> {
             if committed.mark.sequence <= after || self.chain.hash_at(after).is_none() {
                 continue;
             }
-            // A replica that is behind must be able to execute links faster than the cluster commits more.
-            if count > MAX_LINKS_PER_RESPONSE.max(self.window() as usize) || bytes > limit {
+            if count > max_links || bytes > max_bytes {
                 break;
             }
             let through = committed.mark.sequence;
@@ -146,29 +163,28 @@ impl<R: Rules> Rounds<R> {
         if committed.mark.sequence <= self.committed || committed.mark.sequence > self.watermarks().high {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
-        let own_term = self.on(quorumscope_base::rules::Rule::HybridCommitOwnTerm);
-        let linked = links
-            .windows(2)
-            .all(|pair| pair[1].previous() == pair[0].hash() && pair[1].sequence() == pair[0].sequence().next());
-        let rest: Vec<Arc<ChainLink>> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
-        let continues = rest.first().is_some_and(|first| {
-            first.sequence() == self.committed.next() && self.chain.hash_at(self.committed) == Some(first.previous())
-        });
-        let proven = links.last().is_some_and(|last| last.hash() == committed.mark.hash)
-            && committed.is_enough(&self.quorum, own_term);
-        if !linked || !continues || !proven {
+
+        let new_links: Vec<_> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
+        let starts_at_commit = new_links.first().is_some_and(|first| first.sequence() == self.committed.next());
+        let extends_history = are_consecutive(&links) && starts_at_commit && self.extends_committed(&new_links);
+        let ends_at_mark = links.last().is_some_and(|last| last.hash() == committed.mark.hash);
+        let is_proven = ends_at_mark && committed.has_quorum(&self.quorum, self.on(Rule::HybridCommitOwnTerm));
+        if !extends_history || !is_proven {
             return self.ignore(from, IgnoreReason::Malformed, out);
         }
-        self.replace_uncommitted(&rest);
+
+        self.replace_uncommitted(&new_links);
         out.note(|| Event::CaughtUp { sequence: committed.mark.sequence, from }.into());
         self.commit(&committed, out);
-        self.root(now, out);
+        self.align_history(now, out);
     }
 
+    /// Responds with the links after `after` that lead to `hash`, if this replica has all of them.
     pub(super) fn on_fetch_links(&mut self, now: Now, from: NodeId, hash: Hash256, after: Sequence, out: &mut Effects) {
-        let (index, voters, pause) = (self.index_of(from), self.quorum.voters().len(), self.pause());
-        let is_due = index.is_some_and(|index| self.bodies.allow(index, voters, now, pause));
-        if !is_due || !self.kernel.budget.admit(now.mono, from) {
+        let voters = self.quorum.voters().len();
+        let interval = self.response_interval();
+        let Some(index) = self.index_of(from) else { return self.ignore(from, IgnoreReason::NotNeeded, out) };
+        if !self.link_limiter.allow(index, voters, now, interval) || !self.kernel.budget.admit(now.mono, from) {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if let Some(path) = self.chain.path(hash, after) {

@@ -67,9 +67,8 @@ impl Chain {
     /// Removes the links after `after`. Retains and returns the removed links up to `acknowledged`.
     pub(super) fn truncate(&mut self, after: Sequence, acknowledged: Option<Sequence>) -> Vec<Arc<ChainLink>> {
         let from = self.position(after.next()).unwrap_or(0).min(self.links.len());
-        let removed: Vec<Arc<ChainLink>> = self.links.drain(from..).collect();
-        let worth = |link: &&Arc<ChainLink>| acknowledged.is_some_and(|through| link.sequence() <= through);
-        let retained: Vec<Arc<ChainLink>> = removed.into_iter().filter(|link| worth(&link)).collect();
+        let mut retained: Vec<Arc<ChainLink>> = self.links.drain(from..).collect();
+        retained.retain(|link| acknowledged.is_some_and(|through| link.sequence() <= through));
         self.retained.extend(retained.iter().cloned());
         retained
     }
@@ -96,7 +95,8 @@ impl Chain {
         } else {
             self.links.clear();
         }
-        (self.base, self.base_hash) = (through, hash);
+        self.base = through;
+        self.base_hash = hash;
         self.settle(through);
     }
 
@@ -108,7 +108,7 @@ impl Chain {
 
     /// The number of links, including truncated ones that are retained.
     #[cfg(test)]
-    pub(super) fn held(&self) -> usize {
+    pub(super) fn stored_links(&self) -> usize {
         self.links.len() + self.retained.len()
     }
 
@@ -147,8 +147,10 @@ mod tests {
 
     use super::*;
 
-    fn row(origin: u64, after: &Chain, count: u64) -> Vec<Arc<ChainLink>> {
-        let (mut previous, mut links) = (after.tip(), Vec::new());
+    /// `count` links from the term `origin` that continue the chain `after`.
+    fn links_after(origin: u64, after: &Chain, count: u64) -> Vec<Arc<ChainLink>> {
+        let mut previous = after.tip();
+        let mut links = Vec::new();
         for sequence in (after.last().0 + 1..).take(count as usize) {
             let batch = Batch::new(Some(WallTime(sequence)), Vec::new());
             let link = Arc::new(ChainLink::new(Term(origin), Sequence(sequence), previous, batch));
@@ -161,23 +163,27 @@ mod tests {
     #[test]
     fn truncated_acked_links_are_kept_until_settled() {
         let mut chain = Chain::after(Sequence(0), Hash256::ZERO);
-        let first = row(1, &chain, 4);
-        assert!(first.iter().all(|link| chain.push(Arc::clone(link))));
+        let first = links_after(1, &chain, 4);
+        for link in &first {
+            assert!(chain.push(Arc::clone(link)));
+        }
         assert_eq!(chain.truncate(Sequence(1), Some(Sequence(3))).len(), 2, "the fourth was never acknowledged");
-        let second = row(2, &chain, 2);
-        assert!(second.iter().all(|link| chain.push(Arc::clone(link))));
+        let second = links_after(2, &chain, 2);
+        for link in &second {
+            assert!(chain.push(Arc::clone(link)));
+        }
         let path = chain.path(first[2].hash(), Sequence(0)).expect("all three are held");
         assert_eq!(path, first[..3]);
         assert_eq!(chain.path(first[2].hash(), Sequence(3)), None, "the sequence number is out of range");
         assert_eq!(chain.path(first[3].hash(), Sequence(0)), None);
         chain.settle(Sequence(2));
-        assert_eq!((chain.held(), chain.path(first[2].hash(), Sequence(0))), (4, None));
+        assert_eq!((chain.stored_links(), chain.path(first[2].hash(), Sequence(0))), (4, None));
     }
 
     #[test]
     fn push_rejects_link_not_extending_chain() {
         let mut chain = Chain::after(Sequence(4), Hash256([4; 32]));
-        let links = row(1, &chain, 2);
+        let links = links_after(1, &chain, 2);
         assert!(!chain.push(Arc::clone(&links[1])));
         let elsewhere = ChainLink::new(Term(1), Sequence(5), Hash256::ZERO, Batch::null());
         assert!(!chain.push(Arc::new(elsewhere)));

@@ -36,12 +36,12 @@ impl<R: Rules> Rounds<R> {
     /// The epoch's final state, once the snapshot is taken.
     #[must_use]
     pub fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {
-        let made = self.snapshots.end.as_ref()?;
-        Some((made.checkpoint, Arc::clone(&made.snapshot)))
+        let state = self.snapshots.end.as_ref()?;
+        Some((state.checkpoint, Arc::clone(&state.snapshot)))
     }
 
     /// Whether the epoch has ended and no further links are executed.
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn has_epoch_ended(&self) -> bool {
         self.ended.is_some() && self.on(Rule::EpochEndsAtChange)
     }
 
@@ -52,20 +52,21 @@ impl<R: Rules> Rounds<R> {
 
     /// Records the end of the epoch if this executed link contains a valid membership change. Also called during
     /// recovery.
-    pub(super) fn check_for_change(&mut self, link: &ChainLink, void: impl FnMut(InvalidChange)) {
-        let looks = self.config.epoch.is_some() && era_of(self.kernel.domain.instance) < MAX_ERA;
-        if self.ended.is_none() && looks {
-            let next = self.kernel.successors(link.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void);
-            self.ended = next.map(|members| (link.sequence(), members));
+    pub(super) fn check_for_change(&mut self, link: &ChainLink, on_invalid: impl FnMut(InvalidChange)) {
+        let supports_changes = self.config.epoch.is_some() && era_of(self.kernel.domain.instance) < MAX_ERA;
+        if self.ended.is_none() && supports_changes {
+            let next_members =
+                self.kernel.successors(link.batch(), !self.on(Rule::EpochChangeByOperatorOnly), on_invalid);
+            self.ended = next_members.map(|members| (link.sequence(), members));
         }
     }
 
     /// Like `check_for_change`, but also emits events for the result.
     pub(super) fn execute_change(&mut self, link: &ChainLink, out: &mut Effects) {
-        let was_over = self.ended.is_some();
+        let had_ended = self.ended.is_some();
         self.check_for_change(link, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
-        if let Some((sequence, members)) = self.ended.as_ref().filter(|_| !was_over) {
-            let (epoch, sequence) = (self.kernel.domain.configuration, *sequence);
+        if !had_ended && let Some((sequence, members)) = self.ended() {
+            let epoch = self.kernel.domain.configuration;
             out.note(|| epoch::Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
         }
     }
@@ -83,12 +84,12 @@ impl<R: Rules> Rounds<R> {
     /// The epoch's initial checkpoint, if this is the epoch's first instance.
     #[must_use]
     pub fn epoch_root(&self) -> Option<&Stable> {
-        self.root.as_deref()
+        self.initial_checkpoint.as_deref()
     }
 
     /// Whether the replica lacks its epoch's initial state.
-    pub(super) fn lacks_root(&self) -> bool {
-        self.root.as_ref().is_some_and(|root| self.committed < root.proof.checkpoint.sequence)
+    pub(super) fn lacks_initial_state(&self) -> bool {
+        self.initial_checkpoint.as_ref().is_some_and(|root| self.committed < root.proof.checkpoint.sequence)
     }
 
     /// Whether `node` may have this epoch's initial state, even if it is no longer a voter.
@@ -98,13 +99,17 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Fetches the epoch's initial state from a signer of the epoch proof, if this replica does not have it.
-    pub(super) fn fetch_root(&mut self, out: &mut Effects) {
-        let Some(root) = self.root.clone().filter(|_| self.lacks_root()) else { return };
-        let known = self.stable.as_ref() == Some(&root);
-        let of_root = self.config.root().filter(|_| known);
-        let source = of_root.and_then(|root| self.snapshots.root_source(root, self.kernel.id));
-        if let Some(source) = source {
-            self.begin_transfer(source, &root, out);
+    pub(super) fn fetch_initial_state(&mut self, out: &mut Effects) {
+        if !self.lacks_initial_state() {
+            return;
+        }
+        let Some(checkpoint) = self.initial_checkpoint.clone() else { return };
+        // A later stable checkpoint is fetched from the voters instead.
+        if self.stable.as_ref() == Some(&checkpoint)
+            && let Some(root) = self.config.root()
+            && let Some(source) = self.snapshots.root_source(root, self.kernel.id)
+        {
+            self.begin_transfer(source, &checkpoint, out);
         }
     }
 
@@ -118,7 +123,7 @@ impl<R: Rules> Rounds<R> {
     /// After a restart, looks for the epoch's end among the committed links after the stable checkpoint.
     pub(super) fn recover_end(&mut self) {
         let committed = self.committed;
-        let links: Vec<Arc<ChainLink>> = self.chain.following(self.low()).cloned().collect();
+        let links: Vec<Arc<ChainLink>> = self.chain.following(self.stable_sequence()).cloned().collect();
         for link in links.iter().take_while(|link| link.sequence() <= committed) {
             self.check_for_change(link, |_| ());
         }

@@ -18,6 +18,20 @@ use super::event::IgnoreReason;
 use super::message::{ChainCheckpoint, Message, Stable};
 use super::{Effects, Rounds};
 
+/// A replica's signature on a checkpoint and its chain hash.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CheckpointVote {
+    pub(super) voter: NodeId,
+    pub(super) state: ChainCheckpoint,
+    pub(super) signature: Signature,
+}
+
+impl CheckpointVote {
+    fn sequence(&self) -> Sequence {
+        self.state.checkpoint.sequence
+    }
+}
+
 impl<R: Rules> Rounds<R> {
     /// Returns the latest stable checkpoint, with its certificate.
     #[must_use]
@@ -34,22 +48,24 @@ impl<R: Rules> Rounds<R> {
         self.snapshots.disputed(&self.quorum, self.awaits_checkpoint())
     }
 
+    /// Signs and broadcasts the checkpoint of a finished snapshot.
     pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
         let stable = self.stable.as_ref().map(|stable| stable.proof.checkpoint);
         let end = self.ended.as_ref().map(|(end, next)| (*end, next));
-        let Some(made) = self.snapshots.on_taken(&mut self.kernel, stable, end, taken, out) else { return };
-        let sealed = seal(&made);
-        let sequence = made.checkpoint.sequence;
+        let Some(snapshot) = self.snapshots.on_taken(&mut self.kernel, stable, end, taken, out) else { return };
+        let state = with_chain_hash(&snapshot);
+        let sequence = snapshot.checkpoint.sequence;
         if self.is_end(sequence) {
             // The final state is not a checkpoint: a node that installed it would not know that the epoch has ended.
-            self.snapshots.end = Some(made);
+            self.snapshots.end = Some(snapshot);
             return;
         }
+
         let Some(signer) = &self.kernel.signer else { return };
-        let signature = signer.sign(&sealed.statement(&self.kernel.domain));
-        self.snapshots.pending.push(made);
-        self.broadcast(&Message::Checkpoint(Box::new((sealed, signature))), None, out);
-        self.count_checkpoint(now, self.kernel.id, sealed, signature, out);
+        let signature = signer.sign(&state.statement(&self.kernel.domain));
+        self.snapshots.pending.push(snapshot);
+        self.broadcast(&Message::Checkpoint(Box::new((state, signature))), None, out);
+        self.count_checkpoint(now, CheckpointVote { voter: self.kernel.id, state, signature }, out);
         self.count_early_checkpoints(now, sequence, out);
     }
 
@@ -64,81 +80,69 @@ impl<R: Rules> Rounds<R> {
     }
 
     fn count_early_checkpoints(&mut self, now: Now, through: Sequence, out: &mut Effects) {
-        while let Some(at) =
-            self.early_checkpoints.iter().position(|(_, sealed, _)| sealed.checkpoint.sequence <= through)
-        {
-            let (by, sealed, signature) = self.early_checkpoints.remove(at);
-            self.count_checkpoint(now, by, sealed, signature, out);
+        while let Some(index) = self.early_checkpoints.iter().position(|vote| vote.sequence() <= through) {
+            let vote = self.early_checkpoints.remove(index);
+            self.count_checkpoint(now, vote, out);
         }
     }
 
     /// Retransmits this replica's vote for its latest pending checkpoint.
     pub(super) fn resend_checkpoint(&self, out: &mut Effects) {
-        if let Some(made) = self.snapshots.pending.last()
-            && let Some((_, signature)) = self.snapshots.votes.vote_of(self.kernel.id, made.checkpoint.sequence)
+        if let Some(snapshot) = self.snapshots.pending.last()
+            && let Some((_, signature)) = self.snapshots.votes.vote_of(self.kernel.id, snapshot.checkpoint.sequence)
         {
-            self.broadcast(&Message::Checkpoint(Box::new((seal(made), signature))), None, out);
+            self.broadcast(&Message::Checkpoint(Box::new((with_chain_hash(snapshot), signature))), None, out);
         }
     }
 
-    pub(super) fn on_checkpoint(
-        &mut self,
-        now: Now,
-        from: NodeId,
-        sealed: ChainCheckpoint,
-        signature: Signature,
-        out: &mut Effects,
-    ) {
-        let sequence = sealed.checkpoint.sequence;
+    /// Counts a peer's vote, or buffers it until this replica has the snapshot.
+    pub(super) fn on_checkpoint(&mut self, now: Now, vote: CheckpointVote, out: &mut Effects) {
+        let sequence = vote.sequence();
         // Only a replica that has executed a link knows whether a checkpoint is due by bytes.
-        if sequence <= self.low() || (sequence <= self.committed && !self.snapshots.is_checkpoint(sequence)) {
-            return self.ignore(from, IgnoreReason::NotNeeded, out);
+        let may_be_due = sequence > self.committed || self.snapshots.is_checkpoint(sequence);
+        if sequence <= self.stable_sequence() || !may_be_due {
+            return self.ignore(vote.voter, IgnoreReason::NotNeeded, out);
         }
         if sequence > self.committed {
             self.timers.poll_soon(now);
         }
         if self.snapshots.get(sequence).is_some() {
-            return self.count_checkpoint(now, from, sealed, signature, out);
+            return self.count_checkpoint(now, vote, out);
         }
-        if let Some(at) = self.early_checkpoints.iter().position(|(by, ..)| *by == from) {
+
+        if let Some(index) = self.early_checkpoints.iter().position(|early| early.voter == vote.voter) {
             // The peer retransmits only its latest vote, but a slower peer may complete a quorum with the previous one.
-            let (_, previous, signature) = self.early_checkpoints.remove(at);
-            let awaits_machine = previous.checkpoint.index <= self.kernel.persist.durable();
-            if awaits_machine && previous.checkpoint.sequence < sequence {
-                self.count_checkpoint(now, from, previous, signature, out);
+            let previous = self.early_checkpoints.remove(index);
+            let awaits_machine = previous.state.checkpoint.index <= self.kernel.persist.durable();
+            if awaits_machine && previous.sequence() < sequence {
+                self.count_checkpoint(now, previous, out);
             }
         }
-        self.early_checkpoints.push((from, sealed, signature));
+        self.early_checkpoints.push(vote);
     }
 
     /// Counts a vote for a checkpoint in the committed history, even if this replica has another state there.
-    fn count_checkpoint(
-        &mut self,
-        now: Now,
-        by: NodeId,
-        sealed: ChainCheckpoint,
-        signature: Signature,
-        out: &mut Effects,
-    ) {
-        let sequence = sealed.checkpoint.sequence;
-        let is_unstable = self.low() < sequence && sequence <= self.committed;
-        if !is_unstable || self.chain.hash_at(sequence) != Some(sealed.chain) {
-            return self.ignore(by, IgnoreReason::NotNeeded, out);
+    fn count_checkpoint(&mut self, now: Now, vote: CheckpointVote, out: &mut Effects) {
+        let CheckpointVote { voter, state, signature } = vote;
+        let sequence = vote.sequence();
+        let is_unstable = self.stable_sequence() < sequence && sequence <= self.committed;
+        if !is_unstable || self.chain.hash_at(sequence) != Some(state.chain) {
+            return self.ignore(voter, IgnoreReason::NotNeeded, out);
         }
-        if let Some(proof) = self.snapshots.votes.add(by, sealed.checkpoint, signature, &self.quorum) {
-            self.adopt_stable(now, &Arc::new(Stable { proof, chain: sealed.chain }), out);
+        if let Some(proof) = self.snapshots.votes.add(voter, state.checkpoint, signature, &self.quorum) {
+            self.adopt_stable(now, &Arc::new(Stable { proof, chain: state.chain }), out);
         }
     }
 
     fn adopt_stable(&mut self, now: Now, stable: &Arc<Stable>, out: &mut Effects) {
         let sequence = stable.proof.checkpoint.sequence;
-        if sequence <= self.low() {
+        if sequence <= self.stable_sequence() {
             return;
         }
         self.stable = Some(Arc::clone(stable));
         self.kernel.persist.hard().stable = Some(Arc::clone(stable));
         self.snapshots.on_stable(&mut self.kernel, &stable.proof, out);
-        self.early_checkpoints.retain(|(_, sealed, _)| sealed.checkpoint.sequence > sequence);
+        self.early_checkpoints.retain(|vote| vote.sequence() > sequence);
         self.prune_links();
         if self.committed < sequence {
             self.timers.poll_soon(now);
@@ -148,8 +152,8 @@ impl<R: Rules> Rounds<R> {
     /// Discards old links, but keeps one checkpoint interval before the stable checkpoint for slightly lagging
     /// replicas.
     fn prune_links(&mut self) {
-        let batch_bytes = |at| self.chain.get(at).map_or(0, |link| link.batch().bytes());
-        let through = self.snapshots.retained_after(self.committed.min(self.low()), &batch_bytes);
+        let batch_bytes = |sequence| self.chain.get(sequence).map_or(0, |link| link.batch().bytes());
+        let through = self.snapshots.retained_after(self.committed.min(self.stable_sequence()), &batch_bytes);
         if let Some(hash) = self.chain.hash_at(through) {
             self.chain.drop_through(through, hash);
         }
@@ -162,7 +166,7 @@ impl<R: Rules> Rounds<R> {
         }
         self.adopt_stable(now, &Arc::new(stable.clone()), out);
         let sequence = stable.proof.checkpoint.sequence;
-        if sequence > self.committed && sequence >= self.low() {
+        if sequence > self.committed && sequence >= self.stable_sequence() {
             self.begin_transfer(from, stable, out);
         }
     }
@@ -189,7 +193,7 @@ impl<R: Rules> Rounds<R> {
         let Some((sequence, chain)) = installed else { return };
         self.reset_chain(sequence, chain);
         self.committed = sequence;
-        self.root(now, out);
+        self.align_history(now, out);
     }
 
     pub(super) fn on_fetch_chunk(&mut self, now: Now, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
@@ -215,6 +219,6 @@ impl<R: Rules> Rounds<R> {
     }
 }
 
-fn seal(state: &Checkpointed) -> ChainCheckpoint {
+fn with_chain_hash(state: &Checkpointed) -> ChainCheckpoint {
     ChainCheckpoint { checkpoint: state.checkpoint, chain: state.chain }
 }

@@ -16,18 +16,25 @@ use super::{Effects, Rounds};
 impl<R: Rules> Rounds<R> {
     /// On a stopped replica, executes the available history up to `end` and requests the rest.
     pub fn conclude(&mut self, now: Now, end: Option<Mark>, out: &mut Effects) {
-        let Some(end) = end.filter(|end| end.sequence > self.committed && self.stopped) else { return };
+        let Some(end) = end else { return };
+        if end.sequence <= self.committed || !self.stopped {
+            return;
+        }
+
+        // The history may end in links that this replica has truncated but retained.
         if !self.chain.contains(&end)
-            && let Some(path) = self.chain.path(end.hash, self.committed).filter(|path| self.continues(path))
+            && let Some(path) = self.chain.path(end.hash, self.committed)
+            && self.extends_committed(&path)
         {
             self.replace_uncommitted(&path);
         }
+
         if self.chain.contains(&end) {
-            self.fetching = None;
+            self.missing_history = None;
             self.truncate(end.sequence.0);
             self.execute_through(end.sequence, out);
-        } else if self.fetching != Some(end.hash) {
-            self.fetching = Some(end.hash);
+        } else if self.missing_history != Some(end.hash) {
+            self.missing_history = Some(end.hash);
             self.fetch_links(out);
         } else {
             return;
@@ -38,14 +45,15 @@ impl<R: Rules> Rounds<R> {
     /// Whether the replica has its stable checkpoint's state and has executed the history up to `end`.
     #[must_use]
     pub fn has_concluded(&self, end: Option<Mark>) -> bool {
-        self.committed >= self.low() && end.is_none_or(|end| self.committed >= end.sequence)
+        self.committed >= self.stable_sequence() && end.is_none_or(|end| self.committed >= end.sequence)
     }
 
     /// Whether all executed entries are durable and applied, and nothing is in flight.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        let applied = self.kernel.applied == self.kernel.log.last_index() && self.kernel.persist.barrier().is_none();
-        applied && self.snapshots.is_idle() && !self.snapshots.is_staging()
+        let is_applied = self.kernel.applied == self.kernel.log.last_index();
+        let is_durable = self.kernel.persist.barrier().is_none();
+        is_applied && is_durable && self.snapshots.is_idle() && !self.snapshots.is_staging()
     }
 
     /// Returns the snapshot of the latest stable checkpoint. It may not be stored.
@@ -60,7 +68,8 @@ impl<R: Rules> Rounds<R> {
         let waiting = self.kernel.pool.waiting().cloned().collect();
         self.kernel.pool.clear();
         self.snapshots.cancel_transfer_through(Sequence::MAX);
-        (self.retired, self.kernel.apply_requested) = (true, LogIndex::MAX);
+        self.retired = true;
+        self.kernel.apply_requested = LogIndex::MAX;
         waiting
     }
 }

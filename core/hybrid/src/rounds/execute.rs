@@ -20,13 +20,15 @@ impl<R: Rules> Rounds<R> {
         while self.committed < through
             && let Some(link) = self.chain.get(self.committed.next()).cloned()
         {
-            if self.is_over() {
+            if self.has_epoch_ended() {
                 // This link comes after the end of the epoch, so it produces no entries.
-                self.kernel.persist.number();
+                self.kernel.persist.changed();
                 self.committed = link.sequence();
                 continue;
             }
-            let (sequence, before) = (link.sequence(), self.kernel.log.last_index());
+
+            let sequence = link.sequence();
+            let previous_index = self.kernel.log.last_index();
             let count = self.kernel.append(link.batch(), link.origin(), self.kernel.log_time);
             if !out.check(count == link.entries(), "an executed batch appends the expected number of entries") {
                 return;
@@ -34,8 +36,9 @@ impl<R: Rules> Rounds<R> {
             self.committed = sequence;
             self.execute_change(&link, out);
             let last = self.kernel.log.last_index();
-            self.snapshots.count_batch(sequence, link.batch().bytes(), self.low());
-            self.snapshots.executed(&mut self.kernel, Execution { sequence, last, hash: link.hash() }, Some(before));
+            self.snapshots.count_batch(sequence, link.batch().bytes(), self.stable_sequence());
+            let execution = Execution { sequence, last, hash: link.hash() };
+            self.snapshots.executed(&mut self.kernel, execution, Some(previous_index));
             out.note(|| Event::Executed { sequence, entries: count, last }.into());
         }
         self.chain.settle(self.committed);

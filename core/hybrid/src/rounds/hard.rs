@@ -63,8 +63,12 @@ impl Hard for HardState {
     fn merge(&mut self, later: Self) {
         let Self { term, rooted, stopped, accepted, committed, committed_hash, .. } = later;
         let Self { statement, wishes, lead, prepared, commit, stable, cut, links, kept, .. } = later;
-        (self.term, self.rooted, self.stopped) = (term, rooted, stopped);
-        (self.accepted, self.committed, self.committed_hash) = (accepted, committed, committed_hash);
+        self.term = term;
+        self.rooted = rooted;
+        self.stopped = stopped;
+        self.accepted = accepted;
+        self.committed = committed;
+        self.committed_hash = committed_hash;
         self.statement = statement.or(self.statement.take());
         if !wishes.is_empty() {
             self.wishes = wishes;
@@ -73,13 +77,14 @@ impl Hard for HardState {
         self.prepared = prepared.or(self.prepared.take());
         self.commit = commit.or(self.commit.take());
         self.stable = stable.or(self.stable.take());
+
         if let Some(cut) = cut {
             self.links.retain(|link| link.sequence() <= cut);
         }
         self.links.extend(links);
         self.kept.extend(kept);
-        let old = self.low().min(committed);
-        self.links.retain(|link| link.sequence() > old);
+        let pruned_through = self.low().min(committed);
+        self.links.retain(|link| link.sequence() > pruned_through);
         self.kept.retain(|link| link.sequence() > committed);
     }
 
@@ -101,13 +106,16 @@ mod tests {
     }
 
     #[test]
-    fn absorb_truncates_before_appending() {
+    fn merge_truncates_before_appending() {
         let mut hard = HardState { links: vec![link(1, 1), link(1, 2), link(1, 3)], ..HardState::default() };
         let kept = vec![link(1, 3)];
-        let (cut, links) = (Some(Sequence(2)), vec![link(2, 3)]);
+        let cut = Some(Sequence(2));
+        let links = vec![link(2, 3)];
         hard.merge(HardState { term: Term(2), cut, links, kept, ..HardState::default() });
-        let held: Vec<_> = hard.links.iter().map(|link| (link.origin().0, link.sequence().0)).collect();
-        assert_eq!((held, hard.kept.len(), hard.term), (vec![(1, 1), (1, 2), (2, 3)], 1, Term(2)));
+        let positions: Vec<_> = hard.links.iter().map(|link| (link.origin().0, link.sequence().0)).collect();
+        assert_eq!(positions, [(1, 1), (1, 2), (2, 3)]);
+        assert_eq!(hard.kept.len(), 1);
+        assert_eq!(hard.term, Term(2));
         hard.merge(HardState { committed: Sequence(3), ..HardState::default() });
         assert_eq!((hard.links.len(), hard.kept.len()), (3, 0), "the sequence number is decided");
     }

@@ -50,6 +50,12 @@ pub(super) fn wire_bytes(links: &[Arc<ChainLink>]) -> u64 {
     links.iter().map(|link| link.batch().wire_bytes()).sum()
 }
 
+/// Whether each link directly follows the previous one, by both hash and sequence number.
+pub(super) fn are_consecutive(links: &[Arc<ChainLink>]) -> bool {
+    let mut pairs = links.iter().zip(links.iter().skip(1));
+    pairs.all(|(parent, child)| child.previous() == parent.hash() && child.sequence() == parent.sequence().next())
+}
+
 impl ChainLink {
     /// Creates the link that appends `batch` to the history with hash `previous`.
     #[must_use]
@@ -134,10 +140,15 @@ mod tests {
             Mark { sequence: Sequence(1), ..mark },
             Mark { hash: other, ..mark },
         ];
-        let named = || [None].into_iter().chain(marks.map(Some));
-        let all: Vec<_> = marks.iter().flat_map(|mark| named().map(|named| mark.acknowledge(&domain, named))).collect();
-        for (at, one) in all.iter().enumerate() {
-            assert!(all.iter().skip(at + 1).all(|other| other != one));
+        let mut statements = Vec::new();
+        for mark in marks {
+            statements.push(mark.acknowledge(&domain, None));
+            for named in marks {
+                statements.push(mark.acknowledge(&domain, Some(named)));
+            }
+        }
+        for (index, statement) in statements.iter().enumerate() {
+            assert!(!statements[index + 1..].contains(statement));
         }
     }
 }

@@ -33,9 +33,9 @@ pub struct Ack {
 }
 
 impl Ack {
-    fn claim(&self, domain: &Domain, by: NodeId) -> SignatureCheck {
+    fn claim(&self, domain: &Domain, signer: NodeId) -> SignatureCheck {
         let statement = self.mark.acknowledge(domain, self.named);
-        SignatureCheck { by: Identity::Node(by), statement, signature: self.signature }
+        SignatureCheck { by: Identity::Node(signer), statement, signature: self.signature }
     }
 }
 
@@ -60,14 +60,14 @@ pub struct Committed {
 /// Whether the acknowledgements come from a quorum, sorted by voter and without duplicates.
 fn is_quorum(acks: &[(NodeId, Ack)], quorum: &ByzantineQuorum) -> bool {
     acks.len() <= quorum.voters().len()
-        && acks.is_sorted_by(|a, b| a.0 < b.0)
+        && acks.is_sorted_by(|(a, _), (b, _)| a < b)
         && quorum.is_quorum(acks.iter().map(|(voter, _)| *voter))
 }
 
 impl Prepared {
     /// Whether a quorum acknowledges the mark. Does not verify signatures.
     #[must_use]
-    pub fn is_enough(&self, quorum: &ByzantineQuorum) -> bool {
+    pub fn has_quorum(&self, quorum: &ByzantineQuorum) -> bool {
         self.mark.is_possible()
             && is_quorum(&self.acks, quorum)
             && self.acks.iter().all(|(_, ack)| ack.mark == self.mark)
@@ -84,9 +84,12 @@ impl Committed {
     /// only acknowledgements from the mark's term count: a node that confirms the certificate in a later term may have
     /// voted without it in between.
     #[must_use]
-    pub fn is_enough(&self, quorum: &ByzantineQuorum, own_term: bool) -> bool {
-        let names = |ack: &Ack| ack.named == Some(self.mark) && (ack.mark.term == self.mark.term || !own_term);
-        self.mark.is_possible() && is_quorum(&self.acks, quorum) && self.acks.iter().all(|(_, ack)| names(ack))
+    pub fn has_quorum(&self, quorum: &ByzantineQuorum, own_term: bool) -> bool {
+        let confirms = |ack: &Ack| {
+            let is_term_allowed = !own_term || ack.mark.term == self.mark.term;
+            ack.named == Some(self.mark) && is_term_allowed
+        };
+        self.mark.is_possible() && is_quorum(&self.acks, quorum) && self.acks.iter().all(|(_, ack)| confirms(ack))
     }
 
     /// Lists the signatures to verify.
@@ -148,16 +151,17 @@ impl Vote {
     /// Whether an honest replica could have sent this vote. Does not verify signatures.
     #[must_use]
     pub fn is_well_formed(&self, quorum: &ByzantineQuorum) -> bool {
-        let fits = |prepared: &Arc<Prepared>| prepared.mark.term < self.term && prepared.is_enough(quorum);
-        self.term > Term(0)
-            && self.term <= Term::MAX
-            && quorum.is_voter(self.by)
-            && self.prepared.as_ref().is_none_or(fits)
+        if let Some(prepared) = &self.prepared
+            && (prepared.mark.term >= self.term || !prepared.has_quorum(quorum))
+        {
+            return false;
+        }
+        self.term > Term(0) && self.term <= Term::MAX && quorum.is_voter(self.by)
     }
 
     fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
-        let (by, statement) = (Identity::Node(self.by), self.statement(domain));
-        claims.push(SignatureCheck { by, statement, signature: self.signature });
+        let statement = self.statement(domain);
+        claims.push(SignatureCheck { by: Identity::Node(self.by), statement, signature: self.signature });
         if let Some(prepared) = &self.prepared {
             prepared.claims(domain, claims);
         }
@@ -176,7 +180,7 @@ pub struct TermProof {
 impl TermProof {
     /// Whether a quorum has voted for `term`. Does not verify signatures.
     #[must_use]
-    pub fn is_enough(&self, quorum: &ByzantineQuorum) -> bool {
+    pub fn has_quorum(&self, quorum: &ByzantineQuorum) -> bool {
         self.votes.len() <= quorum.voters().len()
             && self.votes.is_sorted_by(|a, b| a.by < b.by)
             && quorum.is_quorum(self.votes.iter().map(|vote| vote.by))
@@ -233,8 +237,8 @@ impl Stable {
 
     /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
-        let sealed = ChainCheckpoint { checkpoint: self.proof.checkpoint, chain: self.chain };
-        let statement = sealed.statement(domain);
+        let state = ChainCheckpoint { checkpoint: self.proof.checkpoint, chain: self.chain };
+        let statement = state.statement(domain);
         self.proof.certificate.claims(|_| statement.clone(), claims);
     }
 }
@@ -305,8 +309,11 @@ pub enum Message {
     Probe(Probe),
 }
 
-fn bodies(links: &[Arc<ChainLink>], cluster: u64, claims: &mut Vec<SignatureCheck>) {
-    links.iter().for_each(|link| link.batch().claims(cluster, claims));
+/// Lists the signatures of the requests in `links`.
+fn link_claims(links: &[Arc<ChainLink>], cluster: u64, claims: &mut Vec<SignatureCheck>) {
+    for link in links {
+        link.batch().claims(cluster, claims);
+    }
 }
 
 impl From<Probe> for Message {
@@ -318,12 +325,12 @@ impl From<Probe> for Message {
 impl Message {
     /// See [`Protocol::payload_bytes`](quorumscope_base::protocol::Protocol::payload_bytes).
     pub(crate) fn payload_bytes(&self) -> u64 {
-        let of_links = |links: &[Arc<ChainLink>]| links.iter().map(|link| link.batch().bytes()).sum();
+        let link_bytes = |links: &[Arc<ChainLink>]| links.iter().map(|link| link.batch().bytes()).sum();
         match self {
             Self::Requests(bundles, _) => bundles.iter().map(|bundle| bundle.bytes()).sum(),
-            Self::Append(append) => of_links(&append.links),
-            Self::Decided(decided) => of_links(&decided.links),
-            Self::Links(links) => of_links(links),
+            Self::Append(append) => link_bytes(&append.links),
+            Self::Decided(decided) => link_bytes(&decided.links),
+            Self::Links(links) => link_bytes(links),
             Self::Chunk(chunk) => chunk.data.len() as u64,
             Self::Probe(probe) => probe.padding_bytes(),
             Self::Ack(_)
@@ -342,7 +349,9 @@ impl Message {
     pub fn claims(&self, domain: &Domain, from: NodeId, claims: &mut Vec<SignatureCheck>) {
         match self {
             Self::Requests(bundles, _) => {
-                bundles.iter().for_each(|bundle| bundle_claims(bundle, domain.cluster, claims))
+                for bundle in bundles {
+                    bundle_claims(bundle, domain.cluster, claims);
+                }
             }
             Self::Append(append) => {
                 claims.push(append.ack.claim(domain, from));
@@ -352,28 +361,32 @@ impl Message {
                 if let Some(committed) = &append.committed {
                     committed.claims(domain, claims);
                 }
-                bodies(&append.links, domain.cluster, claims);
+                link_claims(&append.links, domain.cluster, claims);
             }
             Self::Ack(ack) => claims.push(ack.claim(domain, from)),
-            Self::Wishes(wishes) => claims.extend(wishes.iter().map(|(by, wish)| SignatureCheck {
-                by: Identity::Node(*by),
-                statement: Wish::statement(domain, wish.term),
-                signature: wish.signature,
-            })),
+            Self::Wishes(wishes) => {
+                for (signer, wish) in wishes {
+                    let statement = Wish::statement(domain, wish.term);
+                    claims.push(SignatureCheck { by: Identity::Node(*signer), statement, signature: wish.signature });
+                }
+            }
             Self::Vote(vote) => vote.claims(domain, claims),
-            Self::Lead(lead) => lead.votes.iter().for_each(|vote| vote.claims(domain, claims)),
-            Self::Checkpoint(signed) => claims.push(SignatureCheck {
-                by: Identity::Node(from),
-                statement: signed.0.statement(domain),
-                signature: signed.1,
-            }),
+            Self::Lead(proof) => {
+                for vote in &proof.votes {
+                    vote.claims(domain, claims);
+                }
+            }
+            Self::Checkpoint(signed) => {
+                let (state, signature) = **signed;
+                claims.push(SignatureCheck { by: Identity::Node(from), statement: state.statement(domain), signature });
+            }
             Self::Decided(decided) => {
                 decided.committed.claims(domain, claims);
-                bodies(&decided.links, domain.cluster, claims);
+                link_claims(&decided.links, domain.cluster, claims);
             }
             Self::Stable(stable) => stable.claims(domain, claims),
             Self::Probe(_) => {}
-            Self::Links(links) => bodies(links, domain.cluster, claims),
+            Self::Links(links) => link_claims(links, domain.cluster, claims),
             Self::StatusReport(_) | Self::FetchLinks { .. } | Self::FetchChunk(_) | Self::Chunk(_) => {}
         }
     }

@@ -45,6 +45,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use chain::Chain;
+use checkpoint::CheckpointVote;
 pub use event::Event;
 use event::IgnoreReason;
 pub use hard::HardState;
@@ -53,7 +54,7 @@ pub use message::{
     Ack, Append, ChainCheckpoint, Committed, Decided, Message, Prepared, Stable, StatusReport, TermProof, Vote, Wish,
     vote_statement,
 };
-use quorumscope_base::crypto::{Domain, Family, Hash256, Signature, SignatureCheck};
+use quorumscope_base::crypto::{Domain, Family, Hash256, SignatureCheck};
 use quorumscope_base::internal::require;
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
@@ -68,7 +69,7 @@ use replicate::Tally;
 pub use status::{LinkStatus, ReplicaStatus};
 use terms::Ballots;
 #[cfg(test)]
-pub(crate) use tests::lie;
+pub(crate) use tests::falsify_message;
 
 use crate::history::Stop;
 
@@ -87,15 +88,16 @@ pub struct Rounds<R: Rules = AllOn> {
     term: Term,
     /// Whether the replica has the quorum of votes (`TermProof`) that started the current term. The first term needs
     /// none.
-    active: bool,
-    /// Whether the replica has the history from which the current term continues.
-    rooted: bool,
-    lead: Option<Arc<TermProof>>,
+    is_active: bool,
+    /// Whether the local history is aligned with the history from which the current term continues.
+    is_aligned: bool,
+    /// The quorum of votes that started the latest term that this replica entered.
+    term_proof: Option<Arc<TermProof>>,
     /// The highest term for which this replica has sent a wish.
-    wished: Term,
+    wished_term: Term,
     ballots: Ballots,
     /// The hash of the history from which the term continues, while its links are being fetched.
-    fetching: Option<Hash256>,
+    missing_history: Option<Hash256>,
     /// Whether the replica has permanently stopped acknowledging, voting and leading.
     stopped: bool,
     /// The replica's stop statement, once it has stopped.
@@ -105,41 +107,49 @@ pub struct Rounds<R: Rules = AllOn> {
     /// The convicted replicas, which never lead.
     convicted: Vec<NodeId>,
     /// The epoch's initial checkpoint, in the epoch's first era.
-    root: Option<Arc<Stable>>,
+    initial_checkpoint: Option<Arc<Stable>>,
     /// The last sequence number and the next members, if the epoch has ended.
     ended: Option<(Sequence, Membership)>,
 
     chain: Chain,
+    /// The last history that this replica has acknowledged.
     accepted: Option<Mark>,
+    /// The highest prepare certificate.
     prepared: Option<Arc<Prepared>>,
     tally: Tally,
     /// The leader's own acknowledgements that are not durable yet.
     own_acks: VecDeque<(WriteId, Ack)>,
-    /// The links that the leader has not broadcast yet. `has_news` is set if an `Append` is due.
-    unsent: Vec<Arc<ChainLink>>,
-    has_news: bool,
-    /// The marks of the last prepare and commit certificates that the leader has broadcast.
-    announced: (Option<Mark>, Option<Mark>),
+    /// The links that the leader has not broadcast yet.
+    unsent_links: Vec<Arc<ChainLink>>,
+    /// Whether the leader has new links or certificates to broadcast.
+    is_append_due: bool,
+    /// The mark of the last prepare certificate that the leader has broadcast.
+    announced_prepare: Option<Mark>,
+    /// The mark of the last commit certificate that the leader has broadcast.
+    announced_commit: Option<Mark>,
     /// The leader's messages that overtook an earlier link, oldest first.
     early_appends: VecDeque<Append>,
 
+    /// The last sequence number whose entries are in the log.
     committed: Sequence,
-    commit: Option<Arc<Committed>>,
+    /// The latest commit certificate.
+    last_commit: Option<Arc<Committed>>,
     /// The commit certificates of the links in memory.
     commits: VecDeque<Arc<Committed>>,
 
     stable: Option<Arc<Stable>>,
     snapshots: Snapshots,
     /// Each peer's latest vote for a checkpoint that this replica has not reached.
-    early_checkpoints: Vec<(NodeId, ChainCheckpoint, Signature)>,
+    early_checkpoints: Vec<CheckpointVote>,
 
     timers: Timers,
     progress: timers::Progress,
     late_terms: timers::LateTerms,
     monitor: LeaderMonitor,
-    /// Per-peer rate limits for responses to status reports (`response_limiter`) and to link requests (`bodies`).
-    response_limiter: RateLimiter,
-    bodies: RateLimiter,
+    /// The per-peer rate limit for responses to status reports.
+    status_limiter: RateLimiter,
+    /// The per-peer rate limit for responses to link requests.
+    link_limiter: RateLimiter,
     has_started: bool,
 }
 
@@ -167,10 +177,10 @@ impl<R: Rules> Rounds<R> {
         if self.kernel.signer.is_none() {
             return;
         }
-        if !std::mem::replace(&mut self.has_started, true) {
-            let (term, committed) = (self.term, self.committed);
-            out.note(|| Event::Recovered { term, committed }.into());
-            self.root(now, out);
+        if !self.has_started {
+            self.has_started = true;
+            out.note(|| Event::Recovered { term: self.term, committed: self.committed }.into());
+            self.align_history(now, out);
         }
         match input {
             Input::Receive { from, message } => self.receive(now, from, message, out),
@@ -196,10 +206,12 @@ impl<R: Rules> Rounds<R> {
     /// Returns the earliest timer deadline. See [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
     #[must_use]
     pub fn next_deadline(&self) -> Option<MonoTime> {
-        self.kernel
-            .signer
-            .is_some()
-            .then(|| self.snapshots.deadline().into_iter().fold(self.timers.next(), MonoTime::min))
+        self.kernel.signer.as_ref()?;
+        let timer_deadline = self.timers.next();
+        match self.snapshots.deadline() {
+            Some(transfer_deadline) => Some(transfer_deadline.min(timer_deadline)),
+            None => Some(timer_deadline),
+        }
     }
 
     /// Lists the signatures to verify in a message. See [`Protocol::claims`](protocol::Protocol::claims).
@@ -227,7 +239,7 @@ impl<R: Rules> Rounds<R> {
     /// Returns the latest commit certificate of this instance, if any.
     #[must_use]
     pub fn proof(&self) -> Option<&Arc<Committed>> {
-        self.commit.as_ref()
+        self.last_commit.as_ref()
     }
 
     /// Returns the in-memory log.
@@ -243,7 +255,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     fn leads(&self) -> bool {
-        self.active && !self.is_silent() && self.leader() == Some(self.kernel.id)
+        self.is_active && !self.is_silent() && self.leader() == Some(self.kernel.id)
     }
 
     /// Whether the replica has stopped acknowledging, voting and leading.
@@ -255,7 +267,7 @@ impl<R: Rules> Rounds<R> {
         self.config.rules.on(rule)
     }
 
-    fn low(&self) -> Sequence {
+    fn stable_sequence(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.proof.checkpoint.sequence)
     }
 
@@ -264,7 +276,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     fn watermarks(&self) -> Watermarks {
-        Watermarks::new(self.low(), self.window())
+        Watermarks::new(self.stable_sequence(), self.window())
     }
 
     fn is_in_window(&self, sequence: Sequence) -> bool {
@@ -293,23 +305,26 @@ impl<R: Rules> Rounds<R> {
     /// Handles client requests. A follower forwards them to the leader, because the client has had no response from the
     /// leader.
     fn on_requests(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
-        let mut new = self.kernel.admit_new(now, bundles, out);
-        new.retain(|bundle| !self.is_ordered_after(self.committed, bundle));
-        if self.active && self.chain.last() <= self.committed && !new.is_empty() {
+        let mut admitted = self.kernel.admit_new(now, bundles, out);
+        admitted.retain(|bundle| !self.is_ordered_after(self.committed, bundle));
+        let is_idle = self.chain.last() <= self.committed;
+        if self.is_active && is_idle && !admitted.is_empty() {
             self.monitor.on_forwarded(now);
         }
-        self.relay(new, out);
+        self.relay(admitted, out);
     }
 
     /// Whether a link after `sequence` in the current term's history has this bundle.
     fn is_ordered_after(&self, sequence: Sequence, bundle: &Bundle) -> bool {
         let links = self.chain.following(sequence.min(self.committed));
-        self.rooted && batch::is_among(bundle, links.map(|link| link.batch()))
+        self.is_aligned && batch::is_among(bundle, links.map(|link| link.batch()))
     }
 
     fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
-        let serves = matches!(message, Message::Chunk(_)) && self.is_source(from);
-        if (self.index_of(from).is_none() && !serves) || from == self.kernel.id {
+        // The signers of the epoch's initial state may supply it without being voters.
+        let supplies_state = matches!(message, Message::Chunk(_)) && self.is_source(from);
+        let may_send = self.index_of(from).is_some() || supplies_state;
+        if !may_send || from == self.kernel.id {
             return self.ignore(from, IgnoreReason::NotAVoter, out);
         }
         match message {
@@ -326,14 +341,18 @@ impl<R: Rules> Rounds<R> {
             }
             Message::Append(append) => self.on_append(now, from, *append, out),
             Message::Probe(probe) => {
-                let replica = (&mut self.kernel, &self.quorum, self.config.settings.request_timeout.0);
+                let (initial_timeout, _) = self.config.settings.request_timeout;
+                let replica = (&mut self.kernel, &self.quorum, initial_timeout);
                 self.monitor.prober.on_probe(now, (from, probe), replica, out);
             }
             Message::Ack(ack) => self.on_ack(from, *ack, out),
             Message::Wishes(wishes) => self.on_wishes(now, from, &wishes, out),
             Message::Vote(vote) => self.on_vote(now, from, &vote, out),
-            Message::Lead(lead) => self.on_lead(now, from, &lead, out),
-            Message::Checkpoint(signed) => self.on_checkpoint(now, from, signed.0, signed.1, out),
+            Message::Lead(proof) => self.on_lead(now, from, &proof, out),
+            Message::Checkpoint(signed) => {
+                let (state, signature) = *signed;
+                self.on_checkpoint(now, CheckpointVote { voter: from, state, signature }, out);
+            }
             Message::StatusReport(report) => self.on_status_report(now, from, &report, out),
             Message::Decided(decided) => self.on_decided(now, from, *decided, out),
             Message::Stable(stable) => self.on_stable(now, from, &stable, out),
@@ -357,24 +376,27 @@ impl<R: Rules> Rounds<R> {
         if !self.retired {
             self.continue_transfer(now, out);
             self.stage_if_due(out);
-            let low = self.low();
+            let stable_sequence = self.stable_sequence();
             let end = self.ended().map(|(end, _)| end);
             let durable = self.kernel.persist.durable();
-            self.snapshots.apply_ready(&mut self.kernel, durable, low, end, out);
+            self.snapshots.apply_ready(&mut self.kernel, durable, stable_sequence, end, out);
         }
         self.flush(out);
         self.update_timers(now);
     }
 
+    /// Issues the step's pending write, if any, with the fields that every write includes.
     fn flush(&mut self, out: &mut Effects) {
-        let (term, rooted, stopped) = (self.term, self.rooted, self.stopped);
-        let (accepted, committed) = (self.accepted, self.committed);
-        let committed_hash = self.chain.hash_at(committed).unwrap_or(Hash256::ZERO);
-        let numbers = |hard: &mut HardState| {
-            (hard.term, hard.rooted, hard.stopped) = (term, rooted, stopped);
-            (hard.accepted, hard.committed, hard.committed_hash) = (accepted, committed, committed_hash);
+        let committed_hash = self.chain.hash_at(self.committed).unwrap_or(Hash256::ZERO);
+        let complete_write = |hard: &mut HardState| {
+            hard.term = self.term;
+            hard.rooted = self.is_aligned;
+            hard.stopped = self.stopped;
+            hard.accepted = self.accepted;
+            hard.committed = self.committed;
+            hard.committed_hash = committed_hash;
         };
-        self.kernel.persist.flush(numbers, self.kernel.log.last_index(), out);
+        self.kernel.persist.flush(complete_write, self.kernel.log.last_index(), out);
     }
 
     /// Returns the last log index known to be applied.

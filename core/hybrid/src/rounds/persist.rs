@@ -15,14 +15,14 @@ pub(super) type Persist = quorumscope_base::internal::Persist<HardState>;
 /// Adds the two-round protocol's hard state to the pending write.
 pub(super) trait PersistExt {
     /// Schedules a write of the fields that every write includes, such as the term.
-    fn number(&mut self);
+    fn changed(&mut self);
 
     /// Truncates the stored links after `after`, and persists the retained links `kept`.
     fn cut(&mut self, after: Sequence, kept: Vec<Arc<ChainLink>>);
 }
 
 impl PersistExt for Persist {
-    fn number(&mut self) {
+    fn changed(&mut self) {
         self.hard();
     }
 

@@ -30,36 +30,37 @@ impl<R: Rules> Rounds<R> {
         let settings = &config.settings;
         let members = image.initial_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
         let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HybridQuorum));
-        let speaks = image.format.is_some() && quorum.is_voter(node);
-        let signer = if speaks { config.signers.signer(node) } else { None };
+        let can_sign = image.format.is_some() && quorum.is_voter(node);
+        let signer = if can_sign { config.signers.signer(node) } else { None };
         let polling = (settings.retransmit, settings.idle_status);
         let hard = &image.hard;
-        let active = hard.term == Term(0) || hard.lead.as_ref().is_some_and(|lead| lead.term == hard.term);
+        let is_active = hard.term == Term(0) || hard.lead.as_ref().is_some_and(|proof| proof.term == hard.term);
         let mut replica = Self {
             kernel: Kernel::recover(node, Self::domain(config), members, signer, settings.limits, image),
             term: hard.term,
-            active,
-            rooted: active && (hard.rooted || hard.term == Term(0)),
-            lead: hard.lead.clone(),
-            wished: Term(0),
+            is_active,
+            is_aligned: is_active && (hard.rooted || hard.term == Term(0)),
+            term_proof: hard.lead.clone(),
+            wished_term: Term(0),
             ballots: Ballots::default(),
-            fetching: None,
+            missing_history: None,
             stopped: hard.stopped,
             statement: hard.statement.clone(),
             retired: false,
             convicted: Vec::new(),
-            root: config.root().map(|root| Arc::new(Stable::of_epoch(root, &Self::domain(config)))),
+            initial_checkpoint: config.root().map(|root| Arc::new(Stable::of_epoch(root, &Self::domain(config)))),
             ended: None,
-            chain: chain(hard),
+            chain: stored_chain(hard),
             accepted: hard.accepted,
             prepared: hard.prepared.clone(),
             tally: Tally::default(),
             own_acks: VecDeque::new(),
-            unsent: Vec::new(),
-            has_news: false,
-            announced: (None, None),
+            unsent_links: Vec::new(),
+            is_append_due: false,
+            announced_prepare: None,
+            announced_commit: None,
             committed: hard.committed,
-            commit: hard.commit.clone(),
+            last_commit: hard.commit.clone(),
             commits: VecDeque::new(),
             stable: hard.stable.clone(),
             snapshots: Snapshots::new(checkpoint_settings(settings, true), image.snapshot.as_deref()),
@@ -69,8 +70,8 @@ impl<R: Rules> Rounds<R> {
             late_terms: Default::default(),
             early_appends: Default::default(),
             monitor: Default::default(),
-            response_limiter: RateLimiter::default(),
-            bodies: RateLimiter::default(),
+            status_limiter: RateLimiter::default(),
+            link_limiter: RateLimiter::default(),
             has_started: false,
             config: Arc::new(config.clone()),
             quorum,
@@ -83,45 +84,58 @@ impl<R: Rules> Rounds<R> {
     /// Treats the whole log as applied: another protocol has applied it, or a snapshot will replace it.
     pub fn resume(&mut self) {
         let last = self.kernel.log.last_index();
-        (self.kernel.apply_requested, self.kernel.applied) = (last, last);
+        self.kernel.apply_requested = last;
+        self.kernel.applied = last;
     }
 
     /// Restores the links, the certificates and the checkpoint from the disk image.
     fn restore_hard_state(&mut self, image: &DiskImage<HardState>) {
-        let low = self.low();
-        if let Some(commit) = self.commit.clone().filter(|commit| self.chain.contains(&commit.mark)) {
-            self.commits.push_back(commit);
+        if let Some(commit) = &self.last_commit
+            && self.chain.contains(&commit.mark)
+        {
+            self.commits.push_back(Arc::clone(commit));
         }
-        let mut last = LogIndex::ZERO;
-        if let Some(stable) = self.stable.clone().filter(|_| low <= self.committed) {
-            let (checkpoint, chain) = (stable.proof.checkpoint, stable.chain);
-            last = checkpoint.index;
-            match image.snapshot.as_ref().filter(|snapshot| snapshot.meta.index == last) {
-                Some(snapshot) => {
-                    self.snapshots.serve(Checkpointed { checkpoint, chain, snapshot: Arc::clone(snapshot) })
-                }
-                // The replica takes the snapshot again once it has applied the log up to the checkpoint.
-                None => self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash: chain }, None),
-            }
-        }
-        if low > self.committed {
+
+        // A replica that is behind its stable checkpoint must fetch that state first.
+        let stable_sequence = self.stable_sequence();
+        if stable_sequence > self.committed {
             return;
         }
+
+        let mut last_index = LogIndex::ZERO;
+        if let Some(stable) = &self.stable {
+            let checkpoint = stable.proof.checkpoint;
+            let chain = stable.chain;
+            last_index = checkpoint.index;
+            if let Some(snapshot) = &image.snapshot
+                && snapshot.meta.index == last_index
+            {
+                self.snapshots.serve(Checkpointed { checkpoint, chain, snapshot: Arc::clone(snapshot) });
+            } else {
+                // The replica takes the snapshot again once it has applied the log up to the checkpoint.
+                let execution = Execution { sequence: stable_sequence, last: last_index, hash: chain };
+                self.snapshots.executed(&mut self.kernel, execution, None);
+            }
+        }
+
+        // Replay the executed links. Those after the end of the epoch have no entries.
         self.recover_end();
-        let end = self.ended.as_ref().filter(|_| self.is_over()).map(|(end, _)| *end);
-        let committed = end.unwrap_or(self.committed);
-        for link in self.chain.following(low).take_while(|link| link.sequence() <= committed) {
-            let before = last;
-            last = LogIndex(before.0 + link.entries());
-            self.snapshots.count_batch(link.sequence(), link.batch().bytes(), low);
-            let execution = Execution { sequence: link.sequence(), last, hash: link.hash() };
-            self.snapshots.executed(&mut self.kernel, execution, Some(before));
+        let last_executed = match self.ended() {
+            Some((end, _)) if self.has_epoch_ended() => end,
+            Some(_) | None => self.committed,
+        };
+        for link in self.chain.following(stable_sequence).take_while(|link| link.sequence() <= last_executed) {
+            let previous_index = last_index;
+            last_index = LogIndex(previous_index.0 + link.entries());
+            self.snapshots.count_batch(link.sequence(), link.batch().bytes(), stable_sequence);
+            let execution = Execution { sequence: link.sequence(), last: last_index, hash: link.hash() };
+            self.snapshots.executed(&mut self.kernel, execution, Some(previous_index));
         }
     }
 }
 
 /// The stored history. It starts after the stable checkpoint, or after the commit point if that is lower.
-fn chain(hard: &HardState) -> Chain {
+fn stored_chain(hard: &HardState) -> Chain {
     let stable = hard.stable.as_ref().filter(|stable| stable.proof.checkpoint.sequence <= hard.committed);
     let (base, hash) = match stable {
         Some(stable) => (stable.proof.checkpoint.sequence, stable.chain),
@@ -132,6 +146,8 @@ fn chain(hard: &HardState) -> Chain {
     for link in hard.links.iter().filter(|link| link.sequence() > base) {
         chain.push(Arc::clone(link));
     }
-    hard.kept.iter().for_each(|link| chain.restore_retained(Arc::clone(link)));
+    for link in &hard.kept {
+        chain.restore_retained(Arc::clone(link));
+    }
     chain
 }

@@ -13,7 +13,6 @@
 //! Limitation: the leader sends only what it has persisted, so each round waits for the leader's disk, as with PBFT's
 //! primary.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorumscope_base::rules::{Rule, Rules};
@@ -33,52 +32,62 @@ const MAX_EARLY_APPENDS: usize = 64;
 
 /// The recent acknowledgements that the leader has received in its term.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tally(Vec<(NodeId, Ack)>);
+pub(super) struct Tally {
+    /// Each acknowledgement with its signer, oldest first.
+    acks: Vec<(NodeId, Ack)>,
+}
 
 impl Tally {
     pub(super) fn clear(&mut self) {
-        self.0.clear();
+        self.acks.clear();
     }
 
     /// Adds an acknowledgement. Keeps only the last `limit` acknowledgements from each voter.
-    fn put(&mut self, by: NodeId, ack: Ack, limit: usize) {
-        if self.0.iter().any(|(voter, known)| *voter == by && *known == ack) {
+    fn insert(&mut self, signer: NodeId, ack: Ack, limit: usize) {
+        if self.acks.contains(&(signer, ack)) {
             return;
         }
-        self.0.push((by, ack));
-        if self.0.iter().filter(|(voter, _)| *voter == by).count() > limit
-            && let Some(oldest) = self.0.iter().position(|(voter, _)| *voter == by)
+        self.acks.push((signer, ack));
+
+        let count = self.acks.iter().filter(|(voter, _)| *voter == signer).count();
+        if count > limit
+            && let Some(oldest) = self.acks.iter().position(|(voter, _)| *voter == signer)
         {
-            self.0.remove(oldest);
+            self.acks.remove(oldest);
         }
     }
 
-    /// One matching acknowledgement per voter, sorted by voter.
-    fn matching(&self, fits: impl Fn(&Ack) -> bool) -> Vec<(NodeId, Ack)> {
-        let mut list: Vec<(NodeId, Ack)> = Vec::new();
-        for (voter, ack) in self.0.iter().filter(|(_, ack)| fits(ack)) {
-            if let Err(at) = list.binary_search_by_key(voter, |(known, _)| *known) {
-                list.insert(at, (*voter, *ack));
+    /// One acknowledgement per voter that satisfies `predicate`, sorted by voter.
+    fn matching(&self, predicate: impl Fn(&Ack) -> bool) -> Vec<(NodeId, Ack)> {
+        let mut acks: Vec<(NodeId, Ack)> = Vec::new();
+        for (voter, ack) in self.acks.iter().filter(|(_, ack)| predicate(ack)) {
+            if let Err(index) = acks.binary_search_by_key(voter, |(known, _)| *known) {
+                acks.insert(index, (*voter, *ack));
             }
         }
-        list
+        acks
     }
 
     /// All acknowledgements with their voters.
     pub(super) fn all(&self) -> impl Iterator<Item = &(NodeId, Ack)> {
-        self.0.iter()
+        self.acks.iter()
     }
 
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.acks.len()
     }
+}
+
+/// Whether `mark` is higher than `other`, by term and then by sequence number. Every mark is higher than `None`.
+fn outranks(mark: Mark, other: Option<Mark>) -> bool {
+    other.is_none_or(|other| other.rank() < mark.rank())
 }
 
 impl<R: Rules> Rounds<R> {
     /// On the leader, proposes pending requests while the pipeline and the window have capacity.
     pub(super) fn propose_ready(&mut self, now: Now, out: &mut Effects) {
-        if !self.leads() || !self.rooted {
+        if !self.leads() || !self.is_aligned {
             return;
         }
         while self.may_propose() && self.kernel.pool.has_unproposed() {
@@ -91,9 +100,9 @@ impl<R: Rules> Rounds<R> {
     }
 
     pub(super) fn may_propose(&self) -> bool {
-        let flying = self.chain.last().0.saturating_sub(self.committed.0);
-        !self.is_over()
-            && flying < u64::from(self.config.settings.pipeline)
+        let in_flight = self.chain.last().0.saturating_sub(self.committed.0);
+        !self.has_epoch_ended()
+            && in_flight < u64::from(self.config.settings.pipeline)
             && self.is_in_window(self.chain.last().next())
             && !self.snapshots.is_window_full()
     }
@@ -104,20 +113,21 @@ impl<R: Rules> Rounds<R> {
 
     /// The timestamp of the last link.
     pub(super) fn tip_time(&self) -> Option<WallTime> {
-        let of = |link: &Arc<ChainLink>| link.batch().log_time();
-        self.chain.get(self.chain.last()).and_then(of).or(self.kernel.log_time)
+        let last_link = self.chain.get(self.chain.last());
+        last_link.and_then(|link| link.batch().log_time()).or(self.kernel.log_time)
     }
 
     pub(super) fn propose(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         let tolerance = &self.config.settings.tolerance;
         let stamp = self.tip_time().map_or(now.wall, |previous| tolerance.stamp(now.wall, previous));
-        let (term, sequence) = (self.term, self.chain.last().next());
+        let term = self.term;
+        let sequence = self.chain.last().next();
         let link = Arc::new(ChainLink::new(term, sequence, self.chain.tip(), Batch::new(Some(stamp), bundles)));
         let requests = link.batch().len() as u64;
         out.note(|| Event::Proposed { term, sequence, hash: link.hash(), requests }.into());
         self.push(Arc::clone(&link));
-        self.unsent.push(link);
-        self.has_news = true;
+        self.unsent_links.push(link);
+        self.is_append_due = true;
     }
 
     /// Appends a link to the history and to the step's write.
@@ -132,27 +142,33 @@ impl<R: Rules> Rounds<R> {
 
     /// Broadcasts new links and certificates with the leader's acknowledgement, once per step.
     fn broadcast_ready(&mut self, out: &mut Effects) {
-        while std::mem::take(&mut self.has_news) {
+        while std::mem::take(&mut self.is_append_due) {
             let Some(ack) = self.acknowledge(self.tip()) else { return };
             let after = self.barrier_for(Rule::HybridPersistBeforeAck);
             match after {
                 Some(write_id) => self.own_acks.push_back((write_id, ack)),
-                None => self.tally(self.kernel.id, ack, out),
+                None => self.count_ack(self.kernel.id, ack, out),
             }
-            if self.has_news {
+            if self.is_append_due {
+                // Counting the leader's acknowledgement has completed a certificate, which needs a new one.
                 continue;
             }
-            let is_newer =
-                |mark: Mark, announced: Option<Mark>| announced.is_none_or(|announced| announced.rank() < mark.rank());
-            let prepared = self.prepared.clone().filter(|prepared| is_newer(prepared.mark, self.announced.0));
-            let committed = self.commit.clone().filter(|commit| is_newer(commit.mark, self.announced.1));
-            if let Some(prepared) = &prepared {
-                self.announced.0 = Some(prepared.mark);
+
+            let mut prepared = None;
+            if let Some(certificate) = &self.prepared
+                && outranks(certificate.mark, self.announced_prepare)
+            {
+                self.announced_prepare = Some(certificate.mark);
+                prepared = Some(Arc::clone(certificate));
             }
-            if let Some(committed) = &committed {
-                self.announced.1 = Some(committed.mark);
+            let mut committed = None;
+            if let Some(certificate) = &self.last_commit
+                && outranks(certificate.mark, self.announced_commit)
+            {
+                self.announced_commit = Some(certificate.mark);
+                committed = Some(Arc::clone(certificate));
             }
-            let append = Append { ack, links: std::mem::take(&mut self.unsent), prepared, committed };
+            let append = Append { ack, links: std::mem::take(&mut self.unsent_links), prepared, committed };
             self.broadcast(&Message::Append(Box::new(append)), after, out);
         }
     }
@@ -164,7 +180,7 @@ impl<R: Rules> Rounds<R> {
             self.own_acks.pop_front_if(|(write_id, _)| self.kernel.persist.is_complete(*write_id))
         {
             if self.leads() && ack.mark.term == self.term && self.chain.contains(&ack.mark) {
-                self.tally(self.kernel.id, ack, out);
+                self.count_ack(self.kernel.id, ack, out);
             }
         }
     }
@@ -174,8 +190,12 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn heartbeat(&mut self, to: Option<(NodeId, Sequence)>, out: &mut Effects) {
         let Some(ack) = self.acknowledge(self.tip()) else { return };
         let append = |links| {
-            let (prepared, committed) = (self.prepared.clone(), self.commit.clone());
-            Message::Append(Box::new(Append { ack, links, prepared, committed }))
+            Message::Append(Box::new(Append {
+                ack,
+                links,
+                prepared: self.prepared.clone(),
+                committed: self.last_commit.clone(),
+            }))
         };
         let after = self.barrier_for(Rule::HybridPersistBeforeAck);
         let Some((to, last)) = to else { return self.broadcast(&append(Vec::new()), after, out) };
@@ -191,12 +211,13 @@ impl<R: Rules> Rounds<R> {
     /// Signs an acknowledgement of a prefix of the history, unless this replica has acknowledged a conflicting one in
     /// this term. The step's write persists the acknowledgement and the prepare certificate that it confirms.
     fn acknowledge(&mut self, mark: Mark) -> Option<Ack> {
-        let signer = self
-            .kernel
-            .signer
-            .clone()
-            .filter(|_| !self.is_silent() && self.active && self.rooted && !self.lacks_root())?;
-        let start = self.start().map_or(Sequence(0), |start| start.sequence);
+        if self.is_silent() || !self.is_active || !self.is_aligned || self.lacks_initial_state() {
+            return None;
+        }
+        let signer = self.kernel.signer.clone()?;
+
+        // Within a term, acknowledgements never go back.
+        let start = self.term_start().map_or(Sequence(0), |start| start.sequence);
         let accepted = self.accepted.filter(|accepted| accepted.term == self.term);
         let mark = match accepted {
             Some(accepted) if self.may_conflict_with(&accepted) => return None,
@@ -206,9 +227,10 @@ impl<R: Rules> Rounds<R> {
         if mark.term != self.term || mark.sequence < start {
             return None;
         }
+
         if self.accepted != Some(mark) {
             self.accepted = Some(mark);
-            self.kernel.persist.number();
+            self.kernel.persist.changed();
         }
         let named = self.prepared.as_ref().map(|prepared| prepared.mark);
         Some(Ack { mark, named, signature: signer.sign(&mark.acknowledge(&self.kernel.domain, named)) })
@@ -223,6 +245,7 @@ impl<R: Rules> Rounds<R> {
         accepted.sequence >= self.committed && !self.chain.contains(accepted)
     }
 
+    /// Handles the leader's links and certificates, and acknowledges its history if this replica then has all of it.
     pub(super) fn on_append(&mut self, now: Now, from: NodeId, append: Append, out: &mut Effects) {
         let Append { ack, links, prepared, committed } = append;
         let mark = ack.mark;
@@ -230,24 +253,33 @@ impl<R: Rules> Rounds<R> {
         if mark.term < self.term || !mark.is_possible() || self.is_silent() {
             return self.ignore(from, IgnoreReason::OldTerm, out);
         }
-        if mark.term > self.term || !self.active {
+        if mark.term > self.term || !self.is_active {
             self.timers.poll_soon(now);
             return self.ignore(from, IgnoreReason::LaterTerm, out);
         }
         if self.leader() != Some(from) {
             return self.ignore(from, IgnoreReason::NotTheLeader, out);
         }
+
         if let Some(prepared) = prepared.clone() {
             self.on_prepared(from, prepared, out);
         }
-        if !self.rooted {
+        if !self.is_aligned {
             return self.ignore(from, IgnoreReason::NotRooted, out);
         }
-        let took = links.iter().all(|link| self.accept_link(now, link, out));
+
+        let mut has_accepted_all = true;
+        for link in &links {
+            if !self.accept_link(now, link, out) {
+                has_accepted_all = false;
+                break;
+            }
+        }
         if let Some(committed) = committed.clone() {
             self.on_committed(from, committed, out);
         }
-        if !took || !self.chain.contains(&mark) {
+
+        if !has_accepted_all || !self.chain.contains(&mark) {
             // An earlier link is missing, or the leader has equivocated.
             self.buffer_early(Append { ack, links, prepared, committed });
             return self.timers.poll_soon(now);
@@ -270,15 +302,20 @@ impl<R: Rules> Rounds<R> {
         if has_oversized_certificate {
             return;
         }
+
         self.early_appends.push_back(append);
-        let links = |early: &VecDeque<Append>| early.iter().map(|append| append.links.len()).sum::<usize>();
         let max_links = 2 * self.config.settings.pipeline as usize;
         while self.early_appends.len() > MAX_EARLY_APPENDS
-            || links(&self.early_appends) > max_links
+            || self.early_links() > max_links
             || self.early_bytes() > self.max_early_bytes()
         {
             self.early_appends.pop_front();
         }
+    }
+
+    /// The number of links in the messages that wait for an earlier link.
+    fn early_links(&self) -> usize {
+        self.early_appends.iter().map(|append| append.links.len()).sum()
     }
 
     /// Whether this replica lacks a link before those of `append`.
@@ -292,9 +329,9 @@ impl<R: Rules> Rounds<R> {
     /// Handles the buffered messages whose earlier links have arrived.
     pub(super) fn accept_early(&mut self, now: Now, out: &mut Effects) {
         for _ in 0..self.early_appends.len() {
-            let ready = self.early_appends.iter().position(|append| !self.is_early(append));
-            let append = ready.and_then(|at| self.early_appends.remove(at));
-            let Some((append, leader)) = append.zip(self.leader()) else { return };
+            let Some(index) = self.early_appends.iter().position(|append| !self.is_early(append)) else { return };
+            let Some(append) = self.early_appends.remove(index) else { return };
+            let Some(leader) = self.leader() else { return };
             self.on_append(now, leader, append, out);
         }
     }
@@ -302,7 +339,8 @@ impl<R: Rules> Rounds<R> {
     /// Accepts a link from the term's leader. Returns false if the link is invalid or does not match this replica's
     /// history.
     fn accept_link(&mut self, now: Now, link: &Arc<ChainLink>, out: &mut Effects) -> bool {
-        let (term, sequence) = (self.term, link.sequence());
+        let term = self.term;
+        let sequence = link.sequence();
         let rejected = |reason| Event::LinkRejected { term, sequence, reason }.into();
         match self.chain.hash_at(sequence) {
             Some(known) if known == link.hash() => return true,
@@ -320,24 +358,34 @@ impl<R: Rules> Rounds<R> {
             None if sequence <= self.committed => return true,
             None => {}
         }
+
         if sequence != self.chain.last().next() || link.previous() != self.chain.tip() {
             return false;
         }
-        let reason = match link.batch().log_time() {
-            _ if link.origin() != self.term || !self.is_valid_batch(link.batch()) => Some(LinkRejection::Malformed),
-            _ if !self.is_in_window(sequence) || !self.has_space_for(link) => Some(LinkRejection::OutsideWindow),
-            Some(stamp) if !self.accepts_timestamp(now.wall, stamp) => Some(LinkRejection::LogTime),
-            Some(_) => None,
-            None => Some(LinkRejection::Malformed),
-        };
-        if let Some(reason) = reason {
+        if let Some(reason) = self.link_rejection(now, link) {
             out.note(|| rejected(reason));
             return false;
         }
+
         out.note(|| Event::LinkAccepted { term, sequence, hash: link.hash() }.into());
         self.monitor.on_proposal(now, self.leader(), link.batch(), self.kernel.pool.bytes());
         self.push(Arc::clone(link));
         true
+    }
+
+    /// The reason to reject a link that continues the history, if any.
+    fn link_rejection(&self, now: Now, link: &ChainLink) -> Option<LinkRejection> {
+        if link.origin() != self.term || !self.is_valid_batch(link.batch()) {
+            return Some(LinkRejection::Malformed);
+        }
+        if !self.is_in_window(link.sequence()) || !self.has_space_for(link) {
+            return Some(LinkRejection::OutsideWindow);
+        }
+        match link.batch().log_time() {
+            Some(stamp) if self.accepts_timestamp(now.wall, stamp) => None,
+            Some(_) => Some(LinkRejection::LogTime),
+            None => Some(LinkRejection::Malformed),
+        }
     }
 
     /// Whether the batch is well formed and within the size limits.
@@ -360,39 +408,50 @@ impl<R: Rules> Rounds<R> {
         if !self.chain.contains(&ack.mark) {
             return self.ignore(from, IgnoreReason::OtherHistory, out);
         }
-        self.tally(from, ack, out);
+        self.count_ack(from, ack, out);
     }
 
     /// Counts an acknowledgement towards a prepare certificate and a commit certificate.
-    fn tally(&mut self, by: NodeId, ack: Ack, out: &mut Effects) {
-        self.tally.put(by, ack, 2 * self.config.settings.pipeline as usize + 4);
-        let enough = |quorum: &quorumscope_base::quorum::ByzantineQuorum, acks: &[(NodeId, Ack)]| {
-            quorum.is_quorum(acks.iter().map(|(voter, _)| *voter))
-        };
-        let needed = self.quorum.needed() as usize;
-        if self.prepared.as_ref().is_none_or(|prepared| prepared.mark.rank() < ack.mark.rank()) {
-            let mut acks = self.tally.matching(|known| known.mark == ack.mark);
-            if enough(&self.quorum, &acks) {
-                acks.truncate(needed);
-                self.adopt_prepared(Arc::new(Prepared { mark: ack.mark, acks }), out);
-                self.has_news = true;
-            }
+    fn count_ack(&mut self, voter: NodeId, ack: Ack, out: &mut Effects) {
+        // A voter acknowledges each link in the pipeline once per round. The rest is a margin.
+        let acks_per_voter = 2 * self.config.settings.pipeline as usize + 4;
+        self.tally.insert(voter, ack, acks_per_voter);
+
+        // Round one: a quorum has acknowledged the same history.
+        let prepared_mark = self.prepared.as_ref().map(|prepared| prepared.mark);
+        if outranks(ack.mark, prepared_mark)
+            && let Some(acks) = self.quorum_among(self.tally.matching(|known| known.mark == ack.mark))
+        {
+            self.adopt_prepared(Arc::new(Prepared { mark: ack.mark, acks }), out);
+            self.is_append_due = true;
         }
-        let own_term = self.on(Rule::HybridCommitOwnTerm);
-        let named = ack.named.filter(|named| named.term == self.term || !own_term);
-        if let Some(mark) = named.filter(|named| named.sequence > self.committed && self.chain.contains(named)) {
-            let mut acks = self.tally.matching(|known| known.named == Some(mark));
-            if enough(&self.quorum, &acks) {
-                acks.truncate(needed);
-                self.commit(&Arc::new(Committed { mark, acks }), out);
-                self.has_news = true;
-            }
+
+        // Round two: a quorum has confirmed the same prepare certificate from this term.
+        let Some(mark) = ack.named else { return };
+        if mark.term != self.term && self.on(Rule::HybridCommitOwnTerm) {
+            return;
         }
+        if mark.sequence > self.committed
+            && self.chain.contains(&mark)
+            && let Some(acks) = self.quorum_among(self.tally.matching(|known| known.named == Some(mark)))
+        {
+            self.commit(&Arc::new(Committed { mark, acks }), out);
+            self.is_append_due = true;
+        }
+    }
+
+    /// Reduces `acks` to exactly a quorum, or returns `None` if they are too few.
+    fn quorum_among(&self, mut acks: Vec<(NodeId, Ack)>) -> Option<Vec<(NodeId, Ack)>> {
+        if !self.quorum.is_quorum(acks.iter().map(|(voter, _)| *voter)) {
+            return None;
+        }
+        acks.truncate(self.quorum.needed() as usize);
+        Some(acks)
     }
 
     /// Handles a peer's prepare certificate.
     pub(super) fn on_prepared(&mut self, from: NodeId, prepared: Arc<Prepared>, out: &mut Effects) {
-        if prepared.mark.term > self.term || !prepared.is_enough(&self.quorum) {
+        if prepared.mark.term > self.term || !prepared.has_quorum(&self.quorum) {
             return self.ignore(from, IgnoreReason::Malformed, out);
         }
         self.adopt_prepared(prepared, out);
@@ -412,7 +471,7 @@ impl<R: Rules> Rounds<R> {
         });
         self.prepared = Some(Arc::clone(&prepared));
         self.kernel.persist.hard().prepared = Some(prepared);
-        if !self.on(Rule::HybridTwoRounds) && self.rooted && self.chain.contains(&mark) {
+        if !self.on(Rule::HybridTwoRounds) && self.is_aligned && self.chain.contains(&mark) {
             self.execute_through(mark.sequence, out);
         }
     }
@@ -422,7 +481,7 @@ impl<R: Rules> Rounds<R> {
         if committed.mark.sequence <= self.committed {
             return;
         }
-        if !committed.is_enough(&self.quorum, self.on(Rule::HybridCommitOwnTerm)) {
+        if !committed.has_quorum(&self.quorum, self.on(Rule::HybridCommitOwnTerm)) {
             return self.ignore(from, IgnoreReason::Malformed, out);
         }
         if self.chain.contains(&committed.mark) {
@@ -440,7 +499,7 @@ impl<R: Rules> Rounds<R> {
             let by = committed.acks.iter().map(|(voter, _)| *voter).collect();
             Event::Committed { term: mark.term, sequence: mark.sequence, hash: mark.hash, by }.into()
         });
-        self.commit = Some(Arc::clone(committed));
+        self.last_commit = Some(Arc::clone(committed));
         self.commits.push_back(Arc::clone(committed));
         self.kernel.persist.hard().commit = Some(Arc::clone(committed));
         self.execute_through(mark.sequence, out);
@@ -452,8 +511,8 @@ impl<R: Rules> Rounds<R> {
         if after >= self.chain.last() {
             return;
         }
-        let keeps = self.on(Rule::HybridKeepTruncated);
-        let acknowledged = self.accepted.map(|accepted| accepted.sequence).filter(|_| keeps);
+        let keeps_links = self.on(Rule::HybridKeepTruncated);
+        let acknowledged = if keeps_links { self.accepted.map(|accepted| accepted.sequence) } else { None };
         let kept = self.chain.truncate(after, acknowledged);
         self.kernel.persist.cut(after, kept);
     }

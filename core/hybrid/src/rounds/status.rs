@@ -2,8 +2,6 @@
 //!
 //! The status shows the progress of each sequence number: first round, second round, or executed.
 
-use std::sync::Arc;
-
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::protocol::{Role, Timer, TransferProgress};
 use quorumscope_base::rules::Rules;
@@ -12,7 +10,7 @@ use quorumscope_base::types::{LogIndex, NodeId, Sequence, Term};
 use serde::{Deserialize, Serialize};
 
 use super::Rounds;
-use super::link::{ChainLink, Mark};
+use super::link::Mark;
 
 /// The status shows at most this many of the newest sequence numbers.
 const MAX_SHOWN_LINKS: usize = 16;
@@ -83,8 +81,8 @@ impl<R: Rules> Rounds<R> {
 
     /// The current leader. `None` before the term has started and after the replica has stopped.
     #[must_use]
-    pub fn led_by(&self) -> Option<NodeId> {
-        self.leader().filter(|_| self.active && !self.is_silent())
+    pub fn active_leader(&self) -> Option<NodeId> {
+        if self.is_active && !self.is_silent() { self.leader() } else { None }
     }
 
     /// Returns the last durable log index.
@@ -109,9 +107,9 @@ impl<R: Rules> Rounds<R> {
     pub(crate) fn summary(&self) -> ReplicaStatus {
         ReplicaStatus {
             term: self.term,
-            active: self.active,
-            wishes: Some(self.wished).filter(|wished| *wished > self.term),
-            stable: self.low(),
+            active: self.is_active,
+            wishes: if self.wished_term > self.term { Some(self.wished_term) } else { None },
+            stable: self.stable_sequence(),
             committed: self.committed,
             prepared: self.prepared.as_ref().map(|prepared| prepared.mark.rank()),
             last: self.chain.last(),
@@ -123,36 +121,51 @@ impl<R: Rules> Rounds<R> {
     }
 
     fn link_statuses(&self) -> Vec<LinkStatus> {
-        let first = self.low().0.max(self.chain.last().0.saturating_sub(MAX_SHOWN_LINKS as u64));
-        let (mut acknowledged, mut named) = (Vec::new(), Vec::new());
-        let certificates =
-            [self.prepared.as_ref().map(|prepared| &prepared.acks), self.commit.as_ref().map(|commit| &commit.acks)];
-        for (by, ack) in certificates.into_iter().flatten().flatten().chain(self.tally.all()) {
-            acknowledged.push((*by, ack.mark));
-            named.extend(ack.named.map(|named| (*by, named)));
+        let prepare_acks = self.prepared.iter().flat_map(|prepared| &prepared.acks);
+        let commit_acks = self.last_commit.iter().flat_map(|commit| &commit.acks);
+        let prepared_mark = self.prepared.as_ref().map(|prepared| prepared.mark);
+
+        // Collect the marks that each replica has acknowledged and confirmed, including this replica's own.
+        let mut acknowledged = Vec::new();
+        let mut confirmed = Vec::new();
+        for (voter, ack) in prepare_acks.chain(commit_acks).chain(self.tally.all()) {
+            acknowledged.push((*voter, ack.mark));
+            if let Some(mark) = ack.named {
+                confirmed.push((*voter, mark));
+            }
         }
-        acknowledged.extend(self.accepted.map(|accepted| (self.kernel.id, accepted)));
-        named.extend(
-            self.prepared.as_ref().filter(|_| self.accepted.is_some()).map(|prepared| (self.kernel.id, prepared.mark)),
-        );
+        if let Some(accepted) = self.accepted {
+            acknowledged.push((self.kernel.id, accepted));
+            if let Some(mark) = prepared_mark {
+                confirmed.push((self.kernel.id, mark));
+            }
+        }
+
+        // Marks of other histories say nothing about these links.
         acknowledged.retain(|(_, mark)| self.chain.contains(mark));
-        named.retain(|(_, mark)| self.chain.contains(mark));
-        let covers = |acks: &[(NodeId, Mark)], sequence: Sequence| {
-            small_sort::distinct(acks.iter().filter(|(_, mark)| mark.sequence >= sequence).map(|(by, _)| *by))
-        };
-        let prepared = self.prepared.as_ref().map(|prepared| prepared.mark).filter(|mark| self.chain.contains(mark));
-        let status = |link: &Arc<ChainLink>| {
+        confirmed.retain(|(_, mark)| self.chain.contains(mark));
+        let prepared_mark = prepared_mark.filter(|mark| self.chain.contains(mark));
+
+        let last_hidden = self.stable_sequence().0.max(self.chain.last().0.saturating_sub(MAX_SHOWN_LINKS as u64));
+        let mut statuses = Vec::new();
+        for link in self.chain.following(Sequence(last_hidden)) {
             let sequence = link.sequence();
-            LinkStatus {
+            statuses.push(LinkStatus {
                 sequence,
                 hash: Some(link.hash()),
                 requests: link.batch().len() as u64,
-                acknowledged: covers(&acknowledged, sequence),
-                named: covers(&named, sequence),
-                prepared: prepared.is_some_and(|mark| mark.sequence >= sequence),
+                acknowledged: voters_covering(&acknowledged, sequence),
+                named: voters_covering(&confirmed, sequence),
+                prepared: prepared_mark.is_some_and(|mark| mark.sequence >= sequence),
                 committed: sequence <= self.committed,
-            }
-        };
-        self.chain.following(Sequence(first)).map(status).collect()
+            });
+        }
+        statuses
     }
+}
+
+/// The voters whose marks reach `sequence`, sorted and without duplicates.
+fn voters_covering(marks: &[(NodeId, Mark)], sequence: Sequence) -> Vec<NodeId> {
+    let covering = marks.iter().filter(|(_, mark)| mark.sequence >= sequence);
+    small_sort::distinct(covering.map(|(voter, _)| *voter))
 }

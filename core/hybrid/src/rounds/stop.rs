@@ -22,7 +22,7 @@ impl<R: Rules> Rounds<R> {
             return;
         }
         self.stopped = true;
-        self.has_news = false;
+        self.is_append_due = false;
         self.statement = self.make_statement();
         self.kernel.persist.hard().statement = self.statement.clone();
         let prepared = self.prepared.as_ref().map(|prepared| prepared.mark.rank());
@@ -45,7 +45,8 @@ impl<R: Rules> Rounds<R> {
 
     fn make_statement(&self) -> Option<Arc<Stop>> {
         let signer = self.kernel.signer.as_ref()?;
-        let (stable, prepared) = (self.stable.clone(), self.prepared.clone());
+        let stable = self.stable.clone();
+        let prepared = self.prepared.clone();
         let mut stop = Stop { replica: self.kernel.id, stable, prepared, signature: Signature([0; 64]) };
         stop.signature = signer.sign(&stop.statement(&self.kernel.domain));
         Some(Arc::new(stop))

@@ -17,7 +17,7 @@ use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{NodeId, Now, Term};
 
 use super::event::{Event, IgnoreReason, WishReason};
-use super::link::{ChainLink, Mark};
+use super::link::{ChainLink, Mark, are_consecutive};
 use super::message::{Message, TermProof, Vote, Wish};
 use super::persist::PersistExt as _;
 use super::{Effects, Rounds};
@@ -30,7 +30,7 @@ pub(super) struct Ballots {
 }
 
 impl Ballots {
-    fn wish(&mut self, index: usize, voters: usize, wish: Wish) {
+    fn record_wish(&mut self, index: usize, voters: usize, wish: Wish) {
         self.wishes.resize(voters, None);
         if let Some(known) = self.wishes.get_mut(index)
             && known.is_none_or(|known| known.term < wish.term)
@@ -39,7 +39,7 @@ impl Ballots {
         }
     }
 
-    fn vote(&mut self, index: usize, voters: usize, vote: Arc<Vote>) {
+    fn record_vote(&mut self, index: usize, voters: usize, vote: Arc<Vote>) {
         self.votes.resize(voters, None);
         if let Some(known) = self.votes.get_mut(index)
             && known.as_ref().is_none_or(|known| known.term < vote.term)
@@ -70,27 +70,30 @@ impl<R: Rules> Rounds<R> {
     /// The leader of `term`. The rotation skips convicted voters, unless all are convicted.
     pub(super) fn leader_of(&self, term: Term) -> Option<NodeId> {
         let voters = self.quorum.voters();
-        let turn = self.quorum.primary_of(term)?;
-        let first = self.index_of(turn)?;
-        let excluded = |voter: &NodeId| self.on(Rule::HybridConvictedNeverLeads) && self.convicted.contains(voter);
-        let mut around = voters.iter().cycle().skip(first).take(voters.len());
-        around.find(|voter| !excluded(voter)).copied().or(Some(turn))
+        let scheduled = self.quorum.primary_of(term)?;
+        let first = self.index_of(scheduled)?;
+        let is_excluded = |voter: NodeId| self.on(Rule::HybridConvictedNeverLeads) && self.convicted.contains(&voter);
+        let mut candidates = voters.iter().copied().cycle().skip(first).take(voters.len());
+        Some(candidates.find(|voter| !is_excluded(*voter)).unwrap_or(scheduled))
     }
 
     /// The history from which this term continues: the highest certificate among its votes.
-    pub(super) fn start(&self) -> Option<Mark> {
-        let lead = self.lead.as_ref().filter(|lead| lead.term == self.term)?;
-        lead.start().map(|prepared| prepared.mark).filter(|_| self.on(Rule::HybridGoesOnFromHighest))
+    pub(super) fn term_start(&self) -> Option<Mark> {
+        let proof = self.term_proof.as_ref()?;
+        if proof.term != self.term || !self.on(Rule::HybridGoesOnFromHighest) {
+            return None;
+        }
+        proof.start().map(|prepared| prepared.mark)
     }
 
     /// Broadcasts a wish for the next term. The term changes only once f+1 replicas have sent such a wish.
-    pub(super) fn wish(&mut self, now: Now, reason: WishReason, out: &mut Effects) {
+    pub(super) fn wish_for_next_term(&mut self, now: Now, reason: WishReason, out: &mut Effects) {
         let term = self.term.next();
         if self.is_silent() || term > Term::MAX {
             return;
         }
-        if self.wished < term {
-            self.wished = term;
+        if self.wished_term < term {
+            self.wished_term = term;
             out.note(|| Event::Wished { term, reason }.into());
         }
         self.broadcast_wishes(out);
@@ -99,32 +102,39 @@ impl<R: Rules> Rounds<R> {
 
     /// Broadcasts this replica's wish and those that it has received.
     pub(super) fn broadcast_wishes(&mut self, out: &mut Effects) {
-        let (Some(signer), Some(index)) = (self.kernel.signer.clone(), self.index_of(self.kernel.id)) else { return };
+        let Some(signer) = self.kernel.signer.clone() else { return };
+        let Some(index) = self.index_of(self.kernel.id) else { return };
         let voters = self.quorum.voters();
-        if self.wished > Term(0) {
-            let signature = signer.sign(&Wish::statement(&self.kernel.domain, self.wished));
-            self.ballots.wish(index, voters.len(), Wish { term: self.wished, signature });
+        if self.wished_term > Term(0) {
+            let signature = signer.sign(&Wish::statement(&self.kernel.domain, self.wished_term));
+            self.ballots.record_wish(index, voters.len(), Wish { term: self.wished_term, signature });
         }
-        let list = self.known_wishes();
-        if !list.is_empty() {
-            self.broadcast(&Message::Wishes(list), None, out);
+        let wishes = self.known_wishes();
+        if !wishes.is_empty() {
+            self.broadcast(&Message::Wishes(wishes), None, out);
         }
     }
 
     /// The wishes for the current term or a later one.
     fn known_wishes(&self) -> Vec<(NodeId, Wish)> {
-        let by_voter = self.quorum.voters().iter().zip(&self.ballots.wishes);
-        let wishes = by_voter.filter_map(|(voter, wish)| Some((*voter, (*wish)?)));
-        wishes.filter(|(_, wish)| wish.term >= self.term).collect()
+        let mut wishes = Vec::new();
+        for (voter, wish) in self.quorum.voters().iter().zip(&self.ballots.wishes) {
+            if let Some(wish) = wish
+                && wish.term >= self.term
+            {
+                wishes.push((*voter, *wish));
+            }
+        }
+        wishes
     }
 
     pub(super) fn record_wishes(&mut self, wishes: &[(NodeId, Wish)]) {
         let voters = self.quorum.voters().len();
-        for (by, wish) in wishes {
-            if let Some(index) = self.index_of(*by)
+        for (signer, wish) in wishes {
+            if let Some(index) = self.index_of(*signer)
                 && wish.term <= Term::MAX
             {
-                self.ballots.wish(index, voters, *wish);
+                self.ballots.record_wish(index, voters, *wish);
             }
         }
     }
@@ -141,41 +151,52 @@ impl<R: Rules> Rounds<R> {
     /// Adopts a higher term if f+1 replicas have sent wishes for it, because at least one of them is honest.
     fn adopt_wished(&mut self, now: Now, out: &mut Effects) {
         let needed = if self.on(Rule::HybridWishesOfSeveral) { self.quorum.one_honest() } else { 1 };
-        let Some(term) = self.ballots.wished_by(needed).filter(|term| *term > self.term) else { return };
-        self.adopt(term, out);
+        let Some(term) = self.ballots.wished_by(needed) else { return };
+        if term <= self.term {
+            return;
+        }
+        self.adopt_term(term, out);
         self.kernel.persist.hard().wishes = self.known_wishes();
-        self.wished = self.wished.max(term);
+        self.wished_term = self.wished_term.max(term);
         self.broadcast_wishes(out);
         self.cast_vote(now, out);
     }
 
     /// Adopts this term and leaves all earlier ones.
-    fn adopt(&mut self, term: Term, out: &mut Effects) {
+    fn adopt_term(&mut self, term: Term, out: &mut Effects) {
         let from = std::mem::replace(&mut self.term, term);
-        (self.active, self.rooted, self.has_news) = (false, false, false);
+        self.is_active = false;
+        self.is_aligned = false;
+        self.is_append_due = false;
         self.tally.clear();
-        self.unsent.clear();
+        self.unsent_links.clear();
         self.early_appends.clear();
-        self.announced = (None, None);
-        self.fetching = None;
+        self.announced_prepare = None;
+        self.announced_commit = None;
+        self.missing_history = None;
         self.kernel.pool.unmark_all();
         self.timers.left_view();
         // A replica knows that it did not stall a term that it led itself.
         self.note_if_late(self.kernel.id, from);
         self.monitor.on_view_change();
-        self.kernel.persist.number();
+        self.kernel.persist.changed();
         out.note(|| Event::TermAdopted { from, to: term }.into());
     }
 
     /// Casts this replica's only vote in the term. The term is durable before the vote is sent; otherwise the replica
     /// could restart in an older term and acknowledge a history that its vote omits.
     pub(super) fn cast_vote(&mut self, now: Now, out: &mut Effects) {
-        let (Some(signer), Some(leader)) = (self.kernel.signer.clone(), self.leader()) else { return };
-        if self.active || self.is_silent() {
+        let Some(signer) = self.kernel.signer.clone() else { return };
+        let Some(leader) = self.leader() else { return };
+        if self.is_active || self.is_silent() {
             return;
         }
-        let shows = self.on(Rule::HybridVoteShowsCertificate);
-        let prepared = self.prepared.clone().filter(|prepared| shows && prepared.mark.term < self.term);
+
+        let prepared = if self.on(Rule::HybridVoteShowsCertificate) {
+            self.prepared.clone().filter(|prepared| prepared.mark.term < self.term)
+        } else {
+            None
+        };
         let mut vote = Vote { term: self.term, by: self.kernel.id, prepared, signature: Signature([0; 64]) };
         vote.signature = signer.sign(&vote.statement(&self.kernel.domain));
         let vote = Arc::new(vote);
@@ -190,108 +211,117 @@ impl<R: Rules> Rounds<R> {
         if vote.by != from || !vote.is_well_formed(&self.quorum) {
             return self.ignore(from, IgnoreReason::Malformed, out);
         }
-        if vote.term < self.term || (vote.term == self.term && self.active) || self.is_silent() {
+        if self.has_reached(vote.term) || self.is_silent() {
             return self.ignore(from, IgnoreReason::OldTerm, out);
         }
         self.count_vote(now, Arc::clone(vote), out);
     }
 
+    /// Whether `term` has already started or ended on this replica.
+    fn has_reached(&self, term: Term) -> bool {
+        term < self.term || (term == self.term && self.is_active)
+    }
+
     /// Counts a vote. Starts the vote's term if this replica is its leader and has a quorum of votes.
     fn count_vote(&mut self, now: Now, vote: Arc<Vote>, out: &mut Effects) {
-        let (term, from, voters) = (vote.term, vote.by, self.quorum.voters().len());
+        let term = vote.term;
+        let from = vote.by;
         let Some(index) = self.index_of(from) else { return };
-        self.ballots.vote(index, voters, vote);
-        let of = |vote: &&Arc<Vote>| vote.term == term;
-        let count = self.quorum.distinct(self.ballots.votes.iter().flatten().filter(of).map(|vote| vote.by));
+        self.ballots.record_vote(index, self.quorum.voters().len(), vote);
+
+        let votes_for_term = || self.ballots.votes.iter().flatten().filter(|vote| vote.term == term);
+        let count = self.quorum.distinct(votes_for_term().map(|vote| vote.by));
         let needed = self.quorum.needed();
         out.note(|| Event::VoteCounted { term, from, count, needed }.into());
         if count < needed || self.leader_of(term) != Some(self.kernel.id) || term < self.term {
             return;
         }
-        let mut votes: Vec<_> = self.ballots.votes.iter().flatten().filter(of).cloned().collect();
-        votes.truncate(needed as usize);
-        let lead = Arc::new(TermProof { term, votes });
-        self.enter(now, &lead, out);
-        self.broadcast(&Message::Lead(lead), self.kernel.persist.barrier(), out);
+
+        let votes = votes_for_term().take(needed as usize).cloned().collect();
+        let proof = Arc::new(TermProof { term, votes });
+        self.enter_term(now, &proof, out);
+        self.broadcast(&Message::Lead(proof), self.kernel.persist.barrier(), out);
     }
 
     /// Handles the proof that a quorum has voted for a term. Any peer may forward it.
-    pub(super) fn on_lead(&mut self, now: Now, from: NodeId, lead: &Arc<TermProof>, out: &mut Effects) {
-        self.note_if_late(from, lead.term);
-        if lead.term < self.term || (lead.term == self.term && self.active) || self.is_silent() {
+    pub(super) fn on_lead(&mut self, now: Now, from: NodeId, proof: &Arc<TermProof>, out: &mut Effects) {
+        self.note_if_late(from, proof.term);
+        if self.has_reached(proof.term) || self.is_silent() {
             return self.ignore(from, IgnoreReason::OldTerm, out);
         }
-        if !lead.is_enough(&self.quorum) {
+        if !proof.has_quorum(&self.quorum) {
             return self.ignore(from, IgnoreReason::Malformed, out);
         }
-        self.enter(now, lead, out);
+        self.enter_term(now, proof, out);
     }
 
-    fn enter(&mut self, now: Now, lead: &Arc<TermProof>, out: &mut Effects) {
-        if lead.term > self.term {
-            self.adopt(lead.term, out);
+    /// Starts the term of a verified quorum of votes.
+    fn enter_term(&mut self, now: Now, proof: &Arc<TermProof>, out: &mut Effects) {
+        if proof.term > self.term {
+            self.adopt_term(proof.term, out);
         }
-        (self.active, self.rooted) = (true, false);
-        self.lead = Some(Arc::clone(lead));
-        self.kernel.persist.hard().lead = Some(Arc::clone(lead));
+        self.is_active = true;
+        self.is_aligned = false;
+        self.term_proof = Some(Arc::clone(proof));
+        self.kernel.persist.hard().lead = Some(Arc::clone(proof));
         self.timers.entered_view(now);
-        let start = lead.start().cloned();
-        let (term, leader) = (self.term, self.leader().unwrap_or(self.kernel.id));
-        let goes_on = start.as_ref().map(|start| (start.mark.term, start.mark.sequence));
-        out.note(|| Event::TermEntered { term, leader, goes_on }.into());
+
+        let start = proof.start().cloned();
+        let leader = self.leader().unwrap_or(self.kernel.id);
+        let start_position = start.as_ref().map(|start| (start.mark.term, start.mark.sequence));
+        out.note(|| Event::TermEntered { term: self.term, leader, goes_on: start_position }.into());
         if let Some(start) = start {
             self.adopt_prepared(start, out);
         }
-        self.root(now, out);
+        self.align_history(now, out);
     }
 
     /// Aligns the local history with the history from which the term continues, fetching missing links if necessary.
     /// Truncates only links that the highest prepare certificate does not cover.
-    pub(super) fn root(&mut self, now: Now, out: &mut Effects) {
-        if !self.active || self.rooted || self.is_silent() {
+    pub(super) fn align_history(&mut self, now: Now, out: &mut Effects) {
+        if !self.is_active || self.is_aligned || self.is_silent() {
             return;
         }
-        let Some(start) = self.start().filter(|start| start.sequence > self.committed) else {
+        let Some(start) = self.term_start().filter(|start| start.sequence > self.committed) else {
             self.truncate(self.committed.0);
-            return self.rooted(now);
+            return self.finish_alignment(now);
         };
         if self.chain.contains(&start) {
             self.truncate(start.sequence.0);
-            return self.rooted(now);
+            return self.finish_alignment(now);
         }
-        match self.chain.path(start.hash, self.committed).filter(|path| self.continues(path)) {
-            Some(path) => {
-                self.replace_uncommitted(&path);
-                self.rooted(now);
-            }
-            None => {
-                self.fetching = Some(start.hash);
-                self.fetch_links(out);
-            }
+        if let Some(path) = self.chain.path(start.hash, self.committed)
+            && self.extends_committed(&path)
+        {
+            self.replace_uncommitted(&path);
+            return self.finish_alignment(now);
         }
+        self.missing_history = Some(start.hash);
+        self.fetch_links(out);
     }
 
-    fn rooted(&mut self, now: Now) {
-        (self.rooted, self.fetching) = (true, None);
-        self.has_news = self.leads();
-        self.kernel.persist.number();
+    fn finish_alignment(&mut self, now: Now) {
+        self.is_aligned = true;
+        self.missing_history = None;
+        self.is_append_due = self.leads();
+        self.kernel.persist.changed();
         self.timers.poll_soon(now);
     }
 
     /// Whether these links continue the committed history.
-    pub(super) fn continues(&self, path: &[Arc<ChainLink>]) -> bool {
+    pub(super) fn extends_committed(&self, path: &[Arc<ChainLink>]) -> bool {
         path.first().is_some_and(|first| self.chain.hash_at(self.committed) == Some(first.previous()))
     }
 
     /// Replaces the uncommitted history with these links.
     pub(super) fn replace_uncommitted(&mut self, path: &[Arc<ChainLink>]) {
-        let known = |link: &&Arc<ChainLink>| self.chain.hash_at(link.sequence()) == Some(link.hash());
-        let same = path.iter().take_while(known).count();
-        let Some(first) = path.get(same) else { return };
+        let is_stored = |link: &&Arc<ChainLink>| self.chain.hash_at(link.sequence()) == Some(link.hash());
+        let common_links = path.iter().take_while(is_stored).count();
+        let Some(first) = path.get(common_links) else { return };
         if first.sequence() <= self.chain.last() {
             self.truncate(first.sequence().0 - 1);
         }
-        for link in path.iter().skip(same) {
+        for link in path.iter().skip(common_links) {
             if self.chain.push(Arc::clone(link)) {
                 self.kernel.persist.hard().links.push(Arc::clone(link));
             }
@@ -301,23 +331,21 @@ impl<R: Rules> Rounds<R> {
     /// Requests the links of the history from which this term continues. Any replica that acknowledged that history has
     /// them.
     pub(super) fn fetch_links(&self, out: &mut Effects) {
-        if let Some(hash) = self.fetching {
+        if let Some(hash) = self.missing_history {
             self.broadcast(&Message::FetchLinks { hash, after: self.committed }, None, out);
         }
     }
 
+    /// Handles the response to `fetch_links`.
     pub(super) fn on_links(&mut self, now: Now, from: NodeId, links: &[Arc<ChainLink>], out: &mut Effects) {
-        let leads_there = |hash| links.last().is_some_and(|last| last.hash() == hash);
-        let linked = links
-            .windows(2)
-            .all(|pair| pair[1].previous() == pair[0].hash() && pair[1].sequence() == pair[0].sequence().next());
+        let is_requested = links.last().is_some_and(|last| self.missing_history == Some(last.hash()));
         // Skip the links that this replica has committed since it sent the request.
-        let rest: Vec<Arc<ChainLink>> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
-        let follows = rest.first().is_some_and(|first| first.sequence() == self.committed.next());
-        if !self.fetching.is_some_and(leads_there) || !linked || !follows || !self.continues(&rest) {
+        let new_links: Vec<_> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
+        let starts_at_commit = new_links.first().is_some_and(|first| first.sequence() == self.committed.next());
+        if !is_requested || !are_consecutive(links) || !starts_at_commit || !self.extends_committed(&new_links) {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
-        self.replace_uncommitted(&rest);
-        self.root(now, out);
+        self.replace_uncommitted(&new_links);
+        self.align_history(now, out);
     }
 }

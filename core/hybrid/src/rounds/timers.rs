@@ -19,13 +19,23 @@ use super::event::WishReason;
 use super::{Effects, Rounds};
 
 /// A replica has made progress when one of these values changes.
-pub(super) type Progress = (Term, bool, bool, Sequence, Sequence, u64);
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Progress {
+    term: Term,
+    is_active: bool,
+    is_aligned: bool,
+    committed: Sequence,
+    last_link: Sequence,
+    /// The progress of the state transfer.
+    received: u64,
+}
 
 /// The terms that ended although their leaders were running.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LateTerms {
     /// How many of the consecutive failed terms were late.
     count: u32,
+    /// The latest term that was late.
     last: Option<Term>,
 }
 
@@ -41,11 +51,14 @@ impl<R: Rules> Rounds<R> {
     }
 
     pub(super) fn on_deadline(&mut self, now: Now, out: &mut Effects) {
-        if let Some(running) = self.timers.running().filter(|running| running.deadline <= now.mono) {
+        if let Some(timer) = self.timers.running()
+            && timer.deadline <= now.mono
+        {
             self.timers.request = None;
-            let waited = running.deadline - running.armed;
-            let reason = if self.active { WishReason::RequestWaited(waited) } else { WishReason::LeadMissing(waited) };
-            self.wish(now, reason, out);
+            let waited = timer.deadline - timer.armed;
+            let reason =
+                if self.is_active { WishReason::RequestWaited(waited) } else { WishReason::LeadMissing(waited) };
+            self.wish_for_next_term(now, reason, out);
         }
         if self.timers.poll_at <= now.mono {
             self.poll_peers(now, out);
@@ -60,30 +73,43 @@ impl<R: Rules> Rounds<R> {
         }
         self.update_request_timer(now);
         self.late_terms.count = self.late_terms.count.min(self.timers.attempts);
-        let received = self.snapshots.received();
-        let progress = (self.term, self.active, self.rooted, self.committed, self.chain.last(), received);
-        if let Some(at) = self.timers.reset_polling(now, progress != self.progress, self.is_waiting()) {
-            self.timers.poll_at = self.timers.poll_at.min(at);
+
+        let progress = Progress {
+            term: self.term,
+            is_active: self.is_active,
+            is_aligned: self.is_aligned,
+            committed: self.committed,
+            last_link: self.chain.last(),
+            received: self.snapshots.received(),
+        };
+        if let Some(poll_at) = self.timers.reset_polling(now, progress != self.progress, self.is_waiting()) {
+            self.timers.poll_at = self.timers.poll_at.min(poll_at);
         }
-        let is_paused = self.active && self.awaits_checkpoint();
+
+        let is_paused = self.is_active && self.awaits_checkpoint();
         self.timers.set_paused(now, is_paused);
         if is_paused {
             self.monitor.cancel_wait();
         }
         self.progress = progress;
-        self.timers.schedule_tick(now, self.tick_due_at().filter(|_| self.leads()));
+
+        let next_tick = if self.leads() { self.tick_due_at() } else { None };
+        self.timers.schedule_tick(now, next_tick);
     }
 
     fn update_request_timer(&mut self, now: Now) {
         self.timers.track_expiry(now, &self.kernel, &self.config.settings.tolerance);
         let oldest = self.timers.pending_work(&self.kernel.pool);
-        if self.timers.awaited.take_if(|awaited| Some(*awaited) != oldest).is_some() {
-            (self.timers.attempts, self.timers.request) = (0, None);
-        } else if self.committed > self.progress.3 && !self.on(Rule::HybridTimerOfOneRequest) {
+        if self.timers.awaited.is_some() && self.timers.awaited != oldest {
+            // The timed work is done.
+            self.timers.awaited = None;
+            self.timers.attempts = 0;
+            self.timers.request = None;
+        } else if self.committed > self.progress.committed && !self.on(Rule::HybridTimerOfOneRequest) {
             // If any execution reset the timer, a leader could starve one client forever.
             self.timers.request = None;
         }
-        if self.is_over() {
+        if self.has_epoch_ended() {
             // Pending work waits for the next epoch.
             self.timers.request = None;
             self.timers.awaited = None;
@@ -91,8 +117,8 @@ impl<R: Rules> Rounds<R> {
             return;
         }
         // Behind a stable checkpoint, a pending request may be executed already.
-        let is_timed = oldest.is_some() && self.committed >= self.low();
-        if self.wished > self.term || self.is_silent() || (self.active && !is_timed) {
+        let is_timed = oldest.is_some() && self.committed >= self.stable_sequence();
+        if self.wished_term > self.term || self.is_silent() || (self.is_active && !is_timed) {
             // No timer is needed: the replica has already sent a wish, has stopped, or has no request to time.
             self.timers.request = None;
             return;
@@ -106,7 +132,8 @@ impl<R: Rules> Rounds<R> {
     /// Records a message that `from` sent as the leader of `term`, if that term has ended.
     pub(super) fn note_if_late(&mut self, from: NodeId, term: Term) {
         let is_late = term < self.term && self.late_terms.last < Some(term) && self.leader_of(term) == Some(from);
-        let can_grow = self.timers.request_timeout(true) < self.config.settings.request_timeout.1;
+        let (_, max_timeout) = self.config.settings.request_timeout;
+        let can_grow = self.timers.request_timeout(true) < max_timeout;
         if is_late && can_grow && self.on(Rule::HybridKeepTimeout) {
             self.late_terms = LateTerms { count: self.late_terms.count + 1, last: Some(term) };
         }
@@ -115,12 +142,12 @@ impl<R: Rules> Rounds<R> {
     /// On a follower, probes the leader, and wishes for the next term if the leader is persistently slow.
     pub(super) fn monitor_leader(&mut self, now: Now, out: &mut Effects) {
         self.monitor.prober.time_write(now, &self.kernel);
-        let Some(leader) = self.led_by().filter(|leader| *leader != self.kernel.id) else { return };
-        if self.is_over() || !self.on(Rule::HybridReplaceSlowLeader) {
+        let Some(leader) = self.active_leader().filter(|leader| *leader != self.kernel.id) else { return };
+        if self.has_epoch_ended() || !self.on(Rule::HybridReplaceSlowLeader) {
             return;
         }
         if let Some(delay) = self.monitor.evaluate(now, leader, &self.quorum, &self.kernel.pool, &self.timers.timeout) {
-            self.wish(now, WishReason::LeaderSlow(delay), out);
+            self.wish_for_next_term(now, WishReason::LeaderSlow(delay), out);
         }
         self.monitor.probe_if_due(now, self.kernel.id, leader, &self.quorum, out);
     }
@@ -135,8 +162,8 @@ impl<R: Rules> Rounds<R> {
     /// On an idle leader, proposes a tick if an expiry is due, or if the clock is at least `tolerance.jump` ahead of
     /// log time.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
-        let idle = self.chain.last() == self.committed && self.kernel.pool.is_empty() && self.may_propose();
-        if !idle {
+        let is_idle = self.chain.last() == self.committed && self.kernel.pool.is_empty() && self.may_propose();
+        if !is_idle {
             return;
         }
         let is_due = self.tick_due_at().is_some_and(|due| due <= now.wall);
@@ -146,6 +173,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     fn tick_due_at(&self) -> Option<WallTime> {
-        Some(self.kernel.tick_due(self.tip_time()?, self.config.settings.tolerance.jump))
+        let log_time = self.tip_time()?;
+        Some(self.kernel.tick_due(log_time, self.config.settings.tolerance.jump))
     }
 }

@@ -23,74 +23,80 @@ fn pbft_domain(instance: u64) -> Domain {
 }
 
 /// A PRE-PREPARE for the opening instance whose batch contains no stop statements.
-pub(super) fn something_else(said: &PrePrepare) -> pbft::Message {
-    let time = said.value.batch().log_time();
-    let value = Arc::new(Value::new(said.value.origin(), Batch::new(time, Vec::new())));
-    let subject = VoteTarget { hash: value.hash(), ..said.target() };
+pub(super) fn without_stop_statements(pre_prepare: &PrePrepare) -> pbft::Message {
+    let time = pre_prepare.value.batch().log_time();
+    let value = Arc::new(Value::new(pre_prepare.value.origin(), Batch::new(time, Vec::new())));
+    let subject = VoteTarget { hash: value.hash(), ..pre_prepare.target() };
     let signature = sign(n(1), &subject.pre_prepare(&pbft_domain(1)));
-    pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() })
+    pbft::Message::PrePrepare(PrePrepare { value, signature, ..pre_prepare.clone() })
 }
 
-fn lies_in_pbft(rng: &mut Rng, by: NodeId, instance: u64, message: pbft::Message) -> Vec<pbft::Message> {
+fn falsify_pbft(rng: &mut Rng, signer: NodeId, instance: u64, message: pbft::Message) -> Vec<pbft::Message> {
     let domain = pbft_domain(instance);
     let changed = |subject: VoteTarget| VoteTarget { hash: Hash256([7; 32]), ..subject };
     match message {
-        pbft::Message::PrePrepare(said) => {
-            let time = said.value.batch().log_time().map(|time| WallTime(time.0 + 1));
-            let batch = Batch::new(time, said.value.batch().bundles().to_vec());
-            let value = Arc::new(Value::new(said.value.origin(), batch));
-            let subject = VoteTarget { hash: value.hash(), ..said.target() };
-            let signature = sign(by, &subject.pre_prepare(&domain));
-            let lie = pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() });
-            if rng.below(2) == 0 { vec![lie] } else { vec![pbft::Message::PrePrepare(said), lie] }
+        pbft::Message::PrePrepare(pre_prepare) => {
+            let time = pre_prepare.value.batch().log_time().map(|time| WallTime(time.0 + 1));
+            let batch = Batch::new(time, pre_prepare.value.batch().bundles().to_vec());
+            let value = Arc::new(Value::new(pre_prepare.value.origin(), batch));
+            let subject = VoteTarget { hash: value.hash(), ..pre_prepare.target() };
+            let signature = sign(signer, &subject.pre_prepare(&domain));
+            let forgery = pbft::Message::PrePrepare(PrePrepare { value, signature, ..pre_prepare.clone() });
+            if rng.below(2) == 0 { vec![forgery] } else { vec![pbft::Message::PrePrepare(pre_prepare), forgery] }
         }
         pbft::Message::Prepare(vote) => {
             let subject = changed(vote.subject);
-            vec![pbft::Message::Prepare(Vote { subject, signature: sign(by, &subject.prepare(&domain)) })]
+            vec![pbft::Message::Prepare(Vote { subject, signature: sign(signer, &subject.prepare(&domain)) })]
         }
         pbft::Message::Commit(vote) => {
             let subject = changed(vote.subject);
-            vec![pbft::Message::Commit(Vote { subject, signature: sign(by, &subject.commit(&domain)) })]
+            vec![pbft::Message::Commit(Vote { subject, signature: sign(signer, &subject.commit(&domain)) })]
         }
         message => vec![message],
     }
 }
 
-fn lie(rng: &mut Rng, by: NodeId, era: u64, message: Message) -> Vec<Message> {
+fn falsify_message(rng: &mut Rng, signer: NodeId, era: u64, message: Message) -> Vec<Message> {
     let rounds_domain = Domain { instance: 3 * era, family: Family::Hybrid, ..pbft_settings(settings(4)).domain() };
     match message {
         Message::Rounds(message) => {
-            rounds::lie(rng, &rounds_domain, by, message).into_iter().map(Message::Rounds).collect()
+            rounds::falsify_message(rng, &rounds_domain, signer, message).into_iter().map(Message::Rounds).collect()
         }
         Message::Stop(stop) => {
-            let mut lie: Stop = (*stop).clone();
-            (lie.prepared, lie.stable) = (None, None);
-            lie.signature = sign(by, &lie.statement(&rounds_domain));
-            vec![Message::Stop(Arc::new(lie))]
+            let mut forgery: Stop = (*stop).clone();
+            forgery.prepared = None;
+            forgery.stable = None;
+            forgery.signature = sign(signer, &forgery.statement(&rounds_domain));
+            vec![Message::Stop(Arc::new(forgery))]
         }
         Message::Opening(message) => {
-            lies_in_pbft(rng, by, 3 * era + 1, message).into_iter().map(Message::Opening).collect()
+            falsify_pbft(rng, signer, 3 * era + 1, message).into_iter().map(Message::Opening).collect()
         }
-        Message::Bft(message) => lies_in_pbft(rng, by, 3 * era + 2, message).into_iter().map(Message::Bft).collect(),
-        Message::Root(said) => vec![root_of_nothing(by, era, said.0.checkpoint)],
+        Message::Bft(message) => {
+            falsify_pbft(rng, signer, 3 * era + 2, message).into_iter().map(Message::Bft).collect()
+        }
+        Message::Root(vote) => {
+            let (state, _) = *vote;
+            vec![false_final_state(signer, era, state.checkpoint)]
+        }
         Message::Later { era, message } => {
             let later = |message| Message::Later { era, message: Box::new(message) };
-            lie(rng, by, era, *message).into_iter().map(later).collect()
+            falsify_message(rng, signer, era, *message).into_iter().map(later).collect()
         }
         message => vec![message],
     }
 }
 
 /// A signed but false final state for the PBFT instance of `era`.
-pub(super) fn root_of_nothing(by: NodeId, era: u64, checkpoint: Checkpoint) -> Message {
+pub(super) fn false_final_state(signer: NodeId, era: u64, checkpoint: Checkpoint) -> Message {
     let next = Domain { instance: 3 * (era + 1), family: Family::Hybrid, ..pbft_settings(settings(4)).domain() };
-    let sealed = leave::root(Checkpoint { snapshot: Hash256([7; 32]), ..checkpoint }, &next);
-    Message::Root(Box::new((sealed, sign(by, &sealed.statement(&next)))))
+    let state = leave::root(Checkpoint { snapshot: Hash256([7; 32]), ..checkpoint }, &next);
+    Message::Root(Box::new((state, sign(signer, &state.statement(&next)))))
 }
 
 impl Falsifiable for Hybrid<Switches> {
-    fn falsify(rng: &mut Rng, by: NodeId, message: Message) -> Vec<Message> {
-        lie(rng, by, 0, message)
+    fn falsify(rng: &mut Rng, signer: NodeId, message: Message) -> Vec<Message> {
+        falsify_message(rng, signer, 0, message)
     }
 }
 

@@ -11,8 +11,8 @@ use crate::{Event, PartEvent, Phase, StopReason, threat};
 
 /// The switch events that `node` has emitted, in order.
 fn events(cluster: &Cluster, node: u32) -> Vec<Event> {
-    let of_switch = |event| if let PartEvent::Switch(event) = event { Some(event) } else { None };
-    cluster.own_events(node).filter_map(of_switch).collect()
+    let switch_event = |event| if let PartEvent::Switch(event) = event { Some(event) } else { None };
+    cluster.own_events(node).filter_map(switch_event).collect()
 }
 
 fn switched(seed: u64) -> Cluster {
@@ -21,7 +21,9 @@ fn switched(seed: u64) -> Cluster {
         cluster.submit_one(1, &[number]);
     }
     cluster.wait_for(200, Cluster::all_done);
-    [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
+    for node in [2, 3] {
+        convict(&mut cluster, node);
+    }
     cluster.wait_for(1_000, all_in_bft);
     for number in 11..=20 {
         cluster.submit_one(1, &[number]);
@@ -36,14 +38,12 @@ fn switched(seed: u64) -> Cluster {
 fn terms_increase_across_phases() {
     let cluster = switched(1);
     let terms: Vec<Term> = cluster.applied.values().map(|entry| entry.term).collect();
-    let expected: Vec<Term> = (0..20).map(|at| Term(0).in_instance(if at < 10 { 0 } else { 2 })).collect();
+    let expected: Vec<Term> = (0..20).map(|index| Term(0).in_instance(if index < 10 { 0 } else { 2 })).collect();
     assert_eq!(terms, expected);
     for node in 1..=4 {
         let replica = cluster.replica(node);
-        assert_eq!(
-            (replica.log().last_term(), replica.status().term),
-            (Term(0).in_instance(2), Term(0).in_instance(2))
-        );
+        assert_eq!(replica.log().last_term(), Term(0).in_instance(2));
+        assert_eq!(replica.status().term, Term(0).in_instance(2));
     }
 }
 
@@ -51,48 +51,50 @@ fn terms_increase_across_phases() {
 fn status_shows_phase_threat_and_single_leader() {
     let leaders =
         |cluster: &Cluster| (1..=4).filter(|node| cluster.replica(*node).status().role == Role::Leader).count();
-    let calm = Cluster::new(4, 1);
-    let cluster = switched(1);
-    assert_eq!((leaders(&calm), leaders(&cluster)), (1, 1));
+    let in_rounds = Cluster::new(4, 1);
+    let in_pbft = switched(1);
     for (cluster, phase, threat) in
-        [(&calm, Phase::Rounds, threat::Level::None), (&cluster, Phase::Bft, threat::Level::Critical)]
+        [(&in_rounds, Phase::Rounds, threat::Level::None), (&in_pbft, Phase::Bft, threat::Level::Critical)]
     {
-        let Some(shown) = cluster.replica(2).status().detail.map(|detail| *detail) else { panic!("no detail") };
-        assert_eq!(
-            (shown.phase, shown.threat, shown.rounds.is_some(), shown.bft.is_some()),
-            (phase, threat, phase == Phase::Rounds, phase == Phase::Bft)
-        );
+        assert_eq!(leaders(cluster), 1);
+        let detail = cluster.replica(2).status().detail.expect("a detailed status");
+        assert_eq!(detail.phase, phase);
+        assert_eq!(detail.threat, threat);
+        assert_eq!(detail.rounds.is_some(), phase == Phase::Rounds);
+        assert_eq!(detail.bft.is_some(), phase == Phase::Bft);
     }
 }
 
 #[test]
 fn switch_emits_events_in_order() {
-    let told = events(&switched(1), 2);
+    let emitted = events(&switched(1), 2);
     let critical = Event::ThreatChanged { from: threat::Level::None, to: threat::Level::Critical, worst: None };
-    assert_eq!(told[..2], [critical, Event::Alarmed { count: 1, needed: 2 }]);
-    let by = |event: &Event| matches!(event, Event::Stopped { reason: StopReason::Alarms(by) } if *by == [2, 3].map(n));
-    let places: Vec<Option<usize>> = vec![
-        told.iter().position(|event| *event == Event::AlarmReceived { from: n(3), count: 2, needed: 2 }),
-        told.iter().position(by),
-        told.iter().position(|event| matches!(event, Event::StopReceived { count: 3, needed: 3, shows: Some(_), .. })),
-        told.iter().position(|event| matches!(event, Event::Opened { goes_on: Some((Term(0), _)), .. })),
-        told.iter().position(|event| {
+    assert_eq!(emitted[..2], [critical, Event::Alarmed { count: 1, needed: 2 }]);
+    let stopped = Event::Stopped { reason: StopReason::Alarms(vec![n(2), n(3)]) };
+    let positions: Vec<Option<usize>> = vec![
+        emitted.iter().position(|event| *event == Event::AlarmReceived { from: n(3), count: 2, needed: 2 }),
+        emitted.iter().position(|event| *event == stopped),
+        emitted
+            .iter()
+            .position(|event| matches!(event, Event::StopReceived { count: 3, needed: 3, shows: Some(_), .. })),
+        emitted.iter().position(|event| matches!(event, Event::Opened { goes_on: Some((Term(0), _)), .. })),
+        emitted.iter().position(|event| {
             matches!(event, Event::Switched { last: quorumscope_base::types::LogIndex(10), held: false })
         }),
     ];
-    assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{places:?}: {told:?}");
+    assert!(positions.iter().all(Option::is_some) && positions.is_sorted(), "{positions:?}: {emitted:?}");
 }
 
 #[test]
 fn return_emits_event_and_increases_term() {
-    let mut cluster = super::returning::calm(4, 1);
+    let mut cluster = super::returning::short_dwell_cluster(4, 1);
     cluster.submit_one(1, &[1]);
     cluster.wait_for(200, Cluster::all_done);
     super::returning::switch(&mut cluster, 0);
     let before = cluster.replica(2).status().term;
     cluster.wait_for(6_000, |cluster| super::returning::all_in(cluster, 3));
-    let returned = |event: &Event| matches!(event, Event::Returned { era: 1, .. });
-    assert_eq!(events(&cluster, 2).iter().filter(|event| returned(event)).count(), 1);
+    let returns = events(&cluster, 2).iter().filter(|event| matches!(event, Event::Returned { era: 1, .. })).count();
+    assert_eq!(returns, 1);
     assert!(cluster.replica(2).status().term > before);
     super::returning::switch(&mut cluster, 1);
     let switches = events(&cluster, 2).iter().filter(|event| matches!(event, Event::Switched { .. })).count();
@@ -107,7 +109,9 @@ fn honest_switch_raises_no_suspicion() {
         cluster.network = FAULTY;
         cluster.submit_one(1, &[1]);
         cluster.run(100);
-        (1..=4).for_each(|node| convict(&mut cluster, node));
+        for node in 1..=4 {
+            convict(&mut cluster, node);
+        }
         cluster.run(500);
         cluster.network = FAULT_FREE;
         cluster.run_until(5_000, all_in_bft);
@@ -127,7 +131,8 @@ fn honest_switch_raises_no_suspicion() {
 #[test]
 fn status_shows_acks_and_link_progress() {
     let mut cluster = Cluster::new(4, 3);
-    let (mut prepared, mut committed) = (0, 0);
+    let mut prepared = 0;
+    let mut committed = 0;
     for number in 1..=6 {
         cluster.submit_one(1, &[number]);
         cluster.wait_for(200, Cluster::all_done);
@@ -137,9 +142,9 @@ fn status_shows_acks_and_link_progress() {
                 assert!(!link.prepared || link.acknowledged.len() >= 3, "{link:?}");
                 assert!(!link.committed || link.named.len() >= 3, "{link:?}");
                 assert!(link.acknowledged.is_sorted() && link.named.is_sorted());
-                prepared += u32::from(link.prepared);
-                committed += u32::from(link.committed);
             }
+            prepared += rounds.links.iter().filter(|link| link.prepared).count();
+            committed += rounds.links.iter().filter(|link| link.committed).count();
             assert!(rounds.links.last().is_none_or(|link| link.sequence == rounds.last));
         }
     }

@@ -11,7 +11,7 @@ use quorumscope_testing::cluster::{n, settings};
 use quorumscope_testing::evidence::{Gathered, Tally};
 use quorumscope_testing::{costly_seeds, sign, sweep};
 
-use super::returning::{all_in, calm};
+use super::returning::{all_in, short_dwell_cluster};
 use super::switching::run_with_switch;
 use super::{Cluster, Message};
 use crate::Phase;
@@ -26,7 +26,7 @@ fn domain(instance: u64) -> Domain {
 /// statements are signed by `signer`.
 fn two_histories(culprit: NodeId, signer: NodeId, instance: u64) -> Arc<Evidence> {
     let domain = domain(instance);
-    let said = |byte: u8| {
+    let signed_ack = |byte: u8| {
         let attestation = Attestation::Acknowledged {
             mark: Mark { term: Term(0), sequence: Sequence(1), hash: Hash256([byte; 32]) },
             named: None,
@@ -34,12 +34,13 @@ fn two_histories(culprit: NodeId, signer: NodeId, instance: u64) -> Arc<Evidence
         let signature = sign(signer, &attestation.statement(&domain));
         SignedAttestation { attestation, signature }
     };
-    Arc::new(Evidence::of(culprit, &domain, said(1), Some(said(2))).expect("a contradiction"))
+    Arc::new(Evidence::of(culprit, &domain, signed_ack(1), Some(signed_ack(2))).expect("a contradiction"))
 }
 
 /// Collects the attestations in the first era's two-round messages and stop statements.
 fn gather(cluster: &Cluster) -> Gathered {
-    let (domain, mut gathered) = (domain(0), Gathered::default());
+    let domain = domain(0);
+    let mut gathered = Gathered::default();
     let mut take = |by, signed| gathered.take(&domain, by, signed);
     for (from, _, message) in &cluster.sent {
         match message {
@@ -71,8 +72,8 @@ fn convicted(cluster: &Cluster, node: u32) -> Vec<NodeId> {
     cluster.node(node).machine().convicted().iter().map(|conviction| conviction.culprit).collect()
 }
 
-fn in_calm(seed: u64) -> Cluster {
-    let mut cluster = calm(4, seed);
+fn cluster_with_history(seed: u64) -> Cluster {
+    let mut cluster = short_dwell_cluster(4, seed);
     for number in 1..=5 {
         cluster.submit_one(1, &[number]);
     }
@@ -84,11 +85,15 @@ fn in_calm(seed: u64) -> Cluster {
 /// receives it. PBFT commits the conviction, and the next era has a different leader.
 #[test]
 fn evidence_triggers_switch_conviction_and_return() {
-    let mut cluster = in_calm(3);
+    let mut cluster = cluster_with_history(3);
     let evidence = two_histories(n(1), n(1), 0);
     cluster.step(n(2), Input::Receive { from: n(3), message: Message::Evidence(Arc::clone(&evidence)) });
-    let all = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [n(1)]);
-    assert!(cluster.run_until(20_000, all), "{:?}", (1..=4).map(|node| convicted(&cluster, node)).collect::<Vec<_>>());
+    let all_convict = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [n(1)]);
+    assert!(
+        cluster.run_until(20_000, all_convict),
+        "{:?}",
+        (1..=4).map(|node| convicted(&cluster, node)).collect::<Vec<_>>()
+    );
     assert!((1..=4).all(|node| cluster.replica(node).phase() == Phase::Bft));
     cluster.wait_for(60_000, |cluster| all_in(cluster, 3));
     cluster.submit_one(1, &[100]);
@@ -106,8 +111,8 @@ fn evidence_triggers_switch_conviction_and_return() {
     // A restarted replica recovers the conviction from storage.
     cluster.restart(4);
     assert!(cluster.run_until(20_000, |cluster| {
-        let told = cluster.replica(4).replica().convictions;
-        told.iter().map(|conviction| conviction.culprit).eq([n(1)])
+        let convictions = cluster.replica(4).replica().convictions;
+        convictions.iter().map(|conviction| conviction.culprit).eq([n(1)])
     }));
     assert_eq!(convicted(&cluster, 4), [n(1)]);
 }
@@ -115,7 +120,7 @@ fn evidence_triggers_switch_conviction_and_return() {
 /// Evidence from an older era does not stop the two-round protocol, which commits the conviction itself.
 #[test]
 fn older_era_evidence_convicts_without_switch() {
-    let mut cluster = in_calm(4);
+    let mut cluster = cluster_with_history(4);
     cluster.step(n(2), Input::Receive { from: n(3), message: Message::Evidence(two_histories(n(1), n(1), 0)) });
     cluster.wait_for(60_000, |cluster| all_in(cluster, 3));
     let late = Message::Evidence(two_histories(n(4), n(4), 2));
@@ -129,7 +134,7 @@ fn older_era_evidence_convicts_without_switch() {
 /// A Byzantine node forges statements to frame another replica. Signature verification fails, and nothing changes.
 #[test]
 fn forged_evidence_convicts_nobody() {
-    let mut cluster = in_calm(5);
+    let mut cluster = cluster_with_history(5);
     for node in 1..=3 {
         cluster.post(n(4), n(node), Message::Evidence(two_histories(n(2), n(4), 0)));
     }

@@ -6,12 +6,12 @@ use quorumscope_base::types::Sequence;
 use quorumscope_testing::cluster::n;
 use quorumscope_testing::sweep;
 
-use super::byzantine::root_of_nothing;
-use super::returning::{alarm, all_in, forgetful, instances, switch};
-use super::switching::convict_one;
+use super::byzantine::false_final_state;
+use super::returning::{alarm, all_in, instances, short_dwell_cluster_with, switch};
+use super::switching::convict_node;
 use super::{Cluster, Message};
 
-fn with() -> Switches {
+fn all_rules() -> Switches {
     Switches::all_on()
 }
 
@@ -21,8 +21,10 @@ fn without(rule: Rule) -> Switches {
 
 /// A cluster that has some history and has switched to PBFT.
 fn in_pbft(rules: Switches, seed: u64) -> Cluster {
-    let mut cluster = forgetful(4, seed, rules);
-    (1..=6).for_each(|number| cluster.submit_one(1, &[number]));
+    let mut cluster = short_dwell_cluster_with(4, seed, rules);
+    for number in 1..=6 {
+        cluster.submit_one(1, &[number]);
+    }
     cluster.run(100);
     switch(&mut cluster, 0);
     cluster
@@ -34,12 +36,14 @@ fn one_calm_replica_cannot_trigger_return() {
     let returns = |rules| {
         let mut cluster = in_pbft(rules, 1);
         for _ in 0..20 {
-            [1, 2, 3].iter().for_each(|node| alarm(&mut cluster, *node));
+            for node in [1, 2, 3] {
+                alarm(&mut cluster, node);
+            }
             cluster.run(200);
         }
         instances(&cluster).into_iter().any(|instance| instance != 2)
     };
-    assert!(!returns(with()));
+    assert!(!returns(all_rules()));
     assert!(returns(without(Rule::HybridLeaveOnWordsOfQuorum)));
 }
 
@@ -57,54 +61,56 @@ fn requests_ordered_after_pbft_ends_are_void() {
         cluster.run(1_000);
         cluster.agrees()
     };
-    assert!(sweep::seeds(0..4).all(|seed| agrees(&with(), seed)));
+    assert!(sweep::seeds(0..4).all(|seed| agrees(&all_rules(), seed)));
     assert!(!(0..4).all(|seed| agrees(&without(Rule::HybridLeaveEndsInstance), seed)));
 }
 
 /// PBFT must not checkpoint its final batch, because the checkpoint would not show that PBFT has ended there.
 #[test]
 fn pbft_takes_no_stable_checkpoint_at_its_end() {
-    let ends_at_a_checkpoint = |rules: Switches, seed: u64| {
+    let checkpointed_ends = |rules: Switches, seed: u64| {
         let mut cluster = in_pbft(rules, seed);
-        (0..seed).for_each(|number| {
+        for number in 0..seed {
             cluster.submit_one(1, &[100 + number]);
             cluster.run(10);
-        });
-        let (mut ended, mut proven) = (false, false);
+        }
+        // For each replica and step at which PBFT has ended where a checkpoint is due: whether it is stable.
+        let mut observations = Vec::new();
         while !all_in(&cluster, 3) && cluster.now < 20_000_000 {
             cluster.tick(1);
-            let of = |replica: &crate::Hybrid<Switches>| {
-                let bft = replica.bft.as_ref()?;
-                let end = bft.ended().filter(|end| end.0 % 4 == 0)?;
-                Some(bft.stable_checkpoint().is_some_and(|stable| stable.checkpoint.sequence == end))
-            };
-            for at_end in cluster.nodes.values().filter_map(|node| of(node.protocol())) {
-                (ended, proven) = (true, proven || at_end);
+            for node in cluster.nodes.values() {
+                if let Some(bft) = &node.protocol().bft
+                    && let Some(end) = bft.ended()
+                    && end.0.is_multiple_of(4)
+                {
+                    observations.push(bft.stable_checkpoint().is_some_and(|stable| stable.checkpoint.sequence == end));
+                }
             }
         }
-        (ended, proven)
+        observations
     };
-    let all: Vec<_> = (0..8).map(|seed| ends_at_a_checkpoint(with(), seed)).collect();
-    assert!(all.iter().any(|(ended, _)| *ended) && all.iter().all(|(_, proven)| !proven), "{all:?}");
-    let off = without(Rule::HybridLeaveEndsInstance);
-    assert!((0..8).any(|seed| ends_at_a_checkpoint(off, seed).1));
+    let observations: Vec<bool> = (0..8).flat_map(|seed| checkpointed_ends(all_rules(), seed)).collect();
+    assert!(!observations.is_empty(), "PBFT never ended where a checkpoint was due");
+    assert!(!observations.contains(&true));
+    let broken_rules = without(Rule::HybridLeaveEndsInstance);
+    assert!((0..8).any(|seed| checkpointed_ends(broken_rules, seed).contains(&true)));
 }
 
 /// A single Byzantine node announces a false final state for PBFT.
 #[test]
 fn one_replica_cannot_start_era() {
-    let believes = |rules| {
+    let leaves_pbft = |rules| {
         let mut cluster = in_pbft(rules, 1);
         let proof = cluster.replica(2).rounds.stable().cloned();
         let checkpoint =
             quorumscope_bft::Checkpoint { sequence: Sequence(3), ..proof.expect("a checkpoint").proof.checkpoint };
-        let message = root_of_nothing(n(4), 0, checkpoint);
+        let message = false_final_state(n(4), 0, checkpoint);
         cluster.step(n(2), Input::Receive { from: n(4), message });
         cluster.run(200);
         cluster.replica(2).instance() != 2
     };
-    assert!(!believes(with()));
-    assert!(believes(without(Rule::HybridReturnFromProven)));
+    assert!(!leaves_pbft(all_rules()));
+    assert!(leaves_pbft(without(Rule::HybridReturnFromProven)));
 }
 
 /// Compares the second dwell time with the first.
@@ -112,7 +118,7 @@ fn one_replica_cannot_start_era() {
 fn second_dwell_time_is_doubled() {
     let dwell = |cluster: &Cluster| {
         let replica = cluster.replica(2);
-        replica.calm_at().expect("in PBFT").0 - replica.calm_since.0
+        replica.dwell_deadline().expect("in PBFT").0 - replica.calm_since.0
     };
     let growth = |rules| {
         let mut cluster = in_pbft(rules, 1);
@@ -121,36 +127,40 @@ fn second_dwell_time_is_doubled() {
         switch(&mut cluster, 1);
         dwell(&cluster) / first
     };
-    assert_eq!((growth(with()), growth(without(Rule::HybridDwellDoubles))), (2, 1));
+    assert_eq!((growth(all_rules()), growth(without(Rule::HybridDwellDoubles))), (2, 1));
 }
 
 /// The first replica leads the first term of every era, unless it is convicted.
 #[test]
 fn convicted_replica_never_leads() {
     let leader = |rules| {
-        let mut cluster = forgetful(4, 1, rules);
+        let mut cluster = short_dwell_cluster_with(4, 1, rules);
         cluster.submit_one(1, &[1]);
         cluster.run(50);
-        (1..=4).for_each(|node| convict_one(&mut cluster, node, n(1)));
+        for node in 1..=4 {
+            convict_node(&mut cluster, node, n(1));
+        }
         cluster.wait_for(6_000, |cluster| all_in(cluster, 3));
         cluster.submit_at(&[2, 3].map(n), 1, &[2]);
         cluster.wait_for(2_000, Cluster::all_done);
-        (1..=4).for_each(|node| cluster.restart(node));
+        for node in 1..=4 {
+            cluster.restart(node);
+        }
         cluster.run(100);
         (1..=4).map(|node| cluster.replica(node).rounds.leader().expect("voters").0).collect::<Vec<_>>()
     };
-    assert_eq!(leader(with()), [2; 4]);
+    assert_eq!(leader(all_rules()), [2; 4]);
     assert_eq!(leader(without(Rule::HybridConvictedNeverLeads)), [1; 4]);
 }
 
 /// A nested era wrapper or an out-of-range era counts as a suspicious message and has no other effect.
 #[test]
 fn impossible_eras_raise_threat_level() {
-    let mut cluster = forgetful(4, 1, with());
-    let of = |era, message| Message::Later { era, message: Box::new(message) };
-    for message in
-        [of(u64::MAX, Message::InPhase(Default::default())), of(0, of(0, Message::InPhase(Default::default())))]
-    {
+    let mut cluster = short_dwell_cluster_with(4, 1, all_rules());
+    let in_era = |era, message| Message::Later { era, message: Box::new(message) };
+    let out_of_range = in_era(u64::MAX, Message::InPhase(Default::default()));
+    let nested = in_era(0, in_era(0, Message::InPhase(Default::default())));
+    for message in [out_of_range, nested] {
         cluster.step(n(2), Input::Receive { from: n(4), message });
     }
     let level = cluster.replica(2).threat(cluster.clock(0));

@@ -24,11 +24,11 @@ fn all_done_in_bft(cluster: &Cluster) -> bool {
 /// Makes `node` convict the replica with the highest ID.
 pub(super) fn convict(cluster: &mut Cluster, node: u32) {
     let last = n(cluster.nodes.len() as u32);
-    convict_one(cluster, node, last);
+    convict_node(cluster, node, last);
 }
 
 /// Makes `node` convict the replica `byzantine`.
-pub(super) fn convict_one(cluster: &mut Cluster, node: u32, byzantine: NodeId) {
+pub(super) fn convict_node(cluster: &mut Cluster, node: u32, byzantine: NodeId) {
     cluster.act(n(node), |replica, now, out| replica.convict(now, byzantine, out));
 }
 
@@ -52,8 +52,8 @@ fn switch_requires_f_plus_one_alarms() {
         cluster.submit_one(1, &[number]);
     }
     cluster.wait_for(200, Cluster::all_done);
-    let before = cluster.accepted_replies();
-    assert_eq!(before.len(), 10);
+    let acknowledged = cluster.accepted_replies();
+    assert_eq!(acknowledged.len(), 10);
     convict(&mut cluster, 2);
     cluster.run(2_000);
     assert_eq!(phases(&cluster), vec![Phase::Rounds; 4], "one false alarm causes no switch");
@@ -64,7 +64,7 @@ fn switch_requires_f_plus_one_alarms() {
     }
     cluster.wait_for(1_000, Cluster::all_done);
     cluster.settle(500);
-    cluster.assert_acks_retained(&before);
+    cluster.assert_acks_retained(&acknowledged);
     assert_eq!(cluster.accepted_replies().len(), 20);
 }
 
@@ -73,7 +73,9 @@ fn switch_requires_f_plus_one_alarms() {
 fn six_forged_signatures_raise_alarm() {
     let mut cluster = Cluster::new(4, 1);
     for _ in 0..6 {
-        [2, 3].iter().for_each(|node| cluster.step(n(*node), Input::Forged { from: n(4) }));
+        for node in [2, 3] {
+            cluster.step(n(node), Input::Forged { from: n(4) });
+        }
     }
     cluster.wait_for(1_000, all_in_bft);
 }
@@ -82,10 +84,14 @@ fn six_forged_signatures_raise_alarm() {
 #[test]
 fn two_consecutive_silent_leaders_trigger_switch() {
     let mut cluster = Cluster::new(7, 1);
-    [1, 2].iter().for_each(|node| cluster.crash(*node));
+    for node in [1, 2] {
+        cluster.crash(node);
+    }
     cluster.submit_at(&[3, 4, 5, 6, 7].map(n), 1, &[1]);
     cluster.wait_for(6_000, all_done_in_bft);
-    [1, 2].iter().for_each(|node| cluster.restart(*node));
+    for node in [1, 2] {
+        cluster.restart(node);
+    }
     assert!(cluster.run_until(3_000, all_in_bft), "a returning replica joins PBFT: {:?}", phases(&cluster));
     cluster.settle(2_000);
 }
@@ -97,7 +103,9 @@ fn pending_requests_are_ordered_by_pbft() {
     cluster.crash(1);
     cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
     cluster.run(50);
-    [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
+    for node in [2, 3] {
+        convict(&mut cluster, node);
+    }
     cluster.wait_for(1_500, all_done_in_bft);
 }
 
@@ -112,13 +120,17 @@ fn replica_missing_switch_catches_up() {
         cluster.submit_one(1, &[number]);
         cluster.run(20);
     }
-    [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
+    for node in [2, 3] {
+        convict(&mut cluster, node);
+    }
     cluster.wait_for(2_000, all_in_bft);
     for number in 31..=90 {
         cluster.submit_one(1, &[number]);
         cluster.run(20);
     }
-    [1, 2, 3].iter().for_each(|node| cluster.restart(*node));
+    for node in [1, 2, 3] {
+        cluster.restart(node);
+    }
     cluster.run(500);
     cluster.restart(4);
     cluster.wait_for(5_000, all_done_in_bft);
@@ -134,14 +146,16 @@ fn switch_survives_one_crash_at_any_step() {
             cluster.submit_one(1, &[number]);
         }
         cluster.run(8);
-        [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
+        for node in [2, 3] {
+            convict(&mut cluster, node);
+        }
         cluster.tick(events);
-        let before = cluster.accepted_replies();
+        let acknowledged = cluster.accepted_replies();
         cluster.restart(1 + (events / 5 % 4) as u32);
         let done = cluster.run_until(20_000, all_done_in_bft);
         assert!(done, "after {events}: {:?}", phases(&cluster));
         cluster.settle(2_000);
-        cluster.assert_acks_retained(&before);
+        cluster.assert_acks_retained(&acknowledged);
     }
 }
 
@@ -149,12 +163,15 @@ fn switch_survives_one_crash_at_any_step() {
 pub(super) fn run_with_switch(cluster: &mut Cluster) {
     cluster.network = FAULTY;
     let nodes = cluster.nodes.len() as u32;
-    let (switch_at, mut before) = (2 + cluster.rng.below(12), Vec::new());
+    let switch_at = 2 + cluster.rng.below(12);
+    let mut acknowledged = Vec::new();
     for number in 1..=18 {
         cluster.submit_any(number);
         if number == switch_at {
-            before = cluster.accepted_replies();
-            (1..=nodes).for_each(|node| convict(cluster, node));
+            acknowledged = cluster.accepted_replies();
+            for node in 1..=nodes {
+                convict(cluster, node);
+            }
         }
         match cluster.rng.below(8) {
             0 => cluster.crash_any(1_000),
@@ -166,11 +183,13 @@ pub(super) fn run_with_switch(cluster: &mut Cluster) {
     }
     cluster.network = FAULT_FREE;
     // Alarms are lost on restart, so repeat the conviction on each replica.
-    (1..=nodes).for_each(|node| convict(cluster, node));
+    for node in 1..=nodes {
+        convict(cluster, node);
+    }
     cluster.heal_and_check();
     cluster.wait_for(10_000, all_done_in_bft);
     cluster.settle(1_500);
-    cluster.assert_acks_retained(&before);
+    cluster.assert_acks_retained(&acknowledged);
 }
 
 #[test]
@@ -198,40 +217,44 @@ fn one_alarm_switches_if_rule_is_off() {
 /// docs/reference/hybrid.md, section 4: a stop statement is durable before it is sent.
 #[test]
 fn stop_is_sent_after_it_is_durable() {
-    let says_too_early = |mut cluster: Cluster| {
+    let sends_stop_early = |mut cluster: Cluster| {
         cluster.slow = [2, 3].map(n).into();
-        [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
+        for node in [2, 3] {
+            convict(&mut cluster, node);
+        }
         cluster.run(500);
         [2, 3].iter().any(|node| cluster.promised.contains_key(&(n(*node), vec![7, u64::from(*node)])))
     };
-    assert!(!says_too_early(Cluster::new(4, 1)));
-    assert!(says_too_early(Cluster::without(4, 1, Rule::HybridPersistBeforeStop)));
+    assert!(!sends_stop_early(Cluster::new(4, 1)));
+    assert!(sends_stop_early(Cluster::without(4, 1, Rule::HybridPersistBeforeStop)));
 }
 
 /// Runs a switch in which a Byzantine primary proposes a value other than a quorum of stop statements to the opening
 /// instance.
-fn a_primary_wants_something_else(mut cluster: Cluster) -> Cluster {
+fn run_with_invalid_opening(mut cluster: Cluster) -> Cluster {
     cluster.byzantine.insert(n(1));
     cluster.tamper = Some(Box::new(|from, _, message| match message {
-        Message::Opening(quorumscope_pbft::Message::PrePrepare(said)) if from == n(1) => {
-            vec![Message::Opening(super::byzantine::something_else(&said))]
+        Message::Opening(quorumscope_pbft::Message::PrePrepare(pre_prepare)) if from == n(1) => {
+            vec![Message::Opening(super::byzantine::without_stop_statements(&pre_prepare))]
         }
         message => vec![message],
     }));
     cluster.submit_one(1, &[1]);
     cluster.run(50);
-    let before = cluster.accepted_replies();
-    (2..=4).for_each(|node| convict(&mut cluster, node));
+    let acknowledged = cluster.accepted_replies();
+    for node in 2..=4 {
+        convict(&mut cluster, node);
+    }
     cluster.run_until(5_000, all_in_bft);
     cluster.assert_agreement();
-    cluster.assert_acks_retained(&before);
+    cluster.assert_acks_retained(&acknowledged);
     cluster
 }
 
 #[test]
 fn primary_proposing_wrong_opening_is_replaced() {
-    let with = a_primary_wants_something_else(Cluster::new(4, 1));
-    assert!(all_in_bft(&with), "{:?}", phases(&with));
-    let without = a_primary_wants_something_else(Cluster::without(4, 1, Rule::HybridOpeningHoldsStatements));
-    assert!(!all_in_bft(&without), "PBFT has no initial state");
+    let with_rule = run_with_invalid_opening(Cluster::new(4, 1));
+    assert!(all_in_bft(&with_rule), "{:?}", phases(&with_rule));
+    let without_rule = run_with_invalid_opening(Cluster::without(4, 1, Rule::HybridOpeningHoldsStatements));
+    assert!(!all_in_bft(&without_rule), "PBFT has no initial state");
 }

@@ -13,20 +13,20 @@ use quorumscope_testing::{properties, sign};
 
 use super::safety::domain;
 use super::{Cluster, Message, Rounds};
-use crate::rounds::{Ack, ChainLink, Mark, TermProof, Vote, Wish};
+use crate::rounds::{Ack, ChainLink, Mark, Vote, Wish};
 
-fn acknowledged(domain: &Domain, by: NodeId, mark: Mark, named: Option<Mark>) -> Ack {
-    Ack { mark, named, signature: sign(by, &mark.acknowledge(domain, named)) }
+fn signed_ack(domain: &Domain, signer: NodeId, mark: Mark, named: Option<Mark>) -> Ack {
+    Ack { mark, named, signature: sign(signer, &mark.acknowledge(domain, named)) }
 }
 
 /// A copy of `link` with the same requests but a different timestamp.
-fn other(link: &Arc<ChainLink>) -> Arc<ChainLink> {
+fn conflicting_link(link: &Arc<ChainLink>) -> Arc<ChainLink> {
     let time = link.batch().log_time().map(|time| WallTime(time.0 + 1));
     let batch = Batch::new(time, link.batch().bundles().to_vec());
     Arc::new(ChainLink::new(link.origin(), link.sequence(), link.previous(), batch))
 }
 
-fn lies_in_mark(rng: &mut Rng, mark: Mark) -> Mark {
+fn falsify_mark(rng: &mut Rng, mark: Mark) -> Mark {
     match rng.below(3) {
         0 => Mark { hash: Hash256([7; 32]), ..mark },
         1 => Mark { sequence: mark.sequence.next(), ..mark },
@@ -35,71 +35,77 @@ fn lies_in_mark(rng: &mut Rng, mark: Mark) -> Mark {
 }
 
 /// Replaces `message` with falsified messages, signed by `by` in `domain`.
-pub(crate) fn lie(rng: &mut Rng, domain: &Domain, by: NodeId, message: Message) -> Vec<Message> {
+pub(crate) fn falsify_message(rng: &mut Rng, domain: &Domain, signer: NodeId, message: Message) -> Vec<Message> {
     match message {
         Message::Append(mut append) => {
             match rng.below(4) {
                 0 if append.links.len() == 1 => {
-                    let changed = other(&append.links[0]);
+                    let changed = conflicting_link(&append.links[0]);
                     let mark = Mark { hash: changed.hash(), ..append.ack.mark };
-                    (append.links, append.ack) = (vec![changed], acknowledged(domain, by, mark, append.ack.named));
+                    append.links = vec![changed];
+                    append.ack = signed_ack(domain, signer, mark, append.ack.named);
                 }
                 1 => append.prepared = None,
                 2 => append.committed = None,
-                _ => append.ack = acknowledged(domain, by, lies_in_mark(rng, append.ack.mark), append.ack.named),
+                _ => append.ack = signed_ack(domain, signer, falsify_mark(rng, append.ack.mark), append.ack.named),
             }
             vec![Message::Append(append)]
         }
         Message::Ack(ack) => {
             let (mark, named) = match rng.below(3) {
-                0 => (lies_in_mark(rng, ack.mark), ack.named),
-                1 => (ack.mark, Some(lies_in_mark(rng, ack.mark))),
+                0 => (falsify_mark(rng, ack.mark), ack.named),
+                1 => (ack.mark, Some(falsify_mark(rng, ack.mark))),
                 _ => (ack.mark, None),
             };
-            let mut lie = acknowledged(domain, by, mark, named);
-            lie.signature.0[0] ^= u8::from(rng.below(4) == 0);
-            vec![Message::Ack(Box::new(lie))]
+            let mut forgery = signed_ack(domain, signer, mark, named);
+            if rng.below(4) == 0 {
+                forgery.signature.0[0] ^= 1;
+            }
+            vec![Message::Ack(Box::new(forgery))]
         }
         Message::Vote(vote) => {
-            let mut lie = Vote { prepared: None, ..(*vote).clone() };
-            lie.term = Term(lie.term.0 + rng.below(2));
-            lie.signature = sign(by, &lie.statement(domain));
-            vec![Message::Vote(Arc::new(lie))]
+            let mut forgery = Vote { prepared: None, ..(*vote).clone() };
+            forgery.term = Term(forgery.term.0 + rng.below(2));
+            forgery.signature = sign(signer, &forgery.statement(domain));
+            vec![Message::Vote(Arc::new(forgery))]
         }
         Message::Lead(lead) => {
-            let mut lie = TermProof { ..(*lead).clone() };
+            let mut forgery = (*lead).clone();
             if rng.below(2) == 0 {
-                drop(lie.votes.pop());
-            } else if let Some(own) = lie.votes.iter_mut().find(|vote| vote.by == by) {
-                let mut changed = Vote { prepared: None, ..(**own).clone() };
-                changed.signature = sign(by, &changed.statement(domain));
-                *own = Arc::new(changed);
+                forgery.votes.pop();
+            } else if let Some(own_vote) = forgery.votes.iter_mut().find(|vote| vote.by == signer) {
+                let mut changed = Vote { prepared: None, ..(**own_vote).clone() };
+                changed.signature = sign(signer, &changed.statement(domain));
+                *own_vote = Arc::new(changed);
             }
-            vec![Message::Lead(Arc::new(lie))]
+            vec![Message::Lead(Arc::new(forgery))]
         }
         Message::Wishes(mut wishes) => {
             let term = Term(rng.below(30));
-            wishes.retain(|(voter, _)| *voter != by);
-            wishes.push((by, Wish { term, signature: sign(by, &Wish::statement(domain, term)) }));
+            wishes.retain(|(voter, _)| *voter != signer);
+            wishes.push((signer, Wish { term, signature: sign(signer, &Wish::statement(domain, term)) }));
             vec![Message::Wishes(wishes)]
         }
         Message::StatusReport(mut report) => {
-            (report.committed, report.last) = (Sequence(rng.below(40)), Sequence(rng.below(40)));
-            (report.term, report.stable) = (Term(rng.below(9)), Sequence(rng.below(40)));
+            report.committed = Sequence(rng.below(40));
+            report.last = Sequence(rng.below(40));
+            report.term = Term(rng.below(9));
+            report.stable = Sequence(rng.below(40));
             vec![Message::StatusReport(report)]
         }
         Message::Chunk(mut chunk) => {
             chunk.data = chunk.data.iter().map(|byte| byte ^ 1).collect::<Vec<u8>>().into();
             vec![Message::Chunk(chunk)]
         }
-        Message::Links(links) => vec![Message::Links(links.iter().map(other).collect())],
+        Message::Links(links) => vec![Message::Links(links.iter().map(conflicting_link).collect())],
         Message::Decided(mut decided) => {
             decided.links.pop();
             vec![Message::Decided(decided)]
         }
         Message::Checkpoint(mut signed) => {
-            signed.0.chain = Hash256([9; 32]);
-            signed.1 = sign(by, &signed.0.statement(domain));
+            let (state, signature) = &mut *signed;
+            state.chain = Hash256([9; 32]);
+            *signature = sign(signer, &state.statement(domain));
             vec![Message::Checkpoint(signed)]
         }
         message => vec![message],
@@ -107,8 +113,8 @@ pub(crate) fn lie(rng: &mut Rng, domain: &Domain, by: NodeId, message: Message) 
 }
 
 impl Falsifiable for Rounds<Switches> {
-    fn falsify(rng: &mut Rng, by: NodeId, message: Message) -> Vec<Message> {
-        lie(rng, &domain(), by, message)
+    fn falsify(rng: &mut Rng, signer: NodeId, message: Message) -> Vec<Message> {
+        falsify_message(rng, &domain(), signer, message)
     }
 
     fn is_rare(message: &Message) -> bool {

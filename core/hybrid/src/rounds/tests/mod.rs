@@ -6,7 +6,7 @@ mod runs;
 mod safety;
 mod stopping;
 
-pub(crate) use byzantine::lie;
+pub(crate) use byzantine::falsify_message;
 use quorumscope_base::crypto::SignatureCheck;
 use quorumscope_base::protocol::{Effects, Input, Protocol, Status};
 use quorumscope_base::rules::Switches;

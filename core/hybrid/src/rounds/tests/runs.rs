@@ -70,7 +70,7 @@ fn new_leader_crash_at_any_step_is_safe() {
 }
 
 #[test]
-fn a_replica_without_its_store_is_silent() {
+fn replica_without_store_is_silent() {
     properties::a_replica_without_its_store_is_silent::<Rounds<_>>();
 }
 

@@ -50,7 +50,7 @@ fn mark(term: u64, link: &ChainLink) -> Mark {
 impl Cluster {
     /// Lets the test impersonate the replica `byzantine`: the test reads its incoming messages and sends messages in
     /// its name.
-    fn play(&mut self, byzantine: u32) {
+    fn impersonate(&mut self, byzantine: u32) {
         self.crash(byzantine);
         self.byzantine.insert(n(byzantine));
     }
@@ -85,15 +85,17 @@ impl Cluster {
         Arc::new(Prepared { mark, acks: self.acks(byzantine, ack(byzantine, mark, None), |ack| ack.mark == mark) })
     }
 
-    /// The commit certificate that the Byzantine leader can form for `mark`. Its own acknowledgement is for `top`.
-    fn committed(&self, byzantine: u32, top: Mark, mark: Mark) -> Arc<Committed> {
-        let acks = self.acks(byzantine, ack(byzantine, top, Some(mark)), |ack| ack.named == Some(mark));
+    /// The commit certificate that the Byzantine leader can form for `mark`. Its own acknowledgement is for `tip`.
+    fn committed(&self, byzantine: u32, tip: Mark, mark: Mark) -> Arc<Committed> {
+        let acks = self.acks(byzantine, ack(byzantine, tip, Some(mark)), |ack| ack.named == Some(mark));
         Arc::new(Committed { mark, acks })
     }
 
     /// Sends a message from `byzantine` to the replicas in `to`, and waits for their responses.
     fn inject(&mut self, byzantine: u32, to: &[u32], message: Message) {
-        to.iter().for_each(|to| self.post(n(byzantine), n(*to), message.clone()));
+        for recipient in to {
+            self.post(n(byzantine), n(*recipient), message.clone());
+        }
         self.run(10);
     }
 
@@ -117,20 +119,21 @@ fn partitioned_halves_cannot_form_quorums() {
 #[test]
 fn commit_requires_two_ack_rounds() {
     breaks_without(Rule::HybridTwoRounds, |cluster: &mut Cluster| {
-        cluster.play(1);
+        cluster.impersonate(1);
         let first = link(cluster, 0, None, 1);
-        let top = mark(0, &first);
-        cluster.send_append(1, &[2, 3], append(1, top, &[&first]));
-        let prepared = cluster.prepared(1, top);
+        let tip = mark(0, &first);
+        cluster.send_append(1, &[2, 3], append(1, tip, &[&first]));
+        let prepared = cluster.prepared(1, tip);
         assert_eq!(prepared.acks.len(), 3);
-        cluster.send_append(1, &[2], Append { prepared: Some(prepared), ..append(1, top, &[]) });
+        cluster.send_append(1, &[2], Append { prepared: Some(prepared), ..append(1, tip, &[]) });
         cluster.cut_off(&[2]);
         cluster.submit_at(&[3, 4].map(n), 1, &[1]);
         cluster.run_until(4_000, |cluster| cluster.replica(3).term() == Term(2));
         cluster.post(n(1), n(3), Message::Vote(vote(1, 2, None)));
         cluster.run(20);
         let second = cluster.received_appends().find(|(from, append)| *from == n(3) && !append.links.is_empty());
-        let second = second.expect("replica 3 leads, and knows nothing of the first link").1.ack.mark;
+        let (_, second) = second.expect("replica 3 leads, and knows nothing of the first link");
+        let second = second.ack.mark;
         cluster.post(n(1), n(3), Message::Ack(Box::new(ack(1, second, None))));
         cluster.run(50);
     });
@@ -140,16 +143,16 @@ fn commit_requires_two_ack_rounds() {
 #[test]
 fn follower_accepts_one_history_per_term() {
     breaks_without(Rule::HybridOneHashPerIndex, |cluster: &mut Cluster| {
-        cluster.play(1);
+        cluster.impersonate(1);
         let first = link(cluster, 0, None, 1);
-        let others = [link(cluster, 0, None, 2)];
-        let second = link(cluster, 0, Some(&others[0]), 3);
-        for (links, to, told) in [(vec![&first], [2, 3], 2), (vec![&others[0], &second], [3, 4], 4)] {
-            let top = mark(0, links.last().expect("a link"));
-            cluster.send_append(1, &to, append(1, top, &links));
-            cluster.send_append(1, &to, Append { prepared: Some(cluster.prepared(1, top)), ..append(1, top, &[]) });
-            let committed = Some(cluster.committed(1, top, top));
-            cluster.send_append(1, &[told], Append { committed, ..append(1, top, &[]) });
+        let rival = link(cluster, 0, None, 2);
+        let second = link(cluster, 0, Some(&rival), 3);
+        for (links, to, committer) in [(vec![&first], [2, 3], 2), (vec![&rival, &second], [3, 4], 4)] {
+            let tip = mark(0, links.last().expect("a link"));
+            cluster.send_append(1, &to, append(1, tip, &links));
+            cluster.send_append(1, &to, Append { prepared: Some(cluster.prepared(1, tip)), ..append(1, tip, &[]) });
+            let committed = Some(cluster.committed(1, tip, tip));
+            cluster.send_append(1, &[committer], Append { committed, ..append(1, tip, &[]) });
         }
     });
 }
@@ -160,7 +163,7 @@ fn follower_accepts_one_history_per_term() {
 #[test]
 fn older_term_certificate_does_not_commit_directly() {
     breaks_without(Rule::HybridCommitOwnTerm, |cluster: &mut Cluster| {
-        cluster.play(2);
+        cluster.impersonate(2);
         cluster.tamper = Some(Box::new(|from, to, message| match message {
             Message::Append(mut append) if from == n(1) && to == n(3) => {
                 append.prepared = None;
@@ -181,16 +184,17 @@ fn older_term_certificate_does_not_commit_directly() {
         let is_vote = |message: &Message| matches!(message, Message::Vote(vote) if vote.term == Term(1));
         cluster.run_until(2_000, |cluster| cluster.received().filter(|(_, message)| is_vote(message)).count() >= 2);
         let second = link(cluster, 1, None, 5_000);
-        let (top, votes) = (mark(1, &second), [2, 3, 4].map(|by| vote(by, 1, None)).into());
+        let tip = mark(1, &second);
+        let votes = [2, 3, 4].map(|by| vote(by, 1, None)).into();
         cluster.inject(2, &[3, 4], Message::Lead(Arc::new(TermProof { term: Term(1), votes })));
-        cluster.send_append(2, &[3, 4], Append { prepared: Some(Arc::clone(&hidden)), ..append(2, top, &[&second]) });
-        let old = cluster.committed(2, top, hidden.mark);
+        cluster.send_append(2, &[3, 4], Append { prepared: Some(Arc::clone(&hidden)), ..append(2, tip, &[&second]) });
+        let old = cluster.committed(2, tip, hidden.mark);
         cluster.cut.clear();
         cluster.inject(2, &[1], Message::Decided(Box::new(Decided { links: vec![first], committed: old })));
         cluster.cut_off(&[1]);
-        cluster.send_append(2, &[3, 4], Append { prepared: Some(cluster.prepared(2, top)), ..append(2, top, &[]) });
-        let committed = Some(cluster.committed(2, top, top));
-        cluster.send_append(2, &[3, 4], Append { committed, ..append(2, top, &[]) });
+        cluster.send_append(2, &[3, 4], Append { prepared: Some(cluster.prepared(2, tip)), ..append(2, tip, &[]) });
+        let committed = Some(cluster.committed(2, tip, tip));
+        cluster.send_append(2, &[3, 4], Append { committed, ..append(2, tip, &[]) });
     });
 }
 
@@ -208,7 +212,7 @@ fn hides_commits(hides_from: &'static [u32]) -> Tamper<Message> {
 
 /// Only the leader has executed a committed link, and it is then partitioned away. Its successor learns of the link
 /// from the votes.
-fn the_leader_alone_knows(cluster: &mut Cluster) {
+fn partition_leader_after_hidden_commit(cluster: &mut Cluster) {
     cluster.tamper = Some(hides_commits(&[]));
     cluster.submit_one(1, &[1]);
     cluster.run(60);
@@ -218,12 +222,12 @@ fn the_leader_alone_knows(cluster: &mut Cluster) {
 
 #[test]
 fn votes_must_carry_certificates() {
-    breaks_without(Rule::HybridVoteShowsCertificate, the_leader_alone_knows);
+    breaks_without(Rule::HybridVoteShowsCertificate, partition_leader_after_hidden_commit);
 }
 
 #[test]
 fn new_term_must_extend_highest_certificate() {
-    breaks_without(Rule::HybridGoesOnFromHighest, the_leader_alone_knows);
+    breaks_without(Rule::HybridGoesOnFromHighest, partition_leader_after_hidden_commit);
 }
 
 /// Two followers acknowledge a link, crash, and lose it.
@@ -316,11 +320,13 @@ fn truncated_acked_links_are_kept_for_later_certificate() {
 #[test]
 fn wishes_of_one_byzantine_replica_are_ignored() {
     stops_without(Rule::HybridWishesOfSeveral, |cluster: &mut Cluster| {
-        cluster.play(4);
+        cluster.impersonate(4);
         cluster.submit_at(&[1, 2, 3].map(n), 1, &[1]);
         for term in 1..1_000 {
             let wish = Wish { term: Term(term), signature: sign(n(4), &Wish::statement(&domain(), Term(term))) };
-            [1, 2, 3].iter().for_each(|to| cluster.post(n(4), n(*to), Message::Wishes(vec![(n(4), wish)])));
+            for to in [1, 2, 3] {
+                cluster.post(n(4), n(to), Message::Wishes(vec![(n(4), wish)]));
+            }
             cluster.run(1);
         }
     });
@@ -351,22 +357,24 @@ fn only_executing_oldest_request_resets_timer() {
 #[test]
 fn message_flood_uses_bounded_memory() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.play(4);
-    for at in 1..3_000u64 {
-        let told = Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
-        let named = Mark { term: Term(0), sequence: Sequence(at), hash: Hash256([7; 32]) };
-        let wish = Wish { term: Term(at), signature: sign(n(4), &Wish::statement(&domain(), Term(at))) };
+    cluster.impersonate(4);
+    for number in 1..3_000u64 {
+        let empty_history = Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
+        let named = Mark { term: Term(0), sequence: Sequence(number), hash: Hash256([7; 32]) };
+        let wish = Wish { term: Term(number), signature: sign(n(4), &Wish::statement(&domain(), Term(number))) };
         for message in [
-            Message::Ack(Box::new(ack(4, told, Some(named)))),
+            Message::Ack(Box::new(ack(4, empty_history, Some(named)))),
             Message::Wishes(vec![(n(4), wish)]),
-            Message::Vote(vote(4, at, None)),
+            Message::Vote(vote(4, number, None)),
         ] {
             cluster.post(n(4), n(1), message);
         }
         cluster.run(1);
     }
     let replica = cluster.replica(1);
-    assert!(replica.tally.len() <= 4 * 12 && replica.ballots.len() <= 8 && replica.chain.held() == 0);
+    assert!(replica.tally.len() <= 4 * 12);
+    assert!(replica.ballots.len() <= 8);
+    assert_eq!(replica.chain.stored_links(), 0);
     cluster.submit_one(1, &[1]);
     cluster.wait_for(100, Cluster::all_done);
 }

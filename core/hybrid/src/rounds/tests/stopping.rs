@@ -17,18 +17,24 @@ use crate::rounds::ChainLink;
 
 /// The links that any replica holds, by hash.
 fn links(cluster: &Cluster) -> BTreeMap<Hash256, Arc<ChainLink>> {
-    let held = cluster.nodes.values().flat_map(|node| node.protocol().chain.all());
-    held.map(|link| (link.hash(), Arc::clone(link))).collect()
+    let stored = cluster.nodes.values().flat_map(|node| node.protocol().chain.all());
+    stored.map(|link| (link.hash(), Arc::clone(link))).collect()
 }
 
-/// Whether the history that ends at `end` contains the link `at`.
-fn holds(links: &BTreeMap<Hash256, Arc<ChainLink>>, end: Option<(Sequence, Hash256)>, at: (Sequence, Hash256)) -> bool {
+/// Whether the history that ends at `end` contains the link `target`.
+fn history_contains(
+    links: &BTreeMap<Hash256, Arc<ChainLink>>,
+    end: Option<(Sequence, Hash256)>,
+    target: (Sequence, Hash256),
+) -> bool {
     let Some((mut sequence, mut hash)) = end else { return false };
-    while sequence > at.0 {
+    let (target_sequence, target_hash) = target;
+    while sequence > target_sequence {
         let Some(link) = links.get(&hash) else { return false };
-        (sequence, hash) = (Sequence(link.sequence().0 - 1), link.previous());
+        sequence = Sequence(link.sequence().0 - 1);
+        hash = link.previous();
     }
-    (sequence, hash) == at
+    sequence == target_sequence && hash == target_hash
 }
 
 fn stop(cluster: &mut Cluster, node: NodeId) -> Option<Arc<Stop>> {
@@ -42,19 +48,23 @@ fn executed(cluster: &Cluster) -> Vec<(Sequence, Hash256)> {
     replicas.filter_map(|replica| Some((replica.committed, replica.chain.hash_at(replica.committed)?))).collect()
 }
 
-/// All subsets of this size.
-fn subsets(stops: &[Arc<Stop>], needed: usize) -> Vec<Vec<Arc<Stop>>> {
-    let all = 0..1u32 << stops.len();
-    let of = |set: u32| {
-        stops.iter().enumerate().filter(move |(at, _)| set & (1 << at) != 0).map(|(_, stop)| Arc::clone(stop))
-    };
-    all.filter(|set| set.count_ones() as usize == needed).map(|set| of(set).collect()).collect()
+/// All subsets of `stops` that have `size` elements.
+fn subsets(stops: &[Arc<Stop>], size: usize) -> Vec<Vec<Arc<Stop>>> {
+    let mut subsets = Vec::new();
+    for mask in 0..1u32 << stops.len() {
+        if mask.count_ones() as usize == size {
+            let indexes = (0..stops.len()).filter(|index| mask & (1 << index) != 0);
+            subsets.push(indexes.map(|index| Arc::clone(&stops[index])).collect());
+        }
+    }
+    subsets
 }
 
 /// A Byzantine node's stop statement: well formed, but without any certificate or checkpoint.
-fn poor(of: NodeId, mut stop: Stop) -> Arc<Stop> {
-    (stop.prepared, stop.stable) = (None, None);
-    stop.signature = sign(of, &stop.statement(&domain()));
+fn without_certificates(signer: NodeId, mut stop: Stop) -> Arc<Stop> {
+    stop.prepared = None;
+    stop.stable = None;
+    stop.signature = sign(signer, &stop.statement(&domain()));
     Arc::new(stop)
 }
 
@@ -71,24 +81,30 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
     }
     let mut stops = Vec::new();
     for node in (1..=nodes).map(n) {
-        stops.extend(stop(&mut cluster, node));
+        if let Some(statement) = stop(&mut cluster, node) {
+            stops.push(if statement.replica == byzantine {
+                without_certificates(byzantine, (*statement).clone())
+            } else {
+                statement
+            });
+        }
         cluster.pause(60);
     }
     // Deliver the messages in flight; they must not affect the result.
     cluster.run(1_000);
     cluster.assert_agreement();
-    let lied = |stop: Arc<Stop>| if stop.replica == byzantine { poor(byzantine, (*stop).clone()) } else { stop };
-    let stops: Vec<Arc<Stop>> = stops.into_iter().map(lied).collect();
+
     let quorum = ByzantineQuorum::of(&cluster.voters(), false);
-    let (links, executed) = (links(&cluster), executed(&cluster));
+    let links = links(&cluster);
+    let executed = executed(&cluster);
     for set in subsets(&stops, quorum.needed() as usize) {
         assert!(is_quorum(&set, &quorum, None));
-        let beginning = begin(&set);
+        let history = begin(&set);
         let mut backwards = set.clone();
         backwards.reverse();
-        assert_eq!(begin(&backwards).end(), beginning.end(), "the order of the statements makes no difference");
-        for at in &executed {
-            assert!(holds(&links, beginning.end(), *at), "seed {seed}: {at:?} is lost by {beginning:?}");
+        assert_eq!(begin(&backwards).end(), history.end(), "the order of the statements makes no difference");
+        for link in &executed {
+            assert!(history_contains(&links, history.end(), *link), "seed {seed}: {link:?} is lost by {history:?}");
         }
     }
     executed.iter().map(|(sequence, _)| sequence.0).max().unwrap_or(0)
@@ -97,9 +113,9 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
 /// Any quorum of stop statements covers every committed entry (docs/reference/hybrid.md, section 4).
 #[test]
 fn any_stop_quorum_covers_all_committed_entries() {
-    for (nodes, seeds, least) in [(4, 0..300, 1_000), (7, 0..40, 100)] {
+    for (nodes, seeds, minimum) in [(4, 0..300, 1_000), (7, 0..40, 100)] {
         let committed: u64 = costly_seeds(seeds).map(|seed| stopped_run(nodes, seed)).sum();
-        assert!(committed > least || !sweep::is_whole(), "{nodes} replicas have committed {committed} links");
+        assert!(committed > minimum || !sweep::is_whole(), "{nodes} replicas have committed {committed} links");
     }
 }
 
@@ -111,7 +127,7 @@ fn stopped_replica_sends_no_acks() {
         cluster.submit_one(1, &[1]);
         cluster.run(200);
         let links = links(&cluster);
-        executed(&cluster).iter().all(|at| holds(&links, begin(&stops).end(), *at))
+        executed(&cluster).iter().all(|link| history_contains(&links, begin(&stops).end(), *link))
     };
     assert!(run(Cluster::new(4, 1)));
     assert!(!run(Cluster::without(4, 1, Rule::HybridStopEndsAcks)));
@@ -126,7 +142,9 @@ fn stopped_replica_sends_no_acks_after_restart() {
         stop(&mut cluster, node);
     }
     cluster.run(50);
-    [2, 3, 4].iter().for_each(|node| cluster.restart(*node));
+    for node in [2, 3, 4] {
+        cluster.restart(node);
+    }
     cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
     cluster.run(5_000);
     assert!((1..=4).all(|node| cluster.replica(node).committed() == Sequence(0)));
@@ -145,18 +163,19 @@ fn stop_set_requires_quorum_and_valid_certificates() {
     cluster.run(300);
     let stops: Vec<Arc<Stop>> = (1..=4).map(n).filter_map(|node| stop(&mut cluster, node)).collect();
     let quorum = ByzantineQuorum::of(&cluster.voters(), false);
-    assert!(
-        is_quorum(&stops, &quorum, None)
-            && is_quorum(&stops[..3], &quorum, None)
-            && !is_quorum(&stops[..2], &quorum, None)
-    );
-    let twice = [&stops[0], &stops[0], &stops[1]].map(Arc::clone);
-    assert!(!is_quorum(&twice, &quorum, None));
-    let mut thin = (*stops[2]).clone();
-    let mut prepared = (**thin.prepared.as_ref().expect("something is prepared")).clone();
+    assert!(is_quorum(&stops, &quorum, None));
+    assert!(is_quorum(&stops[..3], &quorum, None));
+    assert!(!is_quorum(&stops[..2], &quorum, None));
+
+    let with_duplicate = [&stops[0], &stops[0], &stops[1]].map(Arc::clone);
+    assert!(!is_quorum(&with_duplicate, &quorum, None));
+
+    let mut unproven = (*stops[2]).clone();
+    let mut prepared = (**unproven.prepared.as_ref().expect("something is prepared")).clone();
     prepared.acks.pop();
-    thin.prepared = Some(Arc::new(prepared));
-    assert!(!is_quorum(&[Arc::clone(&stops[0]), Arc::clone(&stops[1]), Arc::new(thin)], &quorum, None));
+    unproven.prepared = Some(Arc::new(prepared));
+    assert!(!is_quorum(&[Arc::clone(&stops[0]), Arc::clone(&stops[1]), Arc::new(unproven)], &quorum, None));
+
     let mut claims = Vec::new();
     stops[0].claims(&domain(), &mut claims);
     assert!(claims.len() > 3, "the statement and each signature in its certificates");
