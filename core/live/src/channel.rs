@@ -60,7 +60,7 @@ pub(crate) struct Hello {
     /// The intended recipient.
     pub(crate) to: Address,
     /// The latest frame of the recipient's store that the sender knows of.
-    pub(crate) seen: JournalMark,
+    pub(crate) known_mark: JournalMark,
     signature: Signature,
 }
 
@@ -83,8 +83,8 @@ pub(crate) struct Session {
     pub(crate) id: u32,
     hash: Vec<u8>,
     is_initiator: bool,
-    sealing: ChaCha20Poly1305,
-    opening: ChaCha20Poly1305,
+    encryption: ChaCha20Poly1305,
+    decryption: ChaCha20Poly1305,
     lanes: [Counters; 2],
 }
 
@@ -93,7 +93,7 @@ struct Counters {
     sent: u64,
     received: u64,
     /// The fragments of the current message received so far. Reset if a fragment is lost.
-    parts: Option<Vec<u8>>,
+    partial_message: Option<Vec<u8>>,
 }
 
 /// Supplies Noise with its single ephemeral key, because this crate has no source of randomness.
@@ -145,7 +145,7 @@ impl Handshake {
     /// Processes the handshake response. After an invalid response, a valid one can still be processed.
     pub(crate) fn finish(&mut self, response: &[u8]) -> Option<Session> {
         self.state.read_message(response, &mut []).ok()?;
-        Session::of(&mut self.state)
+        Session::from_handshake(&mut self.state)
     }
 }
 
@@ -155,81 +155,104 @@ impl Session {
         let mut state = builder(random)?.build_responder().ok()?;
         state.read_message(first, &mut []).ok()?;
         let response = next_message(&mut state)?;
-        Some((Self::of(&mut state)?, response))
+        Some((Self::from_handshake(&mut state)?, response))
     }
 
-    fn of(state: &mut HandshakeState) -> Option<Self> {
-        let (hash, is_initiator) = (state.get_handshake_hash().to_vec(), state.is_initiator());
-        let (first, second) = state.dangerously_get_raw_split();
-        let (sealing, opening) = if is_initiator { (first, second) } else { (second, first) };
+    fn from_handshake(state: &mut HandshakeState) -> Option<Self> {
+        let hash = state.get_handshake_hash().to_vec();
+        let is_initiator = state.is_initiator();
+        let (initiator_key, responder_key) = state.dangerously_get_raw_split();
+        let send_key = if is_initiator { initiator_key } else { responder_key };
+        let receive_key = if is_initiator { responder_key } else { initiator_key };
         Some(Self {
             id: u32::from_le_bytes(*hash.first_chunk()?),
             hash,
             is_initiator,
-            sealing: ChaCha20Poly1305::new(&sealing.into()),
-            opening: ChaCha20Poly1305::new(&opening.into()),
+            encryption: ChaCha20Poly1305::new(&send_key.into()),
+            decryption: ChaCha20Poly1305::new(&receive_key.into()),
             lanes: Default::default(),
         })
     }
 
     /// Signs the handshake hash. A man in the middle has two handshakes with different hashes, so it cannot forward
     /// this.
-    pub(crate) fn hello(&mut self, key: &Key, credential: Credential, to: Address, seen: JournalMark) -> Sealed {
-        let signature = key.sign("hello", &(&self.hash, self.is_initiator, credential, to, seen));
-        self.seal(Lane::Control, &frame::write(&Hello { credential, to, seen, signature }))
+    pub(crate) fn hello(&mut self, key: &Key, credential: Credential, to: Address, known_mark: JournalMark) -> Sealed {
+        let signature = key.sign("hello", &(&self.hash, self.is_initiator, credential, to, known_mark));
+        self.seal(Lane::Control, &frame::write(&Hello { credential, to, known_mark, signature }))
     }
 
-    /// Verifies the peer's hello: it must be signed by `from`, be valid in `room`, and be addressed to `own`.
-    pub(crate) fn check(&mut self, sealed: &Sealed, room: &Room, from: Address, own: Address) -> Option<Hello> {
+    /// Verifies the peer's hello: it must be signed by `from`, be valid in `room`, and be addressed to `own_address`.
+    pub(crate) fn verify_hello(
+        &mut self,
+        sealed: &Sealed,
+        room: &Room,
+        from: Address,
+        own_address: Address,
+    ) -> Option<Hello> {
         let hello: Hello = frame::read(&self.unseal(sealed)?)?;
-        let Hello { credential, to, seen, signature } = &hello;
-        let signed = (&self.hash, !self.is_initiator, credential, to, seen);
-        let holds = (credential.address(), *to) == (from, own)
-            && credential.is_valid_in(room)
-            && trust::verify(credential.key(), "hello", &signed, signature);
-        holds.then_some(hello)
+        let Hello { credential, to, known_mark, signature } = &hello;
+        if credential.address() != from || *to != own_address || !credential.is_valid_in(room) {
+            return None;
+        }
+        let statement = (&self.hash, !self.is_initiator, credential, to, known_mark);
+        if !trust::verify(credential.key(), "hello", &statement, signature) {
+            return None;
+        }
+        Some(hello)
     }
 
     /// Encrypts a message as one or more fragments.
     pub(crate) fn send(&mut self, lane: Lane, mark: JournalMark, message: &Bytes) -> Vec<Sealed> {
-        let seal = |start: usize| {
+        let mut packets = Vec::new();
+        for start in (0..message.len()).step_by(FRAGMENT_BYTES) {
             let end = message.len().min(start + FRAGMENT_BYTES);
-            let part = Fragment {
+            let fragment = Fragment {
                 mark,
                 is_first: start == 0,
                 is_last: end == message.len(),
                 bytes: message.slice(start..end),
             };
-            self.seal(lane, &frame::write(&part))
-        };
-        (0..message.len()).step_by(FRAGMENT_BYTES).map(seal).collect()
+            packets.push(self.seal(lane, &frame::write(&fragment)));
+        }
+        packets
     }
 
     /// Decrypts one fragment and returns the message if it is now complete. Drops messages longer than `limit` bytes.
     pub(crate) fn receive(&mut self, sealed: &Sealed, limit: usize) -> Option<(JournalMark, Vec<u8>)> {
         let Fragment { mark, is_first, is_last, bytes } = frame::read(&self.unseal(sealed)?)?;
-        let parts = &mut self.lanes[sealed.lane as usize].parts;
-        let mut message = if is_first { Vec::new() } else { parts.take()? };
+        let counters = &mut self.lanes[sealed.lane as usize];
+        let earlier_fragments = counters.partial_message.take();
+        let mut message = if is_first { Vec::new() } else { earlier_fragments? };
         message.extend_from_slice(&bytes);
-        *parts = Some(message).filter(|message| message.len() <= limit);
-        parts.take_if(|_| is_last).map(|message| (mark, message))
+
+        if message.len() > limit {
+            return None;
+        }
+        if is_last {
+            return Some((mark, message));
+        }
+        counters.partial_message = Some(message);
+        None
     }
 
     fn seal(&mut self, lane: Lane, plain: &[u8]) -> Sealed {
         let counters = &mut self.lanes[lane as usize];
         counters.sent += 1;
-        let bytes = self.sealing.encrypt(&nonce(lane, counters.sent), plain).expect("a part fits the length limit");
+        let bytes =
+            self.encryption.encrypt(&nonce(lane, counters.sent), plain).expect("a fragment fits the length limit");
         Sealed { session: self.id, lane, counter: counters.sent, bytes: bytes.into() }
     }
 
+    /// Decrypts a packet. Returns `None` if it is forged, a duplicate, or older than one already received.
     fn unseal(&mut self, Sealed { lane, counter, bytes, .. }: &Sealed) -> Option<Vec<u8>> {
         let counters = &mut self.lanes[*lane as usize];
         if *counter <= counters.received {
             return None;
         }
-        let plain = self.opening.decrypt(&nonce(*lane, *counter), &bytes[..]).ok()?;
+        let plain = self.decryption.decrypt(&nonce(*lane, *counter), &bytes[..]).ok()?;
         if *counter > counters.received + 1 {
-            counters.parts = None;
+            // A packet was lost, so the current message can never be completed.
+            counters.partial_message = None;
         }
         counters.received = *counter;
         Some(plain)

@@ -27,8 +27,11 @@ const MAX_PEERS: usize = 4_096;
 /// The maximum size of a guest's message, which only needs to hold a secret and a name.
 const MAX_GUEST_BYTES: usize = 256;
 
-/// The rate-limit cost of a packet and of a handshake. The host and voters are charged only for handshakes.
-const COSTS: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(1), TimeDelta::from_millis(50));
+/// The rate-limit cost of a packet in an established session. The host and voters are not charged.
+const PACKET_COST: TimeDelta = TimeDelta::from_millis(1);
+
+/// The rate-limit cost of a handshake message, or of any other packet outside a session.
+const HANDSHAKE_COST: TimeDelta = TimeDelta::from_millis(50);
 
 /// The burst size of the per-peer rate limit. Without the limit, one learner could overload a leader, or make it
 /// respond faster than the relay allows.
@@ -43,9 +46,12 @@ pub(crate) enum Event {
     /// A message from the peer with this credential.
     Message(Credential, Message),
     /// A peer reports the latest frame of our store that it knows of.
-    Seen(Credential, JournalMark),
+    KnownMark(Credential, JournalMark),
+    /// An unverified broadcast.
     Broadcast(Bytes),
-    Gone(Address),
+    /// The participant with this address has left the relay.
+    Disconnected(Address),
+    /// The relay is about to close the connection.
     Rejected(RelayRejection),
 }
 
@@ -69,14 +75,44 @@ pub(crate) struct Endpoint {
 struct Peer {
     /// The established sessions, newest first. Two are kept, in case both sides started a handshake at once.
     sessions: VecDeque<(Session, Credential)>,
-    opening: Option<(Handshake, MonoTime)>,
-    /// An inbound handshake that awaits the initiator's hello: its first message, our response, and the session.
-    accepted: Option<(Bytes, Bytes, Session)>,
+    /// The handshake that this endpoint has started.
+    outbound: Option<OutboundHandshake>,
+    /// The handshake that the peer has started.
+    inbound: Option<InboundHandshake>,
+    /// The messages that wait for a session.
     waiting: VecDeque<(Lane, Bytes)>,
-    seen: JournalMark,
+    /// The latest frame of the peer's store that this endpoint knows of.
+    known_mark: JournalMark,
     last_contact: MonoTime,
     /// The time at which the peer's rate-limit allowance is fully replenished.
-    paid_until: MonoTime,
+    replenished_at: MonoTime,
+}
+
+/// A handshake that awaits the responder's message.
+struct OutboundHandshake {
+    handshake: Handshake,
+    /// When the first message is next sent.
+    send_at: MonoTime,
+}
+
+/// A handshake that awaits the initiator's hello.
+struct InboundHandshake {
+    first_message: Bytes,
+    /// The frame with this endpoint's response, kept for retransmission.
+    response: Bytes,
+    session: Session,
+}
+
+impl Peer {
+    /// The rate-limit cost of a packet from this peer.
+    fn cost_of(&self, packet: &Packet) -> TimeDelta {
+        let Packet::Sealed(sealed) = packet else { return HANDSHAKE_COST };
+        match self.sessions.iter().find(|(session, _)| session.id == sealed.session) {
+            Some((_, credential)) if credential.is_trusted() => TimeDelta(0),
+            Some(_) => PACKET_COST,
+            None => HANDSHAKE_COST,
+        }
+    }
 }
 
 impl Endpoint {
@@ -102,13 +138,18 @@ impl Endpoint {
 
     /// Switches to a new identity. Drops all sessions, so that peers learn of it through new handshakes.
     pub(crate) fn set_credential(&mut self, key: Key, credential: Credential) {
-        (self.key, self.credential, self.is_registered) = (key, credential, false);
-        self.peers.values_mut().for_each(|peer| *peer = Peer { seen: peer.seen, ..Peer::default() });
+        self.key = key;
+        self.credential = credential;
+        self.is_registered = false;
+        for peer in self.peers.values_mut() {
+            *peer = Peer { known_mark: peer.known_mark, ..Peer::default() };
+        }
         self.register();
     }
 
     pub(crate) fn on_closed(&mut self) {
-        (self.challenge, self.is_registered) = (None, false);
+        self.challenge = None;
+        self.is_registered = false;
         self.frames.clear();
     }
 
@@ -119,21 +160,22 @@ impl Endpoint {
         }
     }
 
-    /// Handles a frame from the relay. Drops packets from addresses for which `hears` returns false.
-    pub(crate) fn on_frame(&mut self, now: MonoTime, bytes: &[u8], hears: impl Fn(Address) -> bool) -> Option<Event> {
+    /// Handles a frame from the relay. Drops packets from addresses for which `accepts` returns false.
+    pub(crate) fn on_frame(&mut self, now: MonoTime, bytes: &[u8], accepts: impl Fn(Address) -> bool) -> Option<Event> {
         match frame::decode(bytes).unwrap_or(DownFrame::Rejected(RelayRejection::Malformed)) {
             DownFrame::Challenge(challenge) => {
-                (self.challenge, self.is_registered) = (Some(challenge), false);
+                self.challenge = Some(challenge);
+                self.is_registered = false;
                 self.register();
                 None
             }
             DownFrame::Entered(address) => {
                 self.is_registered = address == self.credential.address();
-                self.is_registered.then_some(Event::Registered)
+                if self.is_registered { Some(Event::Registered) } else { None }
             }
-            DownFrame::Deliver { from, packet } if hears(from) => self.on_packet(now, from, frame::read(&packet)?),
+            DownFrame::Deliver { from, packet } if accepts(from) => self.on_packet(now, from, frame::read(&packet)?),
             DownFrame::Broadcast(bytes) => Some(Event::Broadcast(bytes)),
-            DownFrame::Gone(address) => Some(Event::Gone(address)),
+            DownFrame::Gone(address) => Some(Event::Disconnected(address)),
             DownFrame::Deliver { .. } | DownFrame::Pong => None,
             DownFrame::Rejected(rejection) => Some(Event::Rejected(rejection)),
         }
@@ -141,7 +183,8 @@ impl Endpoint {
 
     /// Sends a message on a best-effort basis. Returns `false` if it was dropped immediately.
     pub(crate) fn send(&mut self, now: MonoTime, to: Address, message: &Message) -> bool {
-        let (lane, bytes) = (message.lane(), frame::write(message));
+        let lane = message.lane();
+        let bytes = frame::write(message);
         if !self.is_registered || bytes.len() > MAX_MESSAGE_BYTES {
             return false;
         }
@@ -161,23 +204,27 @@ impl Endpoint {
     }
 
     #[cfg(test)]
-    pub(crate) fn pretend_to_have_seen(&mut self, peer: Address, frame: u64) {
-        self.peer(peer).seen = JournalMark { frame, start: 0 };
+    pub(crate) fn set_known_mark(&mut self, peer: Address, frame: u64) {
+        self.peer(peer).known_mark = JournalMark { frame, start: 0 };
     }
 
     fn register(&mut self) {
         if let Some(challenge) = &self.challenge {
-            let entrance = Registration::new(challenge, self.room, self.credential, self.start, &self.key);
-            self.frames.push(frame::encode(&UpFrame::Enter(Box::new(entrance))));
+            let registration = Registration::new(challenge, self.room, self.credential, self.start, &self.key);
+            self.frames.push(frame::encode(&UpFrame::Enter(Box::new(registration))));
         }
     }
 
+    /// Returns the state of a peer, and creates it if necessary. See [`MAX_PEERS`].
     fn peer(&mut self, address: Address) -> &mut Peer {
         if self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&address) {
-            let worth =
-                |(address, peer): &(&Address, &Peer)| (!matches!(address, Address::Guest(_)), peer.last_contact);
-            let least = self.peers.iter().min_by_key(worth).map(|(address, _)| *address);
-            self.peers.remove(&least.unwrap_or(address));
+            let lowest_priority = self.peers.iter().min_by_key(|(address, peer)| {
+                let is_member = !matches!(address, Address::Guest(_));
+                (is_member, peer.last_contact)
+            });
+            if let Some((&evicted, _)) = lowest_priority {
+                self.peers.remove(&evicted);
+            }
         }
         self.peers.entry(address).or_default()
     }
@@ -187,49 +234,41 @@ impl Endpoint {
         let Some(peer) = self.peers.get_mut(&to) else { return };
         if let Some((session, _)) = peer.sessions.front_mut() {
             for (lane, message) in peer.waiting.drain(..) {
-                let parts = session.send(lane, self.mark, &message).into_iter();
-                self.frames.extend(parts.map(|part| addressed(to, lane, &Packet::Sealed(part))));
+                for fragment in session.send(lane, self.mark, &message) {
+                    self.frames.push(encode_packet(to, lane, &Packet::Sealed(fragment)));
+                }
             }
             return;
         }
-        if peer.opening.is_none() {
-            peer.opening = Handshake::new(self.entropy.bytes()).map(|opening| (opening, now));
+
+        if peer.outbound.is_none() {
+            let handshake = Handshake::new(self.entropy.bytes());
+            peer.outbound = handshake.map(|handshake| OutboundHandshake { handshake, send_at: now });
         }
-        if let Some((opening, due)) = peer.opening.as_mut().filter(|(_, due)| now >= *due) {
-            *due = now + HANDSHAKE_TIMEOUT;
-            self.frames.push(addressed(to, Lane::Control, &Packet::Open(opening.message.clone())));
+        if let Some(outbound) = &mut peer.outbound
+            && now >= outbound.send_at
+        {
+            outbound.send_at = now + HANDSHAKE_TIMEOUT;
+            self.frames.push(encode_packet(to, Lane::Control, &Packet::Open(outbound.handshake.message.clone())));
         }
     }
 
+    /// Handles a peer's packet, unless the peer has exceeded its rate limit.
     fn on_packet(&mut self, now: MonoTime, from: Address, packet: Packet) -> Option<Event> {
         let peer = self.peer(from);
-        let sender = |sealed: &Sealed| peer.sessions.iter().find(|(session, _)| session.id == sealed.session);
-        let cost = match if let Packet::Sealed(sealed) = &packet { sender(sealed) } else { None } {
-            Some((_, credential)) if credential.is_trusted() => TimeDelta(0),
-            Some(_) => COSTS.0,
-            None => COSTS.1,
-        };
-        if cost > TimeDelta(0) && peer.paid_until > now + BURST {
+        let cost = peer.cost_of(&packet);
+        if cost > TimeDelta(0) && peer.replenished_at > now + BURST {
             return None;
         }
-        peer.paid_until = peer.paid_until.max(now) + cost;
+        peer.replenished_at = peer.replenished_at.max(now) + cost;
+
         match packet {
-            Packet::Open(first) => self.on_open(now, from, first).and(None),
-            Packet::Accept(response, hello) => {
-                let peer = self.peers.get_mut(&from)?;
-                let mut session = peer.opening.as_mut()?.0.finish(&response)?;
-                peer.opening = None;
-                let hello = session.check(&hello, &self.room, from, self.credential.address())?;
-                let own = session.hello(&self.key, self.credential, from, peer.seen);
-                self.frames.push(addressed(from, Lane::Control, &Packet::Finish(own)));
-                self.establish(now, from, session, &hello)
+            Packet::Open(first_message) => {
+                self.on_open(now, from, first_message);
+                None
             }
-            Packet::Finish(hello) => {
-                let accepted = &mut self.peers.get_mut(&from)?.accepted;
-                let hello = accepted.as_mut()?.2.check(&hello, &self.room, from, self.credential.address())?;
-                let (_, _, session) = accepted.take()?;
-                self.establish(now, from, session, &hello)
-            }
+            Packet::Accept(response, hello) => self.on_accept(now, from, &response, &hello),
+            Packet::Finish(hello) => self.on_finish(now, from, &hello),
             Packet::Sealed(sealed) => self.on_sealed(now, from, &sealed),
             Packet::Unknown(id) => {
                 self.peers.get_mut(&from)?.sessions.retain(|(session, _)| session.id != id);
@@ -239,18 +278,43 @@ impl Endpoint {
         }
     }
 
-    /// A retransmitted first message gets the same response, because the initiator may already be using that response.
-    fn on_open(&mut self, now: MonoTime, from: Address, first: Bytes) -> Option<()> {
+    /// Responds to the first handshake message. A retransmitted one gets the same response, because the initiator may
+    /// already be using that response.
+    fn on_open(&mut self, now: MonoTime, from: Address, first_message: Bytes) {
         let peer = self.peer(from);
         peer.last_contact = now;
-        let seen = peer.seen;
-        if peer.accepted.as_ref().is_none_or(|(known, ..)| *known != first) {
-            let (mut session, response) = Session::accept(&first, self.entropy.bytes())?;
-            let accept = Packet::Accept(response, session.hello(&self.key, self.credential, from, seen));
-            self.peer(from).accepted = Some((first, addressed(from, Lane::Control, &accept), session));
+        if let Some(inbound) = &peer.inbound
+            && inbound.first_message == first_message
+        {
+            let response = inbound.response.clone();
+            return self.frames.push(response);
         }
-        self.frames.push(self.peers.get(&from)?.accepted.as_ref()?.1.clone());
-        Some(())
+
+        let known_mark = peer.known_mark;
+        let Some((mut session, second_message)) = Session::accept(&first_message, self.entropy.bytes()) else { return };
+        let hello = session.hello(&self.key, self.credential, from, known_mark);
+        let response = encode_packet(from, Lane::Control, &Packet::Accept(second_message, hello));
+        self.frames.push(response.clone());
+        self.peer(from).inbound = Some(InboundHandshake { first_message, response, session });
+    }
+
+    /// Completes this endpoint's handshake, and sends its hello.
+    fn on_accept(&mut self, now: MonoTime, from: Address, response: &[u8], hello: &Sealed) -> Option<Event> {
+        let peer = self.peers.get_mut(&from)?;
+        let mut session = peer.outbound.as_mut()?.handshake.finish(response)?;
+        peer.outbound = None;
+        let hello = session.verify_hello(hello, &self.room, from, self.credential.address())?;
+        let own_hello = session.hello(&self.key, self.credential, from, peer.known_mark);
+        self.frames.push(encode_packet(from, Lane::Control, &Packet::Finish(own_hello)));
+        self.establish(now, from, session, &hello)
+    }
+
+    /// Completes the peer's handshake. After an invalid hello, a valid one is still accepted.
+    fn on_finish(&mut self, now: MonoTime, from: Address, hello: &Sealed) -> Option<Event> {
+        let peer = self.peers.get_mut(&from)?;
+        let hello = peer.inbound.as_mut()?.session.verify_hello(hello, &self.room, from, self.credential.address())?;
+        let session = peer.inbound.take()?.session;
+        self.establish(now, from, session, &hello)
     }
 
     fn establish(&mut self, now: MonoTime, from: Address, session: Session, hello: &Hello) -> Option<Event> {
@@ -258,25 +322,27 @@ impl Endpoint {
         peer.sessions.truncate(1);
         peer.sessions.push_front((session, hello.credential));
         self.flush(now, from);
-        Some(Event::Seen(hello.credential, hello.seen))
+        Some(Event::KnownMark(hello.credential, hello.known_mark))
     }
 
+    /// Decrypts a fragment, and returns its message if that is now complete.
     fn on_sealed(&mut self, now: MonoTime, from: Address, sealed: &Sealed) -> Option<Event> {
-        let is_meant = |(session, _): &&mut (Session, Credential)| session.id == sealed.session;
-        let found = self.peers.get_mut(&from).and_then(|Peer { sessions, seen, last_contact: heard, .. }| {
-            sessions.iter_mut().find(is_meant).map(|found| (found, seen, heard))
-        });
-        let Some(((session, credential), seen, heard)) = found else {
-            self.frames.push(addressed(from, Lane::Control, &Packet::Unknown(sealed.session)));
+        let peer = self.peers.get_mut(&from)?;
+        let Some((session, credential)) = peer.sessions.iter_mut().find(|(session, _)| session.id == sealed.session)
+        else {
+            self.frames.push(encode_packet(from, Lane::Control, &Packet::Unknown(sealed.session)));
             return None;
         };
+
         let limit = if matches!(from, Address::Guest(_)) { MAX_GUEST_BYTES } else { MAX_MESSAGE_BYTES };
         let (mark, message) = session.receive(sealed, limit)?;
-        (*seen, *heard) = (mark.max(*seen), now);
+        peer.known_mark = peer.known_mark.max(mark);
+        peer.last_contact = now;
         Some(Event::Message(*credential, frame::read(&message)?))
     }
 }
 
-fn addressed(to: Address, lane: Lane, packet: &Packet) -> Bytes {
+/// Encodes the frame that asks the relay to forward `packet`.
+fn encode_packet(to: Address, lane: Lane, packet: &Packet) -> Bytes {
     frame::encode(&UpFrame::Send { to, lane, packet: frame::write(packet) })
 }

@@ -149,5 +149,5 @@ pub(crate) fn write(value: &impl Serialize) -> Bytes {
 
 pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
-    rest.is_empty().then_some(value)
+    if rest.is_empty() { Some(value) } else { None }
 }

@@ -19,7 +19,7 @@ use crate::message::Admission;
 const FORMAT: u8 = 6;
 
 /// The approximate browser storage overhead per frame.
-const FRAME_BYTES: usize = 64;
+const FRAME_OVERHEAD_BYTES: usize = 64;
 
 /// A checkpoint is due once the frames since the last checkpoint exceed both this size and that checkpoint's size.
 const CHECKPOINT_AFTER_BYTES: usize = 64 << 10;
@@ -57,12 +57,16 @@ pub struct JournalWrite {
 
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
-    last: u64,
+    /// The key of the last frame.
+    last_key: u64,
+    /// The marks of all start frames, oldest first.
     starts: Vec<JournalMark>,
-    /// The key ranges that the next checkpoint supersedes.
-    replaced: Vec<(u64, u64)>,
-    /// The size of the last checkpoint, and of the frames after it.
-    bytes: (usize, usize),
+    /// The inclusive key ranges that the next checkpoint supersedes.
+    superseded: Vec<(u64, u64)>,
+    /// The size of the last checkpoint.
+    checkpoint_bytes: usize,
+    /// The size of the frames after the last checkpoint.
+    bytes_since_checkpoint: usize,
 }
 
 impl Journal {
@@ -70,25 +74,25 @@ impl Journal {
     pub(crate) fn recover<H: Hard + DeserializeOwned>(
         frames: impl IntoIterator<Item = (u64, Vec<u8>)>,
     ) -> (Self, Option<Box<SavedState<H>>>) {
-        let (mut journal, mut saved) = (Self::default(), None::<Box<SavedState<H>>>);
+        let mut journal = Self::default();
+        let mut saved = None;
         for (key, bytes) in frames {
             let frame = bytes.strip_prefix(&[FORMAT]).and_then(frame::read::<Frame<H>>);
-            if key != journal.last + 1 {
+            // A missing frame invalidates the state until the next checkpoint.
+            if key != journal.last_key + 1 {
                 saved = None;
             }
-            journal.last = key;
+            journal.last_key = key;
             // Never prune an unreadable frame: it may be a start frame written by another release.
             let Some(frame) = frame else {
                 saved = None;
                 continue;
             };
-            journal.count(&frame, bytes.len());
+            journal.account_for(&frame, bytes.len());
             saved = match frame {
                 Frame::Start(_) => saved,
-                Frame::Checkpoint(whole) => Some(whole),
-                Frame::Turn(writes) => saved.and_then(|mut saved| {
-                    writes.iter().try_for_each(|write| saved.image.apply(write)).ok().map(|()| saved)
-                }),
+                Frame::Checkpoint(state) => Some(state),
+                Frame::Turn(writes) => saved.and_then(|state| apply_writes(state, &writes)),
                 Frame::Retired => None,
             };
         }
@@ -98,16 +102,16 @@ impl Journal {
     /// Appends a frame and returns the write that the caller must persist.
     pub(crate) fn append<H: Serialize>(&mut self, frame: &Frame<H>) -> JournalWrite {
         let bytes: Bytes = postcard::to_extend(frame, vec![FORMAT]).expect("encoding into a Vec cannot fail").into();
-        let replaces = matches!(frame, Frame::Checkpoint(_) | Frame::Retired);
-        let prune = if replaces { core::mem::take(&mut self.replaced) } else { Vec::new() };
-        self.last += 1;
-        self.count(frame, bytes.len());
-        JournalWrite { key: self.last, bytes, prune }
+        let supersedes_earlier = matches!(frame, Frame::Checkpoint(_) | Frame::Retired);
+        let prune = if supersedes_earlier { core::mem::take(&mut self.superseded) } else { Vec::new() };
+        self.last_key += 1;
+        self.account_for(frame, bytes.len());
+        JournalWrite { key: self.last_key, bytes, prune }
     }
 
     /// Returns the mark of the last frame.
     pub(crate) fn last(&self) -> JournalMark {
-        JournalMark { frame: self.last, start: self.start().start }
+        JournalMark { frame: self.last_key, start: self.start().start }
     }
 
     /// Returns the mark of the latest start frame.
@@ -116,7 +120,7 @@ impl Journal {
     }
 
     /// Returns a random ID that is stable for the lifetime of the store.
-    pub(crate) fn name(&self) -> u64 {
+    pub(crate) fn store_id(&self) -> u64 {
         u64::from_le_bytes(crate::trust::digest("store", &self.starts.first()))
     }
 
@@ -125,26 +129,40 @@ impl Journal {
     }
 
     pub(crate) fn wants_checkpoint(&self) -> bool {
-        self.bytes.1 > self.bytes.0.max(CHECKPOINT_AFTER_BYTES)
+        self.bytes_since_checkpoint > self.checkpoint_bytes.max(CHECKPOINT_AFTER_BYTES)
     }
 
     /// Returns whether the marked frame was written to this store. Merely counting startups would not detect that one
     /// of them lost its last frames.
     pub(crate) fn was_written(&self, mark: JournalMark) -> bool {
+        if mark == JournalMark::default() {
+            return true;
+        }
         let writer = self.starts.iter().rfind(|start| start.frame <= mark.frame);
-        mark == JournalMark::default()
-            || (mark.frame <= self.last && writer.is_some_and(|start| start.start == mark.start))
+        mark.frame <= self.last_key && writer.is_some_and(|start| start.start == mark.start)
     }
 
-    fn count<H>(&mut self, frame: &Frame<H>, bytes: usize) {
+    /// Accounts for the last frame, which has `bytes` bytes.
+    fn account_for<H>(&mut self, frame: &Frame<H>, bytes: usize) {
         match frame {
-            Frame::Start(start) => return self.starts.push(JournalMark { frame: self.last, start: *start }),
-            Frame::Checkpoint(_) | Frame::Retired => self.bytes = (bytes, 0),
-            Frame::Turn(_) => self.bytes.1 += bytes + FRAME_BYTES,
+            Frame::Start(start) => return self.starts.push(JournalMark { frame: self.last_key, start: *start }),
+            Frame::Checkpoint(_) | Frame::Retired => {
+                self.checkpoint_bytes = bytes;
+                self.bytes_since_checkpoint = 0;
+            }
+            Frame::Turn(_) => self.bytes_since_checkpoint += bytes + FRAME_OVERHEAD_BYTES,
         }
-        match self.replaced.last_mut() {
-            Some((_, end)) if *end + 1 == self.last => *end = self.last,
-            Some(_) | None => self.replaced.push((self.last, self.last)),
+        match self.superseded.last_mut() {
+            Some((_, end)) if *end + 1 == self.last_key => *end = self.last_key,
+            Some(_) | None => self.superseded.push((self.last_key, self.last_key)),
         }
     }
+}
+
+/// Applies the writes of one turn. Returns `None` if one of them does not fit the state.
+fn apply_writes<H: Hard>(mut state: Box<SavedState<H>>, writes: &[Write<H>]) -> Option<Box<SavedState<H>>> {
+    for write in writes {
+        state.image.apply(write).ok()?;
+    }
+    Some(state)
 }

@@ -43,7 +43,7 @@ pub(crate) enum Message {
     Rejected(Rejection),
     Notice(Box<Notice>),
     Report(Box<Report>),
-    Order(HostCommand),
+    Command(HostCommand),
     /// Sets the tab's display name.
     Name(String),
     /// A tab gives up its id.
@@ -61,10 +61,10 @@ pub(crate) enum Message {
         question: u64,
         choice: u8,
     },
-    /// A batch of a tab's encoded records. `is_whole` is set if the batch starts with the tab's full state.
+    /// A batch of a tab's encoded records. `has_full_state` is set if the batch starts with the tab's full state.
     Records {
         number: u64,
-        is_whole: bool,
+        has_full_state: bool,
         records: Bytes,
     },
     /// A Raft message, with the sequence number of the record that logged its sending.
@@ -72,7 +72,7 @@ pub(crate) enum Message {
     /// A client proposal. The host's client includes the ID of the record that logged the request.
     Propose(Option<RecordId>, Proposal),
     Read(Option<RecordId>, ReadRequest),
-    Answer(ClientResponse),
+    Response(ClientResponse),
     /// The progress of a request of a tab's own client, for the live view.
     Activity(ClientId, RequestNumber, Activity),
     /// An encoded [`Packet`](crate::pbft::Packet). It is opaque here, so that a Raft tab links no decoder for PBFT.
@@ -101,7 +101,7 @@ impl Message {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Admission {
     pub(crate) grant: Grant,
-    pub(crate) terms: ClusterParams,
+    pub(crate) params: ClusterParams,
 }
 
 /// A protocol that tabs can run. Each has its own wasm module.
@@ -142,7 +142,8 @@ impl ClusterParams {
     #[must_use]
     pub fn config(&self) -> Config<AllOn> {
         let wan = Config::wan(self.first_voters.clone(), AllOn);
-        let shortest = wan.election_timeout.0.max(self.election_timeout);
+        let (wan_timeout, _) = wan.election_timeout;
+        let shortest = wan_timeout.max(self.election_timeout);
         let election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
         Config {
             election_timeout,
@@ -236,6 +237,13 @@ pub struct Slide {
     pub answer: Option<u8>,
 }
 
+impl Slide {
+    /// Whether the question is open, and `choice` is the index of one of its answers.
+    pub(crate) fn accepts(&self, choice: u8) -> bool {
+        self.asks && usize::from(choice) < self.choices.len()
+    }
+}
+
 /// The host's broadcast to all participants. It is signed but not encrypted, so that a relay can fan it out cheaply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Bulletin {
@@ -252,7 +260,10 @@ impl Bulletin {
 
     pub(crate) fn verify(bytes: &[u8], room: &Room) -> Option<Self> {
         let (bulletin, host, signature): (Self, PublicKey, Signature) = frame::read(bytes)?;
-        (room.has_host(&host) && trust::verify(&host, "bulletin", &bulletin, &signature)).then_some(bulletin)
+        if !room.has_host(&host) || !trust::verify(&host, "bulletin", &bulletin, &signature) {
+            return None;
+        }
+        Some(bulletin)
     }
 }
 

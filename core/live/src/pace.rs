@@ -54,7 +54,9 @@ impl Pace {
             Body::Started { rate_ppm, .. } | Body::ClockChanged { rate_ppm, .. } => {
                 *rate_ppm = TRUE_RATE_PPM / self.factor();
             }
-            Body::Departed { arrives, .. } => *arrives = (self != Self::Full).then(|| record.at + self.delay()),
+            Body::Departed { arrives, .. } => {
+                *arrives = if self == Self::Full { None } else { Some(record.at + self.delay()) };
+            }
             _ => {}
         }
     }

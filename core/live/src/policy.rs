@@ -72,7 +72,7 @@ pub fn next(mode: Mode, members: &Membership, nodes: &[NodeHealth], starts_early
         return None;
     }
     let room = Room { protocol: RoomProtocol::Raft, members, nodes };
-    room.learners().or_else(|| room.change_voters(mode, starts_early))
+    room.change_learners().or_else(|| room.change_voters(mode, starts_early))
 }
 
 /// Like [`next`], for PBFT. `members.learners` are the tabs that are clients. They are not members of an epoch, so a
@@ -101,6 +101,7 @@ pub fn max_voting_tabs(protocol: RoomProtocol, natives: usize) -> usize {
     }
 }
 
+/// The inputs of one policy decision.
 struct Room<'a> {
     protocol: RoomProtocol,
     members: &'a Membership,
@@ -110,9 +111,11 @@ struct Room<'a> {
 impl Room<'_> {
     fn change_voters(&self, mode: Mode, starts_early: bool) -> Option<PolicyAction> {
         match mode {
-            Mode::Natives => self.with_natives(),
-            Mode::Class { seats } if self.voters().any(|voter| voter.is_native) => self.founding(seats, starts_early),
-            Mode::Class { seats } => self.seated(seats),
+            Mode::Natives => self.change_voting_tabs(),
+            Mode::Class { seats } if self.voters().any(|voter| voter.is_native) => {
+                self.start_class(seats, starts_early)
+            }
+            Mode::Class { seats } => self.replace_voter(seats),
         }
     }
 
@@ -122,13 +125,14 @@ impl Room<'_> {
             RoomProtocol::Raft => majority(count),
             RoomProtocol::Pbft => byzantine_quorum(count),
         };
-        voters.iter().filter(|it| it.is_responsive).count() >= needed as usize
+        voters.iter().filter(|voter| voter.is_responsive).count() >= needed as usize
     }
 
     /// Returns a node's status. A tab that is no longer admitted counts as permanently unresponsive.
     fn health(&self, node: NodeId) -> NodeHealth {
-        let gone = NodeHealth { node, silent_for: TimeDelta(u64::MAX), is_dismissed: true, ..NodeHealth::default() };
-        self.nodes.iter().find(|seen| seen.node == node).copied().unwrap_or(gone)
+        let departed =
+            NodeHealth { node, silent_for: TimeDelta(u64::MAX), is_dismissed: true, ..NodeHealth::default() };
+        self.nodes.iter().find(|health| health.node == node).copied().unwrap_or(departed)
     }
 
     fn voters(&self) -> impl Iterator<Item = NodeHealth> {
@@ -136,56 +140,72 @@ impl Room<'_> {
     }
 
     /// Returns the learners that are eligible for promotion, in priority order.
-    fn ready(&self) -> Vec<NodeHealth> {
+    fn candidates(&self) -> Vec<NodeHealth> {
         let learners = self.members.learners.iter().map(|node| self.health(*node));
-        let mut ready: Vec<NodeHealth> =
-            learners.filter(|it| !it.is_native && it.is_responsive && it.is_caught_up).collect();
-        ready.sort_by_key(|it| (!it.is_wanted, it.turns, it.node));
-        ready
+        let eligible = learners.filter(|learner| !learner.is_native && learner.is_responsive && learner.is_caught_up);
+        let mut candidates: Vec<NodeHealth> = eligible.collect();
+        candidates.sort_by_key(|candidate| (!candidate.is_wanted, candidate.turns, candidate.node));
+        candidates
     }
 
     /// Adds new tabs as learners and removes learners that are no longer admitted. Does not affect any quorum.
-    fn learners(&self) -> Option<PolicyAction> {
-        let is_new = |it: &&NodeHealth| !it.is_native && it.is_responsive && !self.members.contains(it.node);
-        let add: Vec<NodeId> = self.nodes.iter().filter(is_new).map(|it| it.node).collect();
-        let has_left = |node: &&NodeId| !self.nodes.iter().any(|it| it.node == **node);
-        let remove: Vec<NodeId> = self.members.learners.iter().filter(has_left).copied().collect();
-        (!add.is_empty() || !remove.is_empty())
-            .then(|| PolicyAction::Change(MembershipChange { add, remove, ..MembershipChange::default() }))
+    fn change_learners(&self) -> Option<PolicyAction> {
+        let responsive_tabs = self.nodes.iter().filter(|health| !health.is_native && health.is_responsive);
+        let add: Vec<NodeId> =
+            responsive_tabs.map(|tab| tab.node).filter(|node| !self.members.contains(*node)).collect();
+
+        let is_admitted = |node: NodeId| self.nodes.iter().any(|health| health.node == node);
+        let remove: Vec<NodeId> = self.members.learners.iter().copied().filter(|node| !is_admitted(*node)).collect();
+
+        if add.is_empty() && remove.is_empty() {
+            return None;
+        }
+        Some(PolicyAction::Change(MembershipChange { add, remove, ..MembershipChange::default() }))
     }
 
-    /// Demotes unresponsive tabs. With two such voters, three native nodes could no longer tolerate a crash.
-    fn with_natives(&self) -> Option<PolicyAction> {
-        let (natives, tabs): (Vec<NodeHealth>, Vec<NodeHealth>) = self.voters().partition(|it| it.is_native);
-        let most = max_voting_tabs(self.protocol, natives.len());
-        let leaves = |it: &&NodeHealth| it.is_dismissed || it.silent_for >= DEMOTE_AFTER || tabs.len() > most;
-        if let Some(tab) = tabs.iter().filter(leaves).max_by_key(|it| it.silent_for) {
+    /// Beside native voters, demotes an unresponsive tab or promotes a wanted one. With two unresponsive voters, three
+    /// native nodes could no longer tolerate a crash.
+    fn change_voting_tabs(&self) -> Option<PolicyAction> {
+        let (natives, tabs): (Vec<NodeHealth>, Vec<NodeHealth>) = self.voters().partition(|voter| voter.is_native);
+        let max_tabs = max_voting_tabs(self.protocol, natives.len());
+        let has_too_many = tabs.len() > max_tabs;
+        let demotable = tabs.iter().filter(|tab| has_too_many || tab.is_dismissed || tab.silent_for >= DEMOTE_AFTER);
+        if let Some(tab) = demotable.max_by_key(|tab| tab.silent_for) {
             return self.exchange(&[], &[*tab]);
         }
-        let wanted = self.ready().into_iter().find(|it| it.is_wanted && tabs.len() < most)?;
-        self.exchange(&[wanted], &[])
+
+        if tabs.len() >= max_tabs {
+            return None;
+        }
+        let candidate = self.candidates().into_iter().find(|candidate| candidate.is_wanted)?;
+        self.exchange(&[candidate], &[])
     }
 
     /// Replaces the native node with the tabs in a single change, so that the tabs hold their own election.
-    fn founding(&self, seats: usize, starts_early: bool) -> Option<PolicyAction> {
-        let (mut ready, founders): (_, Vec<NodeHealth>) = (self.ready(), self.voters().collect());
-        ready.truncate(seats);
-        (ready.len() == seats || starts_early).then(|| self.exchange(&ready, &founders))?
+    fn start_class(&self, seats: usize, starts_early: bool) -> Option<PolicyAction> {
+        let mut candidates = self.candidates();
+        if candidates.len() < seats && !starts_early {
+            return None;
+        }
+        candidates.truncate(seats);
+        let founders: Vec<NodeHealth> = self.voters().collect();
+        self.exchange(&candidates, &founders)
     }
 
     /// Replaces one voter at a time. Replacing an unresponsive voter weakens neither half of the joint configuration. A
     /// responsive voter is replaced only while all voters respond: with two of them down, a failure of the new voter
     /// would block the joint configuration.
-    fn seated(&self, seats: usize) -> Option<PolicyAction> {
-        let newcomer = *self.ready().first()?;
-        let is_overdue = |it: &NodeHealth| !it.is_responsive && (it.is_dismissed || it.silent_for >= SWAP_AFTER);
-        if let Some(silent) = self.voters().filter(is_overdue).max_by_key(|it| it.silent_for) {
+    fn replace_voter(&self, seats: usize) -> Option<PolicyAction> {
+        let newcomer = *self.candidates().first()?;
+        let unresponsive = self.voters().filter(|voter| !voter.is_responsive);
+        let overdue = unresponsive.filter(|voter| voter.is_dismissed || voter.silent_for >= SWAP_AFTER);
+        if let Some(silent) = overdue.max_by_key(|voter| voter.silent_for) {
             return self.exchange(&[newcomer], &[silent]);
         }
-        if !self.voters().all(|it| it.is_responsive) {
+        if !self.voters().all(|voter| voter.is_responsive) {
             return None;
         }
-        match self.voters().find(|it| it.is_dismissed) {
+        match self.voters().find(|voter| voter.is_dismissed) {
             Some(dismissed) => self.exchange(&[newcomer], &[dismissed]),
             None if self.members.voters.len() < seats => self.exchange(&[newcomer], &[]),
             None => None,
@@ -194,22 +214,23 @@ impl Room<'_> {
 
     /// Changes the voters if both the old and new sets have a responsive quorum. Otherwise the cluster would stall.
     fn exchange(&self, entering: &[NodeHealth], leaving: &[NodeHealth]) -> Option<PolicyAction> {
-        let old: Vec<NodeHealth> = self.voters().collect();
-        let new: Vec<NodeHealth> = old.iter().filter(|it| !leaving.contains(it)).chain(entering).copied().collect();
-        if !self.has_responsive_quorum(&old) || !self.has_responsive_quorum(&new) {
+        let old_voters: Vec<NodeHealth> = self.voters().collect();
+        let staying = old_voters.iter().filter(|voter| !leaving.contains(voter));
+        let new_voters: Vec<NodeHealth> = staying.chain(entering).copied().collect();
+        if !self.has_responsive_quorum(&old_voters) || !self.has_responsive_quorum(&new_voters) {
             return None;
         }
-        let ids = |nodes: &[NodeHealth], which: fn(&NodeHealth) -> bool| -> Vec<NodeId> {
-            nodes.iter().filter(|it| which(it)).map(|it| it.node).collect()
-        };
-        let untrusted = ids(entering, |it| !it.may_vote);
+
+        let untrusted: Vec<NodeId> = entering.iter().filter(|tab| !tab.may_vote).map(|tab| tab.node).collect();
         if !untrusted.is_empty() {
             return Some(PolicyAction::Trust(untrusted));
         }
+
+        // A tab stays as a learner, whereas a native node leaves the cluster.
         Some(PolicyAction::Change(MembershipChange {
-            promote: ids(entering, |_| true),
-            demote: ids(leaving, |it| !it.is_native),
-            remove: ids(leaving, |it| it.is_native),
+            promote: entering.iter().map(|tab| tab.node).collect(),
+            demote: leaving.iter().filter(|voter| !voter.is_native).map(|voter| voter.node).collect(),
+            remove: leaving.iter().filter(|voter| voter.is_native).map(|voter| voter.node).collect(),
             ..MembershipChange::default()
         }))
     }

@@ -19,7 +19,7 @@ use crate::message::RoomProtocol;
 /// Returns the first `N` bytes of the SHA-256 hash of `value`, domain-separated by `purpose`.
 pub(crate) fn digest<const N: usize>(purpose: &str, value: &impl Serialize) -> [u8; N] {
     let hash = Sha256::digest(statement(purpose, value));
-    core::array::from_fn(|at| hash[at])
+    core::array::from_fn(|index| hash[index])
 }
 
 /// Encodes a value for signing. The prefix separates it from other statements that a native node signs with its key.
@@ -94,6 +94,7 @@ pub(crate) fn verify(key: &PublicKey, purpose: &str, value: &impl Serialize, sig
 /// A room's ID. It also proves to any relay with the same token that the host knows that token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Room {
+    /// The hash of the relay's token and `host`.
     pass: [u8; 8],
     /// The hash of the host's key.
     host: [u8; 16],
@@ -121,7 +122,10 @@ impl Room {
 /// Formats the host key's hash as 32 hexadecimal digits, which are not sufficient to join the room.
 impl fmt::Display for Room {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.host.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        for byte in self.host {
+            write!(f, "{byte:02x}")?;
+        }
+        Ok(())
     }
 }
 
@@ -138,9 +142,10 @@ impl Invitation {
     /// Parses a link that ends in `#join=…`. Returns `None` if the link is invalid.
     #[must_use]
     pub fn from_link(link: &str) -> Option<Self> {
-        let bytes = URL_SAFE_NO_PAD.decode(link.trim().split_once("#join=")?.1).ok()?;
+        let (_, encoded) = link.trim().split_once("#join=")?;
+        let bytes = URL_SAFE_NO_PAD.decode(encoded).ok()?;
         let ((room, secret), rest) = postcard::take_from_bytes(&bytes).ok()?;
-        rest.is_empty().then_some(Self { room, secret })
+        if rest.is_empty() { Some(Self { room, secret }) } else { None }
     }
 
     /// Returns the invitation link, given a relay's base URL such as `http://192.168.1.7:8080`. Its query tells the

@@ -63,16 +63,19 @@ impl Host {
             cluster: self.settings.terms.cluster,
             next_id: self.next_id,
             keys: self.keys().to_vec(),
-            tabs: tabs.map(|(node, known)| (*node, known.key, known.is_wanted)).collect(),
+            tabs: tabs.map(|(node, info)| (*node, info.key, info.is_wanted)).collect(),
         }
     }
 
     pub(super) fn on_guest(&mut self, guest: &Credential, message: Message) {
-        let (address, key) = (guest.address(), *guest.key());
+        let address = guest.address();
+        let key = *guest.key();
         match message {
             Message::Apply { secret } => match self.admit(key, &secret) {
                 Ok(node) => self.grant(address, node, !self.is_tab(node)),
-                Err(rejection) => _ = self.endpoint.send(self.now.mono, address, &Message::Rejected(rejection)),
+                Err(rejection) => {
+                    self.endpoint.send(self.now.mono, address, &Message::Rejected(rejection));
+                }
             },
             Message::Predict { secret, ballot, question, choice } if self.is_invited(&secret) => {
                 self.on_prediction(address, ballot, question, choice);
@@ -85,11 +88,13 @@ impl Host {
     /// Assigns an ID. A tab that reapplies gets the same ID only until its first report, before which its key may exist
     /// only in memory.
     fn admit(&mut self, key: PublicKey, secret: &[u8; 16]) -> Result<NodeId, Rejection> {
-        let is_known =
-            |(node, known): &(&NodeId, &NodeInfo)| known.key == key && (known.is_applicant || !self.is_tab(**node));
-        if let Some((node, _)) = self.nodes.iter().find(is_known) {
-            return Ok(*node);
+        for (&node, info) in &self.nodes {
+            let may_reapply = info.is_applicant || !self.is_tab(node);
+            if info.key == key && may_reapply {
+                return Ok(node);
+            }
         }
+
         if !self.is_invited(secret) || self.now.wall >= self.presenter.expires {
             return Err(Rejection::Expired);
         }
@@ -99,6 +104,7 @@ impl Host {
         if self.members.is_none() {
             return Err(Rejection::NoLeader);
         }
+
         let node = self.next_id;
         self.next_id = NodeId(node.0.checked_add(1).ok_or(Rejection::Expired)?);
         if let Some(operator) = &mut self.operator {
@@ -119,11 +125,13 @@ impl Host {
         secret.ct_eq(&self.presenter.secret).into()
     }
 
+    /// Signs the rights of `node`, and sends them to the address `to`.
     pub(super) fn grant(&mut self, to: Address, node: NodeId, may_vote: bool) {
-        let Some(known) = self.nodes.get(&node) else { return };
-        let (terms, may_write) = (self.settings.terms.clone(), may_vote || !self.settings.has_daemons);
-        let rights = Rights { cluster: terms.cluster, node, key: known.key, may_vote, may_write };
-        let admission = Admission { grant: Grant::new(&self.endpoint.key, rights), terms };
+        let Some(info) = self.nodes.get(&node) else { return };
+        let params = self.settings.terms.clone();
+        let may_write = may_vote || !self.settings.has_daemons;
+        let rights = Rights { cluster: params.cluster, node, key: info.key, may_vote, may_write };
+        let admission = Admission { grant: Grant::new(&self.endpoint.key, rights), params };
         self.endpoint.send(self.now.mono, to, &Message::Granted(Box::new(admission)));
     }
 }

@@ -44,8 +44,8 @@ pub struct Branch {
 
 impl core::fmt::Display for Fork {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        let [one, other] = &self.branches;
-        write!(f, "both “{}” and “{}” are committed at sequence number {}", one.text, other.text, self.sequence.0)
+        let [first, second] = &self.branches;
+        write!(f, "both “{}” and “{}” are committed at sequence number {}", first.text, second.text, self.sequence.0)
     }
 }
 
@@ -89,17 +89,21 @@ impl AgreementCheck {
         slots().find_map(|slot| self.fork_with(slot.committed.as_ref()?, keys))
     }
 
-    /// Signatures are verified only if two certificates conflict.
-    fn fork_with(&self, new: &CommitCertificate, keys: &dyn Verifier) -> Option<Fork> {
-        let sequence = new.subject.sequence;
-        let known = self.histories.values().filter_map(|history| history.at(sequence));
-        let other = known.filter(|it| it.subject.hash != new.subject.hash).find(|it| self.is_valid(it, keys))?;
-        self.is_valid(new, keys).then(|| {
-            let mut branches = [self.branch(other, new), self.branch(new, other)];
-            branches.sort_by(|a, b| a.text.cmp(&b.text));
-            let signed_both = new.certificate.voters().filter(|it| other.certificate.voters().any(|by| by == *it));
-            Fork { sequence, branches, signed_both: signed_both.collect() }
-        })
+    /// Returns the fork between `commit` and a known certificate, if any. Verifies signatures only if two conflict.
+    fn fork_with(&self, commit: &CommitCertificate, keys: &dyn Verifier) -> Option<Fork> {
+        let sequence = commit.subject.sequence;
+        let certificates = self.histories.values().filter_map(|history| history.certificate_at(sequence));
+        let mut conflicting = certificates.filter(|other| other.subject.hash != commit.subject.hash);
+        let rival = conflicting.find(|other| self.is_valid(other, keys))?;
+        if !self.is_valid(commit, keys) {
+            return None;
+        }
+
+        let mut branches = [self.branch(rival, commit), self.branch(commit, rival)];
+        branches.sort_by(|a, b| a.text.cmp(&b.text));
+        let rival_signers: Vec<NodeId> = rival.certificate.voters().collect();
+        let signed_both = commit.certificate.voters().filter(|voter| rival_signers.contains(voter)).collect();
+        Some(Fork { sequence, branches, signed_both })
     }
 
     fn is_valid(&self, commit: &CommitCertificate, keys: &dyn Verifier) -> bool {
@@ -114,23 +118,34 @@ impl AgreementCheck {
     /// The requests of a committed value. Empty if no voter has published the value.
     fn requests(&self, commit: &CommitCertificate) -> impl Iterator<Item = &Proposal> {
         let mut values = self.histories.values().flat_map(|history| &history.values);
-        values.find(|value| value.hash() == commit.subject.hash).into_iter().flat_map(|value| value.batch().proposals())
+        let value = values.find(|value| value.hash() == commit.subject.hash);
+        value.into_iter().flat_map(|value| value.batch().proposals())
     }
 
+    /// Describes the value of `commit` by its first request that differs from the value of `rival`.
     fn branch(&self, commit: &CommitCertificate, rival: &CommitCertificate) -> Branch {
         let hash = commit.subject.hash;
-        let mut rivals = self.requests(rival);
-        let difference = self.requests(commit).find(|request| rivals.next() != Some(request));
-        let has_it = |history: &History| history.at(commit.subject.sequence).is_some_and(|it| it.subject.hash == hash);
-        Branch {
-            text: difference.map_or_else(|| format!("batch {hash:?}"), |request| describe_command(&request.payload)),
-            nodes: self.histories.iter().filter(|(_, history)| has_it(history)).map(|(node, _)| *node).collect(),
+        let mut text = format!("batch {hash:?}");
+        let mut rival_requests = self.requests(rival);
+        for request in self.requests(commit) {
+            if rival_requests.next() != Some(request) {
+                text = describe_command(&request.payload);
+                break;
+            }
         }
+
+        let mut nodes = Vec::new();
+        for (node, history) in &self.histories {
+            if history.certificate_at(commit.subject.sequence).is_some_and(|executed| executed.subject.hash == hash) {
+                nodes.push(*node);
+            }
+        }
+        Branch { text, nodes }
     }
 }
 
 impl History {
-    fn at(&self, sequence: Sequence) -> Option<&CommitCertificate> {
+    fn certificate_at(&self, sequence: Sequence) -> Option<&CommitCertificate> {
         self.certificates.iter().map(Arc::as_ref).find(|certificate| certificate.subject.sequence == sequence)
     }
 }

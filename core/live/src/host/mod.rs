@@ -29,7 +29,7 @@ pub use presenter::{Overview, PresenterCommand, TabOverview};
 
 use crate::endpoint::{Endpoint, Event};
 use crate::frame::{self, RelayRejection};
-use crate::message::{ClusterParams, HostCommand, Message, Notice, Rejection, Report, sanitize_name};
+use crate::message::{ClusterParams, HostCommand, Message, Notice, Report, sanitize_name};
 use crate::pbft::{Packet, Status};
 use crate::policy::{self, Mode, NodeHealth, PolicyAction, REMOVE_AFTER};
 use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
@@ -90,17 +90,19 @@ pub struct Host {
     settings: Settings,
     endpoint: Endpoint,
     now: Now,
-    at: Time,
+    cluster_time: Time,
     nodes: BTreeMap<NodeId, NodeInfo>,
     next_id: NodeId,
     /// The newest configuration that a leader has reported.
     members: Option<Membership>,
     /// The tabs shown in the live view.
     shown: Vec<NodeId>,
+    /// The directed links that the simulated partition blocks.
     cut: BTreeSet<(NodeId, NodeId)>,
     /// The last policy step, and when it may be retried.
-    step: Option<(PolicyAction, MonoTime)>,
+    last_step: Option<(PolicyAction, MonoTime)>,
     next_notices: MonoTime,
+    /// Whether the persistent state has changed since the last [`Output`].
     has_changed: bool,
     presenter: presenter::PresenterState,
     roster: roster::RosterState,
@@ -119,16 +121,20 @@ struct NodeInfo {
     status: Status,
     last_contact: MonoTime,
     /// Whether the node is disconnected. Cleared by its next report.
-    is_gone: bool,
+    is_disconnected: bool,
     /// Whether the node has yet to send its first report under its ID.
     is_applicant: bool,
     may_vote: bool,
+    /// Whether the presenter asked to promote the node.
     is_wanted: bool,
+    /// Whether the presenter asked to demote the node.
     is_dismissed: bool,
+    /// The number of times that the node has been a voter.
     turns: u32,
+    /// Changed to make the node resend its full state.
     resync: u64,
     /// The number of the next expected batch of records, or `None` after a gap.
-    batch: Option<u64>,
+    next_batch: Option<u64>,
     /// The node's persistent state, rebuilt from its records, for observers that connect while the node is down.
     stored: Option<Box<NodeState>>,
     /// The violated invariant, if the node has halted. A halted node sends no reports, but it has not crashed.
@@ -143,7 +149,7 @@ impl NodeInfo {
             report: None,
             status: Status::default(),
             last_contact: now.mono,
-            is_gone: true,
+            is_disconnected: true,
             is_applicant: false,
             may_vote: false,
             is_wanted: false,
@@ -151,14 +157,20 @@ impl NodeInfo {
             turns: 0,
             // Seeded from the clock, so that it differs from the values used before a host restart.
             resync: now.wall.0,
-            batch: None,
+            next_batch: None,
             stored: None,
             halted: None,
         }
     }
 
     fn is_responsive(&self, now: MonoTime) -> bool {
-        !self.is_gone && now - self.last_contact < RESPONSIVE_FOR
+        !self.is_disconnected && now - self.last_contact < RESPONSIVE_FOR
+    }
+
+    /// Whether the node has committed something, and lags at most [`MAX_LAG_ENTRIES`] behind `leader_commit`.
+    fn is_caught_up(&self, leader_commit: LogIndex) -> bool {
+        let Some(report) = &self.report else { return false };
+        report.commit.0 > 0 && report.commit.0.saturating_add(MAX_LAG_ENTRIES) >= leader_commit.0
     }
 }
 
@@ -167,24 +179,34 @@ impl Host {
     #[must_use]
     pub fn new(settings: Settings, state: &HostState, token: &str, mut entropy: Entropy, now: Now) -> Self {
         let key = Key::new(state.secret);
-        let (room, credential) = (Room::new(token, &key.public()), Credential::Host(key.public()));
-        let natives = settings.natives.iter().map(|(node, key)| (*node, NodeInfo::new(*key, now)));
-        let is_same = state.cluster == settings.terms.cluster;
-        let tabs = state.tabs.iter().filter(|_| is_same);
-        let tabs = tabs.map(|&(node, key, is_wanted)| (node, NodeInfo { is_wanted, ..NodeInfo::new(key, now) }));
+        let room = Room::new(token, &key.public());
+        let credential = Credential::Host(key.public());
+
+        let mut nodes = BTreeMap::new();
+        for &(node, key) in &settings.natives {
+            nodes.insert(node, NodeInfo::new(key, now));
+        }
+        // The stored tabs and keys are void if they belong to another cluster.
+        let is_same_cluster = state.cluster == settings.terms.cluster;
+        if is_same_cluster {
+            for &(node, key, is_wanted) in &state.tabs {
+                nodes.insert(node, NodeInfo { is_wanted, ..NodeInfo::new(key, now) });
+            }
+        }
+
         Self {
-            nodes: natives.chain(tabs).collect(),
+            nodes,
             next_id: state.next_id.max(settings.terms.first_tab),
             presenter: presenter::PresenterState::new(entropy.bytes(), now.wall + settings.invitation_ttl),
             endpoint: Endpoint::new(room, key, credential, now.wall.0, entropy),
-            operator: pbft::Operator::new(&settings, if is_same { &state.keys } else { &[] }),
+            operator: pbft::Operator::new(&settings, if is_same_cluster { &state.keys } else { &[] }),
             settings,
             now,
-            at: Time(0),
+            cluster_time: Time(0),
             members: None,
             shown: Vec::new(),
             cut: BTreeSet::new(),
-            step: None,
+            last_step: None,
             next_notices: now.mono,
             has_changed: true,
             roster: roster::RosterState::default(),
@@ -223,19 +245,21 @@ impl Host {
         self.is_tab(node) && self.nodes.contains_key(&node)
     }
 
-    /// Sets the time for subsequent calls. `at` is the cluster's time.
-    pub fn set_time(&mut self, now: Now, at: Time) {
-        (self.now, self.at) = (now, at);
+    /// Sets the time for subsequent calls.
+    pub fn set_time(&mut self, now: Now, cluster_time: Time) {
+        self.now = now;
+        self.cluster_time = cluster_time;
     }
 
     /// Replaces the simulated partition, given as the directed links that nodes must not use.
     pub fn set_cut(&mut self, cut: BTreeSet<(NodeId, NodeId)>) {
-        (self.cut, self.next_notices) = (cut, self.now.mono);
+        self.cut = cut;
+        self.next_notices = self.now.mono;
     }
 
     /// Sends a command to a node. Returns `false` if the node is unresponsive or the message was dropped.
-    pub fn send_command(&mut self, node: NodeId, order: HostCommand) -> bool {
-        self.is_responsive(node) && self.send(node, &Message::Order(order))
+    pub fn send_command(&mut self, node: NodeId, command: HostCommand) -> bool {
+        self.is_responsive(node) && self.send(node, &Message::Command(command))
     }
 
     /// Sends a request from the host's client to a tab. Returns `false` if the tab is unresponsive or it was dropped.
@@ -254,11 +278,18 @@ impl Host {
             Some(Event::Registered) => self.next_notices = self.now.mono,
             Some(Event::Message(from @ Credential::Guest(_), message)) => self.on_guest(&from, message),
             Some(Event::Message(Credential::Node(grant), message)) => self.on_node(&grant.rights, message),
-            Some(Event::Gone(Address::Node(node))) => {
-                self.nodes.entry(node).and_modify(|known| known.is_gone = true);
+            Some(Event::Disconnected(Address::Node(node))) => {
+                if let Some(info) = self.nodes.get_mut(&node) {
+                    info.is_disconnected = true;
+                }
             }
             Some(Event::Rejected(rejection)) => self.output.rejection = Some(rejection),
-            Some(Event::Message(Credential::Host(_), _) | Event::Gone(_) | Event::Seen(..) | Event::Broadcast(_))
+            Some(
+                Event::Message(Credential::Host(_), _)
+                | Event::Disconnected(_)
+                | Event::KnownMark(..)
+                | Event::Broadcast(_),
+            )
             | None => {}
         }
     }
@@ -279,38 +310,45 @@ impl Host {
         self.publish_roster();
         if now >= self.next_notices {
             self.next_notices = now + NOTICE_INTERVAL;
-            self.nodes.keys().copied().collect::<Vec<_>>().into_iter().for_each(|node| self.notify(node));
-            self.broadcast();
+            let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
+            for node in nodes {
+                self.notify(node);
+            }
+            self.broadcast_bulletin();
         }
-        let state = core::mem::take(&mut self.has_changed).then(|| self.persistent_state());
+
+        let state = if self.has_changed { Some(self.persistent_state()) } else { None };
+        self.has_changed = false;
         Output { state, frames: core::mem::take(&mut self.endpoint.frames), ..core::mem::take(&mut self.output) }
     }
 
+    /// Handles a message from a node. Rejects the sender if its grant is not that of a current node.
     fn on_node(&mut self, rights: &Rights, message: Message) {
-        let (node, now) = (rights.node, self.now.mono);
-        let is_ours = rights.cluster == self.settings.terms.cluster;
-        let Some(known) = self.nodes.get_mut(&node).filter(|known| is_ours && known.key == rights.key) else {
-            let rejection = match self.presenter.former.iter().find(|(former, _)| *former == node) {
-                Some((_, presenter::DepartureReason::Removed)) => Rejection::Removed,
-                Some((_, presenter::DepartureReason::OfLastRound)) => {
-                    Rejection::NewRound { secret: self.presenter.secret }
-                }
-                None => Rejection::Unknown,
-            };
-            self.send(node, &Message::Rejected(rejection));
-            return;
+        let node = rights.node;
+        let now = self.now.mono;
+        let info = match self.nodes.get_mut(&node) {
+            Some(info) if info.key == rights.key && rights.cluster == self.settings.terms.cluster => info,
+            Some(_) | None => {
+                let rejection = self.presenter.rejection_for(node);
+                self.send(node, &Message::Rejected(rejection));
+                return;
+            }
         };
+
         match message {
             Message::Report(report) => {
-                let was_awake = known.is_responsive(now);
-                (known.last_contact, known.is_gone, known.is_applicant) = (now, false, false);
-                (known.may_vote, known.report) = (rights.may_vote, Some(*report));
-                if !was_awake {
+                let was_responsive = info.is_responsive(now);
+                info.last_contact = now;
+                info.is_disconnected = false;
+                info.is_applicant = false;
+                info.may_vote = rights.may_vote;
+                info.report = Some(*report);
+                if !was_responsive {
                     self.notify(node);
                 }
             }
             Message::Name(name) => {
-                known.name = sanitize_name(&name);
+                info.name = sanitize_name(&name);
                 self.notify(node);
             }
             Message::Activity(client, number, activity) => self.on_activity(node, client, number, activity),
@@ -320,11 +358,13 @@ impl Host {
                 }
             }
             Message::Leave if self.is_tab(node) => self.remove_tab(node),
-            Message::Records { number, is_whole, records } => self.on_records(node, number, is_whole, &records),
+            Message::Records { number, has_full_state, records } => {
+                self.on_records(node, number, has_full_state, &records)
+            }
             Message::Predict { ballot, question, choice, .. } => {
                 self.on_prediction(Address::Node(node), ballot, question, choice)
             }
-            Message::Answer(response) if response.from == node && rights.may_vote => {
+            Message::Response(response) if response.from == node && rights.may_vote => {
                 self.output.responses.push(response)
             }
             // Nodes send the host nothing else.
@@ -335,16 +375,22 @@ impl Host {
     /// Removes tabs that have timed out. Voters are never removed, because the cluster may need their logs.
     fn remove_timed_out(&mut self) {
         let Some(members) = &self.members else { return };
-        let is_overdue = |(node, known): &(&NodeId, &NodeInfo)| {
-            let limit = if known.is_applicant { admit::PERSIST_TIMEOUT } else { REMOVE_AFTER };
-            self.is_tab(**node) && !members.is_voter(**node) && self.now.mono - known.last_contact >= limit
-        };
-        let overdue: Vec<NodeId> = self.nodes.iter().filter(is_overdue).map(|(node, _)| *node).collect();
-        overdue.into_iter().for_each(|node| self.remove_tab(node));
+        let mut overdue = Vec::new();
+        for (&node, info) in &self.nodes {
+            let timeout = if info.is_applicant { admit::PERSIST_TIMEOUT } else { REMOVE_AFTER };
+            if self.is_tab(node) && !members.is_voter(node) && self.now.mono - info.last_contact >= timeout {
+                overdue.push(node);
+            }
+        }
+        for tab in overdue {
+            self.remove_tab(tab);
+        }
     }
 
     fn remove_tab(&mut self, tab: NodeId) {
-        self.has_changed |= self.nodes.remove(&tab).is_some();
+        if self.nodes.remove(&tab).is_some() {
+            self.has_changed = true;
+        }
     }
 
     /// Returns the responsive leader of the highest term. Reports from nodes that may not vote are ignored.
@@ -353,30 +399,41 @@ impl Host {
             let primary = self.primary().filter(|primary| self.is_responsive(*primary))?;
             return Some((primary, self.nodes.get(&primary)?.report.as_ref()?));
         }
-        let trusted = self.nodes.iter().filter(|(_, known)| known.may_vote && known.is_responsive(self.now.mono));
-        let reports = trusted.filter_map(|(node, known)| Some((*node, known.report.as_ref()?)));
-        reports
-            .max_by_key(|(_, report)| (report.term, report.role == Role::Leader))
-            .filter(|(_, it)| it.role == Role::Leader)
+
+        let trusted = self.nodes.iter().filter(|(_, info)| info.may_vote && info.is_responsive(self.now.mono));
+        let reports = trusted.filter_map(|(node, info)| Some((*node, info.report.as_ref()?)));
+        let (node, report) = reports.max_by_key(|(_, report)| (report.term, report.role == Role::Leader))?;
+        if report.role == Role::Leader { Some((node, report)) } else { None }
     }
 
+    /// Asks the Raft leader for the policy's next membership change.
     fn apply_policy(&mut self) {
-        let Some((leader, Report { commit, members: Some((members, is_applied)), .. })) = self.leader() else { return };
-        let (commit, members, is_applied) = (*commit, members.clone(), *is_applied);
+        let Some((leader, report)) = self.leader() else { return };
+        let Some((members, is_applied)) = report.members.clone() else { return };
+        let commit = report.commit;
         if self.members.as_ref() != Some(&members) {
             self.on_members(&members);
         }
-        // Keep the voters unchanged during a partition: a node that reaches the host may not reach the leader.
-        let seen = self.node_health(commit);
-        let step = policy::next(self.settings.mode, &members, &seen, self.presenter.starts_early);
-        let changes_voters = |step: &PolicyAction| !matches!(step, PolicyAction::Change(it) if it.promote.is_empty() && it.demote.is_empty());
-        let step = step.filter(|step| is_applied && (self.cut.is_empty() || !changes_voters(step)));
+        let health = self.node_health(commit);
+
+        // The daemons' clients cannot reach a tab, so a tab that leads transfers leadership to a daemon.
         if self.settings.has_daemons && self.is_tab(leader) && self.now.mono >= self.next_notices {
-            let successor =
-                seen.iter().find(|it| it.is_native && it.is_responsive && it.is_caught_up && members.is_voter(it.node));
-            successor
-                .into_iter()
-                .for_each(|successor| _ = self.send_command(leader, HostCommand::Transfer(successor.node)));
+            let mut native_voters = health.iter().filter(|node| node.is_native && members.is_voter(node.node));
+            if let Some(successor) = native_voters.find(|node| node.is_responsive && node.is_caught_up) {
+                self.send_command(leader, HostCommand::Transfer(successor.node));
+            }
+        }
+
+        let Some(step) = policy::next(self.settings.mode, &members, &health, self.presenter.starts_early) else {
+            return;
+        };
+        let changes_voters = match &step {
+            PolicyAction::Trust(_) => true,
+            PolicyAction::Change(change) => !change.promote.is_empty() || !change.demote.is_empty(),
+        };
+        // Keep the voters unchanged during a partition: a node that reaches the host may not reach the leader.
+        if !is_applied || (changes_voters && !self.cut.is_empty()) {
+            return;
         }
         if let Some(change) = self.take_step(step) {
             self.send_command(leader, HostCommand::Change(Box::new((members, change))));
@@ -384,12 +441,14 @@ impl Host {
     }
 
     /// Takes a policy step, unless it was tried just now. Returns the change that the caller must request.
-    fn take_step(&mut self, step: Option<PolicyAction>) -> Option<MembershipChange> {
-        let is_recent = |step: &PolicyAction| {
-            self.step.as_ref().is_some_and(|(last, until)| last == step && self.now.mono < *until)
-        };
-        let step = step.filter(|step| !is_recent(step))?;
-        self.step = Some((step.clone(), self.now.mono + RETRY_INTERVAL));
+    fn take_step(&mut self, step: PolicyAction) -> Option<MembershipChange> {
+        if let Some((last_step, retry_at)) = &self.last_step
+            && *last_step == step
+            && self.now.mono < *retry_at
+        {
+            return None;
+        }
+        self.last_step = Some((step.clone(), self.now.mono + RETRY_INTERVAL));
         match step {
             PolicyAction::Trust(tabs) => {
                 for tab in tabs {
@@ -401,59 +460,69 @@ impl Host {
         }
     }
 
+    /// Adopts a new configuration, and clears the presenter's requests that it fulfils.
     fn on_members(&mut self, members: &Membership) {
-        let is_class = self.settings.terms.is_class;
-        for (node, known) in &mut self.nodes {
-            let voted = self.members.as_ref().is_some_and(|old| old.voters.contains(node));
-            if members.voters.contains(node) {
-                known.turns += u32::from(!voted);
-                known.is_wanted &= !is_class;
-            } else {
-                known.is_dismissed = false;
+        for (node, info) in &mut self.nodes {
+            if !members.voters.contains(node) {
+                info.is_dismissed = false;
+                continue;
+            }
+            let was_voter = self.members.as_ref().is_some_and(|old| old.voters.contains(node));
+            if !was_voter {
+                info.turns += 1;
+            }
+            if self.settings.terms.is_class {
+                info.is_wanted = false;
             }
         }
+
         // Even if the host has lost its state file, it must not give a member's ID to a tab with an empty store.
         let highest = members.members().max().unwrap_or_default();
         self.next_id = self.next_id.max(NodeId(highest.0.saturating_add(1)));
         self.members = Some(members.clone());
     }
 
+    /// The status of each node, for the policy. `commit` is the leader's commit index.
     fn node_health(&self, commit: LogIndex) -> Vec<NodeHealth> {
-        let seen = |(node, known): (&NodeId, &NodeInfo)| NodeHealth {
-            node: *node,
-            is_native: !self.is_tab(*node),
-            is_responsive: known.is_responsive(self.now.mono),
-            silent_for: self.now.mono - known.last_contact,
-            is_caught_up: known
-                .report
-                .as_ref()
-                .is_some_and(|it| it.commit.0 > 0 && it.commit.0.saturating_add(MAX_LAG_ENTRIES) >= commit.0),
-            may_vote: known.may_vote,
-            is_wanted: known.is_wanted,
-            is_dismissed: known.is_dismissed,
-            turns: known.turns,
-        };
+        let mut health = Vec::new();
+        for (&node, info) in &self.nodes {
+            health.push(NodeHealth {
+                node,
+                is_native: !self.is_tab(node),
+                is_responsive: info.is_responsive(self.now.mono),
+                silent_for: self.now.mono - info.last_contact,
+                is_caught_up: info.is_caught_up(commit),
+                may_vote: info.may_vote,
+                is_wanted: info.is_wanted,
+                is_dismissed: info.is_dismissed,
+                turns: info.turns,
+            });
+        }
+
         // The operator may have added a daemon that the host does not know. Do not mistake it for a departed tab.
-        let members = self.members.iter().flat_map(Membership::members);
-        let others = members.filter(|node| !self.is_tab(*node) && !self.nodes.contains_key(node));
-        let others = others.map(|node| NodeHealth { node, is_native: true, ..NodeHealth::default() });
-        self.nodes.iter().map(seen).chain(others).collect()
+        for node in self.members.iter().flat_map(Membership::members) {
+            if !self.is_tab(node) && !self.nodes.contains_key(&node) {
+                health.push(NodeHealth { node, is_native: true, ..NodeHealth::default() });
+            }
+        }
+        health
     }
 
+    /// Sends a notice to a node, unless it is still an applicant.
     fn notify(&mut self, node: NodeId) {
-        let Some(known) = self.nodes.get(&node).filter(|known| !known.is_applicant) else { return };
-        let named =
-            self.nodes.iter().filter(|(id, it)| !it.name.is_empty() && (**id == node || self.shown.contains(id)));
+        let Some(info) = self.nodes.get(&node).filter(|info| !info.is_applicant) else { return };
+        let visible = self.nodes.iter().filter(|(id, _)| **id == node || self.shown.contains(id));
+        let named = visible.filter(|(_, info)| !info.name.is_empty());
         let notice = Notice {
             wall: self.now.wall,
-            at: self.at,
+            at: self.cluster_time,
             tabs: self.nodes.keys().copied().filter(|node| self.is_tab(*node)).collect(),
             next_id: self.next_id,
             shown: self.shown.clone(),
-            resync: known.resync,
+            resync: info.resync,
             cut_to: self.nodes.keys().copied().filter(|to| self.cut.contains(&(node, *to))).collect(),
             cut_from: self.nodes.keys().copied().filter(|from| self.cut.contains(&(*from, node))).collect(),
-            names: named.map(|(node, known)| (*node, known.name.clone())).collect(),
+            names: named.map(|(node, info)| (*node, info.name.clone())).collect(),
             pace: self.presenter.pace,
         };
         self.send(node, &Message::Notice(Box::new(notice)));
@@ -469,6 +538,6 @@ impl Host {
     }
 
     fn is_responsive(&self, node: NodeId) -> bool {
-        self.nodes.get(&node).is_some_and(|known| known.is_responsive(self.now.mono))
+        self.nodes.get(&node).is_some_and(|info| info.is_responsive(self.now.mono))
     }
 }

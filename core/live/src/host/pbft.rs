@@ -19,7 +19,7 @@ use super::{Host, NodeInfo, Settings};
 use crate::message::Report;
 use crate::pbft::keys::KeyList;
 use crate::pbft::{Attack, Directory, Packet, Status, domain};
-use crate::policy::{self, NodeHealth};
+use crate::policy;
 use crate::trust::{self, Key};
 
 /// The keys of the two clients in the host's process.
@@ -52,7 +52,7 @@ pub(super) struct Operator {
     signer: Ed25519Signer,
     voters: TrustedVoters,
     /// The last log index of the previous epoch.
-    root: LogIndex,
+    previous_epoch_end: LogIndex,
     agreement: AgreementCheck,
     fork: Option<Fork>,
 }
@@ -72,7 +72,7 @@ impl Operator {
         Some(Self {
             keys,
             signer: Ed25519Signer::new(Identity::Client(ClientId::OPERATOR), operator.secret()),
-            root: LogIndex::ZERO,
+            previous_epoch_end: LogIndex::ZERO,
             agreement: AgreementCheck::new(domain(cluster, 0), voters.quorum().clone()),
             voters,
             fork: None,
@@ -81,12 +81,12 @@ impl Operator {
 
     /// Enters the next epoch if `proof` is valid. Returns whether it did.
     fn follow(&mut self, cluster: u64, proof: &EpochProof) -> bool {
-        let follows = proof.epoch > self.voters.epoch() && self.voters.follow(proof, &*self.keys.verifier()).is_ok();
-        if follows {
-            self.root = proof.checkpoint.index;
-            self.agreement = AgreementCheck::new(domain(cluster, proof.epoch), self.voters.quorum().clone());
+        if proof.epoch <= self.voters.epoch() || self.voters.follow(proof, &*self.keys.verifier()).is_err() {
+            return false;
         }
-        follows
+        self.previous_epoch_end = proof.checkpoint.index;
+        self.agreement = AgreementCheck::new(domain(cluster, proof.epoch), self.voters.quorum().clone());
+        true
     }
 }
 
@@ -106,8 +106,10 @@ impl Host {
     /// PBFT, a quorum of the new voters must have the state.
     #[must_use]
     pub fn is_settled(&self) -> bool {
-        let Some(operator) = &self.operator else { return self.members.as_ref().is_some_and(|it| !it.is_joint()) };
-        let with_state = self.current_reports().filter(|(_, report)| report.commit >= operator.root);
+        let Some(operator) = &self.operator else {
+            return self.members.as_ref().is_some_and(|members| !members.is_joint());
+        };
+        let with_state = self.current_reports().filter(|(_, report)| report.commit >= operator.previous_epoch_end);
         operator.voters.quorum().is_quorum(with_state.map(|(node, _)| node))
     }
 
@@ -116,27 +118,37 @@ impl Host {
         self.operator.as_ref()?.voters.quorum().primary_of(self.view()?)
     }
 
+    /// Handles the PBFT-specific part of a node's report.
     pub(super) fn on_status(&mut self, node: NodeId, mut status: Status) {
-        let (Some(operator), Some(known)) = (&mut self.operator, self.nodes.get_mut(&node)) else { return };
-        let proof = status.proof.take().filter(|_| known.may_vote);
-        if proof.is_some_and(|proof| operator.follow(self.settings.terms.cluster, &proof)) {
+        let Some(operator) = &mut self.operator else { return };
+        let Some(info) = self.nodes.get_mut(&node) else { return };
+        if let Some(proof) = status.proof.take()
+            && info.may_vote
+            && operator.follow(self.settings.terms.cluster, &proof)
+        {
             self.next_notices = self.now.mono;
         }
+
+        // Only voters can attack or be convicted.
         let quorum = operator.voters.quorum();
-        status.attack = status.attack.filter(|_| quorum.is_voter(node));
-        status.convicted = quorum.voters().iter().copied().filter(|it| status.convicted.contains(it)).collect();
-        let old = core::mem::replace(&mut known.status, status);
-        if old.attack != known.status.attack {
-            self.output.notes.push((node, lies(known.status.attack)));
+        if !quorum.is_voter(node) {
+            status.attack = None;
+        }
+        status.convicted = quorum.voters().iter().copied().filter(|voter| status.convicted.contains(voter)).collect();
+
+        let old_status = core::mem::replace(&mut info.status, status);
+        if old_status.attack != info.status.attack {
+            self.output.notes.push((node, attack_record(info.status.attack)));
             self.next_notices = self.now.mono;
         }
-        if known.status.keys < old.keys {
+        if info.status.keys < old_status.keys {
             self.notify(node); // The node has restarted.
         }
     }
 
     pub(super) fn send_directory(&mut self, node: NodeId) {
-        let (Some(operator), Some(known)) = (&self.operator, self.nodes.get(&node)) else { return };
+        let Some(operator) = &self.operator else { return };
+        let Some(info) = self.nodes.get(&node) else { return };
         let colluding = self.attacks().filter(|(_, attack)| *attack == Attack::Collude);
         let directory = Directory {
             epoch: operator.voters.epoch(),
@@ -145,39 +157,48 @@ impl Host {
             coalition: colluding.map(|(node, _)| node).collect(),
             is_forked: operator.fork.is_some(),
         };
-        self.send(node, &Packet::Directory(directory, operator.keys.after(known.status.keys)).wrap());
+        self.send(node, &Packet::Directory(directory, operator.keys.after(info.status.keys)).wrap());
     }
 
     /// Applies the policy, with the tabs that are clients in the place of learners.
     pub(super) fn apply_pbft_policy(&mut self) {
         // A restarted host first catches up on the epochs.
-        let is_known = self.members.is_some() || self.view().is_some();
-        let Some(operator) = self.operator.as_ref().filter(|_| is_known) else { return };
+        if self.members.is_none() && self.view().is_none() {
+            return;
+        }
+        let Some(operator) = &self.operator else { return };
+
         let mut members = Membership::of(operator.voters.quorum().voters().to_vec());
-        let joined = self.nodes.iter().filter(|(_, known)| !known.is_applicant).map(|(node, _)| *node);
+        let joined = self.nodes.iter().filter(|(_, info)| !info.is_applicant).map(|(node, _)| *node);
         members.learners = joined.filter(|node| self.is_tab(*node) && !members.is_voter(*node)).collect();
         let may_change = operator.fork.is_none() && self.cut.is_empty() && self.is_settled();
         if self.members.as_ref() != Some(&members) {
             self.on_members(&members);
         }
-        if may_change {
-            // A new voter fetches the state after the change.
-            let health = self.node_health(LogIndex::ZERO).into_iter();
-            let health: Vec<_> = health.map(|node| NodeHealth { is_caught_up: true, ..node }).collect();
-            let step = policy::next_under_pbft(self.settings.mode, &members, &health, self.presenter.starts_early);
-            if let Some(change) = self.take_step(step) {
-                self.request_change(change, &members.voters);
-            }
+        if !may_change {
+            return;
+        }
+
+        // A new voter fetches the state after the change, so every node counts as caught up.
+        let mut health = self.node_health(LogIndex::ZERO);
+        for node in &mut health {
+            node.is_caught_up = true;
+        }
+        if let Some(step) = policy::next_under_pbft(self.settings.mode, &members, &health, self.presenter.starts_early)
+            && let Some(change) = self.take_step(step)
+        {
+            self.request_change(change, &members.voters);
         }
     }
 
     /// Passes a tab's record to the agreement check.
     pub(super) fn check_agreement(&mut self, tab: NodeId, body: &Body) {
-        let (Some(operator), Body::WriteBegan(write)) = (&mut self.operator, body) else { return };
+        let Some(operator) = &mut self.operator else { return };
+        let Body::WriteBegan(write) = body else { return };
         let Some(AnyHard::Pbft(hard)) = &write.hard else { return };
         let Some(fork) = operator.agreement.on_write(tab, hard, &*operator.keys.verifier()) else { return };
         match &operator.fork {
-            None => self.output.notes.push((tab, violation(&fork))),
+            None => self.output.notes.push((tab, violation_record(&fork))),
             Some(first) if first.sequence != fork.sequence => return,
             Some(_) => {}
         }
@@ -186,17 +207,21 @@ impl Host {
 
     /// Repeats the host's own records, for an observer that has just connected.
     pub(super) fn resync_pbft(&mut self) {
-        let attacks: Vec<_> = self.attacks().map(|(node, attack)| (node, lies(Some(attack)))).collect();
+        let attacks: Vec<_> = self.attacks().map(|(node, attack)| (node, attack_record(Some(attack)))).collect();
         self.output.notes.extend(attacks);
-        let fork = self.operator.as_ref().and_then(|operator| operator.fork.as_ref());
-        self.output.notes.extend(self.shown.first().copied().zip(fork.map(violation)));
+        if let Some(operator) = &self.operator
+            && let Some(fork) = &operator.fork
+            && let Some(tab) = self.shown.first()
+        {
+            self.output.notes.push((*tab, violation_record(fork)));
+        }
     }
 
     pub(super) fn pbft_overview(&self) -> Option<PbftOverview> {
         let operator = self.operator.as_ref()?;
         let quorum = operator.voters.quorum();
         let is_convicted = |culprit: &NodeId| {
-            let witnesses = self.pbft_voters().filter(|(_, known)| known.status.convicted.contains(culprit));
+            let witnesses = self.pbft_voters().filter(|(_, info)| info.status.convicted.contains(culprit));
             quorum.distinct(witnesses.map(|(node, _)| node)) >= quorum.one_honest()
         };
         Some(PbftOverview {
@@ -215,8 +240,10 @@ impl Host {
             return Some("The replicas disagree, so they cannot change their voters. Start a new round.");
         }
         let responsive = self.nodes.keys().copied().filter(|node| self.is_responsive(*node));
-        let has_quorum = operator.voters.quorum().is_quorum(responsive);
-        (!has_quorum).then_some("Swapping voters needs a quorum. Wake more voters, or start a new round.")
+        if !operator.voters.quorum().is_quorum(responsive) {
+            return Some("Swapping voters needs a quorum. Wake more voters, or start a new round.");
+        }
+        None
     }
 
     fn request_change(&mut self, change: MembershipChange, voters: &[NodeId]) {
@@ -237,17 +264,18 @@ impl Host {
     }
 
     fn attacks(&self) -> impl Iterator<Item = (NodeId, Attack)> {
-        let responsive = self.pbft_voters().filter(|(_, known)| known.is_responsive(self.now.mono));
-        responsive.filter_map(|(node, known)| Some((node, known.status.attack?)))
+        let responsive = self.pbft_voters().filter(|(_, info)| info.is_responsive(self.now.mono));
+        responsive.filter_map(|(node, info)| Some((node, info.status.attack?)))
     }
 
     /// The last reports of the voters that have reached the current epoch.
     fn current_reports(&self) -> impl Iterator<Item = (NodeId, &Report)> {
         let epoch = self.operator.as_ref().map(|operator| operator.voters.epoch());
-        let reports = self.pbft_voters().filter_map(|(node, known)| Some((node, known.report.as_ref()?)));
+        let reports = self.pbft_voters().filter_map(|(node, info)| Some((node, info.report.as_ref()?)));
         reports.filter(move |(_, report)| Some(report.term.instance()) == epoch)
     }
 
+    /// The highest view that f+1 voters have reached, so at least one honest voter has.
     fn view(&self) -> Option<Term> {
         let faulty = self.operator.as_ref()?.voters.quorum().max_faulty();
         let mut views: Vec<Term> = self.current_reports().map(|(_, report)| report.term.within_instance()).collect();
@@ -256,10 +284,10 @@ impl Host {
     }
 }
 
-fn lies(attack: Option<Attack>) -> Body {
+fn attack_record(attack: Option<Attack>) -> Body {
     Body::BecameByzantine { attacks: attack.iter().map(|attack| attack.name().into()).collect(), against: Vec::new() }
 }
 
-fn violation(fork: &Fork) -> Body {
+fn violation_record(fork: &Fork) -> Body {
     Body::Violated { property: "Agreement".into(), detail: fork.to_string() }
 }

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
-use quorumscope_core::types::{NodeId, WallTime};
+use quorumscope_core::types::{NodeId, TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::pbft::Operator;
 use super::{ClientKeys, Host, NodeInfo, PbftOverview};
 use crate::frame::FRAGMENT_BYTES;
-use crate::message::{Bulletin, Message, Slide};
+use crate::message::{Bulletin, Message, Rejection, Slide};
 use crate::pace::Pace;
 use crate::policy::{Mode, max_voting_tabs};
 use crate::trust::{Address, Invitation};
@@ -23,6 +23,8 @@ const MAX_CHOICES: usize = 16;
 
 /// The maximum number of former tabs to remember.
 const MAX_FORMER: usize = 1_024;
+
+const MINUTE: TimeDelta = TimeDelta::from_secs(60);
 
 /// A command from the presenter.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -100,30 +102,55 @@ pub struct TabOverview {
 
 /// The reason a tab is no longer in the room.
 pub(super) enum DepartureReason {
+    /// The presenter removed the tab.
     Removed,
-    OfLastRound,
+    /// A new round has replaced the tab's cluster.
+    RoundEnded,
 }
 
 pub(super) struct PresenterState {
+    /// The secret of the current invitation.
     pub(super) secret: [u8; 16],
+    /// When that invitation expires.
     pub(super) expires: WallTime,
+    /// Whether the class may start with fewer tabs than seats.
     pub(super) starts_early: bool,
-    pub(super) former: VecDeque<(NodeId, DepartureReason)>,
     pub(super) pace: Pace,
+    /// The tabs that are no longer in the room, most recent first.
+    former_tabs: VecDeque<(NodeId, DepartureReason)>,
     bulletin: Bulletin,
-    signed: Option<Bytes>,
+    /// `bulletin` as it is broadcast. `None` until the presenter has shown or hidden a slide.
+    signed_bulletin: Option<Bytes>,
+    /// The choice of each ballot for the current question.
     predictions: BTreeMap<u64, u8>,
 }
 
 impl PresenterState {
-    fn remember(&mut self, tab: NodeId, why: DepartureReason) {
-        self.former.truncate(MAX_FORMER - 1);
-        self.former.push_front((tab, why));
+    pub(super) fn new(secret: [u8; 16], expires: WallTime) -> Self {
+        Self {
+            secret,
+            expires,
+            starts_early: false,
+            pace: Pace::Full,
+            former_tabs: VecDeque::new(),
+            bulletin: Bulletin { number: 0, slide: None },
+            signed_bulletin: None,
+            predictions: BTreeMap::new(),
+        }
     }
 
-    pub(super) fn new(secret: [u8; 16], expires: WallTime) -> Self {
-        let (former, predictions, bulletin) = (VecDeque::new(), BTreeMap::new(), Bulletin { number: 0, slide: None });
-        Self { secret, expires, starts_early: false, former, pace: Pace::Full, bulletin, signed: None, predictions }
+    /// The response to a node that is not in the room.
+    pub(super) fn rejection_for(&self, node: NodeId) -> Rejection {
+        match self.former_tabs.iter().find(|(tab, _)| *tab == node) {
+            Some((_, DepartureReason::Removed)) => Rejection::Removed,
+            Some((_, DepartureReason::RoundEnded)) => Rejection::NewRound { secret: self.secret },
+            None => Rejection::Unknown,
+        }
+    }
+
+    fn record_departure(&mut self, tab: NodeId, reason: DepartureReason) {
+        self.former_tabs.truncate(MAX_FORMER - 1);
+        self.former_tabs.push_front((tab, reason));
     }
 }
 
@@ -149,15 +176,15 @@ impl Host {
             PresenterCommand::Seat(tab) => return self.seat(tab),
             PresenterCommand::Unseat(tab) => return self.unseat(tab),
             PresenterCommand::Remove(tab) => {
-                self.tab(tab)?;
-                if self.votes(tab) {
+                self.tab_mut(tab)?;
+                if self.is_voter(tab) {
                     return Err(format!("{tab} is a voter. Demote it first."));
                 }
                 self.remove_tab(tab);
-                self.presenter.remember(tab, DepartureReason::Removed);
-                self.send(tab, &Message::Rejected(crate::message::Rejection::Removed));
+                self.presenter.record_departure(tab, DepartureReason::Removed);
+                self.send(tab, &Message::Rejected(Rejection::Removed));
             }
-            PresenterCommand::Start if self.learners().next().is_none() => {
+            PresenterCommand::Start if self.responsive_learners().next().is_none() => {
                 return Err("No tab has joined yet. Wait for one to join.".into());
             }
             PresenterCommand::Start => self.presenter.starts_early = true,
@@ -179,23 +206,36 @@ impl Host {
     #[must_use]
     pub fn sides(&self) -> [Vec<NodeId>; 2] {
         let leader = self.leader().map(|(leader, _)| leader);
-        let (mut voters, learners): (Vec<NodeId>, Vec<NodeId>) = self.nodes.keys().partition(|node| self.votes(**node));
-        voters.sort_by_key(|voter| Some(*voter) != leader);
+        let (mut minority, learners): (Vec<NodeId>, Vec<NodeId>) =
+            self.nodes.keys().partition(|node| self.is_voter(**node));
+        // The leader comes first, so it stays in the minority.
+        minority.sort_by_key(|voter| Some(*voter) != leader);
         let tolerated = self.pbft_overview().map_or(usize::MAX, |pbft| pbft.tolerated.max(1) as usize);
-        let majority = voters.split_off(tolerated.min(voters.len() / 2));
-        let half = |first| learners.iter().copied().skip(first).step_by(2);
-        [voters.into_iter().chain(half(0)).collect(), majority.into_iter().chain(half(1)).collect()]
+        let mut majority = minority.split_off(tolerated.min(minority.len() / 2));
+
+        minority.extend(learners.iter().step_by(2));
+        majority.extend(learners.iter().skip(1).step_by(2));
+        [minority, majority]
     }
 
     /// Starts a new cluster with a new native node. All tabs lose their IDs and reapply, so the invitation is extended.
     pub fn begin_round(&mut self, cluster: u64, natives: Vec<(NodeId, PublicKey)>, client_keys: Option<ClientKeys>) {
-        let tabs = self.nodes.keys().filter(|node| **node >= self.settings.terms.first_tab);
-        tabs.for_each(|tab| self.presenter.remember(*tab, DepartureReason::OfLastRound));
+        for &node in self.nodes.keys() {
+            if self.is_tab(node) {
+                self.presenter.record_departure(node, DepartureReason::RoundEnded);
+            }
+        }
+
         self.nodes = natives.iter().map(|(node, key)| (*node, NodeInfo::new(*key, self.now))).collect();
-        (self.settings.terms.cluster, self.settings.natives) = (cluster, natives);
+        self.settings.terms.cluster = cluster;
+        self.settings.natives = natives;
         self.settings.client_keys = client_keys;
         self.operator = Operator::new(&self.settings, &[]);
-        (self.members, self.step, self.presenter.starts_early, self.has_changed) = (None, None, false, true);
+
+        self.members = None;
+        self.last_step = None;
+        self.has_changed = true;
+        self.presenter.starts_early = false;
         self.presenter.expires = self.now.wall + self.settings.invitation_ttl;
         self.presenter.pace = Pace::Full;
         self.cut.clear();
@@ -205,56 +245,70 @@ impl Host {
     /// The room's state.
     #[must_use]
     pub fn overview(&self) -> Overview {
-        let tab_overview = |(node, known): (&NodeId, &NodeInfo)| TabOverview {
-            node: *node,
-            name: known.name.clone(),
-            part: match &self.members {
-                Some(members) if members.is_voter(*node) => "voter",
-                Some(members) if members.contains(*node) && self.operator.is_some() => "client",
-                Some(members) if members.contains(*node) => "learner",
-                Some(_) | None => "joining",
-            },
-            is_awake: known.is_responsive(self.now.mono),
-            is_changing: if self.votes(*node) { known.is_dismissed } else { known.is_wanted },
+        let tabs = self.nodes.iter().filter(|(node, _)| self.is_tab(**node));
+        let voters = match &self.members {
+            Some(members) => members.members().filter(|node| members.is_voter(*node)).count(),
+            None => 0,
         };
         let slide = self.presenter.bulletin.slide.as_ref().map(|(_, slide)| slide.clone());
-        let count =
-            |choice| self.presenter.predictions.values().filter(|chosen| usize::from(**chosen) == choice).count();
+        let choices = slide.as_ref().map_or(0, |slide| slide.choices.len());
         let seats = if let Mode::Class { seats } = self.settings.mode { Some(seats) } else { None };
         Overview {
             seats,
             is_founding: seats.is_some() && (self.members.is_none() || self.native_voters() > 0),
-            voters: self.members.as_ref().map_or(0, |it| it.members().filter(|node| it.is_voter(*node)).count()),
+            voters,
             places: self.settings.max_tabs,
-            tabs: self.nodes.iter().filter(|(node, _)| self.is_tab(**node)).map(tab_overview).collect(),
+            tabs: tabs.map(|(node, info)| self.tab_overview(*node, info)).collect(),
             leader: self.leader().map(|(leader, _)| leader),
             is_cut: !self.cut.is_empty(),
             pace: self.presenter.pace,
             has_relay: self.endpoint.is_registered(),
-            minutes_left: (self.presenter.expires - self.now.wall).0.div_ceil(60_000_000),
-            tally: (0..slide.as_ref().map_or(0, |slide| slide.choices.len())).map(count).collect(),
+            minutes_left: (self.presenter.expires - self.now.wall).0.div_ceil(MINUTE.0),
+            tally: (0..choices).map(|choice| self.predictions_for(choice)).collect(),
             slide,
             pbft: self.pbft_overview(),
         }
     }
 
+    fn tab_overview(&self, node: NodeId, info: &NodeInfo) -> TabOverview {
+        let part = match &self.members {
+            Some(members) if members.is_voter(node) => "voter",
+            Some(members) if members.contains(node) && self.operator.is_some() => "client",
+            Some(members) if members.contains(node) => "learner",
+            Some(_) | None => "joining",
+        };
+        TabOverview {
+            node,
+            name: info.name.clone(),
+            part,
+            is_awake: info.is_responsive(self.now.mono),
+            is_changing: if self.is_voter(node) { info.is_dismissed } else { info.is_wanted },
+        }
+    }
+
+    /// The number of phones that have predicted `choice`.
+    fn predictions_for(&self, choice: usize) -> usize {
+        self.presenter.predictions.values().filter(|chosen| usize::from(**chosen) == choice).count()
+    }
+
     /// Records a prediction. Each phone has one, which it can change while the question is open.
     pub(super) fn on_prediction(&mut self, from: Address, ballot: u64, question: u64, choice: u8) {
-        let is_open = |(asked, slide): &(u64, Slide)| {
-            *asked == question && slide.asks && usize::from(choice) < slide.choices.len()
-        };
+        let Some((current_question, slide)) = &self.presenter.bulletin.slide else { return };
+        if *current_question != question || !slide.accepts(choice) {
+            return;
+        }
         let predictions = &mut self.presenter.predictions;
-        if self.presenter.bulletin.slide.as_ref().is_some_and(is_open)
-            && (predictions.len() < MAX_PREDICTIONS || predictions.contains_key(&ballot))
-        {
+        if predictions.len() < MAX_PREDICTIONS || predictions.contains_key(&ballot) {
             predictions.insert(ballot, choice);
             self.endpoint.send(self.now.mono, from, &Message::Counted { question, choice });
         }
     }
 
     /// Broadcasts the bulletin. It is repeated because the relay stores nothing for participants that join late.
-    pub(super) fn broadcast(&mut self) {
-        self.presenter.signed.clone().into_iter().for_each(|signed| self.endpoint.broadcast(signed));
+    pub(super) fn broadcast_bulletin(&mut self) {
+        if let Some(bulletin) = &self.presenter.signed_bulletin {
+            self.endpoint.broadcast(bulletin.clone());
+        }
     }
 
     /// Native nodes keep real time, so they would depose a slowed leader.
@@ -271,103 +325,133 @@ impl Host {
 
     fn show(&mut self, slide: Option<Slide>) -> Result<(), String> {
         let number = self.now.wall.0.max(self.presenter.bulletin.number + 1);
-        let last = self.presenter.bulletin.slide.as_ref();
-        // Returning to a question reopens it as a new question.
-        let goes_on =
-            last.zip(slide.as_ref()).filter(|((_, last), next)| last.link == next.link && (last.asks || !next.asks));
-        let question = goes_on.map_or(number, |((question, _), _)| *question);
-        let is_sound =
-            slide.as_ref().is_none_or(|it| it.link.starts_with("#learn=") && it.choices.len() <= MAX_CHOICES);
+
+        // The question continues while the page stays the same. Returning to a closed question makes it a new one.
+        let mut question = number;
+        if let Some((last_question, last)) = &self.presenter.bulletin.slide
+            && let Some(next) = &slide
+        {
+            let is_reopened = next.asks && !last.asks;
+            if last.link == next.link && !is_reopened {
+                question = *last_question;
+            }
+        }
+
+        let is_valid =
+            slide.as_ref().is_none_or(|slide| slide.link.starts_with("#learn=") && slide.choices.len() <= MAX_CHOICES);
         let bulletin = Bulletin { number, slide: slide.map(|slide| (question, slide)) };
-        let signed = bulletin.sign(&self.endpoint.key);
-        if !is_sound || signed.len() > FRAGMENT_BYTES {
+        let signed_bulletin = bulletin.sign(&self.endpoint.key);
+        if !is_valid || signed_bulletin.len() > FRAGMENT_BYTES {
             return Err("This lesson is too large to send to the phones. Split it into two files.".into());
         }
+
         if question == number {
             self.presenter.predictions.clear();
         }
-        (self.presenter.bulletin, self.presenter.signed) = (bulletin, Some(signed));
-        self.broadcast();
+        self.presenter.bulletin = bulletin;
+        self.presenter.signed_bulletin = Some(signed_bulletin);
+        self.broadcast_bulletin();
         Ok(())
     }
 
+    /// Asks the policy to promote `tab`. In a full class, also asks it to demote a voter.
     fn seat(&mut self, tab: NodeId) -> Result<(), String> {
-        let is_wanted = self.tab(tab)?.is_wanted;
-        let voters: Vec<(&NodeId, &NodeInfo)> = self.nodes.iter().filter(|(node, _)| self.votes(**node)).collect();
-        let leaving = match self.settings.mode {
-            _ if self.votes(tab) => return Err(format!("{tab} is already a voter.")),
-            _ if !self.is_responsive(tab) => return Err(format!("{tab} is not responding. Wake it first.")),
+        let is_wanted = self.tab_mut(tab)?.is_wanted;
+        if self.is_voter(tab) {
+            return Err(format!("{tab} is already a voter."));
+        }
+        if !self.is_responsive(tab) {
+            return Err(format!("{tab} is not responding. Wake it first."));
+        }
+
+        match self.settings.mode {
             Mode::Natives => {
-                let wanted = self.nodes.iter().filter(|(node, known)| known.is_wanted && **node != tab).count();
-                if wanted >= max_voting_tabs(self.settings.terms.protocol, self.native_voters()) {
+                let wanted_tabs = self.nodes.iter().filter(|(node, info)| info.is_wanted && **node != tab).count();
+                if wanted_tabs >= max_voting_tabs(self.settings.terms.protocol, self.native_voters()) {
                     let share = if self.operator.is_some() { "over two thirds of the votes" } else { "a majority" };
                     return Err(format!("Native nodes must keep {share}. Demote another tab, or start more nodes."));
                 }
-                None
             }
-            Mode::Class { seats } if self.native_voters() > 0 || voters.len() < seats || is_wanted => None,
-            Mode::Class { .. } => {
-                let silence = |known: &NodeInfo| {
-                    (!known.is_responsive(self.now.mono)).then(|| self.now.mono - known.last_contact)
-                };
-                voters
-                    .iter()
-                    .rev()
-                    .max_by_key(|(_, known)| (!known.is_dismissed, silence(known)))
-                    .map(|(node, _)| **node)
+            Mode::Class { seats } => {
+                let voters = self.nodes.keys().filter(|node| self.is_voter(**node)).count();
+                let is_full = self.native_voters() == 0 && voters >= seats;
+                if is_full
+                    && !is_wanted
+                    && let Some(leaving) = self.voter_to_replace()
+                {
+                    self.check_replaceable(leaving)?;
+                    self.tab_mut(leaving)?.is_dismissed = true;
+                }
             }
-        };
-        if let Some(leaving) = leaving {
-            self.may_rotate(leaving)?;
-            self.tab(leaving)?.is_dismissed = true;
         }
-        self.tab(tab)?.is_wanted = true;
+
+        self.tab_mut(tab)?.is_wanted = true;
         self.has_changed = true;
         Ok(())
     }
 
+    /// The voter that has been unresponsive the longest, or else the first one. Prefers voters not yet dismissed.
+    fn voter_to_replace(&self) -> Option<NodeId> {
+        let now = self.now.mono;
+        let voters = self.nodes.iter().filter(|(node, _)| self.is_voter(**node));
+        let (node, _) = voters.rev().max_by_key(|(_, info)| {
+            let silent_for = if info.is_responsive(now) { None } else { Some(now - info.last_contact) };
+            (!info.is_dismissed, silent_for)
+        })?;
+        Some(*node)
+    }
+
+    /// Asks the policy to demote `tab`, or withdraws the request to promote it.
     fn unseat(&mut self, tab: NodeId) -> Result<(), String> {
-        self.tab(tab)?;
-        let votes = self.votes(tab);
-        if votes && self.settings.terms.is_class {
-            if self.learners().next().is_none() {
+        self.tab_mut(tab)?;
+        let is_voter = self.is_voter(tab);
+        if is_voter && self.settings.terms.is_class {
+            if self.responsive_learners().next().is_none() {
                 return Err("No other phone is online to replace this voter. Let another phone join.".into());
             }
-            self.may_rotate(tab)?;
+            self.check_replaceable(tab)?;
         }
-        let known = self.tab(tab)?;
-        (known.is_wanted, known.is_dismissed) = (false, votes);
+        let info = self.tab_mut(tab)?;
+        info.is_wanted = false;
+        info.is_dismissed = is_voter;
         self.has_changed = true;
         Ok(())
     }
 
-    fn may_rotate(&self, seat: NodeId) -> Result<(), String> {
+    /// Returns an explanation for the presenter if `voter` cannot be replaced now.
+    fn check_replaceable(&self, voter: NodeId) -> Result<(), String> {
         if let Some(obstacle) = self.pbft_obstacle() {
             return Err(obstacle.into());
         }
-        let sleeps = self.nodes.keys().find(|node| self.votes(**node) && !self.is_responsive(**node));
-        match sleeps {
-            _ if !self.cut.is_empty() => Err("Voters cannot be swapped during a partition. Heal it first.".into()),
-            _ if self.operator.is_none() && self.leader().is_none() => {
-                Err("Swapping voters needs a leader, but none responds. Wake a majority, or start a new round.".into())
-            }
-            Some(silent) if self.is_responsive(seat) => {
-                Err(format!("An online voter can be swapped only while all voters respond. Swap {silent} first."))
-            }
-            Some(_) | None => Ok(()),
+        if !self.cut.is_empty() {
+            return Err("Voters cannot be swapped during a partition. Heal it first.".into());
+        }
+        if self.operator.is_none() && self.leader().is_none() {
+            return Err(
+                "Swapping voters needs a leader, but none responds. Wake a majority, or start a new round.".into()
+            );
+        }
+        if self.is_responsive(voter)
+            && let Some(silent) = self.nodes.keys().find(|node| self.is_voter(**node) && !self.is_responsive(**node))
+        {
+            return Err(format!("An online voter can be swapped only while all voters respond. Swap {silent} first."));
+        }
+        Ok(())
+    }
+
+    fn tab_mut(&mut self, tab: NodeId) -> Result<&mut NodeInfo, String> {
+        let is_tab = self.is_tab(tab);
+        match self.nodes.get_mut(&tab) {
+            Some(info) if is_tab => Ok(info),
+            Some(_) | None => Err(format!("{tab} is not a tab in this room.")),
         }
     }
 
-    fn tab(&mut self, tab: NodeId) -> Result<&mut NodeInfo, String> {
-        let is_tab = self.is_tab(tab);
-        self.nodes.get_mut(&tab).filter(|_| is_tab).ok_or_else(|| format!("{tab} is not a tab in this room."))
-    }
-
-    fn votes(&self, node: NodeId) -> bool {
+    fn is_voter(&self, node: NodeId) -> bool {
         self.members.as_ref().is_some_and(|members| members.is_voter(node))
     }
 
-    fn learners(&self) -> impl Iterator<Item = NodeId> {
+    fn responsive_learners(&self) -> impl Iterator<Item = NodeId> {
         let learners = self.members.iter().flat_map(|members| members.learners.iter().copied());
         learners.filter(|node| self.is_tab(*node) && self.is_responsive(*node))
     }

@@ -19,11 +19,16 @@ impl Host {
     pub fn resync(&mut self) {
         self.roster.published = Roster::default();
         for tab in self.shown.clone() {
-            let Some(known) = self.nodes.get_mut(&tab) else { continue };
-            known.resync += 1;
-            let down = known.stored.clone().filter(|stored| !stored.up);
-            self.output.notes.extend(down.map(|stored| (tab, Body::NodeState(stored))));
-            self.output.notes.extend(known.halted.clone().map(|fault| (tab, Body::Halted { fault })));
+            let Some(info) = self.nodes.get_mut(&tab) else { continue };
+            info.resync += 1;
+            if let Some(stored) = &info.stored
+                && !stored.up
+            {
+                self.output.notes.push((tab, Body::NodeState(stored.clone())));
+            }
+            if let Some(fault) = &info.halted {
+                self.output.notes.push((tab, Body::Halted { fault: fault.clone() }));
+            }
             self.notify(tab);
         }
         self.resync_pbft();
@@ -31,62 +36,82 @@ impl Host {
 
     /// Selects the tabs to show. A class shows its voters or, until tabs are the voters, the first responsive tabs.
     pub(super) fn choose_shown(&mut self) {
-        let tabs = self.nodes.iter().filter(|(node, known)| self.is_tab(**node) && !known.is_applicant);
+        let tabs = self.nodes.iter().filter(|(node, info)| self.is_tab(**node) && !info.is_applicant);
         let shown: Vec<NodeId> = match (self.settings.mode, &self.members) {
             (Mode::Natives, _) => tabs.map(|(node, _)| *node).collect(),
             (Mode::Class { .. }, Some(members)) if members.voters.iter().all(|node| self.is_tab(*node)) => {
                 members.members().filter(|node| self.is_tab(*node) && members.is_voter(*node)).collect()
             }
-            (Mode::Class { seats }, _) => tabs
-                .filter(|(_, known)| known.is_responsive(self.now.mono))
-                .map(|(node, _)| *node)
-                .take(seats)
-                .collect(),
+            (Mode::Class { seats }, _) => {
+                let responsive = tabs.filter(|(_, info)| info.is_responsive(self.now.mono));
+                responsive.map(|(node, _)| *node).take(seats).collect()
+            }
         };
         if shown != self.shown {
-            for (_, known) in self.nodes.iter_mut().filter(|(node, _)| !shown.contains(node)) {
-                (known.batch, known.stored) = (None, None);
-                known.halted = None;
-                known.resync += 1;
+            for (_, info) in self.nodes.iter_mut().filter(|(node, _)| !shown.contains(node)) {
+                info.next_batch = None;
+                info.stored = None;
+                info.halted = None;
+                info.resync += 1;
             }
-            (self.shown, self.next_notices) = (shown, self.now.mono);
+            self.shown = shown;
+            self.next_notices = self.now.mono;
         }
     }
 
+    /// Records a crash for each shown tab that has stopped responding, and requests the state after a gap in records.
     pub(super) fn note_crashes(&mut self) {
-        for (node, known) in &mut self.nodes {
-            let is_awake = known.is_responsive(self.now.mono);
-            if let Some(stored) = known.stored.as_mut().filter(|stored| stored.up && !is_awake) {
-                (stored.up, stored.status, known.batch) = (false, NodeStatus::default(), None);
-                if known.halted.is_none() {
+        for (node, info) in &mut self.nodes {
+            if !info.is_responsive(self.now.mono)
+                && let Some(stored) = &mut info.stored
+                && stored.up
+            {
+                stored.up = false;
+                stored.status = NodeStatus::default();
+                info.next_batch = None;
+                if info.halted.is_none() {
                     self.output.notes.push((*node, Body::Crashed { survived: None }));
                 }
             }
-            if known.batch.is_none() && self.now.mono >= self.next_notices {
-                known.resync += 1;
+            if info.next_batch.is_none() && self.now.mono >= self.next_notices {
+                info.resync += 1;
             }
         }
     }
 
-    pub(super) fn on_records(&mut self, tab: NodeId, number: u64, is_whole: bool, records: &[u8]) {
-        let Some(known) = self.nodes.get_mut(&tab).filter(|_| self.shown.contains(&tab)) else { return };
-        let follows = (is_whole && known.is_responsive(self.now.mono)) || known.batch == Some(number);
-        let records = frame::read::<Vec<Record>>(records).filter(|_| follows);
-        known.batch = records.as_ref().and(number.checked_add(1));
-        let records: Vec<Record> = records.into_iter().flatten().filter(|record| is_own(record, tab)).collect();
+    /// Publishes a batch of a shown tab's records, if it continues the previous batch or starts with the full state.
+    pub(super) fn on_records(&mut self, tab: NodeId, number: u64, has_full_state: bool, records: &[u8]) {
+        if !self.shown.contains(&tab) {
+            return;
+        }
+        let Some(info) = self.nodes.get_mut(&tab) else { return };
+        let starts_over = has_full_state && info.is_responsive(self.now.mono);
+        let is_expected = info.next_batch == Some(number);
+        info.next_batch = None;
+        if !starts_over && !is_expected {
+            return;
+        }
+        let Some(mut records) = frame::read::<Vec<Record>>(records) else { return };
+        info.next_batch = number.checked_add(1);
+        records.retain(|record| is_own(record, tab));
+
         for record in &records {
-            update_stored(&mut known.stored, &record.body);
+            update_stored(&mut info.stored, &record.body);
             if let Body::Halted { fault } = &record.body {
-                known.halted = Some(fault.clone());
+                info.halted = Some(fault.clone());
             } else if let Body::NodeState(state) = &record.body {
-                // A state says only that the node is down, which the live view takes for a crash.
-                known.halted = known.halted.take().filter(|_| !state.up);
-                self.output.notes.extend(known.halted.clone().map(|fault| (tab, Body::Halted { fault })));
+                if state.up {
+                    info.halted = None;
+                } else if let Some(fault) = &info.halted {
+                    // A state says only that the node is down, which the live view takes for a crash.
+                    self.output.notes.push((tab, Body::Halted { fault: fault.clone() }));
+                }
             }
         }
+
         for mut record in records {
             self.check_agreement(tab, &record.body);
-            record.at = record.at.min(self.at);
+            record.at = record.at.min(self.cluster_time);
             self.presenter.pace.annotate(&mut record);
             self.output.records.push(record);
         }
@@ -95,7 +120,7 @@ impl Host {
 
 /// Returns whether `tab` may legitimately produce this record about itself.
 fn is_own(record: &Record, tab: NodeId) -> bool {
-    let is_of_others = matches!(
+    let is_host_record = matches!(
         record.body,
         Body::Began(_)
             | Body::RequestSent { .. }
@@ -109,7 +134,7 @@ fn is_own(record: &Record, tab: NodeId) -> bool {
             | Body::Gap { .. }
             | Body::Ended
     );
-    record.id.origin == tab && record.node == Some(tab) && !is_of_others
+    record.id.origin == tab && record.node == Some(tab) && !is_host_record
 }
 
 /// Updates the host's copy of a tab's persistent state. A tab publishes a write only once it is durable.
@@ -117,15 +142,20 @@ fn update_stored(stored: &mut Option<Box<NodeState>>, body: &Body) {
     if let Body::NodeState(state) = body {
         *stored = Some(state.clone());
     }
-    if let (Body::WriteBegan(write), Some(state)) = (body, stored)
-        && state.log.len() < MAX_STORED_ENTRIES
-        && state.base.index < LogIndex::MAX
-        && change_log(&mut state.base, &mut state.log, write).is_ok()
+    let Body::WriteBegan(write) = body else { return };
+    let Some(state) = stored else { return };
+
+    let has_space = state.log.len() < MAX_STORED_ENTRIES && state.base.index < LogIndex::MAX;
+    if !has_space || change_log(&mut state.base, &mut state.log, write).is_err() {
+        return;
+    }
+    if let Some(hard) = &write.hard
+        && is_bounded(&state.hard)
     {
-        if let Some(hard) = write.hard.clone().filter(|_| is_bounded(&state.hard)) {
-            state.hard.merge(hard);
-        }
-        state.snapshot = write.snapshot.as_ref().map(|snapshot| snapshot.meta.clone()).or(state.snapshot.take());
+        state.hard.merge(hard.clone());
+    }
+    if let Some(snapshot) = &write.snapshot {
+        state.snapshot = Some(snapshot.meta.clone());
     }
 }
 

@@ -35,22 +35,22 @@ impl Host {
         if tab_of(client) != Some(tab) {
             return;
         }
-        let short = |text: String| text.chars().take(MAX_TEXT_CHARS).collect();
+        let truncate = |text: String| text.chars().take(MAX_TEXT_CHARS).collect();
         let body = match activity {
             Activity::RequestSent { to, operation } => {
-                self.roster.clients.retain(|known| *known != client);
+                self.roster.clients.retain(|other| *other != client);
                 self.roster.clients.push_front(client);
                 self.roster.clients.truncate(MAX_CLIENTS);
                 self.roster.pending.push_front((tab, client, number));
                 self.roster.pending.truncate(MAX_PENDING);
-                Body::RequestSent { client, number, to, operation: short(operation), attempt: 1 }
+                Body::RequestSent { client, number, to, operation: truncate(operation), attempt: 1 }
             }
             Activity::ReplyReceived { by, result, equal, needed } => {
-                Body::ReplyReceived { client, number, by, result: short(result), equal, needed }
+                Body::ReplyReceived { client, number, by, result: truncate(result), equal, needed }
             }
             Activity::RequestCompleted { verdict, result } => {
                 self.roster.pending.retain(|request| *request != (tab, client, number));
-                Body::RequestCompleted { client, number, verdict, result: short(result) }
+                Body::RequestCompleted { client, number, verdict, result: truncate(result) }
             }
         };
         self.output.notes.push((tab, body));
@@ -58,30 +58,33 @@ impl Host {
 
     /// Gives the pending requests of unresponsive tabs an unknown outcome. A tab that returns may still report another.
     pub(super) fn abandon_requests(&mut self) {
-        self.roster.pending.retain(|&(tab, client, number)| {
-            let Some(known) = self.nodes.get(&tab) else { return false };
-            let is_responsive = known.is_responsive(self.now.mono);
-            if !is_responsive {
+        for (tab, client, number) in core::mem::take(&mut self.roster.pending) {
+            let Some(info) = self.nodes.get(&tab) else { continue };
+            if info.is_responsive(self.now.mono) {
+                self.roster.pending.push_back((tab, client, number));
+            } else {
                 let result = "the tab stopped responding".into();
-                self.output
-                    .notes
-                    .push((tab, Body::RequestCompleted { client, number, verdict: Verdict::Unknown, result }));
+                let body = Body::RequestCompleted { client, number, verdict: Verdict::Unknown, result };
+                self.output.notes.push((tab, body));
             }
-            is_responsive
-        });
+        }
     }
 
     /// Publishes the roster if it has changed.
     pub(super) fn publish_roster(&mut self) {
-        let name = |tab: &NodeId| self.nodes.get(tab).map(|known| known.name.clone());
-        let named_client = |client: &ClientId| {
-            let tab = tab_of(*client)?;
-            name(&tab).map(|name| (*client, if name.is_empty() { tab.to_string() } else { name }))
-        };
-        let mut roster = Roster {
-            tabs: self.shown.iter().map(|tab| (*tab, name(tab).unwrap_or_default())).collect(),
-            clients: self.roster.clients.iter().filter_map(named_client).collect(),
-        };
+        let mut roster = Roster::default();
+        for tab in &self.shown {
+            let name = self.nodes.get(tab).map(|info| info.name.clone());
+            roster.tabs.push((*tab, name.unwrap_or_default()));
+        }
+        for &client in &self.roster.clients {
+            if let Some(tab) = tab_of(client)
+                && let Some(info) = self.nodes.get(&tab)
+            {
+                let name = if info.name.is_empty() { tab.to_string() } else { info.name.clone() };
+                roster.clients.push((client, name));
+            }
+        }
         roster.clients.sort_unstable();
         if roster != self.roster.published {
             self.roster.published = roster.clone();

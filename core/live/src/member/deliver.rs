@@ -45,8 +45,10 @@ impl Member {
     /// voter retire. Under PBFT a tab that votes may be Byzantine too.
     pub(crate) fn trusts_rollback_claim(&self, party: &Credential) -> bool {
         let Credential::Node(grant) = party else { return party.is_trusted() };
-        let trusts_tabs = self.admission.as_ref().is_some_and(|it| it.terms.protocol == RoomProtocol::Raft);
-        party.is_trusted() && self.is_peer(&grant.rights) && (trusts_tabs || !self.is_tab(grant.rights.node))
+        let trusts_tabs =
+            self.admission.as_ref().is_some_and(|admission| admission.params.protocol == RoomProtocol::Raft);
+        let may_be_byzantine = self.is_tab(grant.rights.node) && !trusts_tabs;
+        party.is_trusted() && self.is_peer(&grant.rights) && !may_be_byzantine
     }
 
     /// Returns whether the simulated partition blocks messages from `peer`.
@@ -55,22 +57,27 @@ impl Member {
     }
 
     /// Returns whether `peer` is admitted, may vote, and is not cut off.
-    pub(crate) fn hears_voter(&self, peer: &Rights) -> bool {
+    pub(crate) fn is_reachable_voter(&self, peer: &Rights) -> bool {
         peer.may_vote && self.is_peer(peer) && !self.is_cut_from(peer.node)
     }
 
     /// Returns whether the grant belongs to another node of this cluster and has not been revoked.
     pub(crate) fn is_peer(&self, peer: &Rights) -> bool {
-        is_admitted(peer.node, self.admission.as_ref(), self.notice.as_ref())
-            && self.rights().is_some_and(|own| own.cluster == peer.cluster && own.node != peer.node)
+        let Some(rights) = self.rights() else { return false };
+        let is_other_member = rights.cluster == peer.cluster && rights.node != peer.node;
+        is_other_member && is_admitted(peer.node, self.admission.as_ref(), self.notice.as_ref())
     }
 
     fn on_host<C: Clock, M: LogApplier>(&mut self, node: &mut RaftNode<C, M>, message: Message) {
         match message {
-            Message::Order(HostCommand::Change(order)) if order.0 == *node.protocol().membership() => {
-                node.on_change_request(order.1);
+            Message::Command(HostCommand::Change(request)) => {
+                // A change for a different configuration is stale.
+                let (expected_members, change) = *request;
+                if expected_members == *node.protocol().membership() {
+                    node.on_change_request(change);
+                }
             }
-            Message::Order(HostCommand::Transfer(to)) => drop(node.on_transfer_request(to)),
+            Message::Command(HostCommand::Transfer(to)) => drop(node.on_transfer_request(to)),
             Message::Propose(Some(id), proposal) => node.on_request(id, proposal),
             Message::Read(Some(id), request) => node.on_client_read(id, without_lease(request)),
             message => self.on_any_host_message(node, message),
@@ -84,11 +91,13 @@ impl Member {
         message: Message,
     ) {
         match message {
-            Message::Notice(notice) => (self.notice, self.reported) = (Some(*notice), None),
-            Message::Order(HostCommand::Timeout) => node.on_timeout_request(),
-            Message::Order(HostCommand::Snapshot) => node.on_snapshot_request(),
-            // A change for a different configuration is stale. The caller handles admission; other messages are for the
-            // host.
+            Message::Notice(notice) => {
+                self.notice = Some(*notice);
+                self.last_report = None;
+            }
+            Message::Command(HostCommand::Timeout) => node.on_timeout_request(),
+            Message::Command(HostCommand::Snapshot) => node.on_snapshot_request(),
+            // The caller handles admission; other messages are for the host.
             _ => {}
         }
     }
@@ -111,13 +120,17 @@ impl Member {
             }
             _ if is_cut => {}
             Message::Propose(_, proposal) if peer.may_write && tab_of(proposal.client) == Some(peer.node) => {
-                if !may_propose(node, &proposal) {
-                    let (from, client, number) = (node.protocol().id(), proposal.client, proposal.number);
-                    let rejection =
-                        ClientResponse { from, client, number, id: RecordId::default(), outcome: Outcome::Overloaded };
-                    node.outbox().responses.push(rejection);
-                } else {
+                if may_propose(node, &proposal) {
                     node.on_proposals(vec![proposal]);
+                } else {
+                    let rejection = ClientResponse {
+                        from: node.protocol().id(),
+                        client: proposal.client,
+                        number: proposal.number,
+                        id: RecordId::default(),
+                        outcome: Outcome::Overloaded,
+                    };
+                    node.outbox().responses.push(rejection);
                 }
             }
             Message::Read(_, request)
@@ -125,7 +138,7 @@ impl Member {
             {
                 node.on_reads(vec![without_lease(request)]);
             }
-            Message::Answer(response) if peer.may_vote => return Some(response),
+            Message::Response(response) if peer.may_vote => return Some(response),
             // Nodes send each other nothing else.
             _ => {}
         }
@@ -135,28 +148,35 @@ impl Member {
 
 /// Returns whether a node's grant is still valid. After startup, no tab is accepted until the first notice arrives.
 pub(super) fn is_admitted(node: NodeId, admission: Option<&Admission>, notice: Option<&Notice>) -> bool {
-    admission.is_some_and(|admission| node < admission.terms.first_tab)
-        || notice.is_some_and(|notice| node >= notice.next_id || notice.tabs.contains(&node))
+    if admission.is_some_and(|admission| node < admission.params.first_tab) {
+        return true; // A native node.
+    }
+    // An ID from `next_id` on was granted after the notice was sent.
+    notice.is_some_and(|notice| node >= notice.next_id || notice.tabs.contains(&node))
 }
 
 /// Returns whether a tab's proposal is untagged, of the default class, small enough, and an allowed operation.
 pub(crate) fn may_propose<P: Recordable, C, M>(node: &RecordingExecutor<P, C, M>, proposal: &Proposal) -> bool {
     let is_plain = proposal.tags.is_empty() && proposal.class == DurabilityClass::Critical;
-    is_plain
-        && proposal.payload.len() <= MAX_PAYLOAD_BYTES
-        && match Payload::decode(&proposal.payload) {
-            Some(Payload::Command { command, .. }) => {
-                Operation::decode(&command).is_some_and(|it| may_execute(node, &it))
-            }
-            Some(Payload::Open) => true,
-            Some(Payload::Close | Payload::OpenFor { .. } | Payload::RaiseFormat { .. }) | None => false,
+    if !is_plain || proposal.payload.len() > MAX_PAYLOAD_BYTES {
+        return false;
+    }
+    match Payload::decode(&proposal.payload) {
+        Some(Payload::Command { command, .. }) => {
+            Operation::decode(&command).is_some_and(|operation| may_execute(node, &operation))
         }
+        Some(Payload::Open) => true,
+        Some(Payload::Close | Payload::OpenFor { .. } | Payload::RaiseFormat { .. }) | None => false,
+    }
 }
 
 /// Returns whether a tab may run `operation`. Keys that start with NUL are reserved for the native nodes.
 pub(crate) fn may_execute<P: Recordable, C, M>(node: &RecordingExecutor<P, C, M>, operation: &Operation) -> bool {
+    if operation.key().starts_with('\0') {
+        return false;
+    }
     let is_full = node.snapshot().is_some_and(|snapshot| snapshot.data.len() > MAX_STATE_BYTES);
-    !(operation.key().starts_with('\0') || is_full && operation.adds_data())
+    !is_full || !operation.adds_data()
 }
 
 /// A learner may only send ReadIndex requests and replies to its leader. A higher term would depose the leader.

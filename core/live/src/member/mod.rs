@@ -42,9 +42,9 @@ pub struct Member {
     /// The invitation secret.
     pub(crate) secret: [u8; 16],
     /// When to apply next, or `None` if the node is not applying.
-    pub(crate) applies: Option<MonoTime>,
+    pub(crate) apply_at: Option<MonoTime>,
     /// The last report sent. Cleared to force a new report.
-    reported: Option<Report>,
+    last_report: Option<Report>,
     next_report: MonoTime,
     records: records::Filter,
 }
@@ -68,11 +68,11 @@ impl Member {
         let credential = credential(&key, admission.as_ref());
         Self {
             endpoint: Endpoint::new(room, key, credential, start, entropy),
-            applies: admission.is_none().then_some(MonoTime(0)),
+            apply_at: if admission.is_none() { Some(MonoTime(0)) } else { None },
             admission,
             notice: None,
             secret,
-            reported: None,
+            last_report: None,
             next_report: MonoTime(0),
             records: records::Filter::default(),
         }
@@ -104,14 +104,14 @@ impl Member {
         match self.receive(now, frame)? {
             Event::Registered => self.on_registered(now),
             Event::Message(Credential::Host(_), Message::Granted(admission)) => {
-                let (Rights { cluster, node: id, .. }, image) = (admission.grant.rights, node.image());
-                if image.belongs_to(cluster, id).is_ok() {
+                let rights = admission.grant.rights;
+                if node.image().belongs_to(rights.cluster, rights.node).is_ok() {
                     self.set_admission(self.endpoint.key.clone(), Some(*admission));
                 }
             }
             Event::Message(from, message) => deliver(self, node, &from, message),
             Event::Rejected(rejection) => return Some(rejection),
-            Event::Seen(..) | Event::Broadcast(_) | Event::Gone(_) => {}
+            Event::KnownMark(..) | Event::Broadcast(_) | Event::Disconnected(_) => {}
         }
         None
     }
@@ -124,7 +124,8 @@ impl Member {
     }
 
     pub(crate) fn receive(&mut self, now: MonoTime, frame: &[u8]) -> Option<Event> {
-        let (admission, notice) = (self.admission.as_ref(), self.notice.as_ref());
+        let admission = self.admission.as_ref();
+        let notice = self.notice.as_ref();
         self.endpoint.on_frame(now, frame, |from| match from {
             Address::Host => true,
             Address::Node(node) => deliver::is_admitted(node, admission, notice),
@@ -139,21 +140,28 @@ impl Member {
     pub(crate) fn set_admission(&mut self, key: Key, admission: Option<Admission>) {
         let credential = credential(&key, admission.as_ref());
         self.endpoint.set_credential(key, credential);
-        if admission.is_none() {
-            (self.notice, self.records) = (None, records::Filter::default());
+        if admission.is_some() {
+            self.apply_at = None;
+        } else {
+            // Apply again at once.
+            self.apply_at = Some(MonoTime(0));
+            self.notice = None;
+            self.records = records::Filter::default();
         }
-        (self.applies, self.admission) = (admission.is_none().then_some(MonoTime(0)), admission);
+        self.admission = admission;
     }
 
     pub(crate) fn on_registered(&mut self, now: MonoTime) {
-        self.reported = None;
-        self.applies = self.applies.map(|_| now);
+        self.last_report = None;
+        if self.apply_at.is_some() {
+            self.apply_at = Some(now);
+        }
     }
 
     pub(crate) fn on_wake(&mut self, now: MonoTime) {
         self.endpoint.on_wake(now);
-        if self.applies.is_some_and(|due| now >= due) {
-            self.applies = Some(now + APPLY_INTERVAL);
+        if self.apply_at.is_some_and(|due| now >= due) {
+            self.apply_at = Some(now + APPLY_INTERVAL);
             self.endpoint.send(now, Address::Host, &Message::Apply { secret: self.secret });
         }
     }
@@ -171,8 +179,9 @@ impl Member {
         self.send_outbox(now, node, Message::Raft);
         if self.admission.is_some() && node.stop_reason().is_none() {
             let raft = node.protocol();
-            let members = raft.membership();
-            let members = (raft.role() == Role::Leader).then(|| (members.clone(), members == node.members()));
+            let membership = raft.membership();
+            let is_applied = membership == node.members();
+            let members = if raft.role() == Role::Leader { Some((membership.clone(), is_applied)) } else { None };
             let report = Report { role: raft.role(), term: raft.current_term(), commit: raft.commit_index(), members };
             self.send_report(now, report);
         }
@@ -185,18 +194,26 @@ impl Member {
         node: &mut RecordingExecutor<P, C, M>,
         wrap: impl Fn(u64, P::Message) -> Message,
     ) {
-        let Some(own) = self.rights().map(|rights| rights.node) else { return };
-        let is_tab = self.is_tab(own);
-        let is_ours = |outgoing: &mut Outgoing<P::Message>| is_tab || self.is_tab(outgoing.to);
-        for Outgoing { to, id, message, .. } in node.outbox().messages.extract_if(.., is_ours).collect::<Vec<_>>() {
+        let Some(own_id) = self.rights().map(|rights| rights.node) else { return };
+        let is_tab = self.is_tab(own_id);
+
+        // Native nodes have their own connections to each other.
+        let uses_relay = |outgoing: &mut Outgoing<P::Message>| is_tab || self.is_tab(outgoing.to);
+        let messages: Vec<_> = node.outbox().messages.extract_if(.., uses_relay).collect();
+        for Outgoing { to, id, message, .. } in messages {
             if self.notice.as_ref().is_some_and(|notice| notice.cut_to.contains(&to)) {
                 node.on_undelivered(id, DropReason::Cut);
             } else if !self.endpoint.send(now, Address::Node(to), &wrap(id.sequence, message)) {
                 node.on_undelivered(id, DropReason::ReceiverDown);
             }
         }
-        let is_ours = |response: &mut ClientResponse| tab_of(response.client).map_or(is_tab, |tab| tab != own);
-        for response in node.outbox().responses.extract_if(.., is_ours).collect::<Vec<_>>() {
+
+        let is_remote = |response: &mut ClientResponse| match tab_of(response.client) {
+            Some(tab) => tab != own_id,
+            None => is_tab,
+        };
+        let responses: Vec<_> = node.outbox().responses.extract_if(.., is_remote).collect();
+        for response in responses {
             // The live view shows only the host's client, not the tabs' clients.
             let to = tab_of(response.client).map_or(Address::Host, Address::Node);
             if to == Address::Host {
@@ -204,22 +221,25 @@ impl Member {
             } else {
                 node.on_response_delivered(response.id)
             }
-            self.endpoint.send(now, to, &Message::Answer(response));
+            self.endpoint.send(now, to, &Message::Response(response));
         }
     }
 
     /// Reports changes of role, term or membership immediately. A new commit index waits for the next regular report.
     pub(crate) fn send_report(&mut self, now: MonoTime, report: Report) {
-        let is_known =
-            |known: &Report| (known.role, known.term, &known.members) == (report.role, report.term, &report.members);
-        if now >= self.next_report || !self.reported.as_ref().is_some_and(is_known) {
+        let is_unchanged = self
+            .last_report
+            .as_ref()
+            .is_some_and(|last| last.role == report.role && last.term == report.term && last.members == report.members);
+        if now >= self.next_report || !is_unchanged {
             self.endpoint.send(now, Address::Host, &Message::Report(Box::new(report.clone())));
-            (self.reported, self.next_report) = (Some(report), now + REPORT_INTERVAL);
+            self.last_report = Some(report);
+            self.next_report = now + REPORT_INTERVAL;
         }
     }
 
     fn is_tab(&self, node: NodeId) -> bool {
-        self.admission.as_ref().is_some_and(|admission| node >= admission.terms.first_tab)
+        self.admission.as_ref().is_some_and(|admission| node >= admission.params.first_tab)
     }
 }
 
@@ -234,5 +254,6 @@ pub(crate) fn client_of(tab: NodeId, starts: u32) -> ClientId {
 
 /// Returns the tab that owns a client ID. The IDs of native nodes' clients are far higher, and the host's is lower.
 pub(crate) fn tab_of(client: ClientId) -> Option<NodeId> {
-    u32::try_from(client.0 / CLIENTS_PER_TAB).ok().filter(|tab| *tab > 0).map(NodeId)
+    let tab = u32::try_from(client.0 / CLIENTS_PER_TAB).ok()?;
+    if tab > 0 { Some(NodeId(tab)) } else { None }
 }

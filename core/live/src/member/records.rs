@@ -33,11 +33,15 @@ impl Member {
     /// Returns whether other tabs are shown than before. If so, call [`RecordingExecutor::reset_status`].
     #[must_use]
     pub fn hide_learners(&mut self, records: &mut Vec<Record>) -> bool {
-        let (Some(notice), Some(admission)) = (&self.notice, &self.admission) else { return false };
-        let is_shown = |node: NodeId| node < admission.terms.first_tab || notice.shown.contains(&node);
+        let Some(notice) = &self.notice else { return false };
+        let Some(admission) = &self.admission else { return false };
+        let is_shown = |node: NodeId| node < admission.params.first_tab || notice.shown.contains(&node);
         let hidden = &mut self.records.hidden;
         records.retain_mut(|record| match &mut record.body {
-            Body::Sent { to, .. } if !is_shown(*to) => !hidden.insert(record.id),
+            Body::Sent { to, .. } if !is_shown(*to) => {
+                let is_new = hidden.insert(record.id);
+                !is_new
+            }
             Body::Departed { message, .. } | Body::Delivered { message } | Body::Dropped { message, .. } => {
                 is_shown(message.origin) && !hidden.contains(message)
             }
@@ -64,14 +68,21 @@ impl Member {
         node: &mut RecordingExecutor<P, C>,
         started: Body,
     ) {
-        let Some(own) = self.rights().map(|rights| rights.node) else { return };
-        let wanted = self.notice.as_ref().filter(|notice| notice.shown.contains(&own)).map(|notice| notice.resync);
+        let Some(rights) = self.rights() else { return };
         self.send_records(now, node, false);
-        if core::mem::replace(&mut self.records.resync, wanted) == wanted {
+
+        // A tab records only while it is shown, and resends its state whenever the host's `resync` value changes.
+        let requested_resync = match &self.notice {
+            Some(notice) if notice.shown.contains(&rights.node) => Some(notice.resync),
+            Some(_) | None => None,
+        };
+        if self.records.resync == requested_resync {
             return;
         }
-        node.set_recording(wanted.is_some());
-        if wanted.is_some() {
+        self.records.resync = requested_resync;
+        let is_shown = requested_resync.is_some();
+        node.set_recording(is_shown);
+        if is_shown {
             if self.records.batches == 0 {
                 node.record(started);
             }
@@ -84,7 +95,7 @@ impl Member {
         &mut self,
         now: MonoTime,
         node: &mut RecordingExecutor<P, C>,
-        is_whole: bool,
+        has_full_state: bool,
     ) {
         let mut records = core::mem::take(&mut node.recorder().records);
         if self.hide_learners(&mut records) {
@@ -92,7 +103,8 @@ impl Member {
         }
         if !records.is_empty() {
             self.records.batches += 1;
-            let message = Message::Records { number: self.records.batches, is_whole, records: frame::write(&records) };
+            let message =
+                Message::Records { number: self.records.batches, has_full_state, records: frame::write(&records) };
             self.endpoint.send(now, Address::Host, &message);
         }
     }

@@ -91,13 +91,13 @@ pub(crate) struct Attacker {
     rng: Rng,
     splits: VecDeque<Split>,
     /// The last unassigned sequence number that was attacked, with its view.
-    attacked: Option<(Term, Sequence)>,
+    attacked_slot: Option<(Term, Sequence)>,
     /// The view of the last complaint, and when to repeat it.
     complaint: Option<(Term, MonoTime)>,
     /// The last view that some replica was seen to have left.
-    deserted: Option<Term>,
+    abandoned_view: Option<Term>,
     /// The messages to send at the end of the turn.
-    lies: Vec<(NodeId, Message)>,
+    forgeries: Vec<(NodeId, Message)>,
 }
 
 impl Attacker {
@@ -110,10 +110,10 @@ impl Attacker {
             signer,
             rng: Rng::new(cluster, id.0.into()),
             splits: VecDeque::new(),
-            attacked: None,
+            attacked_slot: None,
             complaint: None,
-            deserted: None,
-            lies: Vec::new(),
+            abandoned_view: None,
+            forgeries: Vec::new(),
         }
     }
 
@@ -130,33 +130,37 @@ impl Attacker {
         client: &mut Client<u64>,
         coalition: &[NodeId],
     ) -> Vec<Split> {
-        let mut shared = Vec::new();
+        let mut new_splits = Vec::new();
         match self.attack {
             Attack::Silent => stay_silent(node),
             Attack::Forge => self.forge(node),
             Attack::FalseReply => self.falsify_replies(node),
-            Attack::Equivocate if self.proposes_rivals(node) => _ = self.split_proposals(node, client, &[]),
+            Attack::Equivocate if self.proposes_rivals(node) => {
+                self.split_proposals(node, client, &[]);
+            }
             Attack::Equivocate => self.vote_twice(node),
             Attack::Collude => {
                 self.complain(now, node, coalition);
                 if self.proposes_rivals(node) {
-                    shared = self.split_proposals(node, client, coalition);
+                    new_splits = self.split_proposals(node, client, coalition);
                 }
             }
         }
+
         let epoch = node.protocol().epoch();
         withhold(node, |to, message| self.splits.iter().any(|split| split.hides(epoch, to, message)));
-        for (to, lie) in self.lies.drain(..) {
-            node.inject_message(to, if epoch == 0 { lie } else { Message::Later { epoch, message: Box::new(lie) } });
+        for (to, forgery) in self.forgeries.drain(..) {
+            let message = if epoch == 0 { forgery } else { Message::Later { epoch, message: Box::new(forgery) } };
+            node.inject_message(to, message);
         }
-        shared
+        new_splits
     }
 
     /// Watches a peer's message for a sign that the peer has left the current view.
     pub(crate) fn observe<C>(&mut self, node: &PbftNode<C>, message: &Message) {
         let replica = node.protocol().instance();
         if matches!(inner(message), Message::ViewChange(change) if change.view > replica.view()) {
-            self.deserted = Some(replica.term());
+            self.abandoned_view = Some(replica.term());
         }
     }
 
@@ -174,8 +178,9 @@ impl Attacker {
         let Some(slot) = self.next_slot(node) else { return };
         let domain = self.domain(node);
         let signers = [(self.id, Arc::clone(&self.signer))];
-        let lie = Forger { quorum: &quorum(node), signers: &signers, rng: &mut self.rng }.pbft_decision(&domain, slot);
-        self.send(&self.others(node), &lie);
+        let mut forger = Forger { quorum: &quorum(node), signers: &signers, rng: &mut self.rng };
+        let forgery = forger.pbft_decision(&domain, slot);
+        self.send(&self.others(node), &forgery);
     }
 
     fn falsify_replies<C: Clock>(&self, node: &mut PbftNode<C>) {
@@ -183,9 +188,10 @@ impl Attacker {
         for response in core::mem::take(&mut node.outbox().responses) {
             match &response.outcome {
                 Outcome::Replied(reply) if has_value(reply) => {
-                    let lie = Reply { result: result.clone(), ..(**reply).clone() }.signed(self.cluster, &*self.signer);
+                    let forgery =
+                        Reply { result: result.clone(), ..(**reply).clone() }.signed(self.cluster, &*self.signer);
                     node.on_undelivered(response.id, DropReason::Manual);
-                    node.inject_response(response.client, response.number, Outcome::Replied(Box::new(lie)));
+                    node.inject_response(response.client, response.number, Outcome::Replied(Box::new(forgery)));
                 }
                 _ => node.outbox().responses.push(response),
             }
@@ -196,9 +202,10 @@ impl Attacker {
     /// shows everyone two conflicting prepares until it is convicted.
     fn vote_twice<C: Clock>(&mut self, node: &mut PbftNode<C>) {
         let victims = self.victims(node, &[]);
-        for (to, message) in withhold(node, |to, it| victims.contains(&to) && matches!(it, Message::Prepare(_))) {
+        let prepares = withhold(node, |to, message| victims.contains(&to) && matches!(message, Message::Prepare(_)));
+        for (to, message) in prepares {
             if let Message::Prepare(vote) = inner(&message) {
-                self.lies.push((to, self.prepare(node, conflicting(vote.subject))));
+                self.forgeries.push((to, self.prepare(node, conflicting(vote.subject))));
             }
         }
         let is_convicted = node.machine().convicted().iter().any(|conviction| conviction.culprit == self.id);
@@ -214,10 +221,10 @@ impl Attacker {
     fn complain<C: Clock>(&mut self, now: MonoTime, node: &PbftNode<C>, coalition: &[NodeId]) {
         let replica = node.protocol().instance();
         let Some(primary) = node.status_summary().leader else { return };
-        let is_honest = primary != self.id && !coalition.contains(&primary);
-        let is_deserted = self.deserted == Some(replica.term());
-        let is_due = self.complaint.is_none_or(|(term, due)| term != replica.term() || now >= due);
-        if (is_honest || is_deserted) && is_due {
+        let is_primary_honest = primary != self.id && !coalition.contains(&primary);
+        let is_view_abandoned = self.abandoned_view == Some(replica.term());
+        let is_due = self.complaint.is_none_or(|(term, repeat_at)| term != replica.term() || now >= repeat_at);
+        if (is_primary_honest || is_view_abandoned) && is_due {
             self.complaint = Some((replica.term(), now + COMPLAINT_INTERVAL));
             self.send(&self.others(node), &Message::Complaint(replica.view()));
         }
@@ -230,18 +237,19 @@ impl Attacker {
         client: &mut Client<u64>,
         coalition: &[NodeId],
     ) -> Vec<Split> {
-        let outgoing: Vec<Message> = node.outbox().messages.iter().map(|it| inner(&it.message).clone()).collect();
+        let outgoing: Vec<Message> =
+            node.outbox().messages.iter().map(|outgoing| inner(&outgoing.message).clone()).collect();
         let mut splits = Vec::new();
         for message in outgoing {
             let Message::PrePrepare(proposal) = message else { continue };
             let Some((replaced, value)) = self.rival_of(&proposal, client) else { continue };
             let rival = VoteTarget { hash: value.hash(), ..proposal.target() };
             let signature = self.signer.sign(&rival.pre_prepare(&self.domain(node)));
-            let lie = Message::PrePrepare(PrePrepare { value: Arc::new(value), signature, ..proposal });
+            let forgery = Message::PrePrepare(PrePrepare { value: Arc::new(value), signature, ..proposal });
             let split =
                 Split { epoch: node.protocol().epoch(), rival, replaced, victims: self.victims(node, coalition) };
             splits.push(split.clone());
-            self.support(node, &lie, split);
+            self.support(node, &forgery, split);
         }
         splits
     }
@@ -275,16 +283,19 @@ impl Attacker {
         let replica = node.protocol().instance();
         let sequence = replica.executed().next();
         let slot = (replica.term(), sequence);
-        let is_new = node.applied() == node.log().last_index() && self.attacked.replace(slot) != Some(slot);
-        is_new.then(|| VoteTarget { view: replica.view(), sequence, hash: Value::null().hash() })
+        if node.applied() != node.log().last_index() || self.attacked_slot == Some(slot) {
+            return None;
+        }
+        self.attacked_slot = Some(slot);
+        Some(VoteTarget { view: replica.view(), sequence, hash: Value::null().hash() })
     }
 
     fn prepare<C>(&self, node: &PbftNode<C>, subject: VoteTarget) -> Message {
         Message::Prepare(Vote { subject, signature: self.signer.sign(&subject.prepare(&self.domain(node))) })
     }
 
-    fn send(&mut self, receivers: &[NodeId], lie: &Message) {
-        self.lies.extend(receivers.iter().map(|to| (*to, lie.clone())));
+    fn send(&mut self, receivers: &[NodeId], forgery: &Message) {
+        self.forgeries.extend(receivers.iter().map(|to| (*to, forgery.clone())));
     }
 
     fn others<C>(&self, node: &PbftNode<C>) -> Vec<NodeId> {
@@ -312,8 +323,9 @@ impl Split {
             Message::Committed(committed) => committed.proof.subject,
             _ => return false,
         };
-        self.victims.contains(&to)
-            && (epoch, subject.view, subject.sequence) == (self.epoch, self.rival.view, self.rival.sequence)
+        let is_same_slot =
+            epoch == self.epoch && subject.view == self.rival.view && subject.sequence == self.rival.sequence;
+        is_same_slot && self.victims.contains(&to)
     }
 }
 
@@ -326,7 +338,8 @@ fn stay_silent<C: Clock>(node: &mut PbftNode<C>) {
 
 /// Removes the matching messages from the outbox, records them as dropped, and returns them with their receivers.
 fn withhold<C: Clock>(node: &mut PbftNode<C>, matches: impl Fn(NodeId, &Message) -> bool) -> Vec<(NodeId, Message)> {
-    let withheld: Vec<_> = node.outbox().messages.extract_if(.., |it| matches(it.to, inner(&it.message))).collect();
+    let messages = &mut node.outbox().messages;
+    let withheld: Vec<_> = messages.extract_if(.., |outgoing| matches(outgoing.to, inner(&outgoing.message))).collect();
     for outgoing in &withheld {
         node.on_undelivered(outgoing.id, DropReason::Manual);
     }
@@ -346,6 +359,8 @@ fn has_value(reply: &Reply) -> bool {
 }
 
 fn written_key(bundle: &Bundle) -> Option<String> {
-    let Payload::Command { command, .. } = Payload::decode(&bundle.proposals().first()?.payload)? else { return None };
-    if let Operation::Set { key, .. } = Operation::decode(&command)? { Some(key) } else { None }
+    let proposal = bundle.proposals().first()?;
+    let Payload::Command { command, .. } = Payload::decode(&proposal.payload)? else { return None };
+    let Operation::Set { key, .. } = Operation::decode(&command)? else { return None };
+    Some(key)
 }

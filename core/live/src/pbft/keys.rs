@@ -41,13 +41,14 @@ impl KeyList {
 
     /// Appends a key. Returns `false` if the list is full, the identity is listed, or the key is invalid or in use.
     pub(crate) fn push(&mut self, identity: Identity, key: PublicKey) -> bool {
-        let is_added = self.keys.len() < MAX_KEYS
-            && !self.has(identity)
-            && Arc::make_mut(&mut self.ring).register(identity, key).is_ok();
-        if is_added {
-            self.keys.push((identity, key));
+        if self.keys.len() >= MAX_KEYS || self.has(identity) {
+            return false;
         }
-        is_added
+        if Arc::make_mut(&mut self.ring).register(identity, key).is_err() {
+            return false;
+        }
+        self.keys.push((identity, key));
+        true
     }
 
     /// Returns the update for a node that knows `known` keys.
@@ -57,8 +58,13 @@ impl KeyList {
 
     /// Applies an update. Returns `false` if it would leave a gap.
     pub(crate) fn apply(&mut self, update: KeyUpdate) -> bool {
-        let Some(known) = self.keys.len().checked_sub(update.start) else { return false };
-        update.keys.into_iter().skip(known).all(|(identity, key)| self.push(identity, key))
+        let Some(overlap) = self.keys.len().checked_sub(update.start) else { return false };
+        for (identity, key) in update.keys.into_iter().skip(overlap) {
+            if !self.push(identity, key) {
+                return false;
+            }
+        }
+        true
     }
 
     pub(crate) fn verifier(&self) -> Arc<dyn Verifier> {
@@ -90,6 +96,7 @@ pub(crate) struct OwnSigner(pub(crate) Arc<dyn Signer>);
 
 impl Signers for OwnSigner {
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
-        (self.0.identity() == Identity::Node(node)).then(|| Arc::clone(&self.0))
+        let Self(signer) = self;
+        if signer.identity() == Identity::Node(node) { Some(Arc::clone(signer)) } else { None }
     }
 }

@@ -29,9 +29,9 @@ pub struct ReplicaLink {
     /// `None` until the replica has the keys and the host's time. It handles no message or request before then.
     pub(crate) directory: Option<Directory>,
     /// The keys that a native replica shares with the host. They are complete even right after a restart.
-    shared: Option<Arc<dyn Verifier>>,
+    shared_keys: Option<Arc<dyn Verifier>>,
     /// The last status sent. Cleared to force a new one.
-    reported: Option<Status>,
+    last_status: Option<Status>,
 }
 
 impl ReplicaLink {
@@ -39,7 +39,7 @@ impl ReplicaLink {
     /// `keys` before it sends the host's frames.
     #[must_use]
     pub fn sharing(keys: Arc<dyn Verifier>) -> Self {
-        Self { shared: Some(Arc::new(RoomVerifier(keys))), ..Self::default() }
+        Self { shared_keys: Some(Arc::new(RoomVerifier(keys))), ..Self::default() }
     }
 
     /// Like [`Member::on_frame`], for a native PBFT replica.
@@ -68,8 +68,8 @@ impl ReplicaLink {
         now: MonoTime,
         node: &mut PbftNode<C, M>,
     ) -> Vec<Bytes> {
-        if let Some(shared) = &self.shared {
-            node.set_verifier(Arc::clone(shared));
+        if let Some(keys) = &self.shared_keys {
+            node.set_verifier(Arc::clone(keys));
         }
         member.on_wake(now);
         self.send_all(member, now, node, None);
@@ -107,7 +107,8 @@ impl ReplicaLink {
         attack: Option<Attack>,
     ) {
         // Nobody waits for the replies to membership changes and to evidence.
-        let unawaited: Vec<_> = node.outbox().responses.extract_if(.., |it| it.client >= ClientId::OPERATOR).collect();
+        let responses = &mut node.outbox().responses;
+        let unawaited: Vec<_> = responses.extract_if(.., |response| response.client >= ClientId::OPERATOR).collect();
         for response in unawaited {
             node.on_response_delivered(response.id);
         }
@@ -119,13 +120,14 @@ impl ReplicaLink {
         if node.stop_reason().is_some() {
             return;
         }
+
         let replica = node.protocol().instance();
         let commit = node.applied();
         member.send_report(now, Report { role: replica.role(), term: replica.term(), commit, members: None });
         let status = self.status(node, attack);
-        if self.reported.as_ref() != Some(&status) {
+        if self.last_status.as_ref() != Some(&status) {
             member.endpoint.send(now, Address::Host, &Packet::Status(status.clone()).wrap());
-            self.reported = Some(status);
+            self.last_status = Some(status);
         }
     }
 
@@ -135,10 +137,10 @@ impl ReplicaLink {
         directory: Directory,
         keys: KeyUpdate,
     ) {
-        self.reported = None;
+        self.last_status = None;
         if self.keys.apply(keys) {
             self.directory = Some(directory);
-            node.set_verifier(self.shared.clone().unwrap_or_else(|| self.keys.verifier()));
+            node.set_verifier(self.shared_keys.clone().unwrap_or_else(|| self.keys.verifier()));
         }
     }
 

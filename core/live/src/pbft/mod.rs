@@ -88,8 +88,11 @@ pub(crate) enum Packet {
 
 impl Packet {
     pub(crate) fn wrap(&self) -> Message {
-        let is_bulk = matches!(self, Self::Peer { message, .. } if matches!(inner(message), pbft::Message::Chunk(_)));
-        Message::Pbft(if is_bulk { Lane::Bulk } else { Lane::Control }, frame::write(self))
+        let lane = match self {
+            Self::Peer { message, .. } if matches!(inner(message), pbft::Message::Chunk(_)) => Lane::Bulk,
+            _ => Lane::Control,
+        };
+        Message::Pbft(lane, frame::write(self))
     }
 }
 

@@ -5,10 +5,11 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{MonoTime, TimeDelta};
 
-use super::{Due, Failure, Problem, Tab, TabProtocol};
+use super::{Failure, PendingFrame, Problem, Tab, TabProtocol};
+use crate::channel::JournalMark;
 use crate::endpoint::Event;
 use crate::frame::RelayRejection;
-use crate::message::{Admission, Bulletin, Message, Rejection, sanitize_name};
+use crate::message::{Admission, Bulletin, Message, Rejection, Slide, sanitize_name};
 use crate::trust::{Address, Credential, Key};
 
 /// The delay before reapplying to a full room.
@@ -25,18 +26,41 @@ pub(super) struct AdmissionState {
     pub(super) was_rolled_back: bool,
     /// The time of the latest connect, disconnect or message from the host.
     pub(super) last_contact: MonoTime,
-    pub(super) bulletin: Option<(Bytes, Bulletin)>,
-    /// The question and the choice of the user's prediction, and whether the host has counted it.
-    pub(super) prediction: Option<(u64, u8, bool)>,
+    /// The host's latest bulletin, both as received and decoded.
+    bulletin: Option<(Bytes, Bulletin)>,
+    pub(super) prediction: Option<Prediction>,
     /// The display name chosen by the user. Kept when the tab gets a new ID.
     name: Option<String>,
-    repeats: MonoTime,
+    /// When the name and the prediction are next sent, if the host has not confirmed them.
+    resend_at: MonoTime,
+}
+
+/// The user's answer to a slide's question.
+#[derive(Clone, Copy)]
+pub(super) struct Prediction {
+    pub(super) question: u64,
+    pub(super) choice: u8,
+    /// Whether the host has confirmed the prediction.
+    pub(super) is_counted: bool,
 }
 
 impl AdmissionState {
     pub(super) fn new(now: MonoTime) -> Self {
-        let (rejection, bulletin, prediction, name) = (None, None, None, None);
-        Self { rejection, was_rolled_back: false, last_contact: now, bulletin, prediction, name, repeats: now }
+        Self {
+            rejection: None,
+            was_rolled_back: false,
+            last_contact: now,
+            bulletin: None,
+            prediction: None,
+            name: None,
+            resend_at: now,
+        }
+    }
+
+    /// The presenter's slide, and the number of its question.
+    pub(super) fn slide(&self) -> Option<&(u64, Slide)> {
+        let (_, bulletin) = self.bulletin.as_ref()?;
+        bulletin.slide.as_ref()
     }
 }
 
@@ -50,30 +74,36 @@ impl<P: TabProtocol> Tab<P> {
         }
         match event {
             Event::Registered => {
-                self.admission.rejection.take_if(|problem| problem.is_relay_problem());
+                if self.admission.rejection.is_some_and(Problem::is_relay_problem) {
+                    self.admission.rejection = None;
+                }
                 self.member.on_registered(now);
             }
             Event::Rejected(rejection) => self.on_relay_rejection(rejection),
-            Event::Seen(by, mark)
-                if self.running.is_some()
-                    && self.member.trusts_rollback_claim(&by)
-                    && !self.journal.was_written(mark) =>
-            {
-                self.admission.was_rolled_back = true;
-                self.retire();
-            }
+            Event::KnownMark(peer, mark) => self.check_rollback(&peer, mark),
             Event::Broadcast(bytes) => self.on_bulletin(bytes),
             Event::Message(Credential::Host(_), Message::Granted(admission)) => self.on_granted(*admission),
             Event::Message(Credential::Host(_), Message::Rejected(rejection)) => self.on_rejection(rejection),
             Event::Message(Credential::Host(_), Message::Counted { question, choice }) => {
-                if self.admission.prediction == Some((question, choice, false)) {
-                    self.admission.prediction = Some((question, choice, true));
+                if let Some(prediction) = &mut self.admission.prediction
+                    && prediction.question == question
+                    && prediction.choice == choice
+                {
+                    prediction.is_counted = true;
                 }
             }
             Event::Message(from, message) => return Some((from, message)),
-            Event::Seen(..) | Event::Gone(_) => {}
+            Event::Disconnected(_) => {}
         }
         None
+    }
+
+    /// Retires the node if a trusted peer knows of a frame that this store does not have.
+    fn check_rollback(&mut self, peer: &Credential, mark: JournalMark) {
+        if self.running.is_some() && self.member.trusts_rollback_claim(peer) && !self.journal.was_written(mark) {
+            self.admission.was_rolled_back = true;
+            self.retire();
+        }
     }
 
     pub(super) fn on_closed(&mut self) {
@@ -84,39 +114,48 @@ impl<P: TabProtocol> Tab<P> {
     }
 
     pub(super) fn on_name(&mut self, name: &str) {
-        (self.admission.name, self.admission.repeats) = (Some(sanitize_name(name)), self.clock.mono);
+        self.admission.name = Some(sanitize_name(name));
+        self.admission.resend_at = self.clock.mono;
     }
 
     pub(super) fn on_predict(&mut self, choice: u8) {
-        let slide = self.admission.bulletin.as_ref().and_then(|(_, bulletin)| bulletin.slide.as_ref());
-        if let Some((question, _)) = slide.filter(|(_, slide)| slide.asks && usize::from(choice) < slide.choices.len())
+        if let Some((question, slide)) = self.admission.slide()
+            && slide.accepts(choice)
         {
-            (self.admission.prediction, self.admission.repeats) = (Some((*question, choice, false)), self.clock.mono);
+            self.admission.prediction = Some(Prediction { question: *question, choice, is_counted: false });
+            self.admission.resend_at = self.clock.mono;
         }
     }
 
     pub(super) fn on_leave(&mut self) {
         self.member.endpoint.send(self.clock.mono, Address::Host, &Message::Leave);
         self.retire();
-        (self.admission.rejection, self.member.applies) = (Some(Problem::Left), None);
+        self.admission.rejection = Some(Problem::Left);
+        self.member.apply_at = None;
     }
 
     /// Resends the name and the prediction if the host has not confirmed them.
     pub(super) fn resend_pending(&mut self) {
         let now = self.clock.mono;
-        if now < self.admission.repeats {
+        if now < self.admission.resend_at {
             return;
         }
-        self.admission.repeats = now + RESEND_INTERVAL;
-        let known = self.member.rights().map(|rights| self.name_of(rights.node).unwrap_or_default());
-        if let Some(name) = self.admission.name.clone().filter(|name| known.is_some_and(|known| known != *name)) {
-            self.member.endpoint.send(now, Address::Host, &Message::Name(name));
-        }
-        let asked = self.admission.bulletin.as_ref().and_then(|(_, bulletin)| bulletin.slide.as_ref());
-        if let Some((question, choice, false)) = self.admission.prediction
-            && asked.is_some_and(|(asked, slide)| *asked == question && slide.asks)
+        self.admission.resend_at = now + RESEND_INTERVAL;
+
+        if let Some(rights) = self.member.rights()
+            && let Some(name) = &self.admission.name
+            && self.name_of(rights.node).unwrap_or_default() != *name
         {
-            let (secret, ballot) = (self.member.secret, self.journal.name());
+            self.member.endpoint.send(now, Address::Host, &Message::Name(name.clone()));
+        }
+
+        if let Some(Prediction { question, choice, is_counted: false }) = self.admission.prediction
+            && let Some((current_question, slide)) = self.admission.slide()
+            && *current_question == question
+            && slide.asks
+        {
+            let secret = self.member.secret;
+            let ballot = self.journal.store_id();
             self.member.endpoint.send(now, Address::Host, &Message::Predict { secret, ballot, question, choice });
         }
     }
@@ -124,24 +163,31 @@ impl<P: TabProtocol> Tab<P> {
     /// Accepts the first grant, or an upgrade to voting rights. Nothing is sent under it until the checkpoint is
     /// durable.
     fn on_granted(&mut self, admission: Admission) {
-        if admission.terms.protocol != P::KIND {
+        if admission.params.protocol != P::KIND {
             self.admission.rejection = Some(Problem::OtherProtocol);
-            self.member.applies = None;
+            self.member.apply_at = None;
             return;
         }
-        let (key, rights) = (self.member.endpoint.key.clone(), admission.grant.rights);
-        let is_better = match self.member.rights() {
-            Some(own) => (own.cluster, own.node) == (rights.cluster, rights.node) && rights.may_vote && !own.may_vote,
-            None => self.member.applies.is_some() && P::configure(&admission, &key).is_some(),
+
+        let key = self.member.endpoint.key.clone();
+        let rights = admission.grant.rights;
+        let is_acceptable = match self.member.rights() {
+            Some(current) => {
+                let is_same_node = current.cluster == rights.cluster && current.node == rights.node;
+                is_same_node && rights.may_vote && !current.may_vote
+            }
+            None => self.member.apply_at.is_some() && P::configure(&admission, &key).is_some(),
         };
-        if !is_better || rights.key != key.public() {
+        if !is_acceptable || rights.key != key.public() {
             return;
         }
-        let first = Membership::of(admission.terms.first_voters.clone());
+
+        let initial_members = Membership::of(admission.params.first_voters.clone());
         self.member.set_admission(key, Some(admission));
-        (self.due, self.admission.rejection) = (Some(Due::Checkpoint), None);
+        self.pending_frame = Some(PendingFrame::Checkpoint);
+        self.admission.rejection = None;
         if self.running.is_none() {
-            self.run(DiskImage::formatted(rights.cluster, rights.node, first));
+            self.start_node(DiskImage::formatted(rights.cluster, rights.node, initial_members));
         }
     }
 
@@ -155,14 +201,16 @@ impl<P: TabProtocol> Tab<P> {
             }
             Rejection::Removed if is_node => {
                 self.retire();
-                (self.admission.rejection, self.member.applies) = (Some(Problem::Removed), None);
+                self.admission.rejection = Some(Problem::Removed);
+                self.member.apply_at = None;
             }
             Rejection::Expired if !is_node => {
-                (self.admission.rejection, self.member.applies) = (Some(Problem::Expired), None)
+                self.admission.rejection = Some(Problem::Expired);
+                self.member.apply_at = None;
             }
             Rejection::Full { is_class } if !is_node => {
                 self.admission.rejection = Some(if is_class { Problem::ClassFull } else { Problem::Full });
-                self.member.applies = Some(self.clock.mono + REAPPLY_DELAY);
+                self.member.apply_at = Some(self.clock.mono + REAPPLY_DELAY);
             }
             Rejection::NoLeader if !is_node => self.admission.rejection = Some(Problem::NoLeader),
             // The rejection refers to the tab's previous identity, so ignore it.
@@ -186,12 +234,15 @@ impl<P: TabProtocol> Tab<P> {
         self.admission.rejection = Some(problem);
     }
 
+    /// Adopts a bulletin if the host has signed it and it is newer than the current one.
     fn on_bulletin(&mut self, bytes: Bytes) {
-        let known = self.admission.bulletin.as_ref();
-        if known.is_none_or(|(known, _)| *known != bytes)
-            && let Some(bulletin) = Bulletin::verify(&bytes, &self.member.endpoint.room)
-            && known.is_none_or(|(_, known)| bulletin.number > known.number)
-        {
+        // The host repeats its bulletin, which needs no second verification.
+        let current = self.admission.bulletin.as_ref();
+        if current.is_some_and(|(current_bytes, _)| *current_bytes == bytes) {
+            return;
+        }
+        let Some(bulletin) = Bulletin::verify(&bytes, &self.member.endpoint.room) else { return };
+        if current.is_none_or(|(_, current)| bulletin.number > current.number) {
             self.admission.bulletin = Some((bytes, bulletin));
         }
     }
@@ -199,14 +250,20 @@ impl<P: TabProtocol> Tab<P> {
     /// Gives up the ID and applies for a new one with a new key. Retirement is written as a frame, so that a fenced tab
     /// cannot retire its successor's node.
     fn retire(&mut self) {
-        let name = self.member.rights().and_then(|rights| self.name_of(rights.node));
-        self.admission.name = self.admission.name.take().or(name);
-        let open: Vec<u64> =
-            self.running.take().map(|running| P::client(&running.local).tags().copied().collect()).unwrap_or_default();
-        self.outcomes.extend(open.into_iter().map(|tag| (tag, Err(Failure::Unknown))));
+        if self.admission.name.is_none()
+            && let Some(rights) = self.member.rights()
+        {
+            self.admission.name = self.name_of(rights.node);
+        }
+        if let Some(running) = self.running.take() {
+            for &number in P::client(&running.local).tags() {
+                self.outcomes.push((number, Err(Failure::Unknown)));
+            }
+        }
+
         let key = Key::new(self.member.endpoint.entropy.bytes());
         self.member.set_admission(key, None);
         self.traffic.clear();
-        self.due = Some(Due::Retired);
+        self.pending_frame = Some(PendingFrame::Retired);
     }
 }

@@ -35,11 +35,12 @@ pub use pbft::PbftScreen;
 pub(crate) use screen::describe_command;
 pub use screen::{Line, Problem, Screen, Traffic};
 
+use crate::channel::JournalMark;
 use crate::endpoint::Event;
 use crate::journal::{Frame, Journal, SavedState};
 use crate::member::deliver::may_execute;
 use crate::member::{Member, client_of, tab_of};
-use crate::message::{Admission, Message, RoomProtocol};
+use crate::message::{Admission, Message, Notice, RoomProtocol};
 use crate::pace::Pace;
 use crate::pbft::Attack;
 use crate::trust::{Credential, Entropy, Invitation, Key};
@@ -49,6 +50,9 @@ const MAX_QUEUED: usize = 4_096;
 
 /// The maximum interval between turns, which drive the pings and the application to the host.
 const TURN_INTERVAL: TimeDelta = TimeDelta::from_millis(500);
+
+/// Each frame reserves 2 to this power of record IDs, which is about a million.
+const RECORD_ID_BITS: u32 = 20;
 
 /// An input to a tab.
 #[derive(Clone, Debug)]
@@ -113,8 +117,10 @@ struct Clock {
     /// The clock of the node and its client. It falls behind `mono` in slow motion.
     paced: MonoTime,
     pace: Pace,
-    /// The offsets from `mono` to the host's wall clock and to the cluster's time, in microseconds.
-    offsets: (i64, i64),
+    /// The offset from `mono` to the host's wall clock, in microseconds.
+    wall_offset_us: i64,
+    /// The offset from `mono` to the cluster's time, in microseconds.
+    cluster_offset_us: i64,
 }
 
 impl Clock {
@@ -124,18 +130,30 @@ impl Clock {
     }
 
     /// The reading of `mono` at which `paced` reaches `deadline`.
-    fn real(&self, deadline: MonoTime) -> MonoTime {
+    fn to_real(self, deadline: MonoTime) -> MonoTime {
         self.mono + self.pace.to_real(deadline - self.paced)
+    }
+
+    /// Adopts the host's clocks and pace. Notices can only be delayed, so the largest offset is the most accurate, even
+    /// after the local clock was paused.
+    fn on_notice(&mut self, notice: &Notice, is_new_host: bool) {
+        if is_new_host {
+            self.cluster_offset_us = i64::MIN;
+        }
+        let mono_us = to_signed(self.mono.0);
+        self.wall_offset_us = self.wall_offset_us.max(to_signed(notice.wall.0) - mono_us);
+        self.cluster_offset_us = self.cluster_offset_us.max(to_signed(notice.at.0) - mono_us);
+        self.pace = notice.pace;
     }
 }
 
 impl executor::Clock for Clock {
     fn now(&self) -> Now {
-        Now { mono: self.paced, wall: WallTime(self.mono.0.saturating_add_signed(self.offsets.0)) }
+        Now { mono: self.paced, wall: WallTime(self.mono.0.saturating_add_signed(self.wall_offset_us)) }
     }
 
     fn global(&self, _: MonoTime) -> Time {
-        Time(self.mono.0.saturating_add_signed(self.offsets.1))
+        Time(self.mono.0.saturating_add_signed(self.cluster_offset_us))
     }
 }
 
@@ -183,17 +201,17 @@ pub struct Tab<P: TabProtocol = Raft> {
     queue: VecDeque<Input>,
     /// Messages from peers that slow motion holds back, with their arrival times.
     delayed: VecDeque<(MonoTime, Credential, Message)>,
-    /// A special frame that must be written next.
-    due: Option<Due>,
+    /// A change of identity that the next frame must store.
+    pending_frame: Option<PendingFrame>,
     /// The last write contained in the frame that is being persisted.
-    writing: Option<WriteId>,
+    write_in_flight: Option<WriteId>,
     outcomes: Vec<(u64, Result<Option<String>, Failure>)>,
     admission: admission::AdmissionState,
     traffic: VecDeque<Traffic>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Due {
+enum PendingFrame {
     Checkpoint,
     Retired,
 }
@@ -215,29 +233,42 @@ impl<P: TabProtocol> Tab<P> {
         seed: [u8; 32],
         now: MonoTime,
     ) -> (Self, JournalWrite) {
-        let (mut entropy, (mut journal, saved)) = (Entropy::new(seed), Journal::recover(frames));
-        let store = journal.append(&Frame::<P::Hard>::Start(entropy.number()));
-        let (secret, admission, image) =
-            match saved.map(|saved| *saved).filter(|it| it.admission.terms.protocol == P::KIND) {
-                Some(SavedState { secret, admission, image }) => (secret, Some(admission), Some(image)),
-                None => (entropy.bytes(), None, None),
-            };
-        let member = Member::new(invitation.room, Key::new(secret), invitation.secret, admission, store.key, entropy);
+        let (mut journal, saved) = Journal::recover(frames);
+        let mut entropy = Entropy::new(seed);
+        let start_frame = journal.append(&Frame::<P::Hard>::Start(entropy.number()));
+
+        // The state of another protocol's node is unusable, so the tab applies with a new key.
+        let (secret, admission, image) = match saved.map(|saved| *saved) {
+            Some(SavedState { secret, admission, image }) if admission.params.protocol == P::KIND => {
+                (secret, Some(admission), Some(image))
+            }
+            Some(_) | None => (entropy.bytes(), None, None),
+        };
+        let member =
+            Member::new(invitation.room, Key::new(secret), invitation.secret, admission, start_frame.key, entropy);
         let mut tab = Self {
             journal,
             member,
             running: None,
-            clock: Clock { mono: now, paced: now, pace: Pace::Full, offsets: (i64::MIN, i64::MIN) },
+            clock: Clock {
+                mono: now,
+                paced: now,
+                pace: Pace::Full,
+                wall_offset_us: i64::MIN,
+                cluster_offset_us: i64::MIN,
+            },
             queue: VecDeque::new(),
             delayed: VecDeque::new(),
-            due: None,
-            writing: None,
+            pending_frame: None,
+            write_in_flight: None,
             outcomes: Vec::new(),
             admission: admission::AdmissionState::new(now),
             traffic: VecDeque::new(),
         };
-        image.into_iter().for_each(|image| tab.run(image));
-        (tab, store)
+        if let Some(image) = image {
+            tab.start_node(image);
+        }
+        (tab, start_frame)
     }
 
     /// Halts the node, as a checkpoint does to the victim of a fork.
@@ -266,32 +297,45 @@ impl<P: TabProtocol> Tab<P> {
         if has_work || !self.queue.is_empty() {
             return MonoTime(0);
         }
-        let timers = [node.next_wake(), P::client(local).next_deadline()].into_iter().flatten();
-        timers.map(|deadline| self.clock.real(deadline)).chain(self.next_delivery()).fold(latest, MonoTime::min)
+
+        let timers = [node.next_wake(), P::client(local).next_deadline()];
+        let mut next_turn = latest;
+        for deadline in timers.into_iter().flatten() {
+            next_turn = next_turn.min(self.clock.to_real(deadline));
+        }
+        if let Some(delivery) = self.next_delivery() {
+            next_turn = next_turn.min(delivery);
+        }
+        next_turn
     }
 
     /// Handles the queued inputs, then the timers. Returns the frame to persist, or `None` if the tab is not a node.
     pub fn begin_turn(&mut self, now: MonoTime) -> Option<JournalWrite> {
         self.clock.advance(now);
         self.set_clock();
-        self.member.endpoint.mark =
-            crate::channel::JournalMark { frame: self.journal.last().frame + 1, ..self.journal.last() };
+        // The messages of this turn depend on the frame that it is about to write.
+        let last = self.journal.last();
+        self.member.endpoint.mark = JournalMark { frame: last.frame + 1, ..last };
+
         // Handle inputs before timers, so that a busy tab sees queued heartbeats before its election timeout fires. A
         // change of identity ends the turn.
-        while self.due.is_none()
+        while self.pending_frame.is_none()
             && let Some(input) = self.queue.pop_front()
         {
             self.on_input(input);
         }
         self.deliver_delayed();
         self.on_wake();
+
         let writes = self.running.as_mut().map(|running| core::mem::take(&mut running.node.outbox().writes));
-        self.writing = writes.as_ref().and_then(|writes| writes.last()).map(|write| write.write_id);
-        let frame = match (self.due.take(), writes) {
-            (Some(Due::Retired), _) => Frame::Retired,
+        let last_write = writes.as_ref().and_then(|writes| writes.last());
+        self.write_in_flight = last_write.map(|write| write.write_id);
+        let frame = match (self.pending_frame.take(), writes) {
+            (Some(PendingFrame::Retired), _) => Frame::Retired,
             (None, Some(writes)) if !self.journal.wants_checkpoint() => Frame::Turn(writes),
-            (Some(Due::Checkpoint) | None, _) => {
-                let (image, admission) = (self.running.as_ref()?.node.image(), self.member.admission.clone()?);
+            (Some(PendingFrame::Checkpoint) | None, _) => {
+                let image = self.running.as_ref()?.node.image();
+                let admission = self.member.admission.clone()?;
                 Frame::Checkpoint(Box::new(SavedState { secret: self.member.endpoint.key.secret(), admission, image }))
             }
         };
@@ -301,16 +345,16 @@ impl<P: TabProtocol> Tab<P> {
     /// Ends the turn. Call this only after its frame is durable.
     pub fn end_turn(&mut self) -> Output {
         if let Some(Running { node, .. }) = &mut self.running {
-            self.writing.take().into_iter().for_each(|write_id| node.on_written(write_id));
+            if let Some(write_id) = self.write_in_flight.take() {
+                node.on_written(write_id);
+            }
             P::flush(self);
         }
         if let Some(Running { node, .. }) = &mut self.running {
-            let (now, incarnation) = (self.clock.mono, Incarnation(self.journal.starts()));
-            self.member.publish(
-                now,
-                node,
-                Body::Started { incarnation, mono: self.clock.paced, rate_ppm: TRUE_RATE_PPM, new_disk: false },
-            );
+            let incarnation = Incarnation(self.journal.starts());
+            let started =
+                Body::Started { incarnation, mono: self.clock.paced, rate_ppm: TRUE_RATE_PPM, new_disk: false };
+            self.member.publish(self.clock.mono, node, started);
         }
         Output {
             frames: core::mem::take(&mut self.member.endpoint.frames),
@@ -319,24 +363,18 @@ impl<P: TabProtocol> Tab<P> {
     }
 
     /// Starts the node, if the tab has been admitted.
-    fn run(&mut self, image: DiskImage<P::Hard>) {
+    fn start_node(&mut self, image: DiskImage<P::Hard>) {
         let Some(admission) = &self.member.admission else { return };
         let Some((config, verifier)) = P::configure(admission, &self.member.endpoint.key) else { return };
         let id = admission.grant.rights.node;
         let starts = self.journal.starts();
         let image = DiskImage { incarnation: Incarnation(starts), ..image };
         // Record IDs start at the first clock reading. No frame has a million records, so IDs increase across restarts.
-        let first_record = i64::try_from(self.journal.last().frame << 20).unwrap_or(i64::MAX);
-        let clock = Clock { offsets: (self.clock.offsets.0, first_record - signed(self.clock.mono.0)), ..self.clock };
-        let node = RecordingExecutor::start(
-            &config,
-            id,
-            (&image, Default::default()),
-            self.member.endpoint.entropy.number(),
-            clock,
-            verifier,
-            false,
-        );
+        let first_record = i64::try_from(self.journal.last().frame << RECORD_ID_BITS).unwrap_or(i64::MAX);
+        let clock = Clock { cluster_offset_us: first_record - to_signed(self.clock.mono.0), ..self.clock };
+        let seed = self.member.endpoint.entropy.number();
+        let node = RecordingExecutor::start(&config, id, (&image, Default::default()), seed, clock, verifier, false);
+
         let local = P::local(admission, &self.member.endpoint.key, client_of(id, starts));
         self.running = Some(Running { node, local });
         // These messages were meant for the tab's previous node.
@@ -353,8 +391,9 @@ impl<P: TabProtocol> Tab<P> {
     fn on_input(&mut self, input: Input) {
         match input {
             Input::Frame(bytes) => {
-                let event = self.member.receive(self.clock.mono, &bytes);
-                event.into_iter().for_each(|event| self.on_event(event));
+                if let Some(event) = self.member.receive(self.clock.mono, &bytes) {
+                    self.on_event(event);
+                }
             }
             Input::Closed => self.on_closed(),
             Input::Execute(number, operation) => {
@@ -374,8 +413,10 @@ impl<P: TabProtocol> Tab<P> {
 
     fn on_event(&mut self, event: Event) {
         let Some((from, message)) = self.on_admission_event(event) else { return };
+        // Slow motion delays only the messages of peers. Those already delayed must not be overtaken.
         let is_slow = self.clock.pace != Pace::Full || !self.delayed.is_empty();
-        if !is_slow || !matches!(from, Credential::Node(_)) {
+        let is_from_peer = matches!(from, Credential::Node(_));
+        if !is_slow || !is_from_peer {
             self.on_message(from, message);
         } else if self.delayed.len() < MAX_QUEUED {
             self.delayed.push_back((self.clock.mono, from, message));
@@ -395,14 +436,9 @@ impl<P: TabProtocol> Tab<P> {
     }
 
     fn on_message(&mut self, from: Credential, message: Message) {
-        // Notices can only be delayed, so the largest offset is the most accurate, even after the local clock was
-        // paused.
         if let (Credential::Host(_), Message::Notice(notice)) = (&from, &message) {
-            let (mono, (wall, at)) = (signed(self.clock.mono.0), self.clock.offsets);
             let is_new_host = self.member.notice.as_ref().is_some_and(|last| notice.at < last.at);
-            let at = if is_new_host { i64::MIN } else { at };
-            self.clock.offsets = (wall.max(signed(notice.wall.0) - mono), at.max(signed(notice.at.0) - mono));
-            self.clock.pace = notice.pace;
+            self.clock.on_notice(notice, is_new_host);
             self.set_clock();
         }
         P::on_message(self, &from, message);
@@ -421,27 +457,37 @@ impl<P: TabProtocol> Tab<P> {
         P::on_wake(self);
     }
 
+    /// Submits the user's operation, if the tab is allowed to execute it.
     fn execute(&mut self, number: u64, operation: Operation) -> Result<(), Failure> {
-        let (Some(Running { node, local }), Some(rights)) = (&self.running, self.member.rights()) else {
-            return Err(Failure::NoNode);
-        };
+        let Running { node, local } = self.running.as_ref().ok_or(Failure::NoNode)?;
+        let rights = self.member.rights().ok_or(Failure::NoNode)?;
+        if operation.encode().len() > MAX_OPERATION_BYTES {
+            return Err(Failure::TooLarge);
+        }
+        if !P::client(local).has_capacity() {
+            return Err(Failure::Rejected);
+        }
+
+        // PBFT orders reads through the log too.
         let is_read = matches!(operation, Operation::Get { .. });
         let is_logged = !is_read || P::KIND == RoomProtocol::Pbft;
-        match operation {
-            _ if operation.encode().len() > MAX_OPERATION_BYTES => return Err(Failure::TooLarge),
-            _ if !P::client(local).has_capacity() => return Err(Failure::Rejected),
-            _ if is_logged && !rights.may_write => return Err(Failure::ReadOnly),
-            _ if is_logged && !may_execute(node, &operation) => return Err(Failure::NotAllowed),
-            operation => P::submit(self, number, operation),
+        if is_logged && !rights.may_write {
+            return Err(Failure::ReadOnly);
         }
+        if is_logged && !may_execute(node, &operation) {
+            return Err(Failure::NotAllowed);
+        }
+
+        P::submit(self, number, operation);
         Ok(())
     }
 
     /// Takes the node's responses to the tab's own client.
     fn take_own_responses(&mut self) -> Vec<ClientResponse> {
         let Some(Running { node, .. }) = &mut self.running else { return Vec::new() };
-        let own = self.member.rights().map(|rights| rights.node);
-        let responses: Vec<_> = node.outbox().responses.extract_if(.., |it| tab_of(it.client) == own).collect();
+        let own_id = self.member.rights().map(|rights| rights.node);
+        let is_own = |response: &mut ClientResponse| tab_of(response.client) == own_id;
+        let responses: Vec<_> = node.outbox().responses.extract_if(.., is_own).collect();
         for response in &responses {
             node.on_response_delivered(response.id);
         }
@@ -457,6 +503,6 @@ fn outcome(verdict: Verdict, response: Option<kv::CommandResult>) -> Result<Opti
     }
 }
 
-fn signed(micros: u64) -> i64 {
+fn to_signed(micros: u64) -> i64 {
     i64::try_from(micros).unwrap_or(i64::MAX)
 }

@@ -76,7 +76,7 @@ impl TabProtocol for Replica {
 
     fn configure(admission: &Admission, key: &Key) -> Option<(Config, Option<Arc<dyn Verifier>>)> {
         let signers = Arc::new(OwnSigner(signer(admission.grant.rights.node, key)));
-        let config = Config::new(admission.terms.pbft_settings(), AllOn, signers).ok()?;
+        let config = Config::new(admission.params.pbft_settings(), AllOn, signers).ok()?;
         Some((config, Some(KeyList::default().verifier())))
     }
 
@@ -85,7 +85,7 @@ impl TabProtocol for Replica {
         let config = ClientConfig { timeout: CLIENT_TIMEOUT, ..ClientConfig::interactive(Routing::Primary) };
         Local {
             client: Client::new(client, Vec::new(), config),
-            cluster: admission.terms.cluster,
+            cluster: admission.params.cluster,
             signer: signer(admission.grant.rights.node, key),
             verifier: link.keys.verifier(),
             link,
@@ -108,7 +108,7 @@ impl TabProtocol for Replica {
                 }
             }
             (Credential::Host(_), message) => tab.member.on_any_host_message(node, message),
-            (Credential::Node(grant), Message::Answer(response)) if tab.member.hears_voter(&grant.rights) => {
+            (Credential::Node(grant), Message::Response(response)) if tab.member.is_reachable_voter(&grant.rights) => {
                 tab.on_response(response);
             }
             // Nodes send each other nothing else.
@@ -126,10 +126,11 @@ impl TabProtocol for Replica {
         build_checkpoints(node);
         let mut actions = local.client.on_wake(now);
         let needs_session = local.attacker.as_ref().is_some_and(|attacker| attacker.proposes_rivals(node));
-        if !core::mem::replace(&mut local.has_renewed, needs_session) && needs_session {
+        if needs_session && !local.has_renewed {
             actions.append(&mut local.client.open_session(now, Some(node.protocol().instance().id())));
         }
-        tab.act(actions);
+        local.has_renewed = needs_session;
+        tab.perform(actions);
     }
 
     fn submit(tab: &mut Tab<Self>, number: u64, operation: Operation) {
@@ -138,12 +139,15 @@ impl TabProtocol for Replica {
             running.local.client.set_leader_hint(primary);
         }
         let actions = running.local.client.submit(tab.clock.paced, Submission::new(&operation, None, number));
-        tab.act(actions);
+        tab.perform(actions);
     }
 
     fn set_attack(tab: &mut Tab<Self>, attack: Option<Attack>, value: &str) -> Result<(), Failure> {
-        let running = tab.running.as_mut().filter(|running| running.is_voter() || attack.is_none());
-        let (running, rights) = running.zip(tab.member.rights()).ok_or(Failure::NoSeat)?;
+        let running = tab.running.as_mut().ok_or(Failure::NoSeat)?;
+        let rights = tab.member.rights().ok_or(Failure::NoSeat)?;
+        if attack.is_some() && !running.is_voter() {
+            return Err(Failure::NoSeat);
+        }
         let signer = signer(rights.node, &tab.member.endpoint.key);
         running.local.attacker = attack.map(|attack| Attacker::new(attack, value, rights.node, rights.cluster, signer));
         Ok(())
@@ -157,8 +161,8 @@ impl TabProtocol for Replica {
         tab.apply_attack();
         let Some(Running { node, local }) = &mut tab.running else { return };
         for outgoing in &node.outbox().messages {
-            if let Some(kind) = kind(&outgoing.message) {
-                screen::count(&mut tab.traffic, &tab.member, true, outgoing.to, kind);
+            if let Some(kind) = message_kind(&outgoing.message) {
+                screen::count_message(&mut tab.traffic, &tab.member, true, outgoing.to, kind);
             }
         }
         let attack = local.attacker.as_ref().map(|attacker| attacker.attack);
@@ -171,11 +175,14 @@ impl TabProtocol for Replica {
         let (view, primary) = running.view();
         screen.term = view.0;
         screen.leader = primary;
-        screen.role = match running.is_voter() {
-            _ if local.link.directory.is_none() => "joining",
-            false => "client",
-            true if primary == screen.node => "primary",
-            true => "backup",
+        screen.role = if local.link.directory.is_none() {
+            "joining"
+        } else if !running.is_voter() {
+            "client"
+        } else if primary == screen.node {
+            "primary"
+        } else {
+            "backup"
         };
         for line in &mut screen.log {
             line.term = Term(line.term).within_instance().0;
@@ -201,9 +208,9 @@ impl TabProtocol for Replica {
 impl Running<Replica> {
     /// A replica that was down during its removal learns of that from the host first.
     fn is_voter(&self) -> bool {
-        let own = self.node.protocol().instance().id();
-        let is_listed = self.local.link.directory.as_ref().is_some_and(|directory| directory.voters.contains(&own));
-        is_listed && self.node.protocol().members().is_voter(own)
+        let own_id = self.node.protocol().instance().id();
+        let is_listed = self.local.link.directory.as_ref().is_some_and(|directory| directory.voters.contains(&own_id));
+        is_listed && self.node.protocol().members().is_voter(own_id)
     }
 
     /// Returns the view, and its primary unless a view change is in progress. A client takes both from the host.
@@ -223,20 +230,30 @@ impl Tab<Replica> {
         let Some(Running { node, local }) = &mut self.running else { return };
         match (from, packet) {
             (Credential::Node(grant), Packet::Split(split)) => {
-                if let Some(attacker) = local.attacker.as_mut().filter(|_| self.member.hears_voter(&grant.rights)) {
+                if self.member.is_reachable_voter(&grant.rights)
+                    && let Some(attacker) = &mut local.attacker
+                {
                     attacker.on_split(node, grant.rights.node, split);
                 }
             }
             (Credential::Node(grant), packet) => {
-                let kind = if let Packet::Peer { message, .. } = &packet { kind(message) } else { None };
-                if let (Packet::Peer { message, .. }, Some(attacker)) = (&packet, &mut local.attacker) {
-                    attacker.observe(node, message);
+                let mut kind = None;
+                if let Packet::Peer { message, .. } = &packet {
+                    kind = message_kind(message);
+                    if let Some(attacker) = &mut local.attacker {
+                        attacker.observe(node, message);
+                    }
                 }
-                let forged = node.forged();
+
+                let earlier_forgeries = node.forged();
                 local.link.deliver(&self.member, node, from, packet);
-                let kind = if node.forged() > forged { Some("rejected: forged signature") } else { kind };
-                if let Some(kind) = kind.filter(|_| self.member.hears_voter(&grant.rights)) {
-                    screen::count(&mut self.traffic, &self.member, false, grant.rights.node, kind);
+                if node.forged() > earlier_forgeries {
+                    kind = Some("rejected: forged signature");
+                }
+                if let Some(kind) = kind
+                    && self.member.is_reachable_voter(&grant.rights)
+                {
+                    screen::count_message(&mut self.traffic, &self.member, false, grant.rights.node, kind);
                 }
             }
             (Credential::Host(_) | Credential::Guest(_), packet) => {
@@ -251,11 +268,12 @@ impl Tab<Replica> {
 
     fn apply_attack(&mut self) {
         let Some(Running { node, local }) = &mut self.running else { return };
-        let (Some(attacker), Some(directory)) = (&mut local.attacker, &local.link.directory) else { return };
-        let own = node.protocol().instance().id();
+        let Some(attacker) = &mut local.attacker else { return };
+        let Some(directory) = &local.link.directory else { return };
+        let own_id = node.protocol().instance().id();
         for split in attacker.apply(self.clock.paced, node, &mut local.client, &directory.coalition) {
             let message = Packet::Split(split).wrap();
-            for accomplice in directory.coalition.iter().filter(|node| **node != own) {
+            for accomplice in directory.coalition.iter().filter(|node| **node != own_id) {
                 self.member.endpoint.send(self.clock.mono, Address::Node(*accomplice), &message);
             }
         }
@@ -266,11 +284,11 @@ impl Tab<Replica> {
         if let Outcome::Replied(reply) = response.outcome
             && let Ok(actions) = local.client.on_reply(self.clock.paced, &reply, local.cluster, &*local.verifier)
         {
-            self.act(actions);
+            self.perform(actions);
         }
     }
 
-    fn act(&mut self, actions: Vec<ClientAction<u64>>) {
+    fn perform(&mut self, actions: Vec<ClientAction<u64>>) {
         let Some(Running { node, local }) = &mut self.running else { return };
         let now = self.clock.mono;
         for action in actions {
@@ -292,9 +310,10 @@ impl Tab<Replica> {
                 // `submit` sends reads through the log.
                 ClientAction::Send { request: RequestKind::Read(_), .. } => {}
                 ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => {}
-                ClientAction::Complete(Completion { tag, verdict, response, .. }) => {
-                    self.outcomes.extend(tag.map(|tag| (tag, outcome(verdict, response))));
+                ClientAction::Complete(Completion { tag: Some(number), verdict, response, .. }) => {
+                    self.outcomes.push((number, outcome(verdict, response)));
                 }
+                ClientAction::Complete(Completion { tag: None, .. }) => {}
             }
         }
     }
@@ -332,7 +351,7 @@ fn signer(node: NodeId, key: &Key) -> Arc<dyn Signer> {
 }
 
 /// Names a message for the screen. Returns `None` for periodic messages, which would crowd out the others.
-fn kind(message: &pbft::Message) -> Option<&'static str> {
+fn message_kind(message: &pbft::Message) -> Option<&'static str> {
     use pbft::Message as M;
     Some(match inner(message) {
         M::Requests(_) => "forwarded request",

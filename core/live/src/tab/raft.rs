@@ -25,14 +25,15 @@ impl TabProtocol for Raft {
     type Local = Client<u64>;
 
     fn configure(admission: &Admission, _: &Key) -> Option<(raft::Config, Option<Arc<dyn Verifier>>)> {
-        let config = admission.terms.config();
-        config.validate().is_ok().then_some((config, None))
+        let config = admission.params.config();
+        config.validate().ok()?;
+        Some((config, None))
     }
 
     fn local(admission: &Admission, _: &Key, client: ClientId) -> Client<u64> {
         let config = ClientConfig::interactive(Routing::PresumedLeader);
         let mut client = Client::new(client, vec![admission.grant.rights.node], config);
-        if admission.terms.is_class {
+        if admission.params.is_class {
             client.send_commands_once(CLASS_WRITE_TIMEOUT);
         }
         client
@@ -44,7 +45,7 @@ impl TabProtocol for Raft {
 
     fn on_message(tab: &mut Tab, from: &Credential, message: Message) {
         if let (Credential::Node(grant), Message::Raft(_, message)) = (from, &message) {
-            screen::count(&mut tab.traffic, &tab.member, false, grant.rights.node, kind(message));
+            screen::count_message(&mut tab.traffic, &tab.member, false, grant.rights.node, message_kind(message));
         }
         let Some(Running { node, .. }) = &mut tab.running else { return };
         if let Some(response) = tab.member.deliver(node, from, message) {
@@ -55,15 +56,15 @@ impl TabProtocol for Raft {
     fn on_wake(tab: &mut Tab) {
         let Some(Running { node, local: client }) = &mut tab.running else { return };
         client.set_nodes(node.protocol().membership().voters.clone());
-        let mut acts = client.on_wake(tab.clock.paced);
+        let mut actions = client.on_wake(tab.clock.paced);
         // A minority cannot open a session, so a write during a partition would otherwise enter no log.
         if let Some(leader) = node.protocol().leader()
-            && tab.member.admission.as_ref().is_some_and(|admission| admission.terms.is_class)
+            && tab.member.admission.as_ref().is_some_and(|admission| admission.params.is_class)
             && client.last_number() == RequestNumber(0)
         {
-            acts.append(&mut client.open_session(tab.clock.paced, Some(leader)));
+            actions.append(&mut client.open_session(tab.clock.paced, Some(leader)));
         }
-        tab.act(acts);
+        tab.perform(actions);
         tab.respond_to_own_client();
         let Some(Running { node, .. }) = &mut tab.running else { return };
         for state in core::mem::take(&mut node.outbox().snapshots) {
@@ -78,12 +79,12 @@ impl TabProtocol for Raft {
         let Some(Running { node, local: client }) = &mut tab.running else { return };
         let now = tab.clock.paced;
         let raft = node.protocol();
-        let acts = if matches!(operation, Operation::Get { .. }) {
+        let actions = if matches!(operation, Operation::Get { .. }) {
             client.read(now, Submission::new(&operation, Some(raft.id()), number), ReadConsistency::Index)
         } else {
             client.submit(now, Submission::new(&operation, raft.leader(), number))
         };
-        tab.act(acts);
+        tab.perform(actions);
     }
 
     fn set_attack(_: &mut Tab, _: Option<Attack>, _: &str) -> Result<(), Failure> {
@@ -94,7 +95,7 @@ impl TabProtocol for Raft {
         tab.respond_to_own_client();
         let Some(Running { node, .. }) = &mut tab.running else { return };
         for outgoing in &node.outbox().messages {
-            screen::count(&mut tab.traffic, &tab.member, true, outgoing.to, kind(&outgoing.message));
+            screen::count_message(&mut tab.traffic, &tab.member, true, outgoing.to, message_kind(&outgoing.message));
         }
         tab.member.send_all(tab.clock.mono, node);
     }
@@ -103,7 +104,9 @@ impl TabProtocol for Raft {
         let raft = running.node.protocol();
         let members = raft.membership();
         screen.voters = members.members().filter(|node| members.is_voter(*node)).collect();
-        screen.timer = screen.timer.filter(|_| members.is_voter(raft.id()));
+        if !members.is_voter(raft.id()) {
+            screen.timer = None;
+        }
         if members.contains(raft.id()) {
             screen.role = running.node.status_summary().role.name();
         }
@@ -118,47 +121,42 @@ impl Tab {
     }
 
     fn on_response(&mut self, response: ClientResponse) {
-        if let Some(Running { local: client, .. }) = self.running.as_mut().filter(|it| it.local.id() == response.client)
-        {
-            let acts = client.on_response(self.clock.paced, response.number, response.outcome);
-            self.act(acts);
+        let Some(Running { local: client, .. }) = &mut self.running else { return };
+        if client.id() == response.client {
+            let actions = client.on_response(self.clock.paced, response.number, response.outcome);
+            self.perform(actions);
         }
     }
 
-    fn act(&mut self, acts: Vec<ClientAction<u64>>) {
+    fn perform(&mut self, actions: Vec<ClientAction<u64>>) {
         let Some(Running { node, local: client }) = &mut self.running else { return };
-        for act in acts {
-            if let Some((number, activity)) = activity(&act) {
+        for action in actions {
+            if let Some((number, activity)) = activity(&action) {
                 let message = Message::Activity(client.id(), number, activity);
                 self.member.endpoint.send(self.clock.mono, Address::Host, &message);
             }
-            match act {
+            match action {
                 ClientAction::Send { recipients, request, .. } => {
                     for to in recipients {
-                        match (request.clone(), to == node.protocol().id()) {
-                            (RequestKind::Propose(proposal), true) => node.on_proposals(vec![proposal]),
-                            (RequestKind::Read(read), true) => node.on_reads(vec![read]),
-                            (RequestKind::Propose(proposal), false) => {
-                                self.member.endpoint.send(
-                                    self.clock.mono,
-                                    Address::Node(to),
-                                    &Message::Propose(None, proposal),
-                                );
+                        if to == node.protocol().id() {
+                            match request.clone() {
+                                RequestKind::Propose(proposal) => node.on_proposals(vec![proposal]),
+                                RequestKind::Read(read) => node.on_reads(vec![read]),
                             }
-                            (RequestKind::Read(read), false) => {
-                                self.member.endpoint.send(
-                                    self.clock.mono,
-                                    Address::Node(to),
-                                    &Message::Read(None, read),
-                                );
-                            }
+                        } else {
+                            let message = match request.clone() {
+                                RequestKind::Propose(proposal) => Message::Propose(None, proposal),
+                                RequestKind::Read(read) => Message::Read(None, read),
+                            };
+                            self.member.endpoint.send(self.clock.mono, Address::Node(to), &message);
                         }
                     }
                 }
                 ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => {}
-                ClientAction::Complete(Completion { tag, verdict, response, .. }) => {
-                    self.outcomes.extend(tag.map(|tag| (tag, outcome(verdict, response))));
+                ClientAction::Complete(Completion { tag: Some(number), verdict, response, .. }) => {
+                    self.outcomes.push((number, outcome(verdict, response)));
                 }
+                ClientAction::Complete(Completion { tag: None, .. }) => {}
             }
         }
     }
@@ -167,10 +165,10 @@ impl Tab {
 /// The step that the live view shows: a request's first attempt, or its outcome.
 fn activity(action: &ClientAction<u64>) -> Option<(RequestNumber, Activity)> {
     match action {
-        ClientAction::Send { recipients, text, attempt: 1, request } => Some((
-            request.number(),
-            Activity::RequestSent { to: *recipients.first()?, operation: String::from(&**text) },
-        )),
+        ClientAction::Send { recipients, text, attempt: 1, request } => {
+            let to = *recipients.first()?;
+            Some((request.number(), Activity::RequestSent { to, operation: String::from(&**text) }))
+        }
         ClientAction::Send { .. } | ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => None,
         ClientAction::Complete(Completion { number, verdict, result, .. }) => {
             Some((*number, Activity::RequestCompleted { verdict: *verdict, result: result.clone() }))
@@ -178,7 +176,7 @@ fn activity(action: &ClientAction<u64>) -> Option<(RequestNumber, Activity)> {
     }
 }
 
-fn kind(message: &raft::Message) -> &'static str {
+fn message_kind(message: &raft::Message) -> &'static str {
     match message {
         raft::Message::PreVote(_) => "pre-vote request",
         raft::Message::PreVoteReply(reply) if reply.vote_granted => "pre-vote",

@@ -6,7 +6,7 @@ use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::TimerKind;
+use quorumscope_core::protocol::{Timer, TimerKind};
 use quorumscope_core::replica::epoch::change;
 use quorumscope_core::replica::evidence::submission;
 use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
@@ -17,13 +17,13 @@ use crate::member::Member;
 use crate::message::Slide;
 
 /// The maximum number of log entries, and of message counters, on the screen.
-const LINES: usize = 8;
+const MAX_LINES: usize = 8;
 
 /// The maximum number of characters shown per entry.
-const LINE_CHARS: usize = 80;
+const MAX_LINE_CHARS: usize = 80;
 
 /// The timeout after which the relay or the host is reported as unreachable.
-const GONE_AFTER: TimeDelta = TimeDelta::from_secs(4);
+const UNREACHABLE_AFTER: TimeDelta = TimeDelta::from_secs(4);
 
 /// A problem shown to the user. Each message also suggests a remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
@@ -147,29 +147,29 @@ impl<P: TabProtocol> Tab<P> {
     /// Returns the tab's UI state. Call this only between turns, when the state is durable.
     #[must_use]
     pub fn screen(&self) -> Screen {
-        let slide = self.admission.bulletin.as_ref().and_then(|(_, bulletin)| bulletin.slide.as_ref());
-        let is_current = |(question, ..): &(u64, u8, bool)| slide.is_some_and(|(asked, _)| asked == question);
         let screen = Screen {
             role: "joining",
             was_rolled_back: self.admission.was_rolled_back,
             start_frame: self.journal.start().frame,
             frame: self.journal.last().frame,
             problem: self.problem().map(|problem| (problem, problem.to_string())),
-            slide: slide.map(|(_, slide)| slide.clone()),
-            prediction: self.admission.prediction.filter(is_current).map(|(_, choice, counted)| (choice, counted)),
+            slide: self.admission.slide().map(|(_, slide)| slide.clone()),
+            prediction: self.current_prediction(),
             ..Screen::default()
         };
-        let (Some(running), Some(admission)) = (&self.running, &self.member.admission) else { return screen };
-        let (node, rights) = (&running.node, admission.grant.rights);
-        let status = node.status_summary();
-        let log = node.log();
-        let timer = status.timer.filter(|timer| matches!(timer.kind, TimerKind::Election | TimerKind::Request));
-        let millis = |span: TimeDelta| self.clock.pace.to_real(span).0 / 1_000;
-        let newest = (0..=log.last_index().0).rev().map_while(|index| log.get(LogIndex(index)));
+        let Some(running) = &self.running else { return screen };
+        let Some(admission) = &self.member.admission else { return screen };
+
         // Every honest replica submits its own evidence, which would push the disputed write off the screen.
-        let mut lines: Vec<Line> =
-            newest.filter(|it| !submission::is_marked(it.payload)).take(LINES).map(line).collect();
+        let log = running.node.log();
+        let newest_first = (0..=log.last_index().0).rev().map_while(|index| log.get(LogIndex(index)));
+        let without_evidence = newest_first.filter(|entry| !submission::is_marked(entry.payload));
+        let mut lines: Vec<Line> = without_evidence.take(MAX_LINES).map(line).collect();
         lines.reverse();
+
+        let rights = admission.grant.rights;
+        let status = running.node.status_summary();
+        let timer = status.timer.filter(|timer| matches!(timer.kind, TimerKind::Election | TimerKind::Request));
         let notice = self.member.notice.as_ref();
         let mut screen = Screen {
             node: Some(rights.node),
@@ -177,14 +177,13 @@ impl<P: TabProtocol> Tab<P> {
             voted_for: status.voted_for,
             leader: status.leader,
             commit: status.commit.0,
-            timer: timer
-                .map(|it| (millis(it.deadline - it.armed), millis(it.deadline - self.clock.paced.max(it.armed)))),
+            timer: timer.map(|timer| self.timer_millis(timer)),
             log: lines,
             messages: self.traffic.iter().cloned().collect(),
             names: notice.map(|notice| notice.names.clone()).unwrap_or_default(),
-            first_tab: admission.terms.first_tab,
+            first_tab: admission.params.first_tab,
             may_write: rights.may_write,
-            is_class: admission.terms.is_class,
+            is_class: admission.params.is_class,
             ..screen
         };
         P::describe(running, &mut screen);
@@ -193,18 +192,35 @@ impl<P: TabProtocol> Tab<P> {
         screen
     }
 
+    /// The user's choice on the current slide, and whether the host has counted it.
+    fn current_prediction(&self) -> Option<(u8, bool)> {
+        let (question, _) = self.admission.slide()?;
+        let prediction = self.admission.prediction?;
+        if prediction.question == *question { Some((prediction.choice, prediction.is_counted)) } else { None }
+    }
+
+    /// The total and the remaining duration of `timer`, in milliseconds of real time.
+    fn timer_millis(&self, timer: Timer) -> (u64, u64) {
+        let to_millis = |span: TimeDelta| self.clock.pace.to_real(span).0 / 1_000;
+        let total = timer.deadline - timer.armed;
+        let remaining = timer.deadline - self.clock.paced.max(timer.armed);
+        (to_millis(total), to_millis(remaining))
+    }
+
     pub(super) fn name_of(&self, node: NodeId) -> Option<String> {
         let names = &self.member.notice.as_ref()?.names;
         names.iter().find(|(named, _)| *named == node).map(|(_, name)| name.clone())
     }
 
+    /// The most important current problem. A lost connection hides the rejections that are only temporary.
     fn problem(&self) -> Option<Problem> {
-        let is_silent = self.clock.mono - self.admission.last_contact >= GONE_AFTER;
+        if self.running.as_ref().is_some_and(|running| running.node.stop_reason().is_some()) {
+            return Some(Problem::Halted);
+        }
+        let is_silent = self.clock.mono - self.admission.last_contact >= UNREACHABLE_AFTER;
+        let has_lost_relay = is_silent && !self.member.endpoint.is_registered();
         match self.admission.rejection {
-            _ if self.running.as_ref().is_some_and(|it| it.node.stop_reason().is_some()) => Some(Problem::Halted),
-            Some(Problem::Full | Problem::ClassFull | Problem::NoLeader) | None
-                if is_silent && !self.member.endpoint.is_registered() =>
-            {
+            Some(Problem::Full | Problem::ClassFull | Problem::NoLeader) | None if has_lost_relay => {
                 Some(Problem::NoRelay)
             }
             Some(Problem::NoLeader) | None if is_silent => Some(Problem::NoHost),
@@ -214,29 +230,34 @@ impl<P: TabProtocol> Tab<P> {
 }
 
 fn line(entry: EntryRef<'_>) -> Line {
-    let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
     let text = match entry.kind {
-        EntryKind::Configuration => match Membership::decode(entry.payload).unwrap_or_default() {
-            members if members.is_joint() => format!("voters {} → {}", list(&members.outgoing), list(&members.voters)),
-            members => match members.learners.len() {
-                0 => format!("voters {}", list(&members.voters)),
-                1 => format!("voters {}, 1 learner", list(&members.voters)),
-                learners => format!("voters {}, {learners} learners", list(&members.voters)),
-            },
-        },
+        EntryKind::Configuration => describe_members(&Membership::decode(entry.payload).unwrap_or_default()),
         EntryKind::Command => describe_command(entry.payload),
         EntryKind::NoOp => "no-op".into(),
         EntryKind::Tick => "clock tick".into(),
         EntryKind::Elided => "a command".into(),
     };
-    Line { index: entry.index.0, term: entry.term.0, text: text.chars().take(LINE_CHARS).collect() }
+    Line { index: entry.index.0, term: entry.term.0, text: text.chars().take(MAX_LINE_CHARS).collect() }
+}
+
+fn describe_members(members: &Membership) -> String {
+    let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
+    let voters = list(&members.voters);
+    if members.is_joint() {
+        return format!("voters {} → {voters}", list(&members.outgoing));
+    }
+    match members.learners.len() {
+        0 => format!("voters {voters}"),
+        1 => format!("voters {voters}, 1 learner"),
+        learners => format!("voters {voters}, {learners} learners"),
+    }
 }
 
 /// Summarizes the payload of a command.
 pub(crate) fn describe_command(payload: &[u8]) -> String {
     let text: String = match Payload::decode(payload) {
         Some(Payload::Command { command, .. }) => {
-            Operation::decode(&command).map_or("a command".into(), |it| it.to_string())
+            Operation::decode(&command).map_or("a command".into(), |operation| operation.to_string())
         }
         Some(Payload::Open | Payload::OpenFor { .. }) => "a client opens a session".into(),
         Some(Payload::Close) => "a client closes its session".into(),
@@ -245,18 +266,25 @@ pub(crate) fn describe_command(payload: &[u8]) -> String {
         None if submission::is_marked(payload) => "evidence against a replica".into(),
         None => "a command".into(),
     };
-    text.chars().take(LINE_CHARS).collect()
+    text.chars().take(MAX_LINE_CHARS).collect()
 }
 
 /// Counts a message, unless the peer is a hidden learner. Those messages would crowd out all others.
-pub(super) fn count(traffic: &mut VecDeque<Traffic>, member: &Member, sent: bool, peer: NodeId, kind: &'static str) {
-    let is_native = member.admission.as_ref().is_some_and(|admission| peer < admission.terms.first_tab);
-    if !is_native && !member.notice.as_ref().is_some_and(|notice| notice.shown.contains(&peer)) {
+pub(super) fn count_message(
+    traffic: &mut VecDeque<Traffic>,
+    member: &Member,
+    sent: bool,
+    peer: NodeId,
+    kind: &'static str,
+) {
+    let is_native = member.admission.as_ref().is_some_and(|admission| peer < admission.params.first_tab);
+    let is_shown = member.notice.as_ref().is_some_and(|notice| notice.shown.contains(&peer));
+    if !is_native && !is_shown {
         return;
     }
-    match traffic.iter_mut().find(|known| (known.sent, known.peer, known.kind) == (sent, peer, kind)) {
-        Some(known) => known.count = known.count.saturating_add(1),
+    match traffic.iter_mut().find(|counter| counter.sent == sent && counter.peer == peer && counter.kind == kind) {
+        Some(counter) => counter.count = counter.count.saturating_add(1),
         None => traffic.push_front(Traffic { sent, peer, kind, count: 1 }),
     }
-    traffic.truncate(LINES);
+    traffic.truncate(MAX_LINES);
 }

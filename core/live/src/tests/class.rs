@@ -10,9 +10,13 @@ use crate::tab::Problem;
 /// Returns a class with three voter seats and `phones` phones.
 fn class(phones: usize) -> World {
     let mut world = World::new(1, Mode::Class { seats: 3 }, 4, false);
-    (0..phones).for_each(|_| _ = world.open());
-    world.until("a phone leads", |world| world.voters().len() == 3 && world.host.overview().leader > Some(NodeId(1)));
-    world.natives[0].runs = false;
+    for _ in 0..phones {
+        world.open();
+    }
+    world.run_until("a phone leads", |world| {
+        world.voters().len() == 3 && world.host.overview().leader > Some(NodeId(1))
+    });
+    world.natives[0].is_running = false;
     world
 }
 
@@ -22,26 +26,27 @@ fn problem(world: &World, phone: usize) -> Option<Problem> {
 
 #[test]
 fn natives_keep_majority_and_returning_tab_regains_vote() {
-    let mut world = World::beside(2);
-    let (first, second) = (world.voter(), world.learner());
+    let mut world = World::with_natives(2);
+    let first = world.add_voter();
+    let second = world.add_learner();
     assert!(world.host.on_command(PresenterCommand::Seat(world.id(second))).unwrap_err().contains("majority"));
-    world.phones[first].runs = false;
-    world.pass(8);
+    world.phones[first].is_running = false;
+    world.run_secs(8);
     assert_eq!(world.voters().len(), 3);
-    world.until("the demotion", |world| world.voters().len() == 2);
+    world.run_until("the demotion", |world| world.voters().len() == 2);
     world.reload(first);
-    world.until("the promotion", |world| world.voters().len() == 3);
+    world.run_until("the promotion", |world| world.voters().len() == 3);
 }
 
 #[test]
 fn tab_keeps_vote_while_natives_lack_majority() {
-    let mut world = World::beside(2);
-    let phone = world.voter();
+    let mut world = World::with_natives(2);
+    let phone = world.add_voter();
     let leader = world.host.overview().leader.unwrap();
-    world.natives[2 - leader.0 as usize].runs = false;
-    world.pass(5);
+    world.natives[2 - leader.0 as usize].is_running = false;
+    world.run_secs(5);
     world.host.on_command(PresenterCommand::Unseat(world.id(phone))).unwrap();
-    world.pass(3);
+    world.run_secs(3);
     assert_eq!(world.set(phone, "1"), Ok(None));
 }
 
@@ -50,24 +55,24 @@ fn silent_voter_is_replaced_before_responsive_one() {
     let mut world = class(4);
     let [sleeper, awake, _, learner] = [0, 1, 2, 3].map(|phone| world.id(phone));
     assert!(world.host.shown().len() == 3 && !world.host.shown().contains(&learner));
-    world.phones[0].runs = false;
-    world.pass(10);
+    world.phones[0].is_running = false;
+    world.run_secs(10);
     assert!(
         world.host.on_command(PresenterCommand::Unseat(awake)).unwrap_err().contains(&format!("Swap {sleeper} first"))
     );
     assert!(world.voters().contains(&sleeper));
-    world.until("the swap", |world| world.voters().contains(&learner));
+    world.run_until("the swap", |world| world.voters().contains(&learner));
     assert!(!world.voters().contains(&sleeper) && world.voters().len() == 3);
 }
 
 #[test]
 fn silent_learner_is_not_promoted_and_departed_voter_counts() {
     let mut world = class(4);
-    world.phones[3].runs = false;
-    world.pass(5);
+    world.phones[3].is_running = false;
+    world.run_secs(5);
     assert!(world.host.on_command(PresenterCommand::Seat(world.id(3))).unwrap_err().contains("Wake it first"));
     world.phones[0].tab.push(Input::Leave);
-    world.pass(1);
+    world.run_secs(1);
     assert_eq!((world.host.overview().voters, world.host.overview().tabs.len()), (3, 3));
 }
 
@@ -80,8 +85,8 @@ fn new_round_resets_ids_and_log_but_keeps_names() {
     world.host.on_command(PresenterCommand::Invite).unwrap();
     world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())], None);
     world.start_native(8, NodeId(1), &[NodeId(1)]);
-    world.until("new seats", |world| world.voters().len() == 3);
-    world.until("the learner is back too", |world| world.host.overview().tabs.len() == 4);
+    world.run_until("new seats", |world| world.voters().len() == 3);
+    world.run_until("the learner is back too", |world| world.host.overview().tabs.len() == 4);
     assert!(world.voters().iter().all(|node| *node > highest));
     assert_eq!(world.get(0), None);
     assert!(world.host.overview().tabs.iter().any(|tab| tab.name == "Ada"));
@@ -91,42 +96,42 @@ fn new_round_resets_ids_and_log_but_keeps_names() {
 #[test]
 fn halted_tab_joins_the_next_round() {
     let mut world = class(3);
-    world.pass(2);
+    world.run_secs(2);
     world.phones[0].tab.halt();
-    world.pass(5);
+    world.run_secs(5);
     assert_eq!(problem(&world, 0), Some(Problem::Halted));
     world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())], None);
     world.start_native(8, NodeId(1), &[NodeId(1)]);
-    world.until("new seats", |world| world.voters().len() == 3);
+    world.run_until("new seats", |world| world.voters().len() == 3);
 }
 
 #[test]
 fn halted_tab_is_not_shown_as_crashed() {
     let mut world = class(3);
-    world.pass(3);
+    world.run_secs(3);
     world.notes.clear();
     world.phones[0].tab.halt();
-    world.pass(5);
+    world.run_secs(5);
     world.host.resync();
     world.step();
     assert!(matches!(world.notes[..], [.., (_, Body::NodeState(_)), (_, Body::Halted { .. })]));
     assert!(!world.notes.iter().any(|(_, body)| matches!(body, Body::Crashed { .. })));
 
     let reloaded = world.reload(0);
-    world.pass(5);
-    world.phones[reloaded].runs = false;
-    world.until("a crash", |world| matches!(world.notes.last(), Some((_, Body::Crashed { .. }))));
+    world.run_secs(5);
+    world.phones[reloaded].is_running = false;
+    world.run_until("a crash", |world| matches!(world.notes.last(), Some((_, Body::Crashed { .. }))));
 }
 
 #[test]
 fn request_of_locked_phone_becomes_unknown() {
     let mut world = class(3);
-    world.pass(2);
+    world.run_secs(2);
     world.set(0, "1").unwrap();
     world.phones[0].tab.push(Input::Execute(1, Operation::Set { key: "x".into(), value: "2".into() }));
     world.step();
-    world.phones[0].runs = false;
-    world.pass(5);
+    world.phones[0].is_running = false;
+    world.run_secs(5);
     let unknown =
         world.notes.iter().filter(|(_, body)| matches!(body, Body::RequestCompleted { verdict: Verdict::Unknown, .. }));
     assert_eq!(unknown.count(), 1);
@@ -135,18 +140,29 @@ fn request_of_locked_phone_becomes_unknown() {
 #[test]
 fn partition_puts_leader_in_minority() {
     let mut world = class(3);
-    let (old, [small, large]) = (world.host.overview().leader.unwrap(), world.host.sides());
-    assert_eq!(small.iter().filter(|node| world.voters().contains(node)).collect::<Vec<_>>(), [&old]);
-    let pairs = small.iter().flat_map(|a| large.iter().flat_map(move |b| [(*a, *b), (*b, *a)]));
-    world.host.set_cut(pairs.collect());
-    world.until("another leader", |world| world.host.overview().leader.is_some_and(|new| large.contains(&new)));
+    let old_leader = world.host.overview().leader.unwrap();
+    let [small, large] = world.host.sides();
+    assert_eq!(small.iter().filter(|node| world.voters().contains(node)).collect::<Vec<_>>(), [&old_leader]);
+    partition(&mut world, &small, &large);
+    world.run_until("another leader", |world| world.host.overview().leader.is_some_and(|new| large.contains(&new)));
+}
+
+/// Cuts all links between two sides, in both directions.
+fn partition(world: &mut World, first_side: &[NodeId], second_side: &[NodeId]) {
+    let mut links = std::collections::BTreeSet::new();
+    for &a in first_side {
+        for &b in second_side {
+            links.insert((a, b));
+            links.insert((b, a));
+        }
+    }
+    world.host.set_cut(links);
 }
 
 /// Cuts off the leader of a class of three, and returns its phone.
 fn cut_off_leader(world: &mut World) -> usize {
     let [small, large] = world.host.sides();
-    let pairs = small.iter().flat_map(|a| large.iter().flat_map(move |b| [(*a, *b), (*b, *a)]));
-    world.host.set_cut(pairs.collect());
+    partition(world, &small, &large);
     (0..3).find(|phone| small.contains(&world.id(*phone))).unwrap()
 }
 
@@ -157,37 +173,37 @@ fn leaders(world: &World) -> usize {
 #[test]
 fn cut_off_leader_appends_one_doomed_entry() {
     let mut world = class(3);
-    world.pass(2);
+    world.run_secs(2);
     let old = cut_off_leader(&mut world);
-    world.pass(10);
+    world.run_secs(10);
     assert_eq!(leaders(&world), 2);
     let copies = |world: &World| world.screen(old).log.iter().filter(|line| line.text.contains("doomed")).count();
     assert_eq!(world.set(old, "doomed"), Err(Failure::Unknown));
     assert_eq!(copies(&world), 1);
     world.host.set_cut(Default::default());
-    world.until("the entry is replaced", |world| copies(world) == 0 && leaders(world) == 1);
+    world.run_until("the entry is replaced", |world| copies(world) == 0 && leaders(world) == 1);
     assert_eq!(world.get(old), None);
 }
 
 #[test]
 fn pace_slows_messages_and_timers_together() {
     let slow = PresenterCommand::Pace(Pace::Tenth);
-    assert!(World::beside(1).host.on_command(slow.clone()).is_err(), "native nodes keep real time");
+    assert!(World::with_natives(1).host.on_command(slow.clone()).is_err(), "native nodes keep real time");
     let mut world = class(3);
-    world.pass(2);
+    world.run_secs(2);
     let term = world.screen(0).term;
     for command in [slow.clone(), PresenterCommand::Pace(Pace::Full), slow] {
         world.host.on_command(command).unwrap();
-        world.pass(25);
+        world.run_secs(25);
     }
     let sent = world.now;
     world.set(0, "1").unwrap();
     assert!(world.now - sent >= TimeDelta::from_secs(2), "a commit takes a round trip");
     assert_eq!(world.screen(0).term, term, "a change of pace causes no election");
     cut_off_leader(&mut world);
-    world.pass(6);
+    world.run_secs(6);
     assert!((0..3).all(|phone| world.screen(phone).term == term));
-    world.until("a second leader", |world| leaders(world) == 2);
+    world.run_until("a second leader", |world| leaders(world) == 2);
 }
 
 #[test]
@@ -197,26 +213,26 @@ fn unadmitted_phone_follows_and_predictions_count_once() {
     let slide =
         Slide { link: "#learn=votes".into(), choices: vec!["yes".into(), "no".into()], asks: true, ..Slide::default() };
     world.host.on_command(PresenterCommand::Show(Some(slide.clone()))).unwrap();
-    world.pass(2);
+    world.run_secs(2);
     assert_eq!(
         (problem(&world, follower), world.screen(follower).slide),
         (Some(Problem::ClassFull), Some(slide.clone()))
     );
     for (phone, choice) in [(0, 0), (follower, 0), (follower, 1), (1, 2)] {
         world.phones[phone].tab.push(Input::Predict(choice));
-        world.pass(1);
+        world.run_secs(1);
     }
     assert_eq!((world.host.overview().tally, world.screen(follower).prediction), (vec![1, 1], Some((1, true))));
 
     let follower = world.reload(follower);
-    world.pass(2);
+    world.run_secs(2);
     world.phones[follower].tab.push(Input::Predict(1));
-    world.pass(1);
+    world.run_secs(1);
     assert_eq!((world.host.overview().tally, world.screen(follower).prediction), (vec![1, 1], Some((1, true))));
 
     world.host.on_command(PresenterCommand::Show(Some(Slide { asks: false, ..slide.clone() }))).unwrap();
     world.phones[2].tab.push(Input::Predict(0));
-    world.pass(1);
+    world.run_secs(1);
     assert_eq!(world.host.overview().tally, [1, 1], "a prediction after the run has begun does not count");
     world.host.on_command(PresenterCommand::Show(Some(slide))).unwrap();
     assert_eq!(world.host.overview().tally, [0, 0]);
@@ -224,45 +240,46 @@ fn unadmitted_phone_follows_and_predictions_count_once() {
 
 #[test]
 fn expired_invitation_rejects_new_tabs_only() {
-    let mut world = World::beside(1);
-    let (member, old) = (world.learner(), world.host.invitation());
+    let mut world = World::with_natives(1);
+    let member = world.add_learner();
+    let old = world.host.invitation();
     world.host.on_command(PresenterCommand::Invite).unwrap();
     world.disks.push(Disk::new());
     let replaced = world.open_on(1, old);
-    world.pass(1);
+    world.run_secs(1);
     assert_eq!(problem(&world, replaced), Some(Problem::Expired));
 
     world.now = world.now + TimeDelta::from_secs(590);
     for _ in 0..6 {
-        world.pass(2);
+        world.run_secs(2);
         world.now = world.now + TimeDelta::from_secs(590);
     }
     let late = world.open();
-    world.pass(2);
+    world.run_secs(2);
     assert_eq!((problem(&world, late), problem(&world, member)), (Some(Problem::Expired), None));
 }
 
 #[test]
 fn removed_silent_learner_rejoins_with_new_id() {
-    let mut world = World::beside(1);
-    let phone = world.learner();
+    let mut world = World::with_natives(1);
+    let phone = world.add_learner();
     let id = world.id(phone);
-    world.phones[phone].runs = false;
-    world.pass(1);
+    world.phones[phone].is_running = false;
+    world.run_secs(1);
     world.now = world.now + crate::policy::REMOVE_AFTER;
-    world.until("the removal", |world| !world.host.members().unwrap().contains(id));
+    world.run_until("the removal", |world| !world.host.members().unwrap().contains(id));
     let phone = world.reload(phone);
-    world.until("a new id", |world| world.screen(phone).node.is_some_and(|new| new > id));
+    world.run_until("a new id", |world| world.screen(phone).node.is_some_and(|new| new > id));
 }
 
 #[test]
 fn tab_reports_lost_host_and_relay() {
-    let mut world = World::beside(1);
-    let phone = world.learner();
-    world.carry = Box::new(|_, _, _| Vec::new());
-    world.pass(5);
+    let mut world = World::with_natives(1);
+    let phone = world.add_learner();
+    world.relay = Box::new(|_, _, _| Vec::new());
+    world.run_secs(5);
     assert_eq!(problem(&world, phone), Some(Problem::NoHost));
     world.phones[phone].tab.push(Input::Closed);
-    world.pass(5);
+    world.run_secs(5);
     assert_eq!(problem(&world, phone), Some(Problem::NoRelay));
 }

@@ -39,7 +39,7 @@ const WALL: u64 = 1_800_000_000_000_000;
 type Disk = BTreeMap<u64, Vec<u8>>;
 
 /// The relay's forwarding function: maps a sent packet to the packets that are delivered.
-type Carry = Box<dyn FnMut(Address, Address, Bytes) -> Vec<(Address, Address, Bytes)>>;
+type Forwarding = Box<dyn FnMut(Address, Address, Bytes) -> Vec<(Address, Address, Bytes)>>;
 
 #[derive(Clone, Copy, Debug)]
 struct Clock(MonoTime);
@@ -63,14 +63,14 @@ enum Party {
 
 /// How a native node of a protocol starts and connects to the room.
 trait TestProtocol: TabProtocol {
-    fn native_config(terms: &ClusterParams, id: NodeId) -> (Self::Config, Option<Arc<dyn Verifier>>);
+    fn native_config(params: &ClusterParams, id: NodeId) -> (Self::Config, Option<Arc<dyn Verifier>>);
     fn on_native_frame(native: &mut Native<Self>, now: MonoTime, frame: &[u8]);
     fn flush_native(native: &mut Native<Self>, now: MonoTime) -> Vec<Bytes>;
 }
 
 impl TestProtocol for Raft {
-    fn native_config(terms: &ClusterParams, _: NodeId) -> (Config, Option<Arc<dyn Verifier>>) {
-        (Config::wan(terms.first_voters.clone(), AllOn), None)
+    fn native_config(params: &ClusterParams, _: NodeId) -> (Config, Option<Arc<dyn Verifier>>) {
+        (Config::wan(params.first_voters.clone(), AllOn), None)
     }
 
     fn on_native_frame(native: &mut Native, now: MonoTime, frame: &[u8]) {
@@ -87,13 +87,13 @@ struct Native<P: TestProtocol = Raft> {
     node: RecordingExecutor<P, Clock>,
     link: ReplicaLink,
     member: Member,
-    runs: bool,
+    is_running: bool,
 }
 
 struct Phone<P: TestProtocol> {
     tab: Tab<P>,
     disk: usize,
-    runs: bool,
+    is_running: bool,
     /// Whether a write has failed because its key already existed.
     is_fenced: bool,
     sent: usize,
@@ -109,9 +109,9 @@ struct World<P: TestProtocol = Raft> {
     disks: Vec<Disk>,
     addresses: BTreeMap<Address, Party>,
     frames: VecDeque<(Party, Bytes)>,
-    carry: Carry,
+    relay: Forwarding,
     /// The number of responses that the host has accepted for its client.
-    answers: usize,
+    responses: usize,
     /// The tabs' records, as the host has published them.
     records: Vec<Record>,
     /// The records that the host has created on behalf of tabs.
@@ -119,20 +119,21 @@ struct World<P: TestProtocol = Raft> {
 }
 
 impl World {
-    fn beside(natives: u32) -> Self {
+    fn with_natives(natives: u32) -> Self {
         Self::new(natives, Mode::Natives, 3, false)
     }
 
-    fn new(natives: u32, mode: Mode, places: usize, has_daemons: bool) -> Self {
-        Self::start(natives, mode, places, has_daemons)
+    fn new(natives: u32, mode: Mode, max_tabs: usize, has_daemons: bool) -> Self {
+        Self::start(natives, mode, max_tabs, has_daemons)
     }
 }
 
 impl<P: TestProtocol> World<P> {
-    fn start(natives: u32, mode: Mode, places: usize, has_daemons: bool) -> Self {
-        let (mut entropy, voters) = (Entropy::new([1; 32]), (1..=natives).map(NodeId).collect::<Vec<_>>());
+    fn start(natives: u32, mode: Mode, max_tabs: usize, has_daemons: bool) -> Self {
+        let mut entropy = Entropy::new([1; 32]);
+        let voters: Vec<NodeId> = (1..=natives).map(NodeId).collect();
         let Config { election_timeout, heartbeat, .. } = Config::wan(voters.clone(), AllOn);
-        let terms = ClusterParams {
+        let params = ClusterParams {
             protocol: P::KIND,
             cluster: CLUSTER,
             first_voters: voters.clone(),
@@ -142,15 +143,20 @@ impl<P: TestProtocol> World<P> {
             is_class: mode != Mode::Natives,
         };
         let natives = voters.iter().map(|node| (*node, key_of(CLUSTER, *node).public())).collect();
+        let client_keys = match P::KIND {
+            RoomProtocol::Raft => None,
+            RoomProtocol::Pbft => {
+                Some(ClientKeys { operator: Key::new([3; 32]), client: (ClientId(1), Key::new([4; 32]).public()) })
+            }
+        };
         let settings = Settings {
-            terms,
+            terms: params,
             mode,
             natives,
-            max_tabs: places,
+            max_tabs,
             invitation_ttl: TimeDelta::from_secs(3_600),
             has_daemons,
-            client_keys: (P::KIND == RoomProtocol::Pbft)
-                .then(|| ClientKeys { operator: Key::new([3; 32]), client: (ClientId(1), Key::new([4; 32]).public()) }),
+            client_keys,
         };
         let now = executor::Clock::now(&Clock(MonoTime(0)));
         let host = Host::new(settings, &HostState::new(entropy.bytes()), TOKEN, Entropy::new(entropy.bytes()), now);
@@ -163,13 +169,15 @@ impl<P: TestProtocol> World<P> {
             disks: Vec::new(),
             addresses: BTreeMap::new(),
             frames: VecDeque::from([(Party::Host, frame::encode(&DownFrame::Challenge(CHALLENGE)))]),
-            answers: 0,
+            responses: 0,
             records: Vec::new(),
             notes: Vec::new(),
-            carry: Box::new(|from, to, packet| vec![(from, to, packet)]),
+            relay: Box::new(|from, to, packet| vec![(from, to, packet)]),
         };
-        voters.iter().for_each(|node| world.start_native(CLUSTER, *node, &voters));
-        world.until("a leader", |world| world.host.members().is_some());
+        for node in &voters {
+            world.start_native(CLUSTER, *node, &voters);
+        }
+        world.run_until("a leader", |world| world.host.members().is_some());
         world
     }
 
@@ -186,8 +194,8 @@ impl<P: TestProtocol> World<P> {
             false,
         );
         let member = Member::native(self.host.room(), key_of(cluster, id), 1, Entropy::new(self.entropy.bytes()));
-        self.down(Party::Native(self.natives.len()), &DownFrame::Challenge(CHALLENGE));
-        self.natives.push(Native { id, node, link: ReplicaLink::default(), member, runs: true });
+        self.send_from_relay(Party::Native(self.natives.len()), &DownFrame::Challenge(CHALLENGE));
+        self.natives.push(Native { id, node, link: ReplicaLink::default(), member, is_running: true });
     }
 
     /// Opens the invitation in a new browser.
@@ -199,33 +207,36 @@ impl<P: TestProtocol> World<P> {
     fn open_on(&mut self, disk: usize, invitation: Invitation) -> usize {
         let (tab, start) = Tab::start(invitation, self.disks[disk].clone(), self.entropy.bytes(), self.now);
         assert!(store(&mut self.disks[disk], &start));
-        self.phones.push(Phone { tab, disk, runs: true, is_fenced: false, sent: 0, outcomes: BTreeMap::new() });
-        self.down(Party::Tab(self.phones.len() - 1), &DownFrame::Challenge(CHALLENGE));
+        self.phones.push(Phone { tab, disk, is_running: true, is_fenced: false, sent: 0, outcomes: BTreeMap::new() });
+        self.send_from_relay(Party::Tab(self.phones.len() - 1), &DownFrame::Challenge(CHALLENGE));
         self.phones.len() - 1
     }
 
     /// Stops a tab and starts a new one on the same disk.
     fn reload(&mut self, phone: usize) -> usize {
-        self.phones[phone].runs = false;
+        self.phones[phone].is_running = false;
         self.open_on(self.phones[phone].disk, self.host.invitation())
     }
 
-    fn learner(&mut self) -> usize {
+    fn add_learner(&mut self) -> usize {
         let phone = self.open();
-        self.until("a learner", |world| world.screen(phone).role == "learner");
+        self.run_until("a learner", |world| world.screen(phone).role == "learner");
         phone
     }
 
-    fn voter(&mut self) -> usize {
-        let phone = self.learner();
+    fn add_voter(&mut self) -> usize {
+        let phone = self.add_learner();
         self.host.on_command(PresenterCommand::Seat(self.id(phone))).unwrap();
-        self.until("a voter", |world| world.voters().contains(&world.id(phone)));
+        self.run_until("a voter", |world| world.voters().contains(&world.id(phone)));
         phone
     }
 
     /// Returns the voters, or an empty list during a joint configuration.
     fn voters(&self) -> Vec<NodeId> {
-        self.host.members().filter(|members| !members.is_joint()).map(|it| it.voters.clone()).unwrap_or_default()
+        match self.host.members() {
+            Some(members) if !members.is_joint() => members.voters.clone(),
+            Some(_) | None => Vec::new(),
+        }
     }
 
     fn screen(&self, phone: usize) -> Screen {
@@ -239,7 +250,7 @@ impl<P: TestProtocol> World<P> {
     fn execute(&mut self, phone: usize, operation: Operation) -> Result<Option<String>, Failure> {
         let number = self.entropy.number();
         self.phones[phone].tab.push(Input::Execute(number, operation));
-        self.until("an outcome", |world| world.phones[phone].outcomes.contains_key(&number));
+        self.run_until("an outcome", |world| world.phones[phone].outcomes.contains_key(&number));
         self.phones[phone].outcomes[&number].clone()
     }
 
@@ -252,89 +263,108 @@ impl<P: TestProtocol> World<P> {
     }
 
     #[track_caller]
-    fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) {
-        let end = self.now + TimeDelta::from_secs(90);
-        while !holds(self) {
-            assert!(self.now < end, "timed out waiting for {what}: {:?}", self.host.overview());
+    fn run_until(&mut self, description: &str, condition: impl Fn(&Self) -> bool) {
+        let deadline = self.now + TimeDelta::from_secs(90);
+        while !condition(self) {
+            assert!(self.now < deadline, "timed out waiting for {description}: {:?}", self.host.overview());
             self.step();
         }
     }
 
-    fn pass(&mut self, seconds: u64) {
+    fn run_secs(&mut self, seconds: u64) {
         let end = self.now + TimeDelta::from_secs(seconds);
-        self.until("the time", |world| world.now >= end);
+        self.run_until("the time", |world| world.now >= end);
     }
 
     fn step(&mut self) {
         self.now = self.now + STEP;
-        let (now, clock) = (self.now, Clock(self.now));
+        let now = self.now;
+        let clock = Clock(self.now);
         self.host.set_time(executor::Clock::now(&clock), Time(now.0));
-        self.natives.iter_mut().for_each(|native| native.node.set_clock(clock));
+        for native in &mut self.natives {
+            native.node.set_clock(clock);
+        }
+
         for (party, bytes) in core::mem::take(&mut self.frames) {
             match party {
                 Party::Host => self.host.on_frame(Some(&bytes)),
-                Party::Native(at) if self.natives[at].runs => {
-                    P::on_native_frame(&mut self.natives[at], now, &bytes);
+                Party::Native(index) if self.natives[index].is_running => {
+                    P::on_native_frame(&mut self.natives[index], now, &bytes);
                 }
                 Party::Native(_) => {}
-                Party::Tab(at) => self.phones[at].tab.push(Input::Frame(bytes.to_vec())),
+                Party::Tab(index) => self.phones[index].tab.push(Input::Frame(bytes.to_vec())),
             }
         }
+
         let output = self.host.flush();
-        self.answers += output.responses.len();
+        self.responses += output.responses.len();
         self.records.extend(output.records);
         self.notes.extend(output.notes);
-        output.frames.iter().for_each(|bytes| self.up(Party::Host, bytes));
-        (0..self.natives.len()).for_each(|at| self.step_native(at));
-        (0..self.phones.len()).for_each(|at| self.step_phone(at));
+        for bytes in &output.frames {
+            self.send_to_relay(Party::Host, bytes);
+        }
+
+        for index in 0..self.natives.len() {
+            self.step_native(index);
+        }
+        for index in 0..self.phones.len() {
+            self.step_phone(index);
+        }
     }
 
     /// Native nodes have direct links and an instant disk.
-    fn step_native(&mut self, at: usize) {
-        let Native { node, runs: true, .. } = &mut self.natives[at] else { return };
+    fn step_native(&mut self, index: usize) {
+        let Native { node, is_running: true, .. } = &mut self.natives[index] else { return };
         node.on_wake();
         while let Some(write) = core::mem::take(&mut node.outbox().writes).pop() {
             node.on_written(write.write_id);
         }
-        let frames = P::flush_native(&mut self.natives[at], self.now);
-        let from = self.natives[at].id;
-        for outgoing in core::mem::take(&mut self.natives[at].node.outbox().messages) {
-            if let Some(peer) = self.natives.iter_mut().find(|it| it.runs && it.id == outgoing.to) {
+        let frames = P::flush_native(&mut self.natives[index], self.now);
+        let from = self.natives[index].id;
+        for outgoing in core::mem::take(&mut self.natives[index].node.outbox().messages) {
+            if let Some(peer) = self.natives.iter_mut().find(|native| native.is_running && native.id == outgoing.to) {
                 peer.node.on_message(from, outgoing.id, outgoing.message);
             }
         }
-        frames.iter().for_each(|bytes| self.up(Party::Native(at), bytes));
+        for bytes in &frames {
+            self.send_to_relay(Party::Native(index), bytes);
+        }
     }
 
-    fn step_phone(&mut self, at: usize) {
-        let phone = &mut self.phones[at];
-        if !phone.runs || phone.tab.next_turn() > self.now {
+    fn step_phone(&mut self, index: usize) {
+        let phone = &mut self.phones[index];
+        if !phone.is_running || phone.tab.next_turn() > self.now {
             return;
         }
-        if phone.tab.begin_turn(self.now).is_some_and(|frame| !store(&mut self.disks[phone.disk], &frame)) {
-            (phone.runs, phone.is_fenced) = (false, true);
+        if let Some(frame) = phone.tab.begin_turn(self.now)
+            && !store(&mut self.disks[phone.disk], &frame)
+        {
+            phone.is_running = false;
+            phone.is_fenced = true;
             return;
         }
         let output = phone.tab.end_turn();
         phone.outcomes.extend(output.outcomes);
         phone.sent += output.frames.len();
-        output.frames.iter().for_each(|bytes| self.up(Party::Tab(at), bytes));
+        for bytes in &output.frames {
+            self.send_to_relay(Party::Tab(index), bytes);
+        }
     }
 
-    fn up(&mut self, party: Party, bytes: &[u8]) {
+    fn send_to_relay(&mut self, party: Party, bytes: &[u8]) {
         assert!(bytes.len() <= frame::MAX_FRAME_BYTES);
-        let own = self.addresses.iter().find(|(_, holder)| **holder == party).map(|(address, _)| *address);
-        match (frame::decode(bytes).unwrap(), own) {
-            (UpFrame::Enter(entrance), _) => {
-                assert!(entrance.is_valid(&CHALLENGE, TOKEN));
+        let sender = self.addresses.iter().find(|(_, holder)| **holder == party).map(|(address, _)| *address);
+        match (frame::decode(bytes).unwrap(), sender) {
+            (UpFrame::Enter(registration), _) => {
+                assert!(registration.is_valid(&CHALLENGE, TOKEN));
                 self.addresses.retain(|_, holder| *holder != party);
-                self.addresses.insert(entrance.credential.address(), party);
-                self.down(party, &DownFrame::Entered(entrance.credential.address()));
+                self.addresses.insert(registration.credential.address(), party);
+                self.send_from_relay(party, &DownFrame::Entered(registration.credential.address()));
             }
             (UpFrame::Send { to, packet, .. }, Some(from)) => {
-                for (from, to, packet) in (self.carry)(from, to, packet) {
+                for (from, to, packet) in (self.relay)(from, to, packet) {
                     if let Some(receiver) = self.addresses.get(&to) {
-                        self.down(*receiver, &DownFrame::Deliver { from, packet });
+                        self.send_from_relay(*receiver, &DownFrame::Deliver { from, packet });
                     }
                 }
             }
@@ -346,7 +376,7 @@ impl<P: TestProtocol> World<P> {
         }
     }
 
-    fn down(&mut self, party: Party, frame: &DownFrame) {
+    fn send_from_relay(&mut self, party: Party, frame: &DownFrame) {
         self.frames.push_back((party, frame::encode(frame)));
     }
 }

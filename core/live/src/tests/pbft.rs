@@ -21,9 +21,9 @@ type Room = World<Replica>;
 const CLIENT: usize = 7;
 
 impl TestProtocol for Replica {
-    fn native_config(terms: &ClusterParams, id: NodeId) -> (pbft::Config, Option<Arc<dyn Verifier>>) {
-        let signer = Arc::new(Ed25519Signer::new(Identity::Node(id), key_of(terms.cluster, id).secret()));
-        let config = pbft::Config::new(terms.pbft_settings(), AllOn, Arc::new(OwnSigner(signer))).unwrap();
+    fn native_config(params: &ClusterParams, id: NodeId) -> (pbft::Config, Option<Arc<dyn Verifier>>) {
+        let signer = Arc::new(Ed25519Signer::new(Identity::Node(id), key_of(params.cluster, id).secret()));
+        let config = pbft::Config::new(params.pbft_settings(), AllOn, Arc::new(OwnSigner(signer))).unwrap();
         (config, Some(KeyList::default().verifier()))
     }
 
@@ -45,7 +45,7 @@ impl Room {
         room.join();
         room.set(1, "free").unwrap();
         room.host.on_command(PresenterCommand::Seat(NodeId(4))).unwrap();
-        room.until_seated(0);
+        room.run_until_seated(0);
         room
     }
 
@@ -55,28 +55,28 @@ impl Room {
         for _ in 0..=CLIENT {
             room.join();
         }
-        room.until("a quorum with the state", |room| room.voters().len() == 7 && room.host.is_settled());
-        room.natives[0].runs = false;
+        room.run_until("a quorum with the state", |room| room.voters().len() == 7 && room.host.is_settled());
+        room.natives[0].is_running = false;
         room.set(CLIENT, "free").unwrap();
         room
     }
 
     fn join(&mut self) {
         let phone = self.open();
-        self.until("a client", |room| room.screen(phone).role != "joining");
+        self.run_until("a client", |room| room.screen(phone).role != "joining");
     }
 
-    fn until_seated(&mut self, phone: usize) {
-        self.until("a seat", |room| ["backup", "primary"].contains(&room.screen(phone).role));
-        self.until("the state", |room| room.screen(phone).commit > 0);
-        self.pass(1);
+    fn run_until_seated(&mut self, phone: usize) {
+        self.run_until("a seat", |room| ["backup", "primary"].contains(&room.screen(phone).role));
+        self.run_until("the state", |room| room.screen(phone).commit > 0);
+        self.run_secs(1);
     }
 
-    fn behave(&mut self, phones: &[usize], attack: Option<Attack>) {
+    fn set_attack(&mut self, phones: &[usize], attack: Option<Attack>) {
         for phone in phones {
             self.phones[*phone].tab.push(Input::Attack(0, attack, "Mallory".into()));
         }
-        self.pass(2);
+        self.run_secs(2);
     }
 
     fn begin_write(&mut self, phone: usize, value: &str) {
@@ -95,30 +95,32 @@ impl Room {
     fn logs_agree(&self, phones: &[usize]) -> bool {
         let nodes: Vec<NodeId> = phones.iter().map(|phone| self.id(*phone)).collect();
         let mut log = BTreeMap::new();
-        let mut agree = true;
         for record in self.records.iter().filter(|record| nodes.contains(&record.id.origin)) {
             let Body::WriteBegan(write) = &record.body else { continue };
             for entry in write.append.iter() {
                 let request = (entry.client, entry.number);
-                agree &= *log.entry(entry.index).or_insert(request) == request;
+                let first_request = *log.entry(entry.index).or_insert(request);
+                if first_request != request {
+                    return false;
+                }
             }
         }
         assert!(!log.is_empty());
-        agree
+        true
     }
 }
 
 #[test]
 fn view_change_and_write_need_the_tab() {
     let mut room = Room::of_four();
-    room.natives[0].runs = false;
-    room.behave(&[0], Some(Attack::Silent));
+    room.natives[0].is_running = false;
+    room.set_attack(&[0], Some(Attack::Silent));
     room.begin_write(1, "Delft");
-    room.pass(8);
+    room.run_secs(8);
     assert!(!room.phones[1].outcomes.contains_key(&1));
     assert_eq!(room.natives[1].node.status().leader, None, "two view-change messages are not a quorum");
-    room.behave(&[0], None);
-    room.until("the write", |room| room.phones[1].outcomes.contains_key(&1));
+    room.set_attack(&[0], None);
+    room.run_until("the write", |room| room.phones[1].outcomes.contains_key(&1));
     assert_eq!(room.get(0).as_deref(), Some("Delft"));
     assert!(room.screen(0).term > 0);
 }
@@ -133,21 +135,19 @@ fn reloaded_tab_never_equivocates() {
         room.get(primary);
         let is_muted = steps % 2 == 1;
         if is_muted {
-            let own = Address::Node(room.id(primary));
-            room.carry =
-                Box::new(
-                    move |from, to, packet| {
-                        if from == own && to != Address::Host { Vec::new() } else { vec![(from, to, packet)] }
-                    },
-                );
+            let muted = Address::Node(room.id(primary));
+            room.relay = Box::new(move |from, to, packet| {
+                let is_lost = from == muted && to != Address::Host;
+                if is_lost { Vec::new() } else { vec![(from, to, packet)] }
+            });
         }
         room.begin_write(primary, &steps.to_string());
         for _ in 0..steps {
             room.step();
         }
         primary = room.reload(primary);
-        room.carry = Box::new(|from, to, packet| vec![(from, to, packet)]);
-        room.until("the restart", |room| room.screen(primary).role != "joining");
+        room.relay = Box::new(|from, to, packet| vec![(from, to, packet)]);
+        room.run_until("the restart", |room| room.screen(primary).role != "joining");
     }
     room.get(primary);
     let mut signed = BTreeMap::new();
@@ -158,7 +158,8 @@ fn reloaded_tab_never_equivocates() {
             Message::Prepare(vote) | Message::Commit(vote) => vote.subject,
             _ => continue,
         };
-        assert_eq!(*signed.entry((subject.view, subject.sequence)).or_insert(subject.hash), subject.hash);
+        let first_hash = *signed.entry((subject.view, subject.sequence)).or_insert(subject.hash);
+        assert_eq!(first_hash, subject.hash);
     }
     assert_eq!(room.screen(primary).role, "primary");
     assert!(signed.len() > 16, "the run includes a checkpoint");
@@ -169,20 +170,20 @@ fn reloaded_tab_never_equivocates() {
 fn natives_and_client_reject_each_lie() {
     let mut room = Room::of_four();
     assert!(room.natives.iter().all(|native| native.node.forged() == 0));
-    room.behave(&[0], Some(Attack::Forge));
+    room.set_attack(&[0], Some(Attack::Forge));
     assert!(room.natives.iter().all(|native| native.node.forged() == 1));
     assert_eq!(room.pbft().convicted, [], "a forgery proves nothing about its sender");
 
-    room.behave(&[0], Some(Attack::FalseReply));
+    room.set_attack(&[0], Some(Attack::FalseReply));
     assert_eq!(room.get(1).as_deref(), Some("free"));
-    room.until("the lie", |room| room.pbft_screen(1).replies.contains(&(NodeId(4), "Mallory".into())));
+    room.run_until("the lie", |room| room.pbft_screen(1).replies.contains(&(NodeId(4), "Mallory".into())));
 
-    room.behave(&[0], Some(Attack::Equivocate));
-    room.until("a conviction", |room| room.pbft().convicted == [NodeId(4)]);
+    room.set_attack(&[0], Some(Attack::Equivocate));
+    room.run_until("a conviction", |room| room.pbft().convicted == [NodeId(4)]);
     room.set(1, "Ann").unwrap();
 
     let reloaded = room.reload(0);
-    room.until_seated(reloaded);
+    room.run_until_seated(reloaded);
     assert_eq!(room.pbft().attacks, []);
 }
 
@@ -190,15 +191,15 @@ fn natives_and_client_reject_each_lie() {
 fn tabs_beside_natives_are_at_most_f() {
     let mut room = Room::of_four();
     assert!(room.host.on_command(PresenterCommand::Seat(room.id(1))).unwrap_err().contains("two thirds"));
-    room.behave(&[1], Some(Attack::Silent));
+    room.set_attack(&[1], Some(Attack::Silent));
     assert_eq!(room.phones[1].outcomes[&0], Err(Failure::NoSeat));
 
-    room.phones[0].runs = false;
-    room.until("the demotion", |room| room.voters().len() == 3);
+    room.phones[0].is_running = false;
+    room.run_until("the demotion", |room| room.voters().len() == 3);
     room.set(1, "Ann").unwrap();
     let returned = room.reload(0);
-    room.until_seated(returned);
-    room.natives[2].runs = false;
+    room.run_until_seated(returned);
+    room.natives[2].is_running = false;
     assert_eq!(room.get(returned).as_deref(), Some("Ann"));
 }
 
@@ -216,18 +217,18 @@ fn voting_tab_cannot_claim_a_rollback() {
 #[test]
 fn tab_reports_link_for_another_protocol() {
     let mut room = Room::start(1, Mode::Natives, 3, false);
-    let mut raft = World::beside(1);
+    let mut raft = World::with_natives(1);
     core::mem::swap(&mut raft.host, &mut room.host);
     let phone = raft.open();
-    raft.until("the problem", |world| matches!(world.screen(phone).problem, Some((Problem::OtherProtocol, _))));
+    raft.run_until("the problem", |world| matches!(world.screen(phone).problem, Some((Problem::OtherProtocol, _))));
 }
 
 #[test]
 fn seat_passes_to_a_client_with_the_state() {
     let mut room = Room::of_seven();
     room.phones[0].tab.push(Input::Leave);
-    room.until_seated(CLIENT);
-    room.behave(&[1, 2], Some(Attack::Silent));
+    room.run_until_seated(CLIENT);
+    room.set_attack(&[1, 2], Some(Attack::Silent));
     room.join();
     assert_eq!(room.get(8).as_deref(), Some("free"), "the quorum needs the new voter");
     let is_forgery = |record: &Record| matches!(record.body, Body::Event(Event::Pbft(pbft::Event::Forged { .. })));
@@ -237,12 +238,12 @@ fn seat_passes_to_a_client_with_the_state() {
 #[test]
 fn two_colluders_do_not_break_agreement() {
     let mut room = Room::of_seven();
-    room.behave(&[5, 6], Some(Attack::Collude));
+    room.set_attack(&[5, 6], Some(Attack::Collude));
     assert_eq!(room.screen(0).role, "primary", "two complaints change no view");
-    room.behave(&[5], None);
-    room.behave(&[0], Some(Attack::Collude));
+    room.set_attack(&[5], None);
+    room.set_attack(&[0], Some(Attack::Collude));
     room.set(CLIENT, "Ann").unwrap();
-    room.until("both convictions", |room| room.pbft().convicted == [room.id(0), room.id(6)]);
+    room.run_until("both convictions", |room| room.pbft().convicted == [room.id(0), room.id(6)]);
     assert!(room.logs_agree(&[1, 2, 3, 4, 5]));
     assert_eq!(room.pbft().fork, None);
 }
@@ -252,10 +253,10 @@ fn three_colluders_break_agreement() {
     for pace in [Pace::Full, Pace::Quarter] {
         let mut room = Room::of_seven();
         room.host.on_command(PresenterCommand::Pace(pace)).unwrap();
-        room.behave(&[2, 4, 6], Some(Attack::Collude));
-        room.until("a colluding primary", |room| room.pbft_screen(2).splits_writes);
+        room.set_attack(&[2, 4, 6], Some(Attack::Collude));
+        room.run_until("a colluding primary", |room| room.pbft_screen(2).splits_writes);
         room.set(CLIENT, "Ann").unwrap();
-        room.until("the fork", |room| room.pbft_screen(CLIENT).is_forked);
+        room.run_until("the fork", |room| room.pbft_screen(CLIENT).is_forked);
         assert!(room.logs_agree(&[0, 1]) && room.logs_agree(&[3, 5]) && !room.logs_agree(&[0, 3]));
         let fork = room.pbft().fork.unwrap();
         assert_eq!(fork.branches.map(|branch| branch.text), ["set x = Ann", "set x = Mallory"]);
@@ -267,25 +268,25 @@ fn three_colluders_break_agreement() {
 #[test]
 fn colluders_recover_a_replica_that_left_the_view() {
     let mut room = Room::of_seven();
-    room.behave(&[0, 1, 2], Some(Attack::Collude));
+    room.set_attack(&[0, 1, 2], Some(Attack::Collude));
     room.host.set_cut((0..6).map(|phone| (room.id(6), room.id(phone))).collect());
-    room.pass(1);
+    room.run_secs(1);
     room.phones[6].tab.push(Input::Execute(1, Operation::Get { key: "x".into() }));
-    room.until("a lone view change", |room| room.screen(6).term == 1);
+    room.run_until("a lone view change", |room| room.screen(6).term == 1);
     room.host.set_cut(Default::default());
-    room.until("the read", |room| room.phones[6].outcomes.contains_key(&1));
-    room.pass(8);
+    room.run_until("the read", |room| room.phones[6].outcomes.contains_key(&1));
+    room.run_secs(8);
     room.set(CLIENT, "Ann").unwrap();
-    room.pass(1);
+    room.run_secs(1);
     assert!(!room.logs_agree(&[3, 4, 5, 6]));
 }
 
 #[test]
 fn three_separate_equivocators_do_not_break_agreement() {
     let mut room = Room::of_seven();
-    room.behave(&[0, 1, 2], Some(Attack::Equivocate));
+    room.set_attack(&[0, 1, 2], Some(Attack::Equivocate));
     room.begin_write(CLIENT, "Ann");
-    room.pass(10);
+    room.run_secs(10);
     assert!(room.logs_agree(&[3, 4, 5, 6]));
     assert_eq!(room.pbft().fork, None);
 }
@@ -295,19 +296,17 @@ fn survives_two_attackers(attacks: [Attack; 2], seed: u64) {
     let mut room = Room::of_seven();
     let mut rng = Rng::new(seed, 0);
     let backup = 1 + rng.below(6) as usize;
-    room.carry =
-        Box::new(
-            move |from, to, packet| {
-                if to != Address::Host && rng.below(50) == 0 { Vec::new() } else { vec![(from, to, packet)] }
-            },
-        );
-    room.behave(&[0], Some(attacks[0]));
-    room.behave(&[backup], Some(attacks[1]));
+    room.relay = Box::new(move |from, to, packet| {
+        let is_lost = to != Address::Host && rng.below(50) == 0;
+        if is_lost { Vec::new() } else { vec![(from, to, packet)] }
+    });
+    room.set_attack(&[0], Some(attacks[0]));
+    room.set_attack(&[backup], Some(attacks[1]));
     let case = format!("{attacks:?}, seed {seed}");
     for value in ["Ann", "Bob"] {
         assert!(room.set(CLIENT, value).is_ok(), "{case}");
     }
-    room.pass(3);
+    room.run_secs(3);
     let honest: Vec<usize> = (1..7).filter(|phone| *phone != backup).collect();
     assert!(room.logs_agree(&honest) && room.pbft().fork.is_none(), "{case}");
     assert!(honest.iter().all(|phone| !room.pbft().convicted.contains(&room.id(*phone))), "{case}");

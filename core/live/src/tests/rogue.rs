@@ -17,52 +17,64 @@ use crate::message::{Message, Report};
 use crate::trust::Credential;
 
 /// An attacker that stops a tab and uses its identity.
-struct Rogue(Endpoint, usize);
+struct Rogue {
+    endpoint: Endpoint,
+    /// The index of the phone whose identity the attacker uses.
+    phone: usize,
+}
 
 impl Rogue {
-    fn of(world: &mut World, phone: usize) -> Self {
-        world.phones[phone].runs = false;
-        let saved = Journal::recover::<HardState>(world.disks[world.phones[phone].disk].clone()).1.unwrap();
-        let (key, credential) = (Key::new(saved.secret), Credential::Node(saved.admission.grant));
-        let mut rogue = Self(Endpoint::new(world.host.room(), key, credential, 99, Entropy::new([8; 32])), phone);
-        world.down(Party::Tab(phone), &DownFrame::Challenge(CHALLENGE));
-        rogue.pass(world);
+    fn take_over(world: &mut World, phone: usize) -> Self {
+        world.phones[phone].is_running = false;
+        let (_, saved) = Journal::recover::<HardState>(world.disks[world.phones[phone].disk].clone());
+        let saved = saved.unwrap();
+        let key = Key::new(saved.secret);
+        let credential = Credential::Node(saved.admission.grant);
+        let endpoint = Endpoint::new(world.host.room(), key, credential, 99, Entropy::new([8; 32]));
+        let mut rogue = Self { endpoint, phone };
+        world.send_from_relay(Party::Tab(phone), &DownFrame::Challenge(CHALLENGE));
+        rogue.run_one_second(world);
         rogue
     }
 
     /// Runs the world for one second. Returns the number of frames that the rogue received.
-    fn pass(&mut self, world: &mut World) -> usize {
+    fn run_one_second(&mut self, world: &mut World) -> usize {
         let mut received = 0;
         for _ in 0..40 {
-            for (_, frame) in world.frames.iter().filter(|(party, _)| *party == Party::Tab(self.1)) {
+            for (_, frame) in world.frames.iter().filter(|(party, _)| *party == Party::Tab(self.phone)) {
                 received += 1;
-                self.0.on_frame(world.now, frame, |_| true);
+                self.endpoint.on_frame(world.now, frame, |_| true);
             }
             world.step();
-            core::mem::take(&mut self.0.frames).iter().for_each(|frame| world.up(Party::Tab(self.1), frame));
+            for frame in core::mem::take(&mut self.endpoint.frames) {
+                world.send_to_relay(Party::Tab(self.phone), &frame);
+            }
         }
         received
     }
 
     fn send(&mut self, world: &mut World, to: Address, message: &Message) {
-        self.0.send(world.now, to, message);
-        self.pass(world);
+        self.endpoint.send(world.now, to, message);
+        self.run_one_second(world);
     }
 }
 
 #[test]
 fn non_voter_cannot_make_tab_discard_store() {
     for was_voter in [false, true] {
-        let mut world = World::beside(2);
-        let (victim, phone) = (world.learner(), if was_voter { world.voter() } else { world.learner() });
-        let (id, own, mut rogue) = (world.id(victim), world.id(phone), Rogue::of(&mut world, phone));
+        let mut world = World::with_natives(2);
+        let victim = world.add_learner();
+        let phone = if was_voter { world.add_voter() } else { world.add_learner() };
+        let id = world.id(victim);
+        let rogue_id = world.id(phone);
+        let mut rogue = Rogue::take_over(&mut world, phone);
         if was_voter {
-            world.until("the demotion", |world| world.voters().len() == 2);
-            world.host.on_command(PresenterCommand::Remove(own)).unwrap();
+            world.run_until("the demotion", |world| world.voters().len() == 2);
+            world.host.on_command(PresenterCommand::Remove(rogue_id)).unwrap();
         }
         // After the restart, the rogue's hello reaches the victim before the first notice does.
         let victim = world.reload(victim);
-        rogue.0.pretend_to_have_seen(Address::Node(id), 1_000_000);
+        rogue.endpoint.set_known_mark(Address::Node(id), 1_000_000);
         for _ in 0..3 {
             rogue.send(&mut world, Address::Node(id), &Message::Leave);
         }
@@ -72,27 +84,31 @@ fn non_voter_cannot_make_tab_discard_store() {
 
 #[test]
 fn learner_cannot_overflow_host_or_forge_response() {
-    let mut world = World::beside(1);
-    let phone = world.learner();
-    let (from, mut rogue) = (world.id(phone), Rogue::of(&mut world, phone));
+    let mut world = World::with_natives(1);
+    let phone = world.add_learner();
+    let from = world.id(phone);
+    let mut rogue = Rogue::take_over(&mut world, phone);
     let report = Report { commit: LogIndex(u64::MAX), ..Report::default() };
     rogue.send(&mut world, Address::Host, &Message::Report(Box::new(report)));
-    let (client, number, id) = (ClientId(1), RequestNumber(1), RecordId::default());
-    rogue.send(
-        &mut world,
-        Address::Host,
-        &Message::Answer(ClientResponse { from, client, number, id, outcome: Outcome::Unknown }),
-    );
-    assert_eq!(world.answers, 0);
+    let response = ClientResponse {
+        from,
+        client: ClientId(1),
+        number: RequestNumber(1),
+        id: RecordId::default(),
+        outcome: Outcome::Unknown,
+    };
+    rogue.send(&mut world, Address::Host, &Message::Response(response));
+    assert_eq!(world.responses, 0);
 }
 
 #[test]
 fn tab_cannot_propose_tags_or_reserved_keys() {
-    let mut world = World::beside(1);
-    let phone = world.learner();
+    let mut world = World::with_natives(1);
+    let phone = world.add_learner();
     let reserved = Operation::Set { key: "\0reserved".into(), value: "200".into() };
     assert_eq!(world.execute(phone, reserved.clone()), Err(Failure::NotAllowed));
-    let (client, mut rogue) = (client_of(world.id(phone), 1), Rogue::of(&mut world, phone));
+    let client = client_of(world.id(phone), 1);
+    let mut rogue = Rogue::take_over(&mut world, phone);
     let plain = Proposal::new(client, RequestNumber(1), Payload::Open.encode());
     let command = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command: reserved.encode() };
     let proposals = [
@@ -101,21 +117,20 @@ fn tab_cannot_propose_tags_or_reserved_keys() {
         Proposal { payload: Payload::RaiseFormat { level: 200 }.encode(), ..plain.clone() },
         plain,
     ];
-    let appended = proposals.map(|proposal| {
-        let before = world.natives[0].node.log().last_index();
+    for (proposal, is_allowed) in proposals.into_iter().zip([false, false, false, true]) {
+        let old_last_index = world.natives[0].node.log().last_index();
         rogue.send(&mut world, Address::Node(NodeId(1)), &Message::Propose(None, proposal));
-        world.natives[0].node.log().last_index() > before
-    });
-    assert_eq!(appended, [false, false, false, true]);
+        assert_eq!(world.natives[0].node.log().last_index() > old_last_index, is_allowed);
+    }
 }
 
 #[test]
 fn handshakes_are_rate_limited() {
-    let mut world = World::beside(1);
-    let phone = world.learner();
-    let mut rogue = Rogue::of(&mut world, phone);
+    let mut world = World::with_natives(1);
+    let phone = world.add_learner();
+    let mut rogue = Rogue::take_over(&mut world, phone);
     let packet = frame::write(&Packet::Open(Handshake::new([1; 32]).unwrap().message));
     let open = frame::encode(&UpFrame::Send { to: Address::Node(NodeId(1)), lane: Lane::Control, packet });
-    rogue.0.frames = vec![open; 1_000];
-    assert!(rogue.pass(&mut world) < 100);
+    rogue.endpoint.frames = vec![open; 1_000];
+    assert!(rogue.run_one_second(&mut world) < 100);
 }

@@ -14,39 +14,44 @@ use crate::trust::{Credential, Grant, Rights, Room};
 
 #[test]
 fn malicious_relay_cannot_corrupt_logs() {
-    let mut world = World::beside(2);
-    let (voter, learner) = (world.voter(), world.learner());
+    let mut world = World::with_natives(2);
+    let voter = world.add_voter();
+    let learner = world.add_learner();
     let ids = [world.id(voter), world.id(learner)];
     let everyone = [Address::Host].into_iter().chain((1..=4).map(|id| Address::Node(NodeId(id)))).collect::<Vec<_>>();
-    let (mut rng, mut past) = (Rng::new(1, 1), Vec::new());
-    world.carry = Box::new(move |from, to, packet| {
-        let mut draw = |bound: usize| rng.below(bound as u64) as usize;
+    let mut rng = Rng::new(1, 1);
+    let mut past = Vec::new();
+    world.relay = Box::new(move |from, to, packet| {
+        let mut random_below = |bound: usize| rng.below(bound as u64) as usize;
         past.push((from, to, packet.clone()));
         let mut altered = packet.to_vec();
-        altered[draw(packet.len())] ^= 1 << draw(8);
-        let forged = match draw(4) {
+        altered[random_below(packet.len())] ^= 1 << random_below(8);
+        let forged = match random_below(4) {
             0 => (from, to, altered.into()),
-            1 => past[draw(past.len())].clone(),
-            2 => (from, everyone[draw(5)], packet.clone()),
-            _ => (everyone[draw(5)], to, packet.clone()),
+            1 => past[random_below(past.len())].clone(),
+            2 => (from, everyone[random_below(5)], packet.clone()),
+            _ => (everyone[random_below(5)], to, packet.clone()),
         };
-        if draw(4) == 0 { vec![forged, (from, to, packet)] } else { vec![(from, to, packet)] }
+        if random_below(4) == 0 { vec![forged, (from, to, packet)] } else { vec![(from, to, packet)] }
     });
-    let (mut phones, mut last) = ([voter, learner], None);
+    let mut phones = [voter, learner];
+    let mut last = None;
     for round in 0..12 {
         // Reload the tabs, so that new handshakes also pass through the malicious relay.
         if round % 4 == 0 {
             phones = phones.map(|phone| world.reload(phone));
         }
-        assert_eq!(world.set(phones[round % 2], &round.to_string()), Ok(last.replace(round.to_string())));
+        let value = round.to_string();
+        assert_eq!(world.set(phones[round % 2], &value), Ok(last));
+        last = Some(value);
     }
-    world.pass(3);
+    world.run_secs(3);
     assert_eq!(phones.map(|phone| world.id(phone)), ids, "no tab was retired");
     assert_eq!(world.natives[0].node.report().log, world.natives[1].node.report().log);
     assert_eq!(world.screen(phones[0]).log, world.screen(phones[1]).log);
 }
 
-fn from_tab(world: &World, node: NodeId, may_vote: bool) -> Credential {
+fn tab_credential(world: &World, node: NodeId, may_vote: bool) -> Credential {
     let rights = Rights { may_vote, node, ..world.natives[0].member.rights().unwrap() };
     Credential::Node(Grant::new(&Key::new([0; 32]), rights))
 }
@@ -60,27 +65,27 @@ fn deposes(world: &mut World, from: &Credential, message: raft::Message) -> bool
 }
 
 fn append() -> raft::Message {
-    let (prev_log_index, prev_log_term, leader_commit) = (LogIndex(0), Term(0), LogIndex(0));
-    let (term, entries) = (Term(99), Default::default());
     raft::Message::AppendEntries(AppendEntries {
-        term,
-        prev_log_index,
-        prev_log_term,
-        entries,
-        leader_commit,
+        term: Term(99),
+        prev_log_index: LogIndex(0),
+        prev_log_term: Term(0),
+        entries: Default::default(),
+        leader_commit: LogIndex(0),
         round: 0,
     })
 }
 
 #[test]
 fn learner_cannot_append_campaign_or_raise_term() {
-    let mut world = World::beside(1);
-    let phone = world.learner();
-    world.pass(2);
-    let (id, term) = (world.id(phone), Term(99));
+    let mut world = World::with_natives(1);
+    let phone = world.add_learner();
+    world.run_secs(2);
+    let id = world.id(phone);
+    let term = Term(99);
     let vote = RequestVote { term, last_log_index: LogIndex(99), last_log_term: term, transfer: true };
     let reply = AppendEntriesReply { term, outcome: AppendOutcome::StaleTerm, round: 0, promise: TimeDelta(0) };
-    let (learner, voter) = (from_tab(&world, id, false), from_tab(&world, id, true));
+    let learner = tab_credential(&world, id, false);
+    let voter = tab_credential(&world, id, true);
     for message in [append(), raft::Message::RequestVote(vote), raft::Message::AppendEntriesReply(reply)] {
         assert!(!deposes(&mut world, &learner, message));
     }
@@ -89,21 +94,21 @@ fn learner_cannot_append_campaign_or_raise_term() {
 
 #[test]
 fn removed_tab_grant_is_revoked() {
-    let mut world = World::beside(1);
-    let phone = world.learner();
+    let mut world = World::with_natives(1);
+    let phone = world.add_learner();
     let id = world.id(phone);
     world.host.on_command(PresenterCommand::Remove(id)).unwrap();
-    world.pass(2);
+    world.run_secs(2);
     assert_eq!(world.screen(phone).problem.map(|(problem, _)| problem), Some(Problem::Removed));
     assert!(!world.host.members().unwrap().contains(id));
-    let former = from_tab(&world, id, true);
+    let former = tab_credential(&world, id, true);
     assert!(!deposes(&mut world, &former, append()));
 }
 
 #[test]
 fn relayed_lease_read_uses_read_index() {
-    let mut world = World::beside(1);
-    world.pass(1);
+    let mut world = World::with_natives(1);
+    world.run_secs(1);
     let Native { node, member, .. } = &mut world.natives[0];
     assert_eq!(node.status().role, Role::Leader);
     let query = Operation::Get { key: "x".into() }.encode();
@@ -120,32 +125,34 @@ fn relayed_lease_read_uses_read_index() {
 #[test]
 fn daemon_mode_has_read_only_learners_and_reclaims_leadership() {
     let mut world = World::new(2, Mode::Natives, 3, true);
-    let learner = world.learner();
+    let learner = world.add_learner();
     assert_eq!((world.set(learner, "1"), world.get(learner)), (Err(Failure::ReadOnly), None));
-    let voter = world.voter();
+    let voter = world.add_voter();
     assert_eq!(world.set(voter, "1"), Ok(None));
-    let (tab, leader) = (world.id(voter), world.host.overview().leader.unwrap());
+    let tab = world.id(voter);
+    let leader = world.host.overview().leader.unwrap();
     world.host.send_command(leader, crate::message::HostCommand::Transfer(tab));
-    world.until("the tab leads", |world| world.screen(voter).role == "leader");
-    world.until("a daemon leads", |world| world.host.overview().leader.is_some_and(|leader| leader != tab));
+    world.run_until("the tab leads", |world| world.screen(voter).role == "leader");
+    world.run_until("a daemon leads", |world| world.host.overview().leader.is_some_and(|leader| leader != tab));
 }
 
 #[test]
 fn relay_requires_signed_challenge_and_host_grant() {
-    let [host, tab, stranger] = [1, 2, 3].map(|byte| Key::new([byte; 32]));
+    let [host, tab, non_member] = [1, 2, 3].map(|byte| Key::new([byte; 32]));
     let room = Room::new(TOKEN, &host.public());
     let rights = Rights { cluster: 1, node: NodeId(4), key: tab.public(), may_vote: false, may_write: true };
     let grant = Grant::new(&host, rights);
-    let holds = |credential, key| Registration::new(&CHALLENGE, room, credential, 1, key).is_valid(&CHALLENGE, TOKEN);
-    assert!(holds(Credential::Node(grant), &tab));
-    let entrance = Registration::new(&CHALLENGE, room, Credential::Node(grant), 1, &tab);
-    assert!(!entrance.is_valid(&[0; 32], TOKEN) && !entrance.is_valid(&CHALLENGE, "another token"));
+    let is_accepted =
+        |credential, key| Registration::new(&CHALLENGE, room, credential, 1, key).is_valid(&CHALLENGE, TOKEN);
+    assert!(is_accepted(Credential::Node(grant), &tab));
+    let registration = Registration::new(&CHALLENGE, room, Credential::Node(grant), 1, &tab);
+    assert!(!registration.is_valid(&[0; 32], TOKEN) && !registration.is_valid(&CHALLENGE, "another token"));
     let mut as_first = grant;
     as_first.rights.node = NodeId(1);
-    assert!(!holds(Credential::Node(as_first), &tab));
-    assert!(!holds(Credential::Node(grant), &stranger));
-    assert!(!holds(Credential::Node(Grant::new(&tab, rights)), &tab));
-    assert!(!holds(Credential::Host(stranger.public()), &stranger));
+    assert!(!is_accepted(Credential::Node(as_first), &tab));
+    assert!(!is_accepted(Credential::Node(grant), &non_member));
+    assert!(!is_accepted(Credential::Node(Grant::new(&tab, rights)), &tab));
+    assert!(!is_accepted(Credential::Host(non_member.public()), &non_member));
 }
 
 fn handshake(seed: u8) -> (Session, Session) {
@@ -158,7 +165,9 @@ fn handshake(seed: u8) -> (Session, Session) {
 fn channel_drops_duplicates_and_incomplete_messages() {
     let (mut sender, mut receiver) = handshake(1);
     let mut send = |lane, bytes: usize| sender.send(lane, JournalMark::default(), &vec![7; bytes].into());
-    let (bulk, torn, whole) = (send(Lane::Bulk, 1), send(Lane::Control, 70_000), send(Lane::Control, 70_000));
+    let bulk = send(Lane::Bulk, 1);
+    let torn = send(Lane::Control, 70_000);
+    let whole = send(Lane::Control, 70_000);
     let long = send(Lane::Control, 100_001);
     let mut lengths = |parts: &[&_]| -> Vec<usize> {
         parts.iter().filter_map(|part| receiver.receive(part, 100_000)).map(|(_, message)| message.len()).collect()
@@ -172,14 +181,19 @@ fn channel_drops_duplicates_and_incomplete_messages() {
 #[test]
 fn hello_is_bound_to_sender_and_receiver() {
     let host = Key::new([1; 32]);
-    let (room, credential) = (Room::new(TOKEN, &host.public()), Credential::Host(host.public()));
-    let (n1, n2) = (Address::Node(NodeId(1)), Address::Node(NodeId(2)));
-    let holds = |key: &Key, from, own| {
+    let room = Room::new(TOKEN, &host.public());
+    let credential = Credential::Host(host.public());
+    let n1 = Address::Node(NodeId(1));
+    let n2 = Address::Node(NodeId(2));
+    let is_accepted = |key: &Key, from, own_address| {
         let (mut sender, mut receiver) = handshake(1);
-        receiver.check(&sender.hello(key, credential, n1, JournalMark::default()), &room, from, own).is_some()
+        let hello = sender.hello(key, credential, n1, JournalMark::default());
+        receiver.verify_hello(&hello, &room, from, own_address).is_some()
     };
-    assert!(holds(&host, Address::Host, n1));
-    assert!(!holds(&host, n2, n1) && !holds(&host, Address::Host, n2) && !holds(&Key::new([2; 32]), Address::Host, n1));
+    assert!(is_accepted(&host, Address::Host, n1));
+    assert!(!is_accepted(&host, n2, n1), "another sender");
+    assert!(!is_accepted(&host, Address::Host, n2), "another receiver");
+    assert!(!is_accepted(&Key::new([2; 32]), Address::Host, n1), "another key");
 }
 
 #[test]
