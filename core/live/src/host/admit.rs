@@ -49,7 +49,7 @@ impl HostState {
 /// Redacts all fields, to keep the secret key out of logs.
 impl core::fmt::Debug for HostState {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str("Kept(…)")
+        f.write_str("HostState(…)")
     }
 }
 
