@@ -20,6 +20,7 @@ impl<R: Rules> Paxos<R> {
         if !self.admit(from, ballot, out) {
             return;
         }
+
         self.promise(ballot);
         let votes: Vec<Vote> = self.hard.accepted.iter().filter(|vote| vote.value.index > chosen).cloned().collect();
         out.note(|| Event::Promised(ballot, votes.len() as u64));
@@ -29,10 +30,16 @@ impl<R: Rules> Paxos<R> {
     /// Phase 2b. The vote is persisted before the response is sent, because later proposers must find a chosen value in
     /// every quorum.
     pub(super) fn on_accept(&mut self, from: NodeId, vote: Vote, chosen: LogIndex, out: &mut Effects) {
-        let (ballot, instance) = (vote.ballot, vote.value.index);
+        let ballot = vote.ballot;
+        let instance = vote.value.index;
+        if !self.follow(from, ballot, chosen, out) {
+            return;
+        }
+
         // An acceptor that is far behind must catch up first. This bounds the number of stored votes, and therefore the
         // size of a Promise.
-        if !self.follow(from, ballot, chosen, out) || instance.0 > self.chosen().0 + 2 * self.window() {
+        let is_far_behind = instance.0 > self.chosen().0 + 2 * self.window();
+        if is_far_behind {
             return;
         }
         if self.hard.vote(instance) != Some(&vote) {
@@ -74,7 +81,8 @@ impl<R: Rules> Paxos<R> {
             self.promise(ballot);
         }
         if from != self.id {
-            if self.leader.replace(from) != Some(from) {
+            if self.leader != Some(from) {
+                self.leader = Some(from);
                 out.note(|| Event::Followed(ballot));
             }
             self.learn_from_votes(ballot, chosen, out);
@@ -97,12 +105,13 @@ impl<R: Rules> Paxos<R> {
             self.send(from, promised, Body::Rejected, self.persist.barrier(), out);
             return false;
         }
-        if !self.leads() {
+        if !self.is_leader() {
             self.back_off();
         }
         true
     }
 
+    /// Raises the promised ballot to `ballot`, and adds the promise to this step's write.
     pub(super) fn promise(&mut self, ballot: Ballot) {
         if ballot > self.hard.promised {
             self.hard.promised = ballot;

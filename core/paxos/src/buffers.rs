@@ -7,41 +7,48 @@ use quorumscope_base::usage::BufferUsage;
 
 use super::{HardState, Paxos, Settings, Vote};
 
-/// Whether an item of `bytes` may join the `held` bytes.
-pub(super) fn fits(held: u64, bytes: usize, limit: u32) -> bool {
-    held == 0 || held + bytes as u64 <= u64::from(limit)
+/// Whether an item of `item_bytes` fits into a buffer that already holds `used_bytes`.
+pub(super) fn fits(used_bytes: u64, item_bytes: usize, limit_bytes: u32) -> bool {
+    used_bytes == 0 || used_bytes + item_bytes as u64 <= u64::from(limit_bytes)
 }
 
 /// The limit on an acceptor's votes. It must keep the `recovered` ones even if the setting was lowered.
 pub(super) fn max_vote_bytes(settings: &Settings, recovered: &HardState) -> u64 {
-    let later = recovered.accepted.iter().filter(|vote| vote.value.index > recovered.chosen.next());
-    later.map(vote_bytes).sum::<u64>().max(2 * u64::from(settings.max_bytes_in_flight))
+    let votes_ahead = recovered.accepted.iter().filter(|vote| vote.value.index > recovered.chosen.next());
+    let recovered_bytes: u64 = votes_ahead.map(vote_bytes).sum();
+    recovered_bytes.max(2 * u64::from(settings.max_bytes_in_flight))
 }
 
 impl<R: Rules> Paxos<R> {
     /// Whether this acceptor can hold `vote`. Otherwise it must catch up first, and the leader retransmits the Accept.
     pub(super) fn has_space_for(&self, vote: &Vote) -> bool {
-        let others = self.later_votes().filter(|held| held.value.index != vote.value.index);
-        let bytes = others.map(vote_bytes).sum::<u64>() + vote_bytes(vote);
-        vote.value.index <= self.chosen().next() || bytes <= self.max_vote_bytes
+        let other_votes = self.votes_ahead().filter(|other| other.value.index != vote.value.index);
+        let bytes = other_votes.map(vote_bytes).sum::<u64>() + vote_bytes(vote);
+        let is_exempt = vote.value.index <= self.chosen().next();
+        is_exempt || bytes <= self.max_vote_bytes
     }
 
     /// The votes after the first instance that is not chosen.
-    fn later_votes(&self) -> impl Iterator<Item = &Vote> {
+    fn votes_ahead(&self) -> impl Iterator<Item = &Vote> {
         let next = self.chosen().next();
         self.hard.accepted.iter().filter(move |vote| vote.value.index > next)
     }
 
     pub(super) fn list_buffers(&self, usage: &mut Vec<BufferUsage>) {
-        let votes = self.later_votes().map(vote_bytes).sum();
+        let votes = self.votes_ahead().map(vote_bytes).sum();
         usage.push(BufferUsage { name: "accepted values", bytes: votes, limit_bytes: self.max_vote_bytes });
+
         let Some(proposer) = &self.proposer else { return };
-        let mut list_queue = |name, sizes: &mut dyn Iterator<Item = usize>| {
-            let bytes = sizes.filter(|bytes| *bytes > 0).skip(1).sum::<usize>() as u64;
-            usage.push(BufferUsage { name, bytes, limit_bytes: self.settings.max_queued_bytes.into() });
-        };
-        list_queue("queued commands", &mut proposer.queue.iter().map(|proposal| proposal.payload.len()));
-        list_queue("pending reads", &mut proposer.reads.iter().map(|read| read.request.query.len()));
+        let mut command_sizes = proposer.queue.iter().map(|proposal| proposal.payload.len());
+        usage.push(self.queue_usage("queued commands", &mut command_sizes));
+        let mut query_sizes = proposer.reads.iter().map(|read| read.request.query.len());
+        usage.push(self.queue_usage("pending reads", &mut query_sizes));
+    }
+
+    /// The usage of a queue whose items have these `sizes`. The first non-empty item is exempt from the limit.
+    fn queue_usage(&self, name: &'static str, sizes: &mut dyn Iterator<Item = usize>) -> BufferUsage {
+        let bytes: usize = sizes.filter(|size| *size > 0).skip(1).sum();
+        BufferUsage { name, bytes: bytes as u64, limit_bytes: self.settings.max_queued_bytes.into() }
     }
 }
 

@@ -25,20 +25,61 @@ pub(super) struct CatchUp {
     pub snapshot: Option<Arc<Snapshot>>,
     /// The write that stores `snapshot`, unless the snapshot was recovered from disk.
     pub snapshot_write: Option<WriteId>,
-    /// An operator asked for a snapshot.
-    pub snapshot_wanted: bool,
-    taking: bool,
-    /// A partially received snapshot and its sender. Two nodes may encode one state differently, for example a hash
-    /// map, so no other peer can continue the transfer.
-    incoming: Option<(NodeId, SnapshotReceiver)>,
+    /// Whether an operator has requested a snapshot.
+    pub is_snapshot_requested: bool,
+    is_taking_snapshot: bool,
+    incoming: Option<IncomingSnapshot>,
     /// Where received snapshots are assembled, or `None` for memory.
     spool: Option<Arc<dyn Spool>>,
     /// Messages with values that arrived before earlier ones. Holds at most one window.
-    early: Vec<Entries>,
+    out_of_order: Vec<Entries>,
     /// The timeout of the outstanding fetch. No new fetch is sent before then.
-    fetching_until: MonoTime,
-    /// The peer that this node is catching up from, and the time until which it waits for that peer's next response.
-    source: Option<(NodeId, MonoTime)>,
+    fetch_deadline: MonoTime,
+    source: Option<CatchUpSource>,
+}
+
+/// A partially received snapshot.
+#[derive(Clone, Debug)]
+struct IncomingSnapshot {
+    /// Two nodes may encode one state differently, for example a hash map, so no other peer can continue the transfer.
+    sender: NodeId,
+    receiver: SnapshotReceiver,
+}
+
+/// The peer that a node is catching up from.
+#[derive(Clone, Copy, Debug)]
+struct CatchUpSource {
+    peer: NodeId,
+    /// The time until which the node waits for the peer's next response.
+    deadline: MonoTime,
+}
+
+/// How much of a snapshot has arrived. Both fields are zero if no transfer is in progress.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct TransferPosition {
+    pub snapshot_index: LogIndex,
+    /// The number of bytes received.
+    pub offset: u64,
+}
+
+/// A node's position in the log and in the incoming snapshot. A useful response changes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct CatchUpProgress {
+    pub chosen: LogIndex,
+    pub transfer: TransferPosition,
+}
+
+impl TransferPosition {
+    /// The number of bytes of `snapshot` that have arrived.
+    pub(super) fn offset_in(self, snapshot: &Snapshot) -> u64 {
+        if snapshot.meta.index == self.snapshot_index { self.offset.min(snapshot.data.len() as u64) } else { 0 }
+    }
+}
+
+impl IncomingSnapshot {
+    fn position(&self) -> TransferPosition {
+        TransferPosition { snapshot_index: self.receiver.meta().index, offset: self.receiver.offset() }
+    }
 }
 
 impl CatchUp {
@@ -66,77 +107,103 @@ impl<R: Rules> Paxos<R> {
     /// The peer that this node is catching up from. Another peer would have a different snapshot, and would not have
     /// retained the log.
     fn source(&self) -> Option<NodeId> {
-        self.catch_up.source.filter(|(_, until)| self.now.mono < *until).map(|(node, _)| node)
+        let source = self.catch_up.source?;
+        if self.now.mono < source.deadline { Some(source.peer) } else { None }
     }
 
-    /// The chosen prefix, and the index and the received bytes of the incoming snapshot.
-    pub(super) fn catch_up_progress(&self) -> (LogIndex, (LogIndex, u64)) {
-        let incoming = self.catch_up.incoming.as_ref();
-        (self.chosen(), incoming.map(|(_, parts)| (parts.meta().index, parts.offset())).unwrap_or_default())
+    /// Makes `peer` the source for the next election timeout.
+    fn set_source(&mut self, peer: NodeId) {
+        let deadline = self.now.mono + self.settings.max_election_timeout();
+        self.catch_up.source = Some(CatchUpSource { peer, deadline });
+    }
+
+    pub(super) fn catch_up_progress(&self) -> CatchUpProgress {
+        let transfer = self.catch_up.incoming.as_ref().map(IncomingSnapshot::position).unwrap_or_default();
+        CatchUpProgress { chosen: self.chosen(), transfer }
     }
 
     /// Allows the next Fetch after a useful response from a peer whose prefix ends at `chosen`. A duplicate does not
     /// count, or each one would double the traffic.
     pub(super) fn on_fetch_progress(&mut self, from: NodeId, chosen: LogIndex) {
-        let is_behind = chosen > self.chosen();
-        self.catch_up.fetching_until = self.now.mono;
-        self.catch_up.source = is_behind.then_some((from, self.now.mono + self.settings.election_timeout.1));
+        self.catch_up.fetch_deadline = self.now.mono;
+        if chosen <= self.chosen() {
+            self.catch_up.source = None;
+            return;
+        }
+
+        self.set_source(from);
         // On a slow link the leader's heartbeats queue behind a window of responses.
-        if is_behind && self.leader == Some(from) {
+        if self.leader == Some(from) {
             self.back_off();
         }
     }
 
+    /// Requests the missing values from the current source, or else from `from`, unless a Fetch is outstanding.
     pub(super) fn fetch(&mut self, from: NodeId, out: &mut Effects) {
-        if self.now.mono < self.catch_up.fetching_until {
+        if self.now.mono < self.catch_up.fetch_deadline {
             return;
         }
-        self.catch_up.fetching_until = self.now.mono + self.settings.heartbeat;
+        self.catch_up.fetch_deadline = self.now.mono + self.settings.heartbeat;
         let peer = self.source().unwrap_or(from);
-        if self.catch_up.exporter().is_some() && self.applied < self.catch_up.snapshot_index() {
+
+        let is_installing = self.catch_up.exporter().is_some() && self.applied < self.catch_up.snapshot_index();
+        if is_installing {
             // Installing can take minutes, and values would pile up in memory.
-            self.catch_up.source = Some((peer, self.now.mono + self.settings.election_timeout.1));
+            self.set_source(peer);
             let body = Body::Fetch { snapshot: self.catch_up.snapshot_index(), offset: INSTALLING };
             return self.send(peer, self.hard.promised, body, None, out);
         }
-        let incoming = self.catch_up.incoming.as_ref().filter(|(sender, _)| *sender == peer);
-        let (snapshot, offset) = incoming.map(|(_, parts)| (parts.meta().index, parts.offset())).unwrap_or_default();
-        self.send(peer, self.hard.promised, Body::Fetch { snapshot, offset }, None, out);
+
+        let position = match &self.catch_up.incoming {
+            Some(incoming) if incoming.sender == peer => incoming.position(),
+            Some(_) | None => TransferPosition::default(),
+        };
+        let body = Body::Fetch { snapshot: position.snapshot_index, offset: position.offset };
+        self.send(peer, self.hard.promised, body, None, out);
     }
 
     /// Fetches from a random voter. A non-voter without a leader does this because it may have missed a membership
     /// change in which it replaces the voters.
-    pub(super) fn poll(&mut self, out: &mut Effects) {
-        let drawn = self.rng.below(self.membership().voters.len() as u64);
-        if let Some(voter) = self.membership().voters.get(drawn as usize).filter(|_| self.is_member()) {
-            self.fetch(*voter, out);
+    pub(super) fn fetch_from_random_voter(&mut self, out: &mut Effects) {
+        let position = self.rng.below(self.membership().voters.len() as u64) as usize;
+        if self.is_member()
+            && let Some(&voter) = self.membership().voters.get(position)
+        {
+            self.fetch(voter, out);
         }
     }
 
+    /// Learns fetched values. Values after a gap are buffered until the gap is filled.
     pub(super) fn on_values(&mut self, from: NodeId, values: Entries, out: &mut Effects) {
-        let before = self.chosen();
-        let mut early = std::mem::take(&mut self.catch_up.early);
-        early.push(values);
-        let follows = |values: &Entries, next| values.iter().next().is_none_or(|first| first.index <= next);
-        while let Some(position) = early.iter().position(|values| follows(values, self.chosen().next())) {
-            let values = early.remove(position);
-            for value in values.shared() {
+        let old_chosen = self.chosen();
+        let mut batches = std::mem::take(&mut self.catch_up.out_of_order);
+        batches.push(values);
+        while let Some(position) = batches.iter().position(|batch| self.leaves_no_gap(batch)) {
+            let batch = batches.remove(position);
+            for value in batch.shared() {
                 if value.index == self.chosen().next() {
                     self.learn(&value, out);
                 }
             }
         }
-        if early.len() > self.settings.chunks_in_flight as usize {
-            early.remove(0);
+        if batches.len() > self.settings.chunks_in_flight as usize {
+            batches.remove(0);
         }
-        self.catch_up.early = early;
-        if self.chosen() > before {
+        self.catch_up.out_of_order = batches;
+
+        if self.chosen() > old_chosen {
             self.catch_up.incoming = None;
             out.note(|| Event::Learned(self.chosen(), from));
             self.learn_from_slots(out);
         }
     }
 
+    /// Whether `values` start within the chosen prefix or directly after it.
+    fn leaves_no_gap(&self, values: &Entries) -> bool {
+        values.iter().next().is_none_or(|first| first.index <= self.chosen().next())
+    }
+
+    /// Handles `data` at byte `offset` of a snapshot of `total` bytes, and installs the snapshot once it is complete.
     pub(super) fn on_chunk(
         &mut self,
         from: NodeId,
@@ -149,50 +216,71 @@ impl<R: Rules> Paxos<R> {
         if meta.index <= self.chosen() || meta.index >= LogIndex::MAX || !meta.membership.is_well_formed() {
             return;
         }
-        if self.catch_up.exporter().is_some() {
-            // A peer may export the state at one index twice, with different bytes.
-            self.catch_up.incoming.take_if(|(sender, parts)| {
-                *sender == from && parts.meta().index == meta.index && !parts.is_of(&meta, total)
-            });
+
+        // A peer may export the state at one index twice, with different bytes.
+        if self.catch_up.exporter().is_some()
+            && let Some(IncomingSnapshot { sender, receiver }) = &self.catch_up.incoming
+            && *sender == from
+            && receiver.meta().index == meta.index
+            && !receiver.is_of(&meta, total)
+        {
+            self.catch_up.incoming = None;
         }
-        let (incoming, settings) = (self.catch_up.incoming.as_ref(), self.settings);
-        if !incoming.is_some_and(|(sender, parts)| *sender == from && parts.is_of(&meta, total)) {
-            // A delayed chunk, or one from another peer, must not replace a transfer that makes progress.
-            let is_newer = incoming.is_none_or(|(_, parts)| parts.meta().index < meta.index);
-            if offset > 0 || self.source().is_some_and(|source| source != from || !is_newer) {
+
+        let continues_transfer = match &self.catch_up.incoming {
+            Some(incoming) => incoming.sender == from && incoming.receiver.is_of(&meta, total),
+            None => false,
+        };
+        if !continues_transfer {
+            let index = meta.index;
+            if offset > 0 || !self.may_start_transfer(from, index) {
                 return;
             }
-            let index = meta.index;
             let spool = self.catch_up.spool.clone();
-            self.catch_up.incoming =
-                SnapshotReceiver::new(meta, total, settings.max_snapshot_bytes, spool).map(|parts| (from, parts));
+            let receiver = SnapshotReceiver::new(meta, total, self.settings.max_snapshot_bytes, spool);
+            self.catch_up.incoming = receiver.map(|receiver| IncomingSnapshot { sender: from, receiver });
             // A new sender counts as progress even if its first chunk ends where the previous transfer stopped.
             if self.catch_up.incoming.is_some() && !data.is_empty() {
                 self.on_fetch_progress(from, index);
             }
         }
-        let Some((_, mut parts)) = self.catch_up.incoming.take() else { return };
-        parts.add(offset, data, settings.chunks_in_flight, settings.chunk_bytes);
-        if !parts.is_complete() {
-            self.catch_up.incoming = Some((from, parts));
-        } else if let Some(snapshot) = parts.finish() {
-            let base = snapshot.meta.base();
-            // A leader cannot tell from a snapshot whether its own proposals were chosen.
-            if self.leads() {
-                self.become_follower(StepDownReason::Overtaken, out);
-            }
-            out.note(|| Event::SnapshotInstalled(base.index, from));
-            self.members = Members::new(base.index, snapshot.meta.membership.clone());
-            self.hard.trim(base.index);
-            self.store_snapshot(snapshot, base);
+
+        let Some(mut incoming) = self.catch_up.incoming.take() else { return };
+        incoming.receiver.add(offset, data, self.settings.chunks_in_flight, self.settings.chunk_bytes);
+        if !incoming.receiver.is_complete() {
+            self.catch_up.incoming = Some(incoming);
+        } else if let Some(snapshot) = incoming.receiver.finish() {
+            self.install_snapshot(from, snapshot, out);
         }
+    }
+
+    /// Whether `from` may start sending its snapshot at `index`. A delayed chunk, or one from another peer, must not
+    /// replace a transfer that makes progress.
+    fn may_start_transfer(&self, from: NodeId, index: LogIndex) -> bool {
+        let Some(source) = self.source() else { return true };
+        let is_newer = self.catch_up.incoming.as_ref().is_none_or(|incoming| incoming.receiver.meta().index < index);
+        source == from && is_newer
+    }
+
+    fn install_snapshot(&mut self, from: NodeId, snapshot: Snapshot, out: &mut Effects) {
+        let base = snapshot.meta.base();
+        // A leader cannot tell from a snapshot whether its own proposals were chosen.
+        if self.is_leader() {
+            self.become_follower(StepDownReason::Overtaken, out);
+        }
+        out.note(|| Event::SnapshotInstalled(base.index, from));
+        self.members = Members::new(base.index, snapshot.meta.membership.clone());
+        self.hard.trim(base.index);
+        self.store_snapshot(snapshot, base);
     }
 
     pub(super) fn snapshot_if_due(&mut self, out: &mut Effects) {
         let threshold = u64::from(self.settings.snapshot_threshold);
-        let grown = threshold > 0 && self.applied.0 >= self.catch_up.snapshot_index().0 + threshold;
-        if (grown || self.catch_up.snapshot_wanted) && !self.catch_up.taking && self.can_snapshot(self.applied) {
-            (self.catch_up.taking, self.catch_up.snapshot_wanted) = (true, false);
+        let is_over_threshold = threshold > 0 && self.applied.0 >= self.catch_up.snapshot_index().0 + threshold;
+        let is_due = is_over_threshold || self.catch_up.is_snapshot_requested;
+        if is_due && !self.catch_up.is_taking_snapshot && self.can_snapshot(self.applied) {
+            self.catch_up.is_taking_snapshot = true;
+            self.catch_up.is_snapshot_requested = false;
             out.snapshot(self.applied);
         }
     }
@@ -209,12 +297,13 @@ impl<R: Rules> Paxos<R> {
         index == self.catch_up.snapshot_index() || self.can_snapshot(index)
     }
 
+    /// Stores the state machine's snapshot, and compacts the log as far as the peers that are catching up allow.
     pub(super) fn on_snapshot_taken(
         &mut self,
         TakenSnapshot { index, digest, data, .. }: TakenSnapshot,
         out: &mut Effects,
     ) {
-        self.catch_up.taking = false;
+        self.catch_up.is_taking_snapshot = false;
         if !self.can_snapshot(index) {
             return;
         }
@@ -222,13 +311,14 @@ impl<R: Rules> Paxos<R> {
         let membership = self.members.at(index.next()).clone();
         let meta =
             SnapshotMeta { index, term: last.term, log_time: last.log_time, membership, digest, subscription: None };
-        let limit = data.len() as u64 + u64::from(self.settings.catch_up_bytes);
+
+        let max_retained_bytes = data.len() as u64 + u64::from(self.settings.catch_up_bytes);
         let mut positions = self.catch_up_positions();
         if self.catch_up.exporter().is_some() {
             // An export is expensive, so the tail reaches back to the previous snapshot.
             positions.push(self.catch_up.snapshot_index());
         }
-        let base = self.log.compaction_point(index, self.settings.retained_entries, &positions, limit);
+        let base = self.log.compaction_point(index, self.settings.retained_entries, &positions, max_retained_bytes);
         out.note(|| Event::Compacted(index));
         self.members.prune_before(index.next());
         self.store_snapshot(Snapshot { meta, data }, base);

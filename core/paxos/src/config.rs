@@ -3,6 +3,9 @@
 use quorumscope_base::rules::AllOn;
 use quorumscope_base::types::{NodeId, TimeDelta};
 
+/// The largest valid [`Settings::window`].
+const MAX_WINDOW: u32 = 1_024;
+
 /// The configuration of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config<R = AllOn> {
@@ -77,21 +80,34 @@ impl Settings {
     /// # Errors
     /// Returns the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        let (low, high) = self.election_timeout;
-        if self.heartbeat == TimeDelta(0) || self.heartbeat >= low || low > high {
+        let (min_timeout, max_timeout) = self.election_timeout;
+        if self.heartbeat == TimeDelta(0) || self.heartbeat >= min_timeout || min_timeout > max_timeout {
             return Err(ConfigError::Timers);
         }
-        if !(1..=1_024).contains(&self.window) {
+        if !(1..=MAX_WINDOW).contains(&self.window) {
             return Err(ConfigError::Window);
         }
-        let bounds = [
+        let limits = [
             ("max_queued", self.max_queued),
             ("max_entry_bytes", self.max_entry_bytes),
             ("snapshot_chunk_bytes", self.chunk_bytes),
             ("snapshot_chunks_in_flight", self.chunks_in_flight),
             ("max_snapshot_bytes", self.max_snapshot_bytes),
         ];
-        bounds.iter().find(|(_, value)| *value == 0).map_or(Ok(()), |(name, _)| Err(ConfigError::Zero(name)))
+        for (name, value) in limits {
+            if value == 0 {
+                return Err(ConfigError::Zero(name));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn min_election_timeout(&self) -> TimeDelta {
+        self.election_timeout.0
+    }
+
+    pub(crate) fn max_election_timeout(&self) -> TimeDelta {
+        self.election_timeout.1
     }
 }
 

@@ -25,7 +25,7 @@ pub(super) struct PendingRead {
 /// The progress that a leader must make within one election timeout to remain leader.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ProgressCheck {
-    due: MonoTime,
+    deadline: MonoTime,
     /// A quorum must acknowledge a heartbeat later than this one.
     beat: u64,
     /// The leader's log must be durable up to this instance, if a quorum's logs are.
@@ -51,21 +51,27 @@ impl<R: Rules> Paxos<R> {
     }
 
     fn reason_to_step_down(&mut self) -> Option<StepDownReason> {
-        let (check, next) = (self.proposer.as_ref()?.check, self.chosen().next());
+        let check = self.proposer.as_ref()?.check;
+        let next = self.chosen().next();
+
         // A removed leader steps down only once a quorum of the new members can proceed without the old ones.
-        let handed_over = self.quorum_of(next, &|peer| peer.durable >= self.members.newest_from().previous());
-        if handed_over && !self.membership().is_voter(self.id) {
+        let is_handed_over = self.has_quorum(next, &|peer| peer.durable >= self.members.newest_start().previous());
+        if is_handed_over && !self.membership().is_voter(self.id) {
             return Some(StepDownReason::Removed);
         }
-        if self.now.mono < check.due {
+
+        if self.now.mono < check.deadline {
             return None;
         }
-        self.begin_check();
-        if !self.quorum_of(next, &|peer| peer.beat > check.beat) {
+        self.begin_progress_check();
+        if !self.has_quorum(next, &|peer| peer.beat > check.beat) {
             return Some(StepDownReason::NoQuorum);
         }
-        let others_have_it = self.quorum_of(next, &|peer| peer.durable >= check.chosen);
-        (others_have_it && self.persist.durable() < check.chosen).then_some(StepDownReason::DiskHangs)
+        let is_durable_on_quorum = self.has_quorum(next, &|peer| peer.durable >= check.chosen);
+        if is_durable_on_quorum && self.persist.durable() < check.chosen {
+            return Some(StepDownReason::DiskHangs);
+        }
+        None
     }
 
     /// Whether a stalled leader withholds `body` from a voter that did not respond in the previous period.
@@ -78,16 +84,16 @@ impl<R: Rules> Paxos<R> {
         proposer.check.is_stalled
             && matches!(body, Body::Prepare | Body::Accept(_) | Body::Heartbeat(_))
             && self.membership().is_voter(to)
-            && !proposer.has(to, &|peer| peer.beat > proposer.check.previous_beat)
+            && !proposer.peer_satisfies(to, &|peer| peer.beat > proposer.check.previous_beat)
     }
 
-    pub(super) fn begin_check(&mut self) {
+    pub(super) fn begin_progress_check(&mut self) {
         let chosen = self.chosen();
         let Some(proposer) = &mut self.proposer else { return };
         let previous = proposer.check;
         let has_proposals = !proposer.slots.is_empty();
         proposer.check = ProgressCheck {
-            due: self.now.mono + self.settings.election_timeout.1,
+            deadline: self.now.mono + self.settings.max_election_timeout(),
             beat: proposer.beat,
             chosen,
             has_proposals,
@@ -111,12 +117,13 @@ impl<R: Rules> Paxos<R> {
     fn resend_accepts(&mut self, out: &mut Effects) {
         let Some(proposer) = &mut self.proposer else { return out.fatal(LEADER_HAS_BALLOT) };
         let mut slots = std::mem::take(&mut proposer.slots);
-        for slot in slots.iter_mut().filter(|slot| !slot.chosen) {
-            if !std::mem::replace(&mut slot.overdue, true) {
+        for slot in slots.iter_mut().filter(|slot| !slot.is_chosen) {
+            if !slot.is_overdue {
+                slot.is_overdue = true;
                 continue;
             }
             if !self.rules.on(Rule::PaxosOneValueABallot) {
-                slot.value = self.own_value(slot.value.index, EntryKind::NoOp, Bytes::new());
+                slot.value = self.internal_value(slot.value.index, EntryKind::NoOp, Bytes::new());
                 slot.accepted_by.clear();
             }
             self.send_accepts(&slot.value, &slot.accepted_by, out);
@@ -129,24 +136,30 @@ impl<R: Rules> Paxos<R> {
     pub(super) fn send_heartbeats(&mut self, out: &mut Effects) {
         let Some(proposer) = &mut self.proposer else { return out.fatal(LEADER_HAS_BALLOT) };
         proposer.beat += 1;
-        let (ballot, beat) = (proposer.ballot, proposer.beat);
+        let ballot = proposer.ballot;
+        let beat = proposer.beat;
         for to in self.members.nodes_from(self.chosen().next()) {
             self.send(to, ballot, Body::Heartbeat(beat), None, out);
         }
     }
 
     pub(super) fn on_heartbeat_reply(&mut self, from: NodeId, ballot: Ballot, beat: u64, durable: LogIndex) {
-        if let Some(peer) = self.proposer_of(ballot).and_then(|proposer| proposer.peer(from)) {
-            (peer.beat, peer.durable) = (peer.beat.max(beat), peer.durable.max(durable));
+        if let Some(proposer) = self.proposer_of(ballot)
+            && let Some(peer) = proposer.peer_or_insert(from)
+        {
+            peer.beat = peer.beat.max(beat);
+            peer.durable = peer.durable.max(durable);
         }
     }
 
     /// An idle leader proposes a tick when something expires, or when log time is a whole interval behind its clock.
     fn tick_if_due(&mut self, out: &mut Effects) {
-        let (Some(last), Some(instance)) = (self.log_time(), self.open_instance()) else { return };
-        let expired = self.expiry.is_some_and(|at| last < at && at <= self.now.wall);
-        if instance == self.chosen().next() && (expired || self.now.wall - last >= TICK_INTERVAL) {
-            self.propose(self.own_value(instance, EntryKind::Tick, Bytes::new()), ValueOrigin::Free, out);
+        let Some(log_time) = self.log_time() else { return };
+        let Some(instance) = self.open_instance() else { return };
+        let is_idle = instance == self.chosen().next();
+        let is_expiry_due = self.expiry.is_some_and(|expiry| log_time < expiry && expiry <= self.now.wall);
+        if is_idle && (is_expiry_due || self.now.wall - log_time >= TICK_INTERVAL) {
+            self.propose(self.internal_value(instance, EntryKind::Tick, Bytes::new()), ValueOrigin::Free, out);
         }
     }
 
@@ -155,18 +168,17 @@ impl<R: Rules> Paxos<R> {
         if request.consistency == ReadConsistency::Stale {
             return out.read(request, self.applied, ReadConsistency::Stale);
         }
-        let rejection = match &mut self.proposer {
-            None => Outcome::NotLeader { leader: self.leader },
-            Some(proposer) if proposer.reads.len() >= self.settings.max_queued as usize => Outcome::Overloaded,
-            Some(proposer) if !fits(proposer.read_bytes, request.query.len(), self.settings.max_queued_bytes) => {
-                Outcome::Overloaded
-            }
-            Some(proposer) => {
-                proposer.read_bytes += request.query.len() as u64;
-                return proposer.reads.push(PendingRead { request, beat: proposer.beat + 1, index: None });
-            }
+        let Some(proposer) = &mut self.proposer else {
+            return out.respond(request.client, request.number, Outcome::NotLeader { leader: self.leader });
         };
-        out.respond(request.client, request.number, rejection);
+        let has_space = proposer.reads.len() < self.settings.max_queued as usize
+            && fits(proposer.read_bytes, request.query.len(), self.settings.max_queued_bytes);
+        if !has_space {
+            return out.respond(request.client, request.number, Outcome::Overloaded);
+        }
+
+        proposer.read_bytes += request.query.len() as u64;
+        proposer.reads.push(PendingRead { request, beat: proposer.beat + 1, index: None });
     }
 
     /// Serves the reads that are confirmed and applied.
@@ -176,29 +188,36 @@ impl<R: Rules> Paxos<R> {
     /// heartbeat.
     pub(super) fn serve_reads(&mut self, out: &mut Effects) {
         let chosen = self.chosen();
-        let Some(proposer) = self.proposer.as_mut().filter(|proposer| !proposer.reads.is_empty()) else { return };
-        let (reads, last_beat) = (std::mem::take(&mut proposer.reads), proposer.beat);
-        let recovered = proposer.reported <= chosen || !self.rules.on(Rule::PaxosReadAfterRecovery);
-        let current = recovered && self.is_prepared(chosen.next());
-        let answered = |beat| self.quorum_of(chosen.next(), &|peer| peer.beat >= beat);
-        let mut waiting = Vec::new();
+        let Some(proposer) = &mut self.proposer else { return };
+        if proposer.reads.is_empty() {
+            return;
+        }
+        let reads = std::mem::take(&mut proposer.reads);
+        let last_beat = proposer.beat;
+        let has_recovered = proposer.highest_reported <= chosen || !self.rules.on(Rule::PaxosReadAfterRecovery);
+        let is_up_to_date = has_recovered && self.is_prepared(chosen.next());
+        let is_acknowledged = |beat| self.has_quorum(chosen.next(), &|peer| peer.beat >= beat);
+
+        let mut pending_reads = Vec::new();
         for mut read in reads {
-            if read.index.is_none() && current && answered(read.beat) {
+            if read.index.is_none() && is_up_to_date && is_acknowledged(read.beat) {
                 read.index = Some(chosen);
                 out.note(|| Event::ReadConfirmed(chosen));
             }
-            match read.index.filter(|index| *index <= self.applied) {
-                Some(index) => out.read(read.request, index, ReadConsistency::Index),
-                None => waiting.push(read),
+            match read.index {
+                Some(index) if index <= self.applied => out.read(read.request, index, ReadConsistency::Index),
+                Some(_) | None => pending_reads.push(read),
             }
         }
+
         // Reads that arrive while a heartbeat is in flight share the next one.
-        if waiting.last().is_some_and(|read| read.beat > last_beat) && answered(last_beat) {
+        let needs_heartbeat = pending_reads.last().is_some_and(|read| read.beat > last_beat);
+        if needs_heartbeat && is_acknowledged(last_beat) {
             self.send_heartbeats(out);
         }
         if let Some(proposer) = &mut self.proposer {
-            proposer.read_bytes = waiting.iter().map(|read| read.request.query.len() as u64).sum();
-            proposer.reads = waiting;
+            proposer.read_bytes = pending_reads.iter().map(|read| read.request.query.len() as u64).sum();
+            proposer.reads = pending_reads;
         }
     }
 }

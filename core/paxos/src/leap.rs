@@ -33,9 +33,16 @@ impl<R: Rules> Paxos<R> {
     /// Returns a leap for `instance` if an ordinary value would get a log time far in the past. Without the leap, a
     /// session opened by that value would expire at the next entry.
     pub(super) fn leap_if_due(&self, instance: LogIndex) -> Option<Arc<Entry>> {
-        let is_far = |time: WallTime| self.now.wall - (time + TICK_INTERVAL) > TOLERANCE;
-        let mut proposed = self.proposer.as_ref()?.slots.iter().map(|slot| &slot.value);
-        let is_due = is_far(self.log_time()?) && proposed.all(|value| !is_leap(value) || is_far(value.log_time));
-        is_due.then(|| self.own_value(instance, EntryKind::Tick, Bytes::from_static(LEAP)))
+        let is_far_behind = |time: WallTime| self.now.wall - (time + TICK_INTERVAL) > TOLERANCE;
+        let proposer = self.proposer.as_ref()?;
+        if !is_far_behind(self.log_time()?) {
+            return None;
+        }
+        let has_recent_leap =
+            proposer.slots.iter().any(|slot| is_leap(&slot.value) && !is_far_behind(slot.value.log_time));
+        if has_recent_leap {
+            return None;
+        }
+        Some(self.internal_value(instance, EntryKind::Tick, Bytes::from_static(LEAP)))
     }
 }

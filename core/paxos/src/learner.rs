@@ -11,20 +11,24 @@ use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::small_sort;
 use quorumscope_base::types::{LogIndex, NodeId, WallTime};
 
-use super::members::is_quorum;
+use super::members::{Configuration, is_quorum};
 use super::{Ballot, Body, ChangeStage, Effects, Event, Paxos, StepDownReason, log_time_after};
 
 impl<R: Rules> Paxos<R> {
     /// Counts a vote. A quorum of votes in one ballot chooses the value (§2.2).
     pub(super) fn on_accepted(&mut self, from: NodeId, ballot: Ballot, instance: LogIndex, out: &mut Effects) {
-        let Some(proposer) = self.proposer.as_mut().filter(|proposer| proposer.ballot == ballot) else { return };
-        let Some(slot) = proposer.slots.iter_mut().find(|slot| slot.value.index == instance) else { return };
-        if slot.chosen {
+        let Some(proposer) = &mut self.proposer else { return };
+        if proposer.ballot != ballot {
             return;
         }
+        let Some(slot) = proposer.slots.iter_mut().find(|slot| slot.value.index == instance) else { return };
+        if slot.is_chosen {
+            return;
+        }
+
         slot.accepted_by = small_sort::distinct(slot.accepted_by.iter().copied().chain([from]));
-        slot.chosen = is_quorum(self.members.at(instance), &|node| slot.accepted_by.contains(&node));
-        if slot.chosen {
+        slot.is_chosen = is_quorum(self.members.at(instance), &|node| slot.accepted_by.contains(&node));
+        if slot.is_chosen {
             out.note(|| Event::Chosen(ballot, instance, slot.accepted_by.clone()));
             self.learn_from_slots(out);
         }
@@ -33,15 +37,15 @@ impl<R: Rules> Paxos<R> {
     /// Appends the leader's chosen proposals up to the first gap and notifies all members, including those being
     /// removed.
     pub(super) fn learn_from_slots(&mut self, out: &mut Effects) {
-        let before = self.chosen();
+        let old_chosen = self.chosen();
         while let Some(proposer) = &self.proposer
-            && let Some(slot) = proposer.slots.iter().find(|slot| slot.chosen && slot.value.index > self.chosen())
+            && let Some(slot) = proposer.slots.iter().find(|slot| slot.is_chosen && slot.value.index > self.chosen())
             && (slot.value.index == self.chosen().next() || !self.rules.on(Rule::PaxosExecuteInOrder))
         {
             self.learn(&Arc::clone(&slot.value), out);
         }
-        if self.chosen() > before && self.leads() {
-            for to in self.members.nodes_from(before.next()) {
+        if self.chosen() > old_chosen && self.is_leader() {
+            for to in self.members.nodes_from(old_chosen.next()) {
                 self.send(to, self.hard.promised, Body::Chosen, None, out);
             }
         }
@@ -50,14 +54,14 @@ impl<R: Rules> Paxos<R> {
     /// Learns values from local votes within the leader's chosen prefix. Only votes in the leader's ballot qualify,
     /// because a vote in another ballot may be for a value that was not chosen.
     pub(super) fn learn_from_votes(&mut self, ballot: Ballot, chosen: LogIndex, out: &mut Effects) {
-        let before = self.chosen();
+        let old_chosen = self.chosen();
         while self.chosen() < chosen
             && let Some(vote) = self.hard.vote(self.chosen().next())
             && (vote.ballot == ballot || !self.rules.on(Rule::PaxosChosenNamesBallot))
         {
             self.learn(&Arc::clone(&vote.value), out);
         }
-        if self.chosen() > before {
+        if self.chosen() > old_chosen {
             out.note(|| Event::Learned(self.chosen(), ballot.node));
         }
     }
@@ -67,12 +71,15 @@ impl<R: Rules> Paxos<R> {
         let entry = self.next_entry(value);
         // Step down if another value was chosen. Otherwise followers would take this leader's chosen prefix as
         // confirmation of their votes for its losing value.
-        let own = self.proposer.as_ref().and_then(|proposer| proposer.slot(entry.index));
-        if own.is_some_and(|slot| self.next_entry(&slot.value) != entry) {
+        let proposed_slot = self.proposer.as_ref().and_then(|proposer| proposer.slot(entry.index));
+        if proposed_slot.is_some_and(|slot| self.next_entry(&slot.value) != entry) {
             self.become_follower(StepDownReason::Overtaken, out);
         }
-        if let Some((from, members)) = self.members.learn(entry.borrowed(), self.settings.window) {
-            out.note(|| Event::Change(ChangeStage::Learned(*from, Box::new(members.clone()))));
+
+        if let Some(Configuration { first_instance, membership }) =
+            self.members.learn(entry.borrowed(), self.settings.window)
+        {
+            out.note(|| Event::Change(ChangeStage::Learned(*first_instance, Box::new(membership.clone()))));
         }
         self.hard.trim(entry.index);
         out.check(self.log.append(Arc::clone(&entry)), "the log has no gap");
@@ -82,27 +89,30 @@ impl<R: Rules> Paxos<R> {
     /// Converts a chosen value into the next log entry. The proposer did not know the preceding entry, so every replica
     /// adjusts the log time here, deterministically.
     fn next_entry(&self, value: &Arc<Entry>) -> Arc<Entry> {
-        let (index, log_time) = (self.chosen().next(), log_time_after(self.log_time(), value));
-        if (index, log_time) == (value.index, value.log_time) {
+        let index = self.chosen().next();
+        let log_time = log_time_after(self.log_time(), value);
+        if value.index == index && value.log_time == log_time {
             return Arc::clone(value);
         }
         Arc::new(Entry { index, log_time, ..Entry::clone(value) })
     }
 
+    /// The log time of the last chosen value, or `None` if no value is chosen yet.
     pub(super) fn log_time(&self) -> Option<WallTime> {
-        let of_snapshot = self.catch_up.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
-        self.log.last().map(|entry| entry.log_time).or(of_snapshot)
+        let snapshot_time = self.catch_up.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
+        self.log.last().map(|entry| entry.log_time).or(snapshot_time)
     }
 
     /// Applies the durable part of the log to the state machine, first restoring a fetched snapshot if there is one.
     pub(super) fn execute(&mut self, out: &mut Effects) {
-        let (durable, snapshot) = (self.persist.durable(), self.catch_up.snapshot_index());
-        if durable < snapshot {
+        let durable = self.persist.durable();
+        let snapshot_index = self.catch_up.snapshot_index();
+        if durable < snapshot_index {
             return;
         }
-        if self.apply_requested < snapshot {
-            out.restore(snapshot);
-            self.apply_requested = snapshot;
+        if self.apply_requested < snapshot_index {
+            out.restore(snapshot_index);
+            self.apply_requested = snapshot_index;
         }
         if self.apply_requested < durable {
             out.apply(self.apply_requested.next(), durable);
@@ -120,7 +130,7 @@ impl<R: Rules> Paxos<R> {
             }
         }
         proposer.slots.retain(|slot| slot.value.index > through);
-        if let Some(index) = proposer.change.take_if(|index| *index <= through) {
+        if let Some(index) = proposer.change_instance.take_if(|index| *index <= through) {
             out.note(|| Event::Change(ChangeStage::Executed));
             out.respond_to_operator(OperatorResponse::ChangeOver { index, fate: ChangeOutcome::Committed });
         }

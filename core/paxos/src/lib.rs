@@ -90,14 +90,22 @@ pub struct Paxos<R: Rules = AllOn> {
     /// The last log index at startup, until the first heartbeat reply has reported it. `None` for a new node, whose
     /// promotion would otherwise wait for another heartbeat.
     recovered_index: Option<LogIndex>,
+    /// The number of messages handled with a write pending since a write last completed.
     backlog: u32,
-    /// Messages to this node itself, each with the write that must complete before delivery.
-    loopback: Vec<(Option<WriteId>, Message)>,
-    store_lost: bool,
+    loopback: Vec<LoopbackMessage>,
+    is_store_lost: bool,
     /// The state machine's next expiry.
     expiry: Option<WallTime>,
     timer: Timer,
     rng: Rng,
+}
+
+/// A message from a node to itself.
+#[derive(Clone, Debug)]
+struct LoopbackMessage {
+    message: Message,
+    /// The write that must complete before delivery.
+    after: Option<WriteId>,
 }
 
 impl<R: Rules> Protocol for Paxos<R> {
@@ -108,15 +116,17 @@ impl<R: Rules> Protocol for Paxos<R> {
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, seed: u64, now: Now) -> Self {
-        let (applied, first) = match &image.snapshot {
+        let (applied, stored_membership) = match &image.snapshot {
             Some(snapshot) => (snapshot.meta.index, Some(&snapshot.meta.membership)),
             None => (LogIndex::ZERO, image.initial_members()),
         };
-        let first = first.cloned().unwrap_or_else(|| Membership::of(config.voters.clone()));
-        let mut members = Members::new(applied, first);
+        let membership = stored_membership.cloned().unwrap_or_else(|| Membership::of(config.voters.clone()));
+        let mut members = Members::new(applied, membership);
         for entry in image.entries(applied.next(), image.last_index()) {
             members.learn(entry.borrowed(), config.settings.window);
         }
+
+        let recovered_index = if image.last_index() > LogIndex::ZERO { Some(image.last_index()) } else { None };
         let mut paxos = Self {
             id: node,
             settings: config.settings,
@@ -134,10 +144,10 @@ impl<R: Rules> Protocol for Paxos<R> {
             catch_up: CatchUp::new(image.snapshot.clone()),
             fetchers: Vec::new(),
             persist: Persist::new(image.incarnation, image.last_index()),
-            recovered_index: (image.last_index() > LogIndex::ZERO).then_some(image.last_index()),
+            recovered_index,
             backlog: 0,
             loopback: Vec::new(),
-            store_lost: image.format.is_none(),
+            is_store_lost: image.format.is_none(),
             expiry: None,
             timer: Timer { kind: TimerKind::Election, armed: now.mono, deadline: now.mono },
             rng: Rng::new(seed, u64::from(node.0)),
@@ -147,23 +157,31 @@ impl<R: Rules> Protocol for Paxos<R> {
     }
 
     fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
-        if self.store_lost {
+        if self.is_store_lost {
             return;
         }
         self.now = now;
         match input {
             Input::Receive { from, message } => self.receive(from, message, out),
             Input::DeadlineReached if now.mono < self.timer.deadline => {}
-            Input::DeadlineReached if self.leads() => self.on_heartbeat_timer(out),
+            Input::DeadlineReached if self.is_leader() => self.on_heartbeat_timer(out),
             Input::DeadlineReached => self.on_election_timer(out),
-            Input::Propose(proposals) => proposals.into_iter().for_each(|proposal| self.on_propose(proposal, out)),
-            Input::Read(requests) => requests.into_iter().for_each(|request| self.on_read(request, out)),
+            Input::Propose(proposals) => {
+                for proposal in proposals {
+                    self.on_propose(proposal, out);
+                }
+            }
+            Input::Read(requests) => {
+                for request in requests {
+                    self.on_read(request, out);
+                }
+            }
             Input::Written(write_id) => self.on_written(write_id),
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::Reconfigure(change) => self.on_reconfigure(&change, out),
-            Input::TakeSnapshot => self.catch_up.snapshot_wanted = true,
+            Input::TakeSnapshot => self.catch_up.is_snapshot_requested = true,
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(*taken, out),
-            Input::ExpiryAt(at) => self.expiry = at,
+            Input::ExpiryAt(expiry) => self.expiry = expiry,
             Input::Requests(_)
             | Input::Forged { .. }
             | Input::Convicted(_)
@@ -171,7 +189,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             | Input::Staged { .. }
             | Input::TransferLeadership { .. } => {}
         }
-        self.settle(out);
+        self.finish_step(out);
     }
 
     fn payload_bytes(message: &Message) -> u64 {
@@ -191,8 +209,8 @@ impl<R: Rules> Protocol for Paxos<R> {
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
-        let takes_part = self.proposer.is_some() || self.leader.is_some() || self.is_member();
-        (takes_part && !self.store_lost).then_some(self.timer.deadline)
+        let is_participating = self.proposer.is_some() || self.leader.is_some() || self.is_member();
+        if is_participating && !self.is_store_lost { Some(self.timer.deadline) } else { None }
     }
 
     fn throttle(&self, message: &mut Message) -> bool {
@@ -215,7 +233,10 @@ impl<R: Rules> Protocol for Paxos<R> {
     fn status(&self) -> Status<ReplicaStatus> {
         let proposer = self.proposer.as_deref();
         let ahead = proposer.map(|proposer| proposer.chosen_after(self.chosen())).unwrap_or_default();
-        let promisers = proposer.filter(|_| !self.leads()).map(Proposer::promisers).unwrap_or_default();
+        let promisers = match proposer {
+            Some(proposer) if !self.is_leader() => proposer.promisers(),
+            Some(_) | None => Vec::new(),
+        };
         Status {
             role: self.role(),
             term: self.hard.promised.round,
@@ -244,7 +265,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             require(vote.ballot <= promised, "no vote is above the promised ballot")?;
             require(vote.value.index > self.hard.chosen, "the votes of the chosen prefix are discarded")?;
         }
-        let Some(proposer) = &self.proposer else { return require(!self.leads(), LEADER_HAS_BALLOT) };
+        let Some(proposer) = &self.proposer else { return require(!self.is_leader(), LEADER_HAS_BALLOT) };
         require(proposer.ballot == promised, "a proposer has promised its own ballot")?;
         let is_ordered = proposer.slots.is_sorted_by(|a, b| a.value.index < b.value.index);
         require(is_ordered, "a ballot proposes once in each instance, in order")
@@ -275,9 +296,9 @@ impl<R: Rules> Paxos<R> {
     #[must_use]
     pub fn role(&self) -> Role {
         match &self.proposer {
-            Some(_) if self.leads() => Role::Leader,
+            Some(_) if self.is_leader() => Role::Leader,
             Some(_) => Role::Candidate,
-            None if self.membership().is_voter(self.id) && !self.store_lost => Role::Follower,
+            None if self.membership().is_voter(self.id) && !self.is_store_lost => Role::Follower,
             None if self.membership().is_observer(self.id) => Role::Observer,
             None => Role::Learner,
         }
@@ -295,23 +316,28 @@ impl<R: Rules> Paxos<R> {
         &self.log
     }
 
+    /// The end of the chosen prefix.
     fn chosen(&self) -> LogIndex {
         self.log.last_index()
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         self.leader == Some(self.id)
     }
 
+    /// Dispatches a message, and starts to catch up if its sender has a longer chosen prefix.
     fn receive(&mut self, from: NodeId, message: Message, out: &mut Effects) {
         let Message { ballot, chosen, body } = message;
         if ballot.round >= Term::MAX || self.backlog >= MAX_BACKLOG {
             return;
         }
-        self.backlog += u32::from(self.persist.barrier().is_some());
+        if self.persist.barrier().is_some() {
+            self.backlog += 1;
+        }
         self.highest_round = self.highest_round.max(ballot.round);
         self.update_fetchers(from, chosen);
-        let progress = self.catch_up_progress();
+
+        let old_progress = self.catch_up_progress();
         let is_response = matches!(body, Body::Values(_) | Body::Chunk { .. });
         match body {
             Body::Prepare => self.on_prepare(from, ballot, chosen, out),
@@ -326,7 +352,8 @@ impl<R: Rules> Paxos<R> {
             Body::Values(values) => self.on_values(from, values, out),
             Body::Chunk { meta, total, offset, data } => self.on_chunk(from, *meta, total, offset, &data, out),
         }
-        if is_response && self.catch_up_progress() != progress {
+
+        if is_response && self.catch_up_progress() != old_progress {
             self.on_fetch_progress(from, chosen);
         }
         if chosen > self.chosen() {
@@ -340,24 +367,38 @@ impl<R: Rules> Paxos<R> {
     }
 
     /// Runs the work that the input has triggered, then issues this step's write.
-    fn settle(&mut self, out: &mut Effects) {
+    fn finish_step(&mut self, out: &mut Effects) {
         loop {
             self.lead(out);
-            let is_due = |after: Option<WriteId>| after.is_none_or(|write_id| self.persist.is_complete(write_id));
-            let Some(due) = self.loopback.iter().position(|(after, _)| is_due(*after)) else { break };
-            let (_, message) = self.loopback.remove(due);
+            let Some(message) = self.take_deliverable_loopback() else { break };
             self.receive(self.id, message, out);
         }
         self.snapshot_if_due(out);
         self.execute(out);
-        let (promised, chosen) = (self.hard.promised, self.chosen());
-        self.persist.flush(|hard| (hard.promised, hard.chosen) = (promised, chosen), chosen, out);
+
+        let promised = self.hard.promised;
+        let chosen = self.chosen();
+        let update_hard_state = |hard: &mut HardState| {
+            hard.promised = promised;
+            hard.chosen = chosen;
+        };
+        self.persist.flush(update_hard_state, chosen, out);
     }
 
+    /// Removes the oldest message to this node that does not wait for a write.
+    fn take_deliverable_loopback(&mut self) -> Option<Message> {
+        let position = self.loopback.iter().position(|pending| match pending.after {
+            Some(write_id) => self.persist.is_complete(write_id),
+            None => true,
+        })?;
+        Some(self.loopback.remove(position).message)
+    }
+
+    /// Sends a message once the write `after` is durable.
     fn send(&mut self, to: NodeId, ballot: Ballot, body: Body, after: Option<WriteId>, out: &mut Effects) {
         let message = Message { ballot, chosen: self.chosen(), body };
         if to == self.id {
-            self.loopback.push((after, message));
+            self.loopback.push(LoopbackMessage { message, after });
         } else if !self.withholds(to, &message.body) {
             out.send(to, message, after);
         }
@@ -366,16 +407,16 @@ impl<R: Rules> Paxos<R> {
     /// Returns the write that must complete before a message is sent, or `None` if none is pending or `rule` is
     /// disabled.
     fn write_barrier(&self, rule: Rule) -> Option<WriteId> {
-        self.persist.barrier().filter(|_| self.rules.on(rule))
+        if self.rules.on(rule) { self.persist.barrier() } else { None }
     }
 
-    fn arm(&mut self, kind: TimerKind, after: TimeDelta) {
-        self.timer = Timer { kind, armed: self.now.mono, deadline: self.now.mono + after };
+    fn set_timer(&mut self, kind: TimerKind, timeout: TimeDelta) {
+        self.timer = Timer { kind, armed: self.now.mono, deadline: self.now.mono + timeout };
     }
 
     /// Resets the election timer with a random timeout, giving other proposers time to finish (§2.4).
     fn back_off(&mut self) {
         let timeout = self.rng.duration(self.settings.election_timeout);
-        self.arm(TimerKind::Election, timeout);
+        self.set_timer(TimerKind::Election, timeout);
     }
 }

@@ -112,6 +112,7 @@ impl HardState {
         self.accepted.iter().find(|vote| vote.value.index == instance)
     }
 
+    /// Stores `vote` in place of any earlier vote in its instance, unless that instance is already chosen.
     pub(super) fn accept(&mut self, vote: Vote) {
         if vote.value.index > self.chosen {
             self.accepted.retain(|old| old.value.index != vote.value.index);
@@ -119,6 +120,7 @@ impl HardState {
         }
     }
 
+    /// Advances the chosen prefix, and discards the votes within it.
     pub(super) fn trim(&mut self, chosen: LogIndex) {
         self.chosen = chosen;
         self.accepted.retain(|vote| vote.value.index > chosen);
@@ -129,7 +131,9 @@ impl Hard for HardState {
     fn merge(&mut self, later: Self) {
         self.promised = later.promised;
         self.trim(later.chosen);
-        later.accepted.into_iter().for_each(|vote| self.accept(vote));
+        for vote in later.accepted {
+            self.accept(vote);
+        }
     }
 
     fn visit_payloads(&self, visit: PayloadVisitor<'_>) {

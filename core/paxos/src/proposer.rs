@@ -24,7 +24,7 @@ pub(super) struct Proposer {
     pub ballot: Ballot,
     pub peers: Vec<Peer>,
     /// The highest instance that a promise reported.
-    pub reported: LogIndex,
+    pub highest_reported: LogIndex,
     /// Proposals that have not been executed yet, in instance order. At most α.
     pub slots: Vec<Slot>,
     /// Commands that wait for an instance.
@@ -40,7 +40,7 @@ pub(super) struct Proposer {
     pub beat: u64,
     pub check: ProgressCheck,
     /// The instance of the membership change whose outcome an operator is waiting for.
-    pub change: Option<LogIndex>,
+    pub change_instance: Option<LogIndex>,
 }
 
 /// The responses of one node, possibly the proposer itself, in this ballot.
@@ -60,34 +60,51 @@ pub(super) struct Peer {
 pub(super) struct Slot {
     pub value: Arc<Entry>,
     pub accepted_by: Vec<NodeId>,
-    pub chosen: bool,
+    pub is_chosen: bool,
     /// Whether to retransmit the Accept on the next heartbeat.
-    pub overdue: bool,
+    pub is_overdue: bool,
 }
 
 impl Proposer {
-    pub(super) fn peer(&mut self, node: NodeId) -> Option<&mut Peer> {
-        if !self.has(node, &|_| true) {
+    /// Returns the responses of `node`, and starts to track them if this is its first.
+    pub(super) fn peer_or_insert(&mut self, node: NodeId) -> Option<&mut Peer> {
+        if !self.peers.iter().any(|peer| peer.node == node) {
             self.peers.push(Peer { node, ..Peer::default() });
         }
         self.peers.iter_mut().find(|peer| peer.node == node)
     }
 
-    /// Whether `node` has responded in this ballot and satisfies `test`.
-    pub(super) fn has(&self, node: NodeId, test: &dyn Fn(&Peer) -> bool) -> bool {
-        self.peers.iter().any(|peer| peer.node == node && test(peer))
+    /// Whether `node` has responded in this ballot and satisfies `predicate`.
+    pub(super) fn peer_satisfies(&self, node: NodeId, predicate: &dyn Fn(&Peer) -> bool) -> bool {
+        self.peers.iter().any(|peer| peer.node == node && predicate(peer))
     }
 
     pub(super) fn slot(&self, instance: LogIndex) -> Option<&Slot> {
         self.slots.iter().find(|slot| slot.value.index == instance)
     }
 
+    /// The acceptors that have promised this ballot.
     pub(super) fn promisers(&self) -> Vec<NodeId> {
         small_sort::distinct(self.peers.iter().filter(|peer| peer.promised_after.is_some()).map(|peer| peer.node))
     }
 
+    /// The instances after `prefix` in which this ballot's proposal is chosen.
     pub(super) fn chosen_after(&self, prefix: LogIndex) -> Vec<LogIndex> {
-        self.slots.iter().filter(|slot| slot.chosen && slot.value.index > prefix).map(|slot| slot.value.index).collect()
+        let chosen_slots = self.slots.iter().filter(|slot| slot.is_chosen && slot.value.index > prefix);
+        chosen_slots.map(|slot| slot.value.index).collect()
+    }
+
+    /// The reported vote in `instance` with the highest ballot (P2c), or with the lowest if `highest_wins` is false.
+    fn reported_vote(&self, instance: LogIndex, highest_wins: bool) -> Option<&Vote> {
+        let mut votes = self.peers.iter().flat_map(|peer| &peer.votes).filter(|vote| vote.value.index == instance);
+        let mut winner = votes.next()?;
+        for vote in votes {
+            let wins = if highest_wins { vote.ballot > winner.ballot } else { vote.ballot <= winner.ballot };
+            if wins {
+                winner = vote;
+            }
+        }
+        Some(winner)
     }
 }
 
@@ -98,7 +115,7 @@ impl<R: Rules> Paxos<R> {
         self.back_off();
         if !self.membership().is_voter(self.id) {
             self.become_follower(StepDownReason::Removed, out);
-            self.poll(out);
+            self.fetch_from_random_voter(out);
         } else if self.persist.barrier().is_some() {
             // A sole voter does not step down, because no other node could take over.
             if self.membership().voters.len() > 1 {
@@ -114,7 +131,7 @@ impl<R: Rules> Paxos<R> {
     fn become_candidate(&mut self, out: &mut Effects) {
         self.highest_round = self.highest_round.next();
         let ballot = Ballot { round: self.highest_round, node: self.id };
-        self.reject_waiting(out);
+        self.reject_pending_requests(out);
         self.proposer = Some(Box::new(Proposer { ballot, ..Proposer::default() }));
         self.promise(ballot);
         out.note(|| Event::BallotStarted(ballot));
@@ -126,39 +143,50 @@ impl<R: Rules> Paxos<R> {
     /// Records a promise. The acceptor has discarded its votes up to `chosen`, so the promise does not count for those
     /// instances.
     pub(super) fn on_promise(&mut self, from: NodeId, ballot: Ballot, chosen: LogIndex, votes: Vec<Vote>) {
-        let after = if self.rules.on(Rule::PaxosTrimmedIsChosen) { chosen } else { LogIndex::ZERO };
+        let promised_after = if self.rules.on(Rule::PaxosTrimmedIsChosen) { chosen } else { LogIndex::ZERO };
         let Some(proposer) = self.proposer_of(ballot) else { return };
-        proposer.reported = votes.iter().map(|vote| vote.value.index).fold(proposer.reported, LogIndex::max);
-        if let Some(peer) = proposer.peer(from).filter(|peer| peer.promised_after.is_none()) {
-            (peer.promised_after, peer.votes) = (Some(after), votes);
+        for vote in &votes {
+            proposer.highest_reported = proposer.highest_reported.max(vote.value.index);
+        }
+        if let Some(peer) = proposer.peer_or_insert(from)
+            && peer.promised_after.is_none()
+        {
+            peer.promised_after = Some(promised_after);
+            peer.votes = votes;
         }
     }
 
     /// Whether phase 1 is complete for an instance.
     pub(super) fn is_prepared(&self, instance: LogIndex) -> bool {
-        (self.leads() && !self.rules.on(Rule::PaxosPrepareNewMembers))
-            || self.quorum_of(instance, &|peer| peer.promised_after.is_some_and(|after| after < instance))
+        if self.is_leader() && !self.rules.on(Rule::PaxosPrepareNewMembers) {
+            return true;
+        }
+        self.has_quorum(instance, &|peer| peer.promised_after.is_some_and(|prefix| prefix < instance))
     }
 
-    /// Whether a quorum of the instance's members satisfies `test`.
-    pub(super) fn quorum_of(&self, instance: LogIndex, test: &dyn Fn(&Peer) -> bool) -> bool {
+    /// Whether a quorum of the instance's members satisfies `predicate`.
+    pub(super) fn has_quorum(&self, instance: LogIndex, predicate: &dyn Fn(&Peer) -> bool) -> bool {
         let Some(proposer) = &self.proposer else { return false };
-        is_quorum(self.members.at(instance), &|node| proposer.has(node, test))
+        is_quorum(self.members.at(instance), &|node| proposer.peer_satisfies(node, predicate))
     }
 
     /// Advances the ballot: becomes leader once phase 1 completes, then proposes values and serves reads.
     pub(super) fn lead(&mut self, out: &mut Effects) {
         let Some(proposer) = &self.proposer else { return };
-        if !self.leads() {
+        if !self.is_leader() {
             if !self.is_prepared(self.chosen().next()) {
                 return;
             }
             out.note(|| Event::BecameLeader(proposer.ballot, proposer.promisers()));
             self.become_leader(out);
         }
+
         while let Some(instance) = self.open_instance() {
-            let free = self.proposer.as_mut().filter(|proposer| instance > proposer.reported);
-            if let Some(change) = free.and_then(|proposer| proposer.queued_change.take()) {
+            // A queued membership change takes the first instance after all reported values.
+            if let Some(proposer) = &mut self.proposer
+                && instance > proposer.highest_reported
+                && let Some(change) = proposer.queued_change.take()
+            {
                 self.on_reconfigure(&change, out);
                 continue;
             }
@@ -170,58 +198,64 @@ impl<R: Rules> Paxos<R> {
 
     fn become_leader(&mut self, out: &mut Effects) {
         self.leader = Some(self.id);
-        self.arm(TimerKind::Heartbeat, self.settings.heartbeat);
-        self.begin_check();
+        self.set_timer(TimerKind::Heartbeat, self.settings.heartbeat);
+        self.begin_progress_check();
         self.send_heartbeats(out);
     }
 
     /// Returns the instance that follows both the chosen prefix and this ballot's proposals.
     pub(super) fn next_instance(&self) -> LogIndex {
-        let last = self.proposer.as_ref().and_then(|proposer| proposer.slots.last());
-        last.map_or(LogIndex::ZERO, |slot| slot.value.index).max(self.chosen()).next()
+        let last_slot = self.proposer.as_ref().and_then(|proposer| proposer.slots.last());
+        let last_proposed = last_slot.map_or(LogIndex::ZERO, |slot| slot.value.index);
+        last_proposed.max(self.chosen()).next()
     }
 
     /// Returns the next instance if the leader may propose in it. The membership of instances beyond the window is not
     /// yet known.
     pub(super) fn open_instance(&self) -> Option<LogIndex> {
-        Some(self.next_instance()).filter(|next| next.0 <= self.applied.0 + self.window() && self.is_prepared(*next))
+        let instance = self.next_instance();
+        let is_in_window = instance.0 <= self.applied.0 + self.window();
+        if is_in_window && self.is_prepared(instance) { Some(instance) } else { None }
     }
 
     /// Selects the value to propose. By P2c, the reported value with the highest ballot takes precedence, because it
     /// may already be chosen.
     fn pick_value(&mut self, instance: LogIndex) -> Option<(Arc<Entry>, ValueOrigin)> {
-        let proposer = self.proposer.as_mut()?;
-        let highest_wins = self.rules.on(Rule::PaxosHighestBallotWins);
-        let votes = proposer.peers.iter().flat_map(|peer| &peer.votes).filter(|vote| vote.value.index == instance);
-        if let Some(vote) = votes.reduce(|a, b| if (b.ballot > a.ballot) == highest_wins { b } else { a }) {
+        let proposer = self.proposer.as_ref()?;
+        if let Some(vote) = proposer.reported_vote(instance, self.rules.on(Rule::PaxosHighestBallotWins)) {
             return Some((Arc::clone(&vote.value), ValueOrigin::Adopted(vote.ballot)));
         }
-        if instance <= proposer.reported || instance < self.members.newest_from() {
-            return Some((self.own_value(instance, EntryKind::NoOp, Bytes::new()), ValueOrigin::Filler));
+
+        // Fill gaps between reported values, and the window after a membership change, with no-ops (§3).
+        if instance <= proposer.highest_reported || instance < self.members.newest_start() {
+            return Some((self.internal_value(instance, EntryKind::NoOp, Bytes::new()), ValueOrigin::Filler));
         }
         if let Some(leap) = self.leap_if_due(instance) {
             return Some((leap, ValueOrigin::Free));
         }
+
+        // The instance is free for the oldest queued command.
         let proposer = self.proposer.as_mut()?;
         let bytes = proposer.queue.first()?.payload.len();
-        let in_flight = proposer.slots.iter().map(|slot| slot.value.payload.len() as u64).sum();
-        if !fits(in_flight, bytes, self.settings.max_bytes_in_flight) {
+        let bytes_in_flight = proposer.slots.iter().map(|slot| slot.value.payload.len() as u64).sum();
+        if !fits(bytes_in_flight, bytes, self.settings.max_bytes_in_flight) {
             return None;
         }
         proposer.queued_bytes -= bytes as u64;
         let proposal = proposer.queue.remove(0);
-        Some((self.value(instance, EntryKind::Command, proposal), ValueOrigin::Free))
+        Some((self.new_value(instance, EntryKind::Command, proposal), ValueOrigin::Free))
     }
 
-    fn value(&self, index: LogIndex, kind: EntryKind, proposal: Proposal) -> Arc<Entry> {
+    fn new_value(&self, index: LogIndex, kind: EntryKind, proposal: Proposal) -> Arc<Entry> {
         let Proposal { client, number, class, tags, payload } = proposal;
-        let (term, log_time) = (self.hard.promised.round, self.now.wall);
+        let term = self.hard.promised.round;
+        let log_time = self.now.wall;
         Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload })
     }
 
     /// Builds an internal value, such as a no-op or tick, that has no client.
-    pub(super) fn own_value(&self, instance: LogIndex, kind: EntryKind, payload: Bytes) -> Arc<Entry> {
-        self.value(instance, kind, Proposal::new(ClientId(0), RequestNumber(0), payload))
+    pub(super) fn internal_value(&self, instance: LogIndex, kind: EntryKind, payload: Bytes) -> Arc<Entry> {
+        self.new_value(instance, kind, Proposal::new(ClientId(0), RequestNumber(0), payload))
     }
 
     /// Phase 2a. Votes for the same value in earlier ballots do not count, because an intermediate ballot's value could
@@ -231,10 +265,13 @@ impl<R: Rules> Paxos<R> {
         let ballot = proposer.ballot;
         let mut accepted_by = Vec::new();
         if !self.rules.on(Rule::PaxosCountOneBallot) {
-            let holders = proposer.peers.iter().filter(|peer| peer.votes.iter().any(|vote| vote.value == value));
-            holders.for_each(|peer| accepted_by.push(peer.node));
+            for peer in &proposer.peers {
+                if peer.votes.iter().any(|vote| vote.value == value) {
+                    accepted_by.push(peer.node);
+                }
+            }
         }
-        proposer.slots.push(Slot { value: Arc::clone(&value), accepted_by, chosen: false, overdue: false });
+        proposer.slots.push(Slot { value: Arc::clone(&value), accepted_by, is_chosen: false, is_overdue: false });
         out.note(|| Event::Proposed(ballot, value.index, origin));
         self.send_accepts(&value, &[], out);
     }
@@ -249,22 +286,25 @@ impl<R: Rules> Paxos<R> {
 
     /// Queues a client's command. Commands are also queued during phase 1.
     pub(super) fn on_propose(&mut self, proposal: Proposal, out: &mut Effects) {
-        let (bytes, limit) = (proposal.payload.len() as u64, self.settings.max_entry_bytes);
-        let rejection = match &mut self.proposer {
-            None => Outcome::NotLeader { leader: self.leader },
-            Some(_) if bytes > u64::from(limit) => Outcome::TooLarge { bytes, limit },
-            Some(proposer) if proposer.queue.len() >= self.settings.max_queued as usize => Outcome::Overloaded,
-            Some(proposer) if !fits(proposer.queued_bytes, proposal.payload.len(), self.settings.max_queued_bytes) => {
-                Outcome::Overloaded
-            }
-            Some(proposer) => {
-                proposer.queued_bytes += bytes;
-                return proposer.queue.push(proposal);
-            }
+        let Some(proposer) = &mut self.proposer else {
+            return out.respond(proposal.client, proposal.number, Outcome::NotLeader { leader: self.leader });
         };
-        out.respond(proposal.client, proposal.number, rejection);
+        let bytes = proposal.payload.len() as u64;
+        let limit = self.settings.max_entry_bytes;
+        if bytes > u64::from(limit) {
+            return out.respond(proposal.client, proposal.number, Outcome::TooLarge { bytes, limit });
+        }
+        let has_space = proposer.queue.len() < self.settings.max_queued as usize
+            && fits(proposer.queued_bytes, proposal.payload.len(), self.settings.max_queued_bytes);
+        if !has_space {
+            return out.respond(proposal.client, proposal.number, Outcome::Overloaded);
+        }
+
+        proposer.queued_bytes += bytes;
+        proposer.queue.push(proposal);
     }
 
+    /// The proposer state, if this node is still running `ballot`.
     pub(super) fn proposer_of(&mut self, ballot: Ballot) -> Option<&mut Proposer> {
         self.proposer.as_deref_mut().filter(|proposer| proposer.ballot == ballot)
     }
@@ -280,7 +320,7 @@ impl<R: Rules> Paxos<R> {
     }
 
     pub(super) fn become_follower(&mut self, reason: StepDownReason, out: &mut Effects) {
-        self.reject_waiting(out);
+        self.reject_pending_requests(out);
         if let Some(proposer) = self.proposer.take() {
             out.note(|| Event::SteppedDown(proposer.ballot, reason));
             self.leader = None;
@@ -290,7 +330,7 @@ impl<R: Rules> Paxos<R> {
 
     /// Responds to all pending requests when a ballot ends. A value that was already proposed may still be chosen by a
     /// later ballot.
-    fn reject_waiting(&self, out: &mut Effects) {
+    fn reject_pending_requests(&self, out: &mut Effects) {
         let Some(proposer) = &self.proposer else { return };
         if proposer.queued_change.is_some() {
             reject_change(ChangeRejection::NotLeader { leader: None }, out);
@@ -303,7 +343,7 @@ impl<R: Rules> Paxos<R> {
         for (client, number) in commands.chain(reads) {
             out.respond(client, number, Outcome::NotLeader { leader: None });
         }
-        if let Some(index) = proposer.change {
+        if let Some(index) = proposer.change_instance {
             out.note(|| Event::Change(ChangeStage::Abandoned));
             out.respond_to_operator(OperatorResponse::ChangeOver { index, fate: ChangeOutcome::Unknown });
         }

@@ -14,7 +14,7 @@ use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId};
 
-use super::catch_up::INSTALLING;
+use super::catch_up::{INSTALLING, TransferPosition};
 use super::{Body, Effects, Paxos};
 
 /// Maximum number of values in one message, regardless of their size.
@@ -32,17 +32,27 @@ const FIRST_CHUNK_TIMEOUTS: u64 = 4;
 pub(super) struct Fetcher {
     node: NodeId,
     /// The time at which the peer is forgotten, unless it fetches again.
-    until: MonoTime,
+    expires_at: MonoTime,
     /// The end of the peer's chosen prefix.
     chosen: LogIndex,
     /// The snapshot that the peer is fetching, or `None` if it is fetching values.
     snapshot: Option<Arc<Snapshot>>,
     /// The time at which `snapshot` was selected.
-    started: MonoTime,
+    started_at: MonoTime,
     /// Positions are byte offsets in `snapshot`, or else instances. Stamps are monotonic times.
     window: SendWindow,
     /// Whether the peer has needed a snapshot. Only then is the log retained for it.
     retains_log: bool,
+}
+
+impl Fetcher {
+    /// The instance after which the peer needs the log.
+    fn catch_up_position(&self) -> LogIndex {
+        match &self.snapshot {
+            Some(snapshot) => snapshot.meta.index.max(self.chosen),
+            None => self.chosen,
+        }
+    }
 }
 
 impl<R: Rules> Paxos<R> {
@@ -51,29 +61,28 @@ impl<R: Rules> Paxos<R> {
         if chosen >= self.chosen() {
             return;
         }
-        let until = catch_up_deadline(self.now.mono, self.settings.election_timeout.1);
+        let expires_at = catch_up_deadline(self.now.mono, self.settings.max_election_timeout());
         let mut fetcher = match self.fetchers.iter().position(|fetcher| fetcher.node == from) {
-            Some(position) => Fetcher { until, chosen, ..self.fetchers.remove(position) },
-            None => {
-                let window = SendWindow::at(chosen.0);
-                Fetcher {
-                    node: from,
-                    until,
-                    chosen,
-                    snapshot: None,
-                    started: self.now.mono,
-                    window,
-                    retains_log: false,
-                }
-            }
+            Some(position) => Fetcher { expires_at, chosen, ..self.fetchers.remove(position) },
+            None => Fetcher {
+                node: from,
+                expires_at,
+                chosen,
+                snapshot: None,
+                started_at: self.now.mono,
+                window: SendWindow::at(chosen.0),
+                retains_log: false,
+            },
         };
+
         if self.catch_up.exporter().is_some() && offset == INSTALLING {
             fetcher.retains_log = true;
         } else if chosen >= self.log.base().index {
             self.send_values(&mut fetcher, out);
         } else if let Some(newest) = self.snapshot_for(&mut fetcher) {
-            self.send_chunks(&mut fetcher, newest, index, offset, out);
+            self.send_chunks(&mut fetcher, newest, TransferPosition { snapshot_index: index, offset }, out);
         }
+
         if self.fetchers.len() == MAX_FETCHERS {
             self.fetchers.remove(0);
         }
@@ -83,11 +92,11 @@ impl<R: Rules> Paxos<R> {
     /// Returns the newest snapshot that can be sent, or `None` while a state on disk is being exported. Until then the
     /// fetcher holds a marker, which retains the log.
     fn snapshot_for(&self, fetcher: &mut Fetcher) -> Option<Arc<Snapshot>> {
-        let stored = self.catch_up.snapshot.clone()?;
-        let Some(exporter) = self.catch_up.exporter() else { return Some(stored) };
+        let stored_snapshot = self.catch_up.snapshot.clone()?;
+        let Some(exporter) = self.catch_up.exporter() else { return Some(stored_snapshot) };
         let base = self.log.base().index;
         fetcher.snapshot.take_if(|current| current.meta.index < base);
-        let current = fetcher.snapshot.get_or_insert(stored);
+        let current = fetcher.snapshot.get_or_insert(stored_snapshot);
         if !current.data.is_empty() {
             return Some(Arc::clone(current));
         }
@@ -101,55 +110,70 @@ impl<R: Rules> Paxos<R> {
     /// progress for a heartbeat interval. A single message is then resent at once, and several only after a timeout.
     fn acknowledge(&self, window: &mut SendWindow, position: u64) -> bool {
         let now = self.now.mono.0;
+        // Unacknowledged messages that were sent before this time count as lost.
         let horizon = if position > window.acknowledged() {
             0
         } else if position == window.acknowledged() && window.in_flight() == 1 {
             u64::MAX
         } else {
-            now.saturating_sub(self.settings.election_timeout.0.0)
+            now.saturating_sub(self.settings.min_election_timeout().0)
         };
         window.on_ack(position, now, horizon)
     }
 
+    /// Sends as many chosen values as the fetcher's window allows.
     fn send_values(&mut self, fetcher: &mut Fetcher, out: &mut Effects) {
         if fetcher.snapshot.take().is_some() {
             fetcher.window = SendWindow::at(fetcher.chosen.0);
         }
         self.acknowledge(&mut fetcher.window, fetcher.chosen.0);
-        while let Some(sent) = fetcher.window.next(self.settings.chunks_in_flight) {
-            let limit = u64::from(self.settings.chunk_bytes);
-            let (values, _) = self.log.slice(LogIndex(sent).next(), MAX_VALUES, u64::MAX, limit);
+        while let Some(position) = fetcher.window.next(self.settings.chunks_in_flight) {
+            let max_bytes = u64::from(self.settings.chunk_bytes);
+            let (values, _) = self.log.slice(LogIndex(position).next(), MAX_VALUES, u64::MAX, max_bytes);
             if values.is_empty() {
                 return;
             }
-            fetcher.window.on_sent(sent + values.len() as u64, self.now.mono.0);
+            fetcher.window.on_sent(position + values.len() as u64, self.now.mono.0);
             self.send(fetcher.node, self.hard.promised, Body::Values(values), None, out);
         }
     }
 
+    /// Returns the snapshot to send, and positions the fetcher's window in it. The current transfer continues unless it
+    /// is obsolete or stuck at byte 0.
+    fn select_snapshot(
+        &self,
+        fetcher: &mut Fetcher,
+        newest: Arc<Snapshot>,
+        peer_position: TransferPosition,
+    ) -> Arc<Snapshot> {
+        if let Some(current) = fetcher.snapshot.take()
+            && current.meta.index > fetcher.chosen
+        {
+            let offset = peer_position.offset_in(&current);
+            let is_rewound = self.acknowledge(&mut fetcher.window, offset);
+            let timeout_us = self.settings.max_election_timeout().0.saturating_mul(FIRST_CHUNK_TIMEOUTS);
+            let is_stuck = offset == 0 && is_rewound && (self.now.mono - fetcher.started_at).0 >= timeout_us;
+            if !is_stuck {
+                return current;
+            }
+        }
+        fetcher.window = SendWindow::at(peer_position.offset_in(&newest));
+        fetcher.started_at = self.now.mono;
+        newest
+    }
+
+    /// Sends as many snapshot chunks as the fetcher's window allows.
     fn send_chunks(
         &mut self,
         fetcher: &mut Fetcher,
         newest: Arc<Snapshot>,
-        index: LogIndex,
-        offset: u64,
+        peer_position: TransferPosition,
         out: &mut Effects,
     ) {
-        let offset_in =
-            |snapshot: &Snapshot| if snapshot.meta.index == index { offset.min(snapshot.data.len() as u64) } else { 0 };
-        let current = fetcher.snapshot.take().filter(|current| current.meta.index > fetcher.chosen);
-        let current = current.filter(|current| {
-            let position = offset_in(current);
-            let is_rewound = self.acknowledge(&mut fetcher.window, position);
-            let timeout = self.settings.election_timeout.1.0.saturating_mul(FIRST_CHUNK_TIMEOUTS);
-            position > 0 || !is_rewound || (self.now.mono - fetcher.started).0 < timeout
-        });
-        let snapshot = current.unwrap_or_else(|| {
-            (fetcher.window, fetcher.started) = (SendWindow::at(offset_in(&newest)), self.now.mono);
-            newest
-        });
+        let snapshot = self.select_snapshot(fetcher, newest, peer_position);
         let total = snapshot.data.len() as u64;
         let chunk = |offset, data| Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, offset, data };
+
         // A snapshot that a crash loses may be taken again with other bytes, which the peer would append to these.
         let after = self.catch_up.snapshot_write.filter(|write_id| !self.persist.is_complete(*write_id));
         // If a chunk is not available yet, the next Fetch triggers a retry.
@@ -164,31 +188,30 @@ impl<R: Rules> Paxos<R> {
             // The peer is still writing its file. An empty chunk makes it check again.
             self.send(fetcher.node, self.hard.promised, chunk(total, Bytes::new()), None, out);
         }
-        (fetcher.snapshot, fetcher.retains_log) = (Some(snapshot), true);
+        fetcher.snapshot = Some(snapshot);
+        fetcher.retains_log = true;
     }
 
     /// Records a peer's chosen prefix, and forgets the peer if it has caught up. Also forgets all silent peers.
     pub(super) fn update_fetchers(&mut self, from: NodeId, chosen: LogIndex) {
-        let (own, now) = (self.chosen(), self.now.mono);
-        self.fetchers.retain_mut(|fetcher| {
-            if fetcher.node == from {
-                fetcher.chosen = fetcher.chosen.max(chosen);
-            }
-            fetcher.chosen < own && now < fetcher.until
-        });
+        if let Some(fetcher) = self.fetchers.iter_mut().find(|fetcher| fetcher.node == from) {
+            fetcher.chosen = fetcher.chosen.max(chosen);
+        }
+        let local_chosen = self.chosen();
+        let now = self.now.mono;
+        self.fetchers.retain(|fetcher| fetcher.chosen < local_chosen && now < fetcher.expires_at);
     }
 
     /// Returns, for each peer that is catching up from a snapshot, the instance after which it needs the log.
     #[must_use]
     pub fn catch_up_positions(&self) -> Vec<LogIndex> {
         // Copying a state on disk can take minutes, and only the leader can slow the log's growth meanwhile.
-        if self.catch_up.exporter().is_some() && !self.leads() {
+        if self.catch_up.exporter().is_some() && !self.is_leader() {
             return Vec::new();
         }
-        let position = |fetcher: &Fetcher| {
-            fetcher.snapshot.as_ref().map_or(fetcher.chosen, |snapshot| snapshot.meta.index.max(fetcher.chosen))
-        };
-        let retains = self.rules.on(Rule::PaxosCatchUpRetainsLog);
-        self.fetchers.iter().filter(|fetcher| retains && fetcher.retains_log).map(position).collect()
+        if !self.rules.on(Rule::PaxosCatchUpRetainsLog) {
+            return Vec::new();
+        }
+        self.fetchers.iter().filter(|fetcher| fetcher.retains_log).map(Fetcher::catch_up_position).collect()
     }
 }

@@ -15,41 +15,51 @@ use crate::{Body, Message, Settings};
 const CHUNKS: usize = 10;
 
 /// A cluster led by n1, in which n3 is far away and has missed 25 commands.
-struct Distant {
+struct SlowLinkCluster {
     cluster: Cluster,
-    beat: u32,
+    heartbeats_elapsed: u32,
     /// The one-way delay of n3's link, in heartbeats.
     delay: u32,
-    /// The messages from and to n3, each with the heartbeat at which it arrives.
-    link: VecDeque<(u32, NodeId, NodeId, Message)>,
+    /// The messages in flight from and to n3.
+    link: VecDeque<DelayedMessage>,
     is_connected: bool,
 }
 
-impl Distant {
-    fn new(delay: u32, change: impl FnOnce(&mut Settings)) -> Self {
-        let mut cluster = Cluster::led(3);
-        (cluster.config.settings.snapshot_threshold, cluster.config.settings.chunk_bytes) = (10, 1);
-        change(&mut cluster.config.settings);
+struct DelayedMessage {
+    /// The heartbeat at which the message arrives.
+    arrival: u32,
+    from: NodeId,
+    to: NodeId,
+    message: Message,
+}
+
+impl SlowLinkCluster {
+    fn new(delay: u32, configure: impl FnOnce(&mut Settings)) -> Self {
+        let mut cluster = Cluster::with_leader(3);
+        cluster.config.settings.snapshot_threshold = 10;
+        cluster.config.settings.chunk_bytes = 1;
+        configure(&mut cluster.config.settings);
         cluster.restart(1).restart(2).restart(3).timeout(1).run(ALL);
-        let mut distant = Self { cluster, beat: 0, delay, link: VecDeque::new(), is_connected: false };
-        distant.run(25, "x");
-        distant.is_connected = true;
-        distant
+        let mut fixture = Self { cluster, heartbeats_elapsed: 0, delay, link: VecDeque::new(), is_connected: false };
+        fixture.run(25, "x");
+        fixture.is_connected = true;
+        fixture
     }
 
-    /// Runs `beats` heartbeats, with one command for each of `letters` in each.
-    fn run(&mut self, beats: u32, letters: &str) {
-        for _ in 0..beats {
-            self.beat += 1;
+    /// Runs `heartbeats` heartbeats, with one command for each of `letters` in each.
+    fn run(&mut self, heartbeats: u32, letters: &str) {
+        for _ in 0..heartbeats {
+            self.heartbeats_elapsed += 1;
             self.cluster.timeout(1).propose(1, letters);
-            while let Some((_, from, to, message)) = self.link.pop_front_if(|(due, ..)| *due <= self.beat) {
-                self.cluster.step(to.0, Input::Receive { from, message });
+            while let Some(delayed) = self.link.pop_front_if(|delayed| delayed.arrival <= self.heartbeats_elapsed) {
+                self.cluster.step(delayed.to.0, Input::Receive { from: delayed.from, message: delayed.message });
             }
-            while let Some((from, to, message)) = self.cluster.mail.pop_front() {
+            while let Some((from, to, message)) = self.cluster.in_flight.pop_front() {
                 if from.0 != 3 && to.0 != 3 {
                     self.cluster.step(to.0, Input::Receive { from, message });
                 } else if self.is_connected {
-                    self.link.push_back((self.beat + self.delay, from, to, message));
+                    let arrival = self.heartbeats_elapsed + self.delay;
+                    self.link.push_back(DelayedMessage { arrival, from, to, message });
                 }
             }
         }
@@ -60,7 +70,7 @@ impl Distant {
         self.link.clear();
     }
 
-    fn restored(&self) -> &[LogIndex] {
+    fn restored_snapshots(&self) -> &[LogIndex] {
         &self.cluster.nodes[2].hook.restored
     }
 
@@ -69,12 +79,8 @@ impl Distant {
     }
 
     /// The number of entries that n1 holds before its snapshot.
-    fn retained(&self) -> u64 {
+    fn retained_entries(&self) -> u64 {
         self.cluster.node(1).catch_up.snapshot_index().0 - self.cluster.node(1).log().base().index.0
-    }
-
-    fn sent(&self, is: fn(&Body) -> bool) -> usize {
-        self.cluster.sent().filter(|(body, _)| is(body)).count()
     }
 }
 
@@ -82,173 +88,185 @@ impl Distant {
 #[test]
 fn distant_node_catches_up_under_load() {
     for (delay, threshold) in [(1, 10), (1, 1), (2, 3)] {
-        let mut distant = Distant::new(delay, |settings| settings.snapshot_threshold = threshold);
-        distant.run(200, "x");
-        assert_eq!((distant.restored().len(), distant.lag() < 10), (1, true), "delay {delay}, threshold {threshold}");
+        let mut fixture = SlowLinkCluster::new(delay, |settings| settings.snapshot_threshold = threshold);
+        fixture.run(200, "x");
+        assert_eq!(fixture.restored_snapshots().len(), 1, "delay {delay}, threshold {threshold}");
+        assert!(fixture.lag() < 10, "delay {delay}, threshold {threshold}");
     }
 }
 
 /// A round trip takes two heartbeats, so the first and the last chunk are repeated: each is in flight alone.
 #[test]
 fn chunks_are_pipelined_and_sent_once() {
-    let mut distant = Distant::new(1, |_| {});
-    distant.run(8, "");
-    assert_eq!(distant.restored().len(), 1);
-    assert_eq!(distant.sent(|body| matches!(body, Body::Chunk { offset: 1..9, .. })), CHUNKS - 2);
+    let mut fixture = SlowLinkCluster::new(1, |_| {});
+    fixture.run(8, "");
+    assert_eq!(fixture.restored_snapshots().len(), 1);
+    assert_eq!(fixture.cluster.count_sent(|body| matches!(body, Body::Chunk { offset: 1..9, .. })), CHUNKS - 2);
 }
 
 #[test]
 fn reordered_values_are_not_resent() {
-    let mut distant = Distant::new(1, |settings| settings.snapshot_threshold = 0);
-    while distant.lag() > 0 && distant.beat < 40 {
-        distant.run(1, "");
-        distant.link.make_contiguous().reverse();
+    let mut fixture = SlowLinkCluster::new(1, |settings| settings.snapshot_threshold = 0);
+    while fixture.lag() > 0 && fixture.heartbeats_elapsed < 40 {
+        fixture.run(1, "");
+        fixture.link.make_contiguous().reverse();
     }
     let is_inner = |body: &Body| match body {
         Body::Values(values) => values.iter().all(|value| (2..25).contains(&value.index.0)),
         _ => false,
     };
-    assert_eq!((distant.lag(), distant.sent(is_inner)), (0, 23));
+    assert_eq!(fixture.lag(), 0);
+    assert_eq!(fixture.cluster.count_sent(is_inner), 23);
 }
 
 #[test]
 fn catch_up_survives_lost_messages() {
     for seed in 0..6 {
-        let (mut distant, mut rng) = (Distant::new(1, |_| {}), Rng::new(seed, 0));
+        let mut fixture = SlowLinkCluster::new(1, |_| {});
+        let mut rng = Rng::new(seed, 0);
         for _ in 0..300 {
-            distant.run(1, "");
-            distant.link.retain(|_| rng.below(4) > 0);
+            fixture.run(1, "");
+            fixture.link.retain(|_| rng.below(4) > 0);
         }
-        assert_eq!(distant.lag(), 0, "seed {seed}");
+        assert_eq!(fixture.lag(), 0, "seed {seed}");
     }
 }
 
 #[test]
 fn transfer_at_byte_zero_takes_newest_snapshot() {
-    for beats in [3, 6] {
-        let mut distant = Distant::new(1, |settings| settings.chunks_in_flight = 1);
-        distant.run(beats, "");
-        assert!(distant.sent(|body| matches!(body, Body::Chunk { .. })) > 0);
-        distant.disconnect();
-        distant.run(30, "x");
-        distant.cluster.restart(3);
-        distant.is_connected = true;
-        distant.run(40, "");
-        assert_eq!(distant.restored(), [distant.cluster.node(1).catch_up.snapshot_index()]);
+    for heartbeats in [3, 6] {
+        let mut fixture = SlowLinkCluster::new(1, |settings| settings.chunks_in_flight = 1);
+        fixture.run(heartbeats, "");
+        assert!(fixture.cluster.count_sent(|body| matches!(body, Body::Chunk { .. })) > 0);
+        fixture.disconnect();
+        fixture.run(30, "x");
+        fixture.cluster.restart(3);
+        fixture.is_connected = true;
+        fixture.run(40, "");
+        assert_eq!(fixture.restored_snapshots(), [fixture.cluster.node(1).catch_up.snapshot_index()]);
     }
 }
 
 #[test]
 fn retained_log_stays_within_bound() {
-    let mut distant = Distant::new(2, |settings| (settings.chunks_in_flight, settings.catch_up_bytes) = (1, 2_000));
-    let mut most = 0;
+    let mut fixture = SlowLinkCluster::new(2, |settings| {
+        settings.chunks_in_flight = 1;
+        settings.catch_up_bytes = 2_000;
+    });
+    let mut max_retained = 0;
     for _ in 0..100 {
-        distant.run(1, "x");
-        most = most.max(distant.retained());
+        fixture.run(1, "x");
+        max_retained = max_retained.max(fixture.retained_entries());
     }
-    assert_eq!(most, 30, "each entry counts 65 bytes");
+    assert_eq!(max_retained, 30, "each entry counts 65 bytes");
 }
 
 #[test]
 fn retention_ends_if_peer_is_silent() {
-    let mut distant = Distant::new(1, |_| {});
-    distant.run(4, "");
-    distant.disconnect();
-    distant.run(30, "x");
-    assert!(distant.retained() >= 30);
-    distant.run(600, "");
-    distant.run(10, "x");
-    assert_eq!((distant.retained(), distant.cluster.node(1).fetchers.len()), (0, 0));
+    let mut fixture = SlowLinkCluster::new(1, |_| {});
+    fixture.run(4, "");
+    fixture.disconnect();
+    fixture.run(30, "x");
+    assert!(fixture.retained_entries() >= 30);
+    fixture.run(600, "");
+    fixture.run(10, "x");
+    assert_eq!(fixture.retained_entries(), 0);
+    assert_eq!(fixture.cluster.node(1).fetchers.len(), 0);
 }
 
 #[test]
 fn other_peer_does_not_replace_progressing_transfer() {
-    let mut distant = Distant::new(1, |_| {});
-    distant.run(4, "");
-    let (mut meta, before) =
-        (distant.cluster.nodes[1].snapshot().unwrap().meta.clone(), distant.cluster.node(3).clone());
+    let mut fixture = SlowLinkCluster::new(1, |_| {});
+    fixture.run(4, "");
+    let mut meta = fixture.cluster.nodes[1].snapshot().unwrap().meta.clone();
+    let old_node = fixture.cluster.node(3).clone();
     meta.index = meta.index.next();
     let body = Body::Chunk { meta: Box::new(meta), total: 10, offset: 0, data: "x".into() };
-    let message = Message { ballot: before.promised(), chosen: LogIndex(25), body };
-    distant.cluster.step(3, Input::Receive { from: NodeId(2), message });
-    assert_eq!(distant.cluster.node(3).catch_up_progress(), before.catch_up_progress());
+    let message = Message { ballot: old_node.promised(), chosen: LogIndex(25), body };
+    fixture.cluster.step(3, Input::Receive { from: NodeId(2), message });
+    assert_eq!(fixture.cluster.node(3).catch_up_progress(), old_node.catch_up_progress());
 }
 
 #[test]
 fn spooled_snapshot_is_installed_once_written() {
-    let (mut distant, spool) = (Distant::new(1, |_| {}), TestSpool::default());
-    distant.cluster.nodes[2].act(|paxos, _| paxos.set_spool(Arc::new(spool.clone())));
-    distant.run(30, "");
-    assert_eq!((spool.file().bytes.len(), distant.restored().len()), (CHUNKS, 0));
+    let mut fixture = SlowLinkCluster::new(1, |_| {});
+    let spool = TestSpool::default();
+    fixture.cluster.nodes[2].act(|paxos, _| paxos.set_spool(Arc::new(spool.clone())));
+    fixture.run(30, "");
+    assert_eq!(spool.file().bytes.len(), CHUNKS);
+    assert_eq!(fixture.restored_snapshots().len(), 0);
     spool.file().is_synced = true;
-    distant.run(20, "");
-    assert_eq!((distant.restored().len(), distant.lag()), (1, 0));
+    fixture.run(20, "");
+    assert_eq!(fixture.restored_snapshots().len(), 1);
+    assert_eq!(fixture.lag(), 0);
 }
 
 /// Two nodes may encode one state differently, so equal metadata does not make their chunks interchangeable.
 #[test]
 fn chunks_of_two_peers_are_not_spliced() {
-    let mut distant = Distant::new(1, |_| {});
-    distant.run(4, "");
-    let before = distant.cluster.node(3).clone();
-    let (_, (_, offset)) = before.catch_up_progress();
+    let mut fixture = SlowLinkCluster::new(1, |_| {});
+    fixture.run(4, "");
+    let old_node = fixture.cluster.node(3).clone();
+    let offset = old_node.catch_up_progress().transfer.offset;
     assert!(offset > 0);
-    let meta = Box::new(distant.cluster.nodes[0].snapshot().unwrap().meta.clone());
+    let meta = Box::new(fixture.cluster.nodes[0].snapshot().unwrap().meta.clone());
     let body = Body::Chunk { meta, total: CHUNKS as u64, offset, data: "x".into() };
-    let message = Message { ballot: before.promised(), chosen: LogIndex(25), body };
-    distant.cluster.step(3, Input::Receive { from: NodeId(2), message });
-    assert_eq!(distant.cluster.node(3).catch_up_progress(), before.catch_up_progress());
+    let message = Message { ballot: old_node.promised(), chosen: LogIndex(25), body };
+    fixture.cluster.step(3, Input::Receive { from: NodeId(2), message });
+    assert_eq!(fixture.cluster.node(3).catch_up_progress(), old_node.catch_up_progress());
 }
 
 #[test]
 fn transfer_restarts_from_new_peer() {
-    let mut distant = Distant::new(1, |_| {});
-    distant.run(4, "");
+    let mut fixture = SlowLinkCluster::new(1, |_| {});
+    fixture.run(4, "");
     for _ in 0..30 {
-        distant.cluster.timeout(2).run(&[2, 3]);
+        fixture.cluster.timeout(2).run(&[2, 3]);
     }
-    let mut sent = distant.cluster.nodes[1].hook.sent.iter().map(|(message, _)| &message.body);
-    assert!(matches!(sent.find(|body| matches!(body, Body::Chunk { .. })), Some(Body::Chunk { offset: 0, .. })));
-    assert_eq!(distant.restored().len(), 1);
+    let mut bodies = fixture.cluster.nodes[1].hook.sent.iter().map(|(message, _)| &message.body);
+    let first_chunk = bodies.find(|body| matches!(body, Body::Chunk { .. }));
+    assert!(matches!(first_chunk, Some(Body::Chunk { offset: 0, .. })));
+    assert_eq!(fixture.restored_snapshots().len(), 1);
 }
 
 #[test]
 fn newer_snapshot_replaces_one_too_large_for_disk() {
-    let mut distant = Distant::new(1, |_| {});
+    let mut fixture = SlowLinkCluster::new(1, |_| {});
     let spool = TestSpool::default();
-    distant.cluster.nodes[2].act(|node, _| node.set_spool(Arc::new(spool.clone())));
-    distant.run(150, "");
+    fixture.cluster.nodes[2].act(|node, _| node.set_spool(Arc::new(spool.clone())));
+    fixture.run(150, "");
     spool.file().is_disk_full = true;
-    distant.run(50, "");
+    fixture.run(50, "");
     assert!(spool.file().is_disk_full, "the same snapshot is not received again");
-    distant.run(30, "x");
-    distant.run(150, "");
+    fixture.run(30, "x");
+    fixture.run(150, "");
     assert!(!spool.file().is_disk_full, "a newer snapshot has replaced the file");
     spool.file().is_synced = true;
-    distant.run(50, "");
-    assert_eq!((distant.restored().len(), distant.lag()), (1, 0));
+    fixture.run(50, "");
+    assert_eq!(fixture.restored_snapshots().len(), 1);
+    assert_eq!(fixture.lag(), 0);
 }
 
 /// Both exports are larger than any snapshot in memory may be.
 #[test]
 fn second_export_at_same_index_replaces_first() {
-    let mut distant = Distant::new(1, |_| {});
+    let mut fixture = SlowLinkCluster::new(1, |_| {});
     let spool = OnDiskSpool::default();
-    distant.cluster.nodes[2].act(|node, _| node.set_spool(Arc::new(spool.clone())));
-    let mut meta = distant.cluster.nodes[0].snapshot().unwrap().meta.clone();
+    fixture.cluster.nodes[2].act(|node, _| node.set_spool(Arc::new(spool.clone())));
+    let mut meta = fixture.cluster.nodes[0].snapshot().unwrap().meta.clone();
     for data in ["a", "b"] {
         meta.digest.0 ^= 1;
         let body = Body::Chunk { meta: Box::new(meta.clone()), total: 1 << 40, offset: 0, data: data.into() };
-        let message = Message { ballot: distant.cluster.node(1).promised(), chosen: LogIndex(25), body };
-        distant.cluster.step(3, Input::Receive { from: NodeId(1), message });
+        let message = Message { ballot: fixture.cluster.node(1).promised(), chosen: LogIndex(25), body };
+        fixture.cluster.step(3, Input::Receive { from: NodeId(1), message });
         assert_eq!(spool.0.file().bytes, data.as_bytes());
     }
 }
 
 #[test]
 fn only_leader_that_can_export_retains_log() {
-    for (id, has_failed, retains) in [(1, false, true), (1, true, false), (2, false, false)] {
-        let mut cluster = Distant::new(1, |_| {}).cluster;
+    for (id, has_failed, retains_log) in [(1, false, true), (1, true, false), (2, false, false)] {
+        let mut cluster = SlowLinkCluster::new(1, |_| {}).cluster;
         let spool = OnDiskSpool::default();
         spool.0.file().has_failed = has_failed;
         cluster.nodes[id as usize - 1].act(|node, _| {
@@ -258,6 +276,6 @@ fn only_leader_that_can_export_retains_log() {
         let body = Body::Fetch { snapshot: LogIndex::ZERO, offset: 0 };
         let message = Message { ballot: cluster.node(1).promised(), chosen: LogIndex::ZERO, body };
         cluster.step(id, Input::Receive { from: NodeId(3), message });
-        assert_eq!(!cluster.node(id).catch_up_positions().is_empty(), retains, "n{id}, failed: {has_failed}");
+        assert_eq!(!cluster.node(id).catch_up_positions().is_empty(), retains_log, "n{id}, failed: {has_failed}");
     }
 }
