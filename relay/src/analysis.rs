@@ -8,7 +8,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 /// The page keeps polling while this response header is `1`.
-const LIVE: HeaderName = HeaderName::from_static("x-analysis-live");
+const IS_LIVE_HEADER: HeaderName = HeaderName::from_static("x-analysis-live");
 
 /// The analysis that the relay serves at `/analysis.json`.
 #[derive(Clone, Debug)]
@@ -20,15 +20,15 @@ pub struct Published {
 }
 
 pub(crate) fn route(analysis: watch::Receiver<Published>) -> Router {
-    let response = move || {
+    let handler = move || {
         let Published { json, is_live } = analysis.borrow().clone();
         let headers = [
             (CONTENT_TYPE, "application/json"),
             (CACHE_CONTROL, "no-store"),
             (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-            (LIVE, if is_live { "1" } else { "0" }),
+            (IS_LIVE_HEADER, if is_live { "1" } else { "0" }),
         ];
         std::future::ready((headers, json))
     };
-    Router::new().route("/analysis.json", get(response))
+    Router::new().route("/analysis.json", get(handler))
 }

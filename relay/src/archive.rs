@@ -25,7 +25,7 @@ const MAX_BYTES: usize = 16 << 20;
 const KEEP_BEFORE: TimeDelta = TimeDelta::from_secs(1);
 
 /// All records are kept for this long after a key event, which covers a new leader's first commit.
-const KEEP_AFTER: TimeDelta = TimeDelta(500_000);
+const KEEP_AFTER: TimeDelta = TimeDelta::from_millis(500);
 
 /// Retention class of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,33 +62,43 @@ pub(crate) struct ArchiveRead {
     pub(crate) next: u64,
 }
 
+#[derive(Debug)]
+struct ArchivedEntry {
+    entry: Entry,
+    is_near_key_event: bool,
+}
+
+/// The part of a node's status whose change is a key event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct LeadershipState {
+    term: Term,
+    is_leader: bool,
+}
+
 /// The archive: a bounded sequence of retained segments.
 #[derive(Debug, Default)]
 pub(crate) struct Archive {
-    /// The records, each with a flag that is set if it is near a key event.
-    records: VecDeque<(Entry, bool)>,
-    /// Number of records in each segment.
-    segments: VecDeque<usize>,
+    records: VecDeque<ArchivedEntry>,
+    /// Number of records in each segment, oldest first.
+    segment_lengths: VecDeque<usize>,
+    /// Total size of `records`.
     bytes: usize,
     last_key_event: Option<Time>,
-    /// Each node's last reported term, and whether it was the leader.
-    last_states: BTreeMap<NodeId, (Term, bool)>,
+    /// The state that each node last reported.
+    last_states: BTreeMap<NodeId, LeadershipState>,
 }
 
 impl Archive {
     /// Classifies a record. Must be called in stream order, because it tracks each node's term and role.
-    pub(crate) fn kind_of(&mut self, record: &Record) -> Retention {
+    pub(crate) fn classify(&mut self, record: &Record) -> Retention {
         match (&record.body, record.node) {
             (Body::Status(StatusChange { status, .. }), Some(node)) => {
                 if self.last_states.len() > MAX_MEMBERS {
                     self.last_states.clear();
                 }
-                let standing = (status.term, status.role == Role::Leader);
-                if self.last_states.insert(node, standing) == Some(standing) {
-                    Retention::Status(node)
-                } else {
-                    Retention::KeyEvent
-                }
+                let state = LeadershipState { term: status.term, is_leader: status.role == Role::Leader };
+                let previous_state = self.last_states.insert(node, state);
+                if previous_state == Some(state) { Retention::Status(node) } else { Retention::KeyEvent }
             }
             // If these have a cause, they only restate an existing condition at the start of a segment.
             (Body::LinksCut { .. } | Body::Paused, _) if record.cause.is_some() => Retention::StateChange,
@@ -120,75 +130,109 @@ impl Archive {
         }
     }
 
-    /// Archives a segment. `turns` holds the sorted times of the key events in this segment and after it.
-    pub(crate) fn add<'a>(&mut self, segment: impl Iterator<Item = &'a Entry>, turns: &[Time]) {
-        let mut marked = Vec::new();
+    /// Archives a segment. `key_event_times` holds the sorted times of the key events in this segment and after it.
+    pub(crate) fn add<'a>(&mut self, segment: impl Iterator<Item = &'a Entry>, key_event_times: &[Time]) {
+        let mut entries = Vec::new();
         for entry in segment {
             if entry.kind == Retention::KeyEvent {
                 self.last_key_event = Some(entry.at);
             }
-            let next = turns.get(turns.partition_point(|turn| *turn < entry.at));
-            let follows = self.last_key_event.is_some_and(|turn| entry.at - turn <= KEEP_AFTER);
-            marked.push((entry, follows || next.is_some_and(|turn| *turn - entry.at <= KEEP_BEFORE)));
+            let is_near_key_event = self.is_near_key_event(entry.at, key_event_times);
+            entries.push((entry, is_near_key_event));
         }
-        if !marked.iter().any(|(_, is_near)| *is_near) {
+        if !entries.iter().any(|(_, is_near_key_event)| *is_near_key_event) {
             return;
         }
-        // Iterate in reverse, so that only each node's last status before a key event is kept.
-        let mut has_status = BTreeSet::new();
-        let stays = |(entry, is_near): &(&Entry, bool)| match entry.kind {
-            _ if *is_near => {
-                has_status.clear();
-                true
-            }
-            Retention::KeyEvent | Retention::StateChange => true,
-            Retention::Status(node) => has_status.insert(node),
-            Retention::Transient => false,
-        };
-        let verdicts: Vec<bool> = marked.iter().rev().map(stays).collect();
-        let mut omitted: BTreeMap<NodeId, Vec<&Entry>> = BTreeMap::new();
+
+        let keep_flags = select_entries(&entries);
+        let mut omitted_statuses: BTreeMap<NodeId, Vec<&Entry>> = BTreeMap::new();
         let previous_len = self.records.len();
-        for ((entry, is_near), is_kept) in marked.into_iter().zip(verdicts.into_iter().rev()) {
+        for ((entry, is_near_key_event), is_kept) in entries.into_iter().zip(keep_flags) {
             if is_kept {
                 let mut entry = entry.clone();
                 if let Retention::Status(node) = entry.kind
-                    && let Some(earlier) = omitted.remove(&node)
+                    && let Some(earlier) = omitted_statuses.remove(&node)
                     && let Some(merged) = merge_statuses(&earlier, &entry)
                 {
                     entry.bytes = merged;
                 }
                 self.bytes += entry.bytes.len();
-                self.records.push_back((entry, is_near));
+                self.records.push_back(ArchivedEntry { entry, is_near_key_event });
             } else if let Retention::Status(node) = entry.kind {
-                omitted.entry(node).or_default().push(entry);
+                omitted_statuses.entry(node).or_default().push(entry);
             }
         }
-        self.segments.push_back(self.records.len() - previous_len);
+        self.segment_lengths.push_back(self.records.len() - previous_len);
+        self.evict_while_full();
+    }
+
+    /// Whether `time` is shortly after the last key event, or shortly before the next one in `key_event_times`.
+    fn is_near_key_event(&self, time: Time, key_event_times: &[Time]) -> bool {
+        if self.last_key_event.is_some_and(|key_event| time - key_event <= KEEP_AFTER) {
+            return true;
+        }
+        let next_index = key_event_times.partition_point(|key_event| *key_event < time);
+        key_event_times.get(next_index).is_some_and(|key_event| *key_event - time <= KEEP_BEFORE)
+    }
+
+    /// Evicts the oldest segments until the archive is within its limits.
+    fn evict_while_full(&mut self) {
         while (self.records.len() > MAX_RECORDS || self.bytes > MAX_BYTES)
-            && let Some(oldest) = self.segments.pop_front()
+            && let Some(oldest_len) = self.segment_lengths.pop_front()
         {
-            self.bytes -= self.records.drain(..oldest).map(|(entry, _)| entry.bytes.len()).sum::<usize>();
+            for evicted in self.records.drain(..oldest_len) {
+                self.bytes -= evicted.entry.bytes.len();
+            }
         }
     }
 
     /// Reads the part that starts at position `from`. `end` and `ends_at` are the position and time at which the ring
     /// buffer takes over.
     pub(crate) fn read(&self, from: u64, end: u64, ends_at: Time) -> ArchiveRead {
-        let first = self.records.partition_point(|(entry, _)| entry.position < from);
-        let mut rest = self.records.range(first..).peekable();
+        let first_index = self.records.partition_point(|archived| archived.entry.position < from);
+        let mut remaining = self.records.range(first_index..).peekable();
+
+        // Read the state changes within the gap.
         let mut records = Vec::new();
-        while let Some((entry, _)) = rest.next_if(|(_, is_near)| !is_near) {
-            records.push(entry.clone());
+        while let Some(archived) = remaining.next_if(|archived| !archived.is_near_key_event) {
+            records.push(archived.entry.clone());
         }
-        let mut next = rest.peek().map_or(end.max(from), |(entry, _)| entry.position);
+        let mut next = remaining.peek().map_or(end.max(from), |archived| archived.entry.position);
         let missing = (next - from).saturating_sub(records.len() as u64);
-        while let Some((entry, _)) = rest.next_if(|(entry, is_near)| *is_near && entry.position == next) {
-            records.push(entry.clone());
+
+        // Read the contiguous records around the following key events.
+        while let Some(archived) =
+            remaining.next_if(|archived| archived.is_near_key_event && archived.entry.position == next)
+        {
+            records.push(archived.entry.clone());
             next += 1;
         }
-        let at = self.records.get(first.saturating_sub(1)).map_or(ends_at, |(entry, _)| entry.at);
+
+        let at = self.records.get(first_index.saturating_sub(1)).map_or(ends_at, |archived| archived.entry.at);
         ArchiveRead { at, missing, records, next }
     }
+}
+
+/// Returns whether to keep each entry of a segment. Each entry is paired with whether it is near a key event.
+fn select_entries(entries: &[(&Entry, bool)]) -> Vec<bool> {
+    // Iterate in reverse, so that only each node's last status before a key event is kept.
+    let mut nodes_with_status = BTreeSet::new();
+    let mut keep_flags = Vec::with_capacity(entries.len());
+    for &(entry, is_near_key_event) in entries.iter().rev() {
+        if is_near_key_event {
+            nodes_with_status.clear();
+            keep_flags.push(true);
+            continue;
+        }
+        let is_kept = match entry.kind {
+            Retention::KeyEvent | Retention::StateChange => true,
+            Retention::Status(node) => nodes_with_status.insert(node),
+            Retention::Transient => false,
+        };
+        keep_flags.push(is_kept);
+    }
+    keep_flags.reverse();
+    keep_flags
 }
 
 /// Encodes the status record `last` with the changes of the `earlier` ones of its node.
@@ -201,21 +245,28 @@ fn merge_statuses(earlier: &[&Entry], last: &Entry) -> Option<Bytes> {
             None => merged = Some(change),
         }
     }
-    Some(RecordBatch::encode(&Record { body: Body::Status(merged?), ..RecordBatch::decode(&last.bytes)? }))
+    let body = Body::Status(merged?);
+    let last_record = RecordBatch::decode(&last.bytes)?;
+    Some(RecordBatch::encode(&Record { body, ..last_record }))
 }
 
 impl ArchiveRead {
     /// Packs the records into frames.
     pub(crate) fn frames(&self) -> Vec<Bytes> {
-        let (mut frames, mut batch, mut at) = (Vec::new(), RecordBatch::default(), self.at);
+        let mut frames = Vec::new();
+        let mut batch = RecordBatch::default();
+        let mut last_time = self.at;
         for entry in &self.records {
             if !batch.push(&entry.bytes) {
-                frames.push(std::mem::take(&mut batch).finish(at));
+                let full_batch = std::mem::take(&mut batch);
+                frames.push(full_batch.finish(last_time));
                 batch.push(&entry.bytes);
             }
-            at = entry.at;
+            last_time = entry.at;
         }
-        frames.extend((!batch.is_empty()).then(|| batch.finish(at)));
+        if !batch.is_empty() {
+            frames.push(batch.finish(last_time));
+        }
         frames
     }
 }
@@ -240,10 +291,10 @@ mod tests {
         (first..).zip(kinds).map(entry).collect()
     }
 
-    fn add(chronicle: &mut Archive, segment: &[Entry]) {
-        let turns: Vec<Time> =
-            segment.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|turn| turn.at).collect();
-        chronicle.add(segment.iter(), &turns);
+    fn add(archive: &mut Archive, segment: &[Entry]) {
+        let key_event_times: Vec<Time> =
+            segment.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|entry| entry.at).collect();
+        archive.add(segment.iter(), &key_event_times);
     }
 
     fn status_record(change: StatusChange) -> Record {
@@ -284,9 +335,9 @@ mod tests {
 
     #[test]
     fn term_or_leader_change_is_key_event() {
-        let mut chronicle = Archive::default();
+        let mut archive = Archive::default();
         let mut kind = |term, role| {
-            chronicle.kind_of(&status_record(NodeStatus { term: Term(term), role, ..NodeStatus::default() }.into()))
+            archive.classify(&status_record(NodeStatus { term: Term(term), role, ..NodeStatus::default() }.into()))
         };
         kind(1, Role::Follower);
         assert_eq!([kind(1, Role::PreCandidate), kind(1, Role::Follower)], [Retention::Status(N1); 2]);
@@ -300,28 +351,34 @@ mod tests {
     #[test]
     fn archive_keeps_only_segments_near_key_events() {
         use Retention::{KeyEvent, StateChange, Status, Transient};
-        let (mut chronicle, none) = (Archive::default(), Bytes::new());
-        add(&mut chronicle, &segment(0, &[StateChange, Transient, Status(N1)], &none));
+        let mut archive = Archive::default();
+        let no_bytes = Bytes::new();
+        add(&mut archive, &segment(0, &[StateChange, Transient, Status(N1)], &no_bytes));
         add(
-            &mut chronicle,
-            &segment(3, &[StateChange, Status(N1), Status(N1), Transient, Transient, KeyEvent, Transient], &none),
+            &mut archive,
+            &segment(3, &[StateChange, Status(N1), Status(N1), Transient, Transient, KeyEvent, Transient], &no_bytes),
         );
-        let part = chronicle.read(0, 10, Time(10_000_000));
-        let positions: Vec<u64> = part.records.iter().map(|entry| entry.position).collect();
-        assert_eq!((part.missing, positions, part.next), (5, vec![3, 5, 7, 8], 9));
-        let rest = chronicle.read(9, 10, Time(10_000_000));
-        assert_eq!((rest.at, rest.missing, rest.records.len(), rest.next), (Time(8_000_000), 1, 0, 10));
+        let read = archive.read(0, 10, Time(10_000_000));
+        let positions: Vec<u64> = read.records.iter().map(|entry| entry.position).collect();
+        assert_eq!(positions, [3, 5, 7, 8]);
+        assert_eq!((read.missing, read.next), (5, 9));
+
+        let rest = archive.read(9, 10, Time(10_000_000));
+        assert_eq!(rest.at, Time(8_000_000));
+        assert!(rest.records.is_empty());
+        assert_eq!((rest.missing, rest.next), (1, 10));
     }
 
     /// Evicted records are reported as missing.
     #[test]
     fn full_archive_evicts_whole_segments() {
-        let (mut chronicle, large) = (Archive::default(), Bytes::from(vec![0; MAX_BYTES / 5]));
+        let mut archive = Archive::default();
+        let large = Bytes::from(vec![0; MAX_BYTES / 5]);
         for first in [0, 2, 4] {
-            add(&mut chronicle, &segment(first, &[Retention::StateChange, Retention::KeyEvent], &large));
+            add(&mut archive, &segment(first, &[Retention::StateChange, Retention::KeyEvent], &large));
         }
-        assert!(chronicle.bytes <= MAX_BYTES);
-        let part = chronicle.read(0, 6, Time(6_000_000));
-        assert_eq!((part.missing, part.records.len(), part.next), (2, 4, 6));
+        assert!(archive.bytes <= MAX_BYTES);
+        let read = archive.read(0, 6, Time(6_000_000));
+        assert_eq!((read.missing, read.records.len(), read.next), (2, 4, 6));
     }
 }

@@ -36,10 +36,16 @@ pub struct Metadata {
 
 impl BuiltIn {
     fn file(self, path: &Path) -> io::Result<File> {
+        let Self(find) = self;
         let name = path.strip_prefix(".").unwrap_or(path).to_str();
-        let (bytes, modified) = name.and_then(self.0).ok_or(io::ErrorKind::NotFound)?;
+        let (bytes, modified) = name.and_then(find).ok_or(io::ErrorKind::NotFound)?;
         let metadata = Metadata { is_dir: false, len: bytes.len() as u64, modified };
         Ok(File { bytes: Cursor::new(bytes), metadata })
+    }
+
+    fn directory_metadata(self, path: &Path) -> io::Result<Metadata> {
+        let index = self.file(&path.join("index.html"))?;
+        Ok(Metadata { is_dir: true, ..index.metadata })
     }
 }
 
@@ -55,8 +61,10 @@ impl fs::Backend for BuiltIn {
 
     /// A directory is considered to exist if it contains `index.html`.
     fn metadata(&self, path: PathBuf) -> Self::MetadataFuture {
-        let dir = |_| Ok(Metadata { is_dir: true, ..self.file(&path.join("index.html"))?.metadata });
-        ready(self.file(&path).map(|file| file.metadata).or_else(dir))
+        ready(match self.file(&path) {
+            Ok(file) => Ok(file.metadata),
+            Err(_) => self.directory_metadata(&path),
+        })
     }
 }
 

@@ -15,26 +15,27 @@ const MAX_RECORD_AGE: TimeDelta = TimeDelta::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct RoomClock {
     epoch_unix_us: u64,
-    started: Instant,
-    started_at: Time,
+    start_instant: Instant,
+    start_time: Time,
 }
 
 impl RoomClock {
     pub(crate) fn since_epoch(epoch_unix_us: u64) -> Self {
-        Self { epoch_unix_us, started: Instant::now(), started_at: wall_time(epoch_unix_us) }
+        Self { epoch_unix_us, start_instant: Instant::now(), start_time: wall_time(epoch_unix_us) }
     }
 
     /// The later of two readings: the wall clock may be set back, and `Instant` may stop while the machine is
     /// suspended.
     pub(crate) fn now(&self) -> Time {
-        let elapsed = TimeDelta(u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX));
-        wall_time(self.epoch_unix_us).max(self.started_at + elapsed)
+        let elapsed = TimeDelta(u64::try_from(self.start_instant.elapsed().as_micros()).unwrap_or(u64::MAX));
+        wall_time(self.epoch_unix_us).max(self.start_time + elapsed)
     }
 }
 
 fn wall_time(epoch_unix_us: u64) -> Time {
-    let unix = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    Time(u64::try_from(unix.as_micros()).unwrap_or(u64::MAX).saturating_sub(epoch_unix_us))
+    let since_unix_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let unix_us = u64::try_from(since_unix_epoch.as_micros()).unwrap_or(u64::MAX);
+    Time(unix_us.saturating_sub(epoch_unix_us))
 }
 
 /// The stream's time for a record that claims the time `claimed` and arrives at `now`.

@@ -18,8 +18,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, interval_at, timeout};
 
 use crate::limits::{
-    HELLO_TIMEOUT, IDLE_TIMEOUT, MAX_HELLO_BYTES, OBSERVER_TIMEOUT, PING_INTERVAL, QUEUE_FRAMES, RateLimiter,
-    WRITE_TIMEOUT, frame_rate, max_frame_bytes,
+    CLOSE_TIMEOUT, HELLO_TIMEOUT, IDLE_TIMEOUT, MAX_HELLO_BYTES, OBSERVER_TIMEOUT, PING_INTERVAL, QUEUE_FRAMES,
+    WRITE_TIMEOUT, frame_rate_limiter, max_frame_bytes,
 };
 use crate::room::{Peer, Room, Rooms};
 use crate::stream::Cursor;
@@ -30,7 +30,7 @@ type Source = SplitStream<WebSocket>;
 /// Why a connection ended: an error to send to the peer, or `None` if the peer disconnected.
 type CloseReason = Option<Problem>;
 
-static CONNECTIONS: AtomicU64 = AtomicU64::new(1);
+static NEXT_CONNECTION_ID: AtomicU64 = AtomicU64::new(1);
 
 /// Serves a connection until it ends. `may_be_node` is true on the endpoint for nodes and hosts, the only one that
 /// accepts large frames.
@@ -41,7 +41,7 @@ pub(crate) async fn serve(socket: WebSocket, rooms: Rooms, may_be_node: bool, mu
         _ = stop.wait_for(|stop| *stop) => Some(ErrorCode::ShuttingDown.with("the relay is stopping")),
     };
     // Do not wait long for the peer to read the last frame.
-    let _ = timeout(Duration::from_secs(1), send_close(&mut sink, close_reason)).await;
+    let _ = timeout(CLOSE_TIMEOUT, send_close(&mut sink, close_reason)).await;
 }
 
 async fn send_close(sink: &mut Sink, close_reason: CloseReason) {
@@ -68,19 +68,20 @@ async fn run_session(sink: &mut Sink, source: &mut Source, rooms: &Rooms, may_be
         Ok(admitted) => admitted,
         Err(close_reason) => return close_reason,
     };
-    let (queue, queued) = mpsc::channel(QUEUE_FRAMES);
-    let (end, ended) = watch::channel(None);
-    let peer = Peer { id: CONNECTIONS.fetch_add(1, Ordering::Relaxed), queue, end };
+    let (queue, outgoing) = mpsc::channel(QUEUE_FRAMES);
+    let (close, close_receiver) = watch::channel(None);
+    let peer = Peer { id: NEXT_CONNECTION_ID.fetch_add(1, Ordering::Relaxed), queue, close };
     let id = peer.id;
     if let Err(problem) = room.join(&hello, peer) {
         return Some(problem);
     }
+
     let member = RoomGuard { room, role: hello.role, id };
     let cursor = Mutex::new(Cursor::New);
     tokio::select! {
-        close_reason = read(source, &member, &cursor) => close_reason,
-        close_reason = write(sink, &member, &cursor, queued) => close_reason,
-        close_reason = close_requested(ended) => close_reason,
+        close_reason = read_loop(source, &member, &cursor) => close_reason,
+        close_reason = write_loop(sink, &member, &cursor, outgoing) => close_reason,
+        close_reason = close_requested(close_receiver) => close_reason,
     }
 }
 
@@ -97,8 +98,8 @@ impl Drop for RoomGuard<'_> {
     }
 }
 
-async fn close_requested(mut ended: watch::Receiver<CloseReason>) -> CloseReason {
-    match ended.wait_for(Option::is_some).await {
+async fn close_requested(mut close_receiver: watch::Receiver<CloseReason>) -> CloseReason {
+    match close_receiver.wait_for(Option::is_some).await {
         Ok(problem) => problem.clone(),
         Err(_) => None,
     }
@@ -110,32 +111,34 @@ async fn authenticate<'a>(
     rooms: &'a Rooms,
     may_be_node: bool,
 ) -> Result<(Hello, &'a Room), CloseReason> {
-    let late =
-        || Some(ErrorCode::HelloExpected.with("the first frame must be a hello and must arrive within 5 seconds"));
     let bytes = match timeout(HELLO_TIMEOUT, next_frame(source)).await {
         Ok(ControlFlow::Continue(Some(bytes))) => bytes,
-        Ok(ControlFlow::Continue(None)) | Err(_) => return Err(late()),
+        Ok(ControlFlow::Continue(None)) | Err(_) => return Err(Some(hello_expected())),
         Ok(ControlFlow::Break(close_reason)) => return Err(close_reason),
     };
-    match Frame::decode_within(&bytes, MAX_HELLO_BYTES) {
-        Ok(Frame::Hello(hello)) => {
-            let right_door = match hello.role {
-                Role::Node(_) | Role::Host => may_be_node,
-                Role::Observer | Role::Controller => true,
-            };
-            // An unknown room and a wrong token produce the same error, so that clients cannot enumerate rooms.
-            let room = rooms.get(&hello.room).filter(|room| right_door && room.admits(&hello));
-            let rejected =
-                || {
-                    Some(ErrorCode::NotAdmitted.with(
-                        "the token is wrong, or is from an earlier start of serve; open the link that serve printed",
-                    ))
-                };
-            room.map(|room| (hello, room)).ok_or_else(rejected)
-        }
-        Ok(_) => Err(late()),
-        Err(error) => Err(Some(error.code().with(error.to_string()))),
+    let hello = match Frame::decode_within(&bytes, MAX_HELLO_BYTES) {
+        Ok(Frame::Hello(hello)) => hello,
+        Ok(_) => return Err(Some(hello_expected())),
+        Err(error) => return Err(Some(error.code().with(error.to_string()))),
+    };
+
+    let is_role_allowed = match hello.role {
+        Role::Node(_) | Role::Host => may_be_node,
+        Role::Observer | Role::Controller => true,
+    };
+    if let Some(room) = rooms.get(&hello.room)
+        && is_role_allowed
+        && room.admits(&hello)
+    {
+        return Ok((hello, room));
     }
+    // An unknown room and a wrong token produce the same error, so that clients cannot enumerate rooms.
+    let text = "the token is wrong, or is from an earlier start of serve; open the link that serve printed";
+    Err(Some(ErrorCode::NotAdmitted.with(text)))
+}
+
+fn hello_expected() -> Problem {
+    ErrorCode::HelloExpected.with("the first frame must be a hello and must arrive within 5 seconds")
 }
 
 /// Returns the next binary message, or `None` for a ping or pong.
@@ -158,52 +161,57 @@ fn is_observer(role: Role) -> bool {
     matches!(role, Role::Observer | Role::Controller)
 }
 
-async fn read(source: &mut Source, member: &RoomGuard<'_>, cursor: &Mutex<Cursor>) -> CloseReason {
-    let mut rate: RateLimiter = frame_rate(member.role);
-    let limit = max_frame_bytes(member.role);
-    let idle = if is_observer(member.role) { OBSERVER_TIMEOUT } else { IDLE_TIMEOUT };
+/// Validates incoming frames and passes them to the room, until the connection must close.
+async fn read_loop(source: &mut Source, member: &RoomGuard<'_>, cursor: &Mutex<Cursor>) -> CloseReason {
+    let mut limiter = frame_rate_limiter(member.role);
+    let max_bytes = max_frame_bytes(member.role);
+    let idle_timeout = if is_observer(member.role) { OBSERVER_TIMEOUT } else { IDLE_TIMEOUT };
     loop {
-        let bytes = match timeout(idle, next_frame(source)).await {
+        let bytes = match timeout(idle_timeout, next_frame(source)).await {
             Err(_) => {
-                return Some(ErrorCode::TooSlow.with(format!("nothing was received for {} seconds", idle.as_secs())));
+                let text = format!("nothing was received for {} seconds", idle_timeout.as_secs());
+                return Some(ErrorCode::TooSlow.with(text));
             }
             Ok(ControlFlow::Break(close_reason)) => return close_reason,
             Ok(ControlFlow::Continue(None)) => continue,
             Ok(ControlFlow::Continue(Some(bytes))) => bytes,
         };
-        if !rate.allows(Instant::now()) {
+        if !limiter.try_acquire(Instant::now()) {
             return Some(ErrorCode::TooFast.with("the frame rate limit for this role was exceeded"));
         }
-        let handled = match Frame::decode_within(&bytes, limit) {
+        let result = match Frame::decode_within(&bytes, max_bytes) {
             Ok(frame) => member.room.handle(member.role, member.id, frame, cursor),
             Err(error) => Err(error.code().with(error.to_string())),
         };
-        if let Err(problem) = handled {
+        if let Err(problem) = result {
             return Some(problem);
         }
     }
 }
 
-async fn write(
+/// Sends pings, queued frames and batches of records, until the connection must close.
+async fn write_loop(
     sink: &mut Sink,
     member: &RoomGuard<'_>,
     cursor: &Mutex<Cursor>,
-    mut queued: mpsc::Receiver<Bytes>,
+    mut outgoing: mpsc::Receiver<Bytes>,
 ) -> CloseReason {
-    let observes = is_observer(member.role);
-    let limit = if observes { OBSERVER_TIMEOUT } else { WRITE_TIMEOUT };
+    let receives_records = is_observer(member.role);
+    let write_timeout = if receives_records { OBSERVER_TIMEOUT } else { WRITE_TIMEOUT };
     let mut batches = interval(Duration::from_secs(1) / BATCHES_PER_SECOND);
     batches.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut pings = interval_at((Instant::now() + PING_INTERVAL).into(), PING_INTERVAL);
     loop {
-        let sent = tokio::select! {
+        let flow = tokio::select! {
             // Pings go first. For a slow observer a batch is always due, and without pings it would time out as idle.
             biased;
-            _ = pings.tick() => within(limit, sink.send(Message::Ping(Bytes::new()))).await,
-            Some(frame) = queued.recv() => send_all(sink, [frame], &mut queued, limit).await,
-            _ = batches.tick(), if observes => send_all(sink, member.room.next(cursor), &mut queued, limit).await,
+            _ = pings.tick() => send_within(write_timeout, sink.send(Message::Ping(Bytes::new()))).await,
+            Some(frame) = outgoing.recv() => send_all(sink, [frame], &mut outgoing, write_timeout).await,
+            _ = batches.tick(), if receives_records => {
+                send_all(sink, member.room.next_frames(cursor), &mut outgoing, write_timeout).await
+            }
         };
-        if let ControlFlow::Break(close_reason) = sent {
+        if let ControlFlow::Break(close_reason) = flow {
             return close_reason;
         }
     }
@@ -213,20 +221,23 @@ async fn write(
 async fn send_all(
     sink: &mut Sink,
     frames: impl IntoIterator<Item = Bytes>,
-    queued: &mut mpsc::Receiver<Bytes>,
-    limit: Duration,
+    outgoing: &mut mpsc::Receiver<Bytes>,
+    write_timeout: Duration,
 ) -> ControlFlow<CloseReason> {
     for frame in frames {
-        within(limit, sink.feed(Message::Binary(frame))).await?;
+        send_within(write_timeout, sink.feed(Message::Binary(frame))).await?;
     }
-    while let Ok(frame) = queued.try_recv() {
-        within(limit, sink.feed(Message::Binary(frame))).await?;
+    while let Ok(frame) = outgoing.try_recv() {
+        send_within(write_timeout, sink.feed(Message::Binary(frame))).await?;
     }
-    within(limit, sink.flush()).await
+    send_within(write_timeout, sink.flush()).await
 }
 
-async fn within(limit: Duration, sending: impl Future<Output = Result<(), axum::Error>>) -> ControlFlow<CloseReason> {
-    match timeout(limit, sending).await {
+async fn send_within(
+    write_timeout: Duration,
+    send: impl Future<Output = Result<(), axum::Error>>,
+) -> ControlFlow<CloseReason> {
+    match timeout(write_timeout, send).await {
         Ok(Ok(())) => ControlFlow::Continue(()),
         Ok(Err(_)) => ControlFlow::Break(None),
         Err(_) => ControlFlow::Break(Some(ErrorCode::TooSlow.with("timed out while sending a frame"))),

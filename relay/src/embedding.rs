@@ -12,7 +12,7 @@ const POLICY: &str = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; 
                       style-src 'self' 'unsafe-inline'; base-uri 'none'; form-action 'none'";
 
 /// Middleware that overrides the Content Security Policy on responses for these pages.
-pub(crate) async fn allow(uri: Uri, mut response: Response) -> Response {
+pub(crate) async fn allow_framing(uri: Uri, mut response: Response) -> Response {
     // `./run` also serves the app from the directory of each build.
     let is_embed_path = uri.path() == "/embed.html" || uri.path().ends_with("/quorum-scope.app/frame.html");
     // The response for a missing file is another page. The headers of a 304 replace those in the browser's cache.
@@ -41,7 +41,8 @@ mod tests {
             let mut response = Response::default();
             *response.status_mut() = StatusCode::from_u16(status).unwrap();
             response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("closed"));
-            assert_eq!(allow(Uri::from_static(path), response).await.headers()[CONTENT_SECURITY_POLICY], policy);
+            let response = allow_framing(Uri::from_static(path), response).await;
+            assert_eq!(response.headers()[CONTENT_SECURITY_POLICY], policy);
         }
     }
 }

@@ -17,12 +17,15 @@ use axum::http::{HeaderMap, StatusCode, Version};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
+/// A rejection quotes at most this many characters of a foreign origin.
+const MAX_QUOTED_CHARS: usize = 100;
+
 /// Host names under which the relay may be accessed, in addition to IP addresses and `localhost`.
 pub(crate) type AllowedHosts = Arc<[String]>;
 
 /// Middleware that responds with 403 and a reason if the header checks fail.
-pub(crate) async fn guard(State(allowed): State<AllowedHosts>, request: Request, next: Next) -> Response {
-    match check(request.headers(), request.version(), request.uri().authority(), &allowed) {
+pub(crate) async fn guard(State(allowed_hosts): State<AllowedHosts>, request: Request, next: Next) -> Response {
+    match check(request.headers(), request.version(), request.uri().authority(), &allowed_hosts) {
         Ok(()) => next.run(request).await,
         Err(HeaderRejection::ForeignOrigin(_)) if request.uri().path() == quorumscope_live::frame::PATH => {
             next.run(request).await
@@ -49,43 +52,53 @@ fn check(
     headers: &HeaderMap,
     version: Version,
     target: Option<&Authority>,
-    allowed: &[String],
+    allowed_hosts: &[String],
 ) -> Result<(), HeaderRejection> {
-    let mut named = headers.get_all(HOST).iter();
-    let host = match (named.next(), named.next(), target) {
-        (Some(host), None, _) => {
-            host.to_str().ok().and_then(|text| text.parse::<Authority>().ok()).ok_or(HeaderRejection::NoHost)?
-        }
-        (None, None, Some(target)) if version == Version::HTTP_2 => target.clone(),
-        _ => return Err(HeaderRejection::NoHost),
-    };
+    let host = requested_host(headers, version, target).ok_or(HeaderRejection::NoHost)?;
     if host.as_str().contains('@') {
         return Err(HeaderRejection::NoHost);
     }
-    if !is_own_name(host.host(), allowed) {
+    if !is_allowed_host(host.host(), allowed_hosts) {
         return Err(HeaderRejection::ForeignHost(host.host().into()));
     }
-    let mut origins = headers.get_all(ORIGIN).iter();
-    match (origins.next(), origins.next()) {
-        (None, _) => Ok(()),
-        (Some(origin), None) => {
-            let text = String::from_utf8_lossy(origin.as_bytes());
-            let own = ["http://", "https://"]
-                .iter()
-                .filter_map(|scheme| text.strip_prefix(scheme))
-                .any(|authority| authority.eq_ignore_ascii_case(host.as_str()));
-            if own { Ok(()) } else { Err(HeaderRejection::ForeignOrigin(text.chars().take(100).collect())) }
-        }
-        (Some(_), Some(_)) => Err(HeaderRejection::ForeignOrigin("several origins".into())),
-    }
+    check_origin(headers, &host)
 }
 
-fn is_own_name(host: &str, allowed: &[String]) -> bool {
-    let bare = host.trim_start_matches('[').trim_end_matches(']');
+/// Returns the value of the only `Host` header. An HTTP/2 request may name the host in its `target` instead.
+fn requested_host(headers: &HeaderMap, version: Version, target: Option<&Authority>) -> Option<Authority> {
+    let mut hosts = headers.get_all(HOST).iter();
+    let Some(host) = hosts.next() else {
+        return if version == Version::HTTP_2 { target.cloned() } else { None };
+    };
+    if hosts.next().is_some() {
+        return None;
+    }
+    host.to_str().ok()?.parse().ok()
+}
+
+/// Checks that the `Origin` header, if there is one, names `host`.
+fn check_origin(headers: &HeaderMap, host: &Authority) -> Result<(), HeaderRejection> {
+    let mut origins = headers.get_all(ORIGIN).iter();
+    let Some(origin) = origins.next() else { return Ok(()) };
+    if origins.next().is_some() {
+        return Err(HeaderRejection::ForeignOrigin("several origins".into()));
+    }
+
+    let origin = String::from_utf8_lossy(origin.as_bytes());
+    let authority = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
+    let is_same_origin = authority.is_some_and(|authority| authority.eq_ignore_ascii_case(host.as_str()));
+    if !is_same_origin {
+        return Err(HeaderRejection::ForeignOrigin(origin.chars().take(MAX_QUOTED_CHARS).collect()));
+    }
+    Ok(())
+}
+
+fn is_allowed_host(host: &str, allowed_hosts: &[String]) -> bool {
+    let without_brackets = host.trim_start_matches('[').trim_end_matches(']');
     host.eq_ignore_ascii_case("localhost")
         || host.parse::<IpAddr>().is_ok()
-        || bare.parse::<Ipv6Addr>().is_ok()
-        || allowed.iter().any(|name| name.eq_ignore_ascii_case(host))
+        || without_brackets.parse::<Ipv6Addr>().is_ok()
+        || allowed_hosts.iter().any(|name| name.eq_ignore_ascii_case(host))
 }
 
 #[cfg(test)]

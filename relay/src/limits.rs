@@ -53,6 +53,11 @@ pub(crate) const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Grace period for open connections to close on shutdown.
 pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How long a closing WebSocket waits for its peer to read the last frame.
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+const MICROTOKENS_PER_TOKEN: u64 = 1_000_000;
+
 /// Largest frame that a role may send.
 pub(crate) fn max_frame_bytes(role: Role) -> usize {
     match role {
@@ -62,7 +67,7 @@ pub(crate) fn max_frame_bytes(role: Role) -> usize {
 }
 
 /// Returns the rate limiter for frames sent by `role`.
-pub(crate) fn frame_rate(role: Role) -> RateLimiter {
+pub(crate) fn frame_rate_limiter(role: Role) -> RateLimiter {
     match role {
         // A node sends one frame of records and a few messages per step.
         Role::Node(_) | Role::Host => RateLimiter::new(20_000, 10_000),
@@ -77,26 +82,29 @@ pub(crate) struct RateLimiter {
     burst: u32,
     per_second: u32,
     /// Remaining tokens in millionths, so that small refills do not round to zero.
-    tokens: u64,
+    microtokens: u64,
     refilled_at: Option<Instant>,
 }
 
 impl RateLimiter {
     pub(crate) fn new(burst: u32, per_second: u32) -> Self {
-        Self { burst, per_second, tokens: u64::from(burst) * 1_000_000, refilled_at: None }
+        Self { burst, per_second, microtokens: u64::from(burst) * MICROTOKENS_PER_TOKEN, refilled_at: None }
     }
 
     /// Consumes one token. Returns `false` if the rate limit is exceeded.
-    pub(crate) fn allows(&mut self, now: Instant) -> bool {
-        let passed = self.refilled_at.map_or(Duration::ZERO, |before| now.saturating_duration_since(before));
-        let gained = u64::try_from(passed.as_micros()).unwrap_or(u64::MAX).saturating_mul(u64::from(self.per_second));
-        self.tokens = self.tokens.saturating_add(gained).min(u64::from(self.burst) * 1_000_000);
+    pub(crate) fn try_acquire(&mut self, now: Instant) -> bool {
+        let elapsed = self.refilled_at.map_or(Duration::ZERO, |refilled_at| now.saturating_duration_since(refilled_at));
+        let elapsed_us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
+        let refill = elapsed_us.saturating_mul(u64::from(self.per_second));
+        let capacity = u64::from(self.burst) * MICROTOKENS_PER_TOKEN;
+        self.microtokens = self.microtokens.saturating_add(refill).min(capacity);
         self.refilled_at = Some(now);
-        let allowed = self.tokens >= 1_000_000;
-        if allowed {
-            self.tokens -= 1_000_000;
+
+        if self.microtokens < MICROTOKENS_PER_TOKEN {
+            return false;
         }
-        allowed
+        self.microtokens -= MICROTOKENS_PER_TOKEN;
+        true
     }
 }
 
@@ -107,20 +115,24 @@ mod tests {
     #[test]
     fn rate_allows_burst_then_steady_rate() {
         let start = Instant::now();
-        let mut rate = RateLimiter::new(3, 2);
-        assert!((0..3).all(|_| rate.allows(start)));
-        assert!(!rate.allows(start));
-        assert!(!rate.allows(start + Duration::from_millis(499)));
-        assert!(rate.allows(start + Duration::from_millis(501)));
-        assert!(!rate.allows(start + Duration::from_millis(502)));
+        let mut limiter = RateLimiter::new(3, 2);
+        for _ in 0..3 {
+            assert!(limiter.try_acquire(start));
+        }
+        assert!(!limiter.try_acquire(start));
+        assert!(!limiter.try_acquire(start + Duration::from_millis(499)));
+        assert!(limiter.try_acquire(start + Duration::from_millis(501)));
+        assert!(!limiter.try_acquire(start + Duration::from_millis(502)));
     }
 
     #[test]
     fn rate_refill_is_capped_at_burst() {
         let start = Instant::now();
-        let mut rate = RateLimiter::new(3, 2);
-        assert!(rate.allows(start));
+        let mut limiter = RateLimiter::new(3, 2);
+        assert!(limiter.try_acquire(start));
         let later = start + Duration::from_secs(3_600);
-        assert_eq!((0..10).filter(|_| rate.allows(later)).count(), 3);
+        for attempt in 0..10 {
+            assert_eq!(limiter.try_acquire(later), attempt < 3, "attempt {attempt}");
+        }
     }
 }

@@ -35,7 +35,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HttpLimits {
-    /// The number of WebSockets that the endpoints accept. HTTP connections may use the free places.
+    /// The number of WebSockets that the endpoints accept. HTTP connections may use the unused capacity.
     pub(crate) websockets: usize,
     /// The number of HTTP connections that are kept in addition.
     pub(crate) spare: usize,
@@ -81,19 +81,21 @@ impl HttpServer {
             }
             match accepted {
                 Ok((stream, _)) => {
-                    if tasks.len() >= spare && server.sockets.get() >= websockets.saturating_add(spare) {
-                        evict(&mut oldest_first);
+                    let is_full = tasks.len() >= spare && server.sockets.get() >= websockets.saturating_add(spare);
+                    if is_full {
+                        evict_oldest(&mut oldest_first);
                         // An aborted task closes its socket only when it is next scheduled.
                         tasks.join_next().await;
                     }
                     let socket = Socket::new(stream, &server.sockets, write_timeout);
-                    oldest_first.push_back(tasks.spawn(Arc::clone(&server).connect(socket)));
+                    let task = tasks.spawn(Arc::clone(&server).serve_connection(socket));
+                    oldest_first.push_back(task);
                 }
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => return Err(error),
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 // The process is probably out of file descriptors.
                 Err(_) => {
-                    evict(&mut oldest_first);
+                    evict_oldest(&mut oldest_first);
                     sleep(ACCEPT_BACKOFF).await;
                 }
             }
@@ -103,7 +105,7 @@ impl HttpServer {
         Ok(())
     }
 
-    async fn connect(self: Arc<Self>, socket: Socket) {
+    async fn serve_connection(self: Arc<Self>, socket: Socket) {
         let Some(tls) = &self.tls else { return self.serve_http(socket).await };
         if let Ok(Ok(stream)) = timeout(self.limits.read_timeout, tls.accept(socket)).await {
             self.serve_http(stream).await;
@@ -127,8 +129,11 @@ impl HttpServer {
 }
 
 /// Aborts the oldest task that is still running.
-fn evict(oldest_first: &mut VecDeque<AbortHandle>) {
-    if let Some(oldest) = std::iter::from_fn(|| oldest_first.pop_front()).find(|task| !task.is_finished()) {
-        oldest.abort();
+fn evict_oldest(oldest_first: &mut VecDeque<AbortHandle>) {
+    while let Some(task) = oldest_first.pop_front() {
+        if !task.is_finished() {
+            task.abort();
+            return;
+        }
     }
 }

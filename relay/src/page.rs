@@ -1,4 +1,4 @@
-//! Serves the built page, from one directory or from files inside the program.
+//! Serves the built page, from one directory or from files embedded in the binary.
 //!
 //! `ServeDir` serves both, and rejects paths that leave them. The page may load from and connect to this relay alone.
 //! A browser revalidates every file, so a reload gets the current build.
@@ -10,7 +10,7 @@ use axum::handler::HandlerWithoutStateExt as _;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS,
 };
-use axum::http::{HeaderName, HeaderValue, StatusCode};
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -21,9 +21,9 @@ use tower_http::set_header::SetResponseHeaderLayer;
 use crate::built_in::BuiltIn;
 
 /// `./run` keeps this file in the directory until it has built all parts of the page.
-const UNFINISHED: &str = "unfinished.html";
+const UNFINISHED_PAGE: &str = "unfinished.html";
 
-/// A client may ask for an unfinished part again after this many seconds.
+/// A client may request an unfinished part again after this many seconds.
 const RETRY_SECONDS: &str = "3";
 
 /// The source of the page's files.
@@ -31,7 +31,7 @@ const RETRY_SECONDS: &str = "3";
 pub enum Page {
     /// A directory on disk.
     Directory(PathBuf),
-    /// Files inside the program.
+    /// Files embedded in the binary.
     BuiltIn(BuiltIn),
 }
 
@@ -41,46 +41,49 @@ impl Page {
     pub fn text(&self, name: &str) -> Option<String> {
         match self {
             Self::Directory(dir) => std::fs::read_to_string(dir.join(name)).ok(),
-            Self::BuiltIn(BuiltIn(find)) => String::from_utf8(find(name)?.0.into_owned()).ok(),
+            Self::BuiltIn(BuiltIn(find)) => {
+                let (bytes, _modified) = find(name)?;
+                String::from_utf8(bytes.into_owned()).ok()
+            }
         }
     }
 }
 
-/// The page's permissions. Scripts and wasm are its own: files from here, and the inline scripts that stand in its
-/// `index.html` when the relay starts, named by their digests. Styles may be set on elements, which is how the scene
-/// is drawn.
-fn policy(index: &str) -> String {
-    let own: String = inline_scripts(index)
+/// Builds the page's Content Security Policy. It allows scripts and wasm from this relay, and the inline scripts that
+/// `index` contains at startup, identified by their hashes. Inline styles are allowed, because the scene uses them.
+fn content_security_policy(index: &str) -> String {
+    let script_hashes: String = inline_scripts(index)
         .map(|script| format!(" 'sha256-{}'", BASE64_STANDARD.encode(Sha256::digest(script))))
         .collect();
     format!(
-        "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'{own}; style-src 'self' 'unsafe-inline'; \
+        "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'{script_hashes}; \
+         style-src 'self' 'unsafe-inline'; \
          img-src 'self' data: blob:; font-src 'self'; connect-src 'self'; worker-src 'self' blob:; \
          frame-src 'self'; manifest-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
     )
 }
 
-/// The contents of script elements, as far as a page of our own writes them: lower case, no `>` in attributes.
+/// Returns the contents of the non-empty script elements. Tags must be in lower case, without `>` in attributes.
 fn inline_scripts(index: &str) -> impl Iterator<Item = &str> {
-    index.split("<script").skip(1).filter_map(|rest| {
-        let (_, rest) = rest.split_once('>')?;
+    index.split("<script").skip(1).filter_map(|element| {
+        let (_attributes, rest) = element.split_once('>')?;
         let (script, _) = rest.split_once("</script>")?;
-        (!script.is_empty()).then_some(script)
+        if script.is_empty() { None } else { Some(script) }
     })
 }
 
-/// Answers a request for a file that the directory does not have.
-async fn missing(unfinished: PathBuf) -> Response {
+/// Responds to a request for a file that the directory does not have.
+async fn serve_missing_file(unfinished: PathBuf) -> Response {
     let Ok(html) = tokio::fs::read(unfinished).await else { return StatusCode::NOT_FOUND.into_response() };
     (StatusCode::SERVICE_UNAVAILABLE, [(RETRY_AFTER, RETRY_SECONDS)], Html(html)).into_response()
 }
 
-/// Serves the page at `/`. Without a page, the answer says so.
-pub(crate) fn page(page: Option<&Page>) -> Router {
-    let router = match page {
+/// Serves the page at `/`. Without a page, every request gets a 404 that says so.
+pub(crate) fn route(page: Option<&Page>) -> Router {
+    let mut router: Router = match page {
         Some(Page::Directory(dir)) => {
-            let unfinished = dir.join(UNFINISHED);
-            let files = ServeDir::new(dir).fallback((move || missing(unfinished)).into_service());
+            let unfinished = dir.join(UNFINISHED_PAGE);
+            let files = ServeDir::new(dir).fallback((move || serve_missing_file(unfinished)).into_service());
             Router::new().fallback_service(files.precompressed_br().precompressed_gzip())
         }
         Some(Page::BuiltIn(files)) => {
@@ -90,9 +93,10 @@ pub(crate) fn page(page: Option<&Page>) -> Router {
             (StatusCode::NOT_FOUND, "this relay serves no page; start it with --web-dir DIR\n").into_response()
         }),
     };
-    let index = page.and_then(|page| page.text("index.html"));
+
+    let index = page.and_then(|page| page.text("index.html")).unwrap_or_default();
     // A digest in base64 is a valid header value.
-    let policy = HeaderValue::from_str(&policy(index.as_deref().unwrap_or_default()));
+    let policy = HeaderValue::from_str(&content_security_policy(&index));
     let policy = policy.unwrap_or(HeaderValue::from_static("default-src 'none'"));
     let headers = [
         (CONTENT_SECURITY_POLICY, policy),
@@ -100,9 +104,10 @@ pub(crate) fn page(page: Option<&Page>) -> Router {
         (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
         (REFERRER_POLICY, HeaderValue::from_static("no-referrer")),
     ];
-    headers.into_iter().fold(router, |router: Router, (name, value): (HeaderName, HeaderValue)| {
-        router.layer(SetResponseHeaderLayer::overriding(name, value))
-    })
+    for (name, value) in headers {
+        router = router.layer(SetResponseHeaderLayer::overriding(name, value));
+    }
+    router
 }
 
 #[cfg(test)]
@@ -116,14 +121,22 @@ mod tests {
     use super::*;
     use crate::built_in::Content;
 
-    async fn fetch(from: &Page, path: &str, header: (&str, &str)) -> (u16, HeaderMap, Bytes) {
-        let request = Request::get(path).header(header.0, header.1).body(Body::empty()).unwrap();
-        let (head, body) = page(Some(from)).call(request).await.unwrap().into_parts();
-        (head.status.as_u16(), head.headers, to_bytes(body, usize::MAX).await.unwrap())
+    #[derive(Debug, PartialEq)]
+    struct TestResponse {
+        status: u16,
+        headers: HeaderMap,
+        body: Bytes,
+    }
+
+    async fn fetch(page: &Page, path: &str, (name, value): (&str, &str)) -> TestResponse {
+        let request = Request::get(path).header(name, value).body(Body::empty()).unwrap();
+        let (head, body) = route(Some(page)).call(request).await.unwrap().into_parts();
+        let body = to_bytes(body, usize::MAX).await.unwrap();
+        TestResponse { status: head.status.as_u16(), headers: head.headers, body }
     }
 
     #[tokio::test]
-    async fn built_in_files_get_the_same_answers_as_a_folder() {
+    async fn built_in_files_are_served_like_directory() {
         const FILES: [(&str, &str); 5] = [
             ("index.html", "<script>start()</script>"),
             ("a.wasm", "plain"),
@@ -131,17 +144,18 @@ mod tests {
             ("a.wasm.gz", "gzip"),
             ("docs/index.html", "docs"),
         ];
-        const CHANGED: std::time::SystemTime = std::time::UNIX_EPOCH;
+        const MODIFIED: std::time::SystemTime = std::time::UNIX_EPOCH;
         fn find(path: &str) -> Option<Content> {
-            FILES.iter().find(|(name, _)| *name == path).map(|(_, text)| (text.as_bytes().into(), CHANGED))
+            FILES.iter().find(|(name, _)| *name == path).map(|(_, text)| (text.as_bytes().into(), MODIFIED))
         }
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("docs")).unwrap();
         for (name, text) in FILES {
             fs::write(dir.path().join(name), text).unwrap();
-            fs::File::open(dir.path().join(name)).unwrap().set_modified(CHANGED).unwrap();
+            fs::File::open(dir.path().join(name)).unwrap().set_modified(MODIFIED).unwrap();
         }
-        let (built_in, on_disk) = (Page::BuiltIn(BuiltIn(find)), Page::Directory(dir.path().into()));
+        let built_in = Page::BuiltIn(BuiltIn(find));
+        let on_disk = Page::Directory(dir.path().into());
         for (path, header, status, body) in [
             ("/", ("accept-encoding", "br"), 200, FILES[0].1),
             ("/a.wasm", ("accept-encoding", "gzip, br"), 200, "brotli"),
@@ -154,33 +168,34 @@ mod tests {
             ("/b.wasm", ("accept", "*/*"), 404, ""),
         ] {
             let response = fetch(&built_in, path, header).await;
-            assert_eq!((response.0, &response.2[..]), (status, body.as_bytes()), "{path}, {header:?}");
+            assert_eq!((response.status, &response.body[..]), (status, body.as_bytes()), "{path}, {header:?}");
             assert_eq!(response, fetch(&on_disk, path, header).await, "{path}, {header:?}");
         }
     }
 
     #[tokio::test]
-    async fn a_missing_file_is_unavailable_until_the_build_has_finished() {
+    async fn missing_file_is_unavailable_during_build() {
         let dir = tempfile::tempdir().unwrap();
-        let (page, html) = (Page::Directory(dir.path().into()), ("accept", "text/html"));
+        let page = Page::Directory(dir.path().into());
+        let html = ("accept", "text/html");
         fs::write(dir.path().join("index.html"), "laboratory").unwrap();
-        fs::write(dir.path().join(UNFINISHED), "building").unwrap();
-        assert_eq!(fetch(&page, "/", html).await.2, "laboratory");
+        fs::write(dir.path().join(UNFINISHED_PAGE), "building").unwrap();
+        assert_eq!(fetch(&page, "/", html).await.body, "laboratory");
         for path in ["/map.html", "/docs/"] {
-            let (status, headers, body) = fetch(&page, path, html).await;
+            let TestResponse { status, headers, body } = fetch(&page, path, html).await;
             assert_eq!((status, &body[..]), (503, &b"building"[..]));
             assert!(headers.contains_key(RETRY_AFTER));
         }
-        fs::remove_file(dir.path().join(UNFINISHED)).unwrap();
-        assert_eq!(fetch(&page, "/map.html", html).await.0, 404);
+        fs::remove_file(dir.path().join(UNFINISHED_PAGE)).unwrap();
+        assert_eq!(fetch(&page, "/map.html", html).await.status, 404);
     }
 
     #[test]
-    fn a_pages_own_inline_script_may_run_and_no_other() {
+    fn policy_allows_only_inline_scripts_of_index() {
         let index = "<head><script src=\"a.js\"></script><script type=\"module\">\n  init();\n</script></head>";
         assert_eq!(inline_scripts(index).collect::<Vec<_>>(), ["\n  init();\n"]);
-        let allowed = policy(index);
-        assert!(allowed.contains("script-src 'self' 'wasm-unsafe-eval' 'sha256-"), "{allowed}");
-        assert!(!policy("").contains("sha256"));
+        let policy = content_security_policy(index);
+        assert!(policy.contains("script-src 'self' 'wasm-unsafe-eval' 'sha256-"), "{policy}");
+        assert!(!content_security_policy("").contains("sha256"));
     }
 }

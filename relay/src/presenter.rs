@@ -28,13 +28,15 @@ pub struct PresenterChannels {
 /// would cause an error in the browser.
 impl Default for PresenterChannels {
     fn default() -> Self {
-        Self { overview: watch::channel("{}".into()).1, commands: mpsc::channel(1).0 }
+        let (_, overview) = watch::channel("{}".into());
+        let (commands, _) = mpsc::channel(1);
+        Self { overview, commands }
     }
 }
 
 pub(crate) fn route(presenter: PresenterChannels, tokens: Tokens) -> Router {
     let unauthenticated = Arc::new(Semaphore::new(MAX_RARE_CONNECTIONS));
-    let open = async move |upgrade: WebSocketUpgrade| {
+    let handler = async move |upgrade: WebSocketUpgrade| {
         let upgrade = upgrade.max_message_size(MAX_REQUEST_BYTES).max_frame_size(MAX_REQUEST_BYTES);
         upgrade.on_upgrade(async move |mut socket| {
             run_session(&mut socket, presenter, &tokens, &unauthenticated).await;
@@ -42,9 +44,11 @@ pub(crate) fn route(presenter: PresenterChannels, tokens: Tokens) -> Router {
             let _ = timeout(WRITE_TIMEOUT, socket.send(Message::Close(None))).await;
         })
     };
-    Router::new().route("/desk", any(open))
+    Router::new().route("/desk", any(handler))
 }
 
+/// Serves one connection. Returns `None` when it fails or closes.
+///
 /// `unauthenticated` limits the connections that have not sent a token yet.
 async fn run_session(
     socket: &mut WebSocket,
@@ -53,23 +57,28 @@ async fn run_session(
     unauthenticated: &Semaphore,
 ) -> Option<()> {
     let permit = unauthenticated.try_acquire().ok()?;
-    let token = timeout(HELLO_TIMEOUT, socket.recv()).await.ok()??.ok()?;
+    let Ok(Some(Ok(token))) = timeout(HELLO_TIMEOUT, socket.recv()).await else { return None };
     if !tokens.verify(Role::Controller, token.to_text().ok()?) {
         return None;
     }
     drop(permit);
+
     presenter.overview.mark_changed();
     loop {
         let text = tokio::select! {
-            changed = presenter.overview.changed() => changed.ok().map(|()| presenter.overview.borrow_and_update().clone())?,
+            changed = presenter.overview.changed() => {
+                changed.ok()?;
+                presenter.overview.borrow_and_update().clone()
+            }
             message = socket.recv() => {
                 let Message::Text(command) = message?.ok()? else { continue };
-                let (reject, rejection) = oneshot::channel();
-                presenter.commands.send((command.to_string(), reject)).await.ok()?;
+                let (rejection_sender, rejection) = oneshot::channel();
+                presenter.commands.send((command.to_string(), rejection_sender)).await.ok()?;
                 let Ok(rejection) = rejection.await else { continue };
                 rejection
             }
         };
-        timeout(WRITE_TIMEOUT, socket.send(text.into())).await.ok()?.ok()?;
+        let send_result = timeout(WRITE_TIMEOUT, socket.send(text.into())).await.ok()?;
+        send_result.ok()?;
     }
 }

@@ -32,9 +32,17 @@ pub(crate) enum Item {
     Lost(RecordId),
 }
 
+#[derive(Debug)]
+struct BufferedItem {
+    item: Item,
+    received_at: Instant,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct ReorderBuffer {
-    held: BTreeMap<NodeId, VecDeque<(Instant, Item)>>,
+    /// The buffered items of each origin, in the order received.
+    queues: BTreeMap<NodeId, VecDeque<BufferedItem>>,
+    /// The expected arrival time of each message that has departed, and is not yet delivered or dropped.
     in_flight: BTreeMap<RecordId, Instant>,
 }
 
@@ -49,51 +57,76 @@ impl ReorderBuffer {
         for item in items {
             // Queue by origin: the host also publishes for each tab, and one origin must not block another.
             let origin = if let Item::Record(record) = &item { record.id.origin } else { node };
-            self.held.entry(origin).or_default().push_back((now, item));
+            self.queues.entry(origin).or_default().push_back(BufferedItem { item, received_at: now });
         }
-        self.held.retain(|_, queue| !queue.is_empty());
+        self.queues.retain(|_, queue| !queue.is_empty());
+
+        let mut ready = self.take_ready(now);
+        let is_full = self.in_flight.len() > MAX_BUFFERED;
+        for (message, _) in self.in_flight.extract_if(.., |_, arrival| is_full || now >= *arrival + LOST_AFTER) {
+            ready.push((message.origin, Item::Lost(message)));
+        }
+        ready
+    }
+
+    /// Removes the items that need not wait any longer. A `Departed` record in one queue can unblock another queue, so
+    /// this repeats until no queue advances.
+    fn take_ready(&mut self, now: Instant) -> Vec<(NodeId, Item)> {
         let mut ready = Vec::new();
         loop {
-            let before = ready.len();
-            for (node, queue) in &mut self.held {
-                while queue.front().is_some_and(|(since, item)| {
-                    now >= *since + MAX_HOLD || queue.len() > MAX_BUFFERED || is_ready(item, &self.in_flight)
-                }) && let Some((_, item)) = queue.pop_front()
-                {
-                    track(&item, &mut self.in_flight, now);
+            let previous_len = ready.len();
+            for (node, queue) in &mut self.queues {
+                while let Some(item) = pop_ready(queue, &self.in_flight, now) {
+                    track_in_flight(&item, &mut self.in_flight, now);
                     ready.push((*node, item));
                 }
             }
-            if ready.len() == before {
-                break;
+            if ready.len() == previous_len {
+                return ready;
             }
         }
-        let is_full = self.in_flight.len() > MAX_BUFFERED;
-        let lost = self.in_flight.extract_if(.., |_, since| is_full || now >= *since + LOST_AFTER);
-        ready.extend(lost.map(|(message, _)| (message.origin, Item::Lost(message))));
-        ready
     }
 
     /// Releases all buffered items of a node that has disconnected.
     pub(crate) fn release(&mut self, node: NodeId, now: Instant) -> Vec<(NodeId, Item)> {
-        let items = self.held.remove(&node).unwrap_or_default().into_iter().map(|(_, item)| item);
-        items.inspect(|item| track(item, &mut self.in_flight, now)).map(|item| (node, item)).collect()
+        let mut released = Vec::new();
+        for BufferedItem { item, .. } in self.queues.remove(&node).unwrap_or_default() {
+            track_in_flight(&item, &mut self.in_flight, now);
+            released.push((node, item));
+        }
+        released
     }
 }
 
-fn is_ready(item: &Item, on_their_way: &BTreeMap<RecordId, Instant>) -> bool {
-    let Item::Record(record) = item else { return true };
-    let Body::Delivered { message } = &record.body else { return true };
-    message.origin == record.id.origin || on_their_way.contains_key(message)
+/// Removes the oldest item of `queue` if it is ready, has waited too long, or the queue is full.
+fn pop_ready(
+    queue: &mut VecDeque<BufferedItem>,
+    in_flight: &BTreeMap<RecordId, Instant>,
+    now: Instant,
+) -> Option<Item> {
+    let oldest = queue.front()?;
+    let is_overdue = now >= oldest.received_at + MAX_HOLD;
+    let is_full = queue.len() > MAX_BUFFERED;
+    if is_overdue || is_full || is_ready(&oldest.item, in_flight) {
+        return queue.pop_front().map(|buffered| buffered.item);
+    }
+    None
 }
 
-fn track(item: &Item, on_their_way: &mut BTreeMap<RecordId, Instant>, now: Instant) {
+/// Returns `false` for a delivery whose departure from another node has not been seen yet.
+fn is_ready(item: &Item, in_flight: &BTreeMap<RecordId, Instant>) -> bool {
+    let Item::Record(record) = item else { return true };
+    let Body::Delivered { message } = &record.body else { return true };
+    message.origin == record.id.origin || in_flight.contains_key(message)
+}
+
+fn track_in_flight(item: &Item, in_flight: &mut BTreeMap<RecordId, Instant>, now: Instant) {
     let Item::Record(record) = item else { return };
     if let Body::Departed { message, arrives, .. } = record.body {
-        let flight = Duration::from_micros(arrives.map_or(0, |arrives| (arrives - record.at).0));
-        on_their_way.insert(message, now + flight.min(MAX_FLIGHT));
+        let flight_time = Duration::from_micros(arrives.map_or(0, |arrives| (arrives - record.at).0));
+        in_flight.insert(message, now + flight_time.min(MAX_FLIGHT));
     } else if let Body::Delivered { message } | Body::Dropped { message, .. } = &record.body {
-        on_their_way.remove(message);
+        in_flight.remove(message);
     }
 }
 
@@ -121,27 +154,29 @@ mod tests {
         (id.origin, Item::Record(Box::new(record)))
     }
 
-    fn push(order: &mut ReorderBuffer, (node, item): (NodeId, Item), now: Instant) -> Vec<(NodeId, Item)> {
-        order.push(node, [item].into_iter(), now)
+    fn push(buffer: &mut ReorderBuffer, (node, item): (NodeId, Item), now: Instant) -> Vec<(NodeId, Item)> {
+        buffer.push(node, [item].into_iter(), now)
     }
 
     /// A `Delivered` record and the node's later records are held until the `Departed` record arrives.
     #[test]
     fn delivery_waits_for_departure() {
-        let (mut order, now) = (ReorderBuffer::default(), Instant::now());
-        assert_eq!(push(&mut order, item(2, DELIVERED), now), []);
-        assert_eq!(push(&mut order, item(2, Body::Paused), now), []);
-        let ready = push(&mut order, item(1, DEPARTED), now);
+        let mut buffer = ReorderBuffer::default();
+        let now = Instant::now();
+        assert_eq!(push(&mut buffer, item(2, DELIVERED), now), []);
+        assert_eq!(push(&mut buffer, item(2, Body::Paused), now), []);
+        let ready = push(&mut buffer, item(1, DEPARTED), now);
         assert_eq!(ready, [item(1, DEPARTED), item(2, DELIVERED), item(2, Body::Paused)]);
-        assert_eq!(order.push(NodeId(1), [].into_iter(), now + LOST_AFTER), []);
+        assert_eq!(buffer.push(NodeId(1), [].into_iter(), now + LOST_AFTER), []);
     }
 
     #[test]
     fn unmatched_delivery_and_departure_time_out() {
-        let (mut order, now) = (ReorderBuffer::default(), Instant::now());
-        push(&mut order, item(2, DELIVERED), now);
-        assert_eq!(order.push(NodeId(3), [].into_iter(), now + MAX_HOLD), [item(2, DELIVERED)]);
-        push(&mut order, item(1, DEPARTED), now);
-        assert_eq!(order.push(NodeId(3), [].into_iter(), now + LOST_AFTER), [(NodeId(1), Item::Lost(MESSAGE))]);
+        let mut buffer = ReorderBuffer::default();
+        let now = Instant::now();
+        push(&mut buffer, item(2, DELIVERED), now);
+        assert_eq!(buffer.push(NodeId(3), [].into_iter(), now + MAX_HOLD), [item(2, DELIVERED)]);
+        push(&mut buffer, item(1, DEPARTED), now);
+        assert_eq!(buffer.push(NodeId(3), [].into_iter(), now + LOST_AFTER), [(NodeId(1), Item::Lost(MESSAGE))]);
     }
 }

@@ -13,11 +13,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
-use quorumscope_core::record::{DropReason, Endpoint};
+use quorumscope_core::record::{Command, DropReason, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{
-    ClientRead, ClientResponse, ClusterInfo, Envelope, ErrorCode, Frame, Hello, Problem, RELAY, Request, Role,
-    SignedRequest,
+    ClientRead, ClientResponse, ClusterInfo, Envelope, ErrorCode, Frame, Hello, MAX_MEMBERS, Problem, RELAY, Request,
+    Role, SignedRequest,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -42,18 +42,18 @@ pub(crate) struct Peer {
     /// Queue of outgoing frames.
     pub(crate) queue: mpsc::Sender<Bytes>,
     /// Closes the connection with an error.
-    pub(crate) end: watch::Sender<Option<Problem>>,
+    pub(crate) close: watch::Sender<Option<Problem>>,
 }
 
 impl Peer {
     /// Queues a frame. If the queue is full, closes the connection as too slow and returns `false`.
     fn send(&self, frame: &Frame) -> bool {
-        let sent = self.queue.try_send(frame.encode()).is_ok();
-        if !sent {
+        let is_queued = self.queue.try_send(frame.encode()).is_ok();
+        if !is_queued {
             let text = "the connection is reading frames too slowly";
-            self.end.send_replace(Some(ErrorCode::TooSlow.with(text)));
+            self.close.send_replace(Some(ErrorCode::TooSlow.with(text)));
         }
-        sent
+        is_queued
     }
 }
 
@@ -65,22 +65,32 @@ struct State {
     nodes: BTreeMap<NodeId, Member>,
     host: Option<Peer>,
     observers: BTreeMap<u64, Peer>,
-    cut: BTreeSet<(Endpoint, Endpoint)>,
+    /// The links on which messages are dropped, as (sender, receiver).
+    cut_links: BTreeSet<(Endpoint, Endpoint)>,
     stream: Stream,
-    /// Commands awaiting the host's response. Maps the relay's command number to the controller's connection ID and its
-    /// own command number.
-    pending_commands: BTreeMap<u64, (u64, u64)>,
+    /// Commands awaiting the host's response, by the number that the relay assigned.
+    pending_commands: BTreeMap<u64, PendingCommand>,
     next_command: u64,
     /// Sequence counter for records that the relay itself creates, such as `Gap` and `Began`.
-    own_records: u64,
+    relay_record_count: u64,
     /// Reorder buffer. `Some` if messages bypass the room, because the nodes connect directly or include a tab.
     reorder: Option<ReorderBuffer>,
     /// Whether the nodes run outside the host, so that the room only observes them.
-    observe_only: bool,
+    is_observe_only: bool,
     /// Whether the node list has changed because a tab joined or left.
-    has_changed: bool,
+    has_node_list_changed: bool,
 }
 
+/// A command that was forwarded to the host.
+#[derive(Debug)]
+struct PendingCommand {
+    /// The controller's connection ID.
+    controller: u64,
+    /// The number that the controller assigned.
+    number: u64,
+}
+
+/// A connected node.
 #[derive(Debug)]
 struct Member {
     peer: Peer,
@@ -96,14 +106,14 @@ impl Room {
             nodes: BTreeMap::new(),
             host: None,
             observers: BTreeMap::new(),
-            cut: BTreeSet::new(),
+            cut_links: BTreeSet::new(),
             stream: Stream::new(),
             pending_commands: BTreeMap::new(),
             next_command: 1,
-            own_records: 0,
+            relay_record_count: 0,
             reorder: None,
-            observe_only: false,
-            has_changed: false,
+            is_observe_only: false,
+            has_node_list_changed: false,
         };
         Self { settings, state: Mutex::new(state) }
     }
@@ -117,7 +127,9 @@ impl Room {
     pub(crate) fn watch(&self, cluster: ClusterInfo) {
         let mut state = self.state();
         state.clock = RoomClock::since_epoch(cluster.epoch_unix_us);
-        (state.cluster, state.reorder, state.observe_only) = (Some(cluster), Some(ReorderBuffer::default()), true);
+        state.cluster = Some(cluster);
+        state.reorder = Some(ReorderBuffer::default());
+        state.is_observe_only = true;
     }
 
     /// Returns whether the hello carries the correct token for its role.
@@ -128,30 +140,8 @@ impl Room {
     /// Adds an authenticated connection to the room.
     pub(crate) fn join(&self, hello: &Hello, peer: Peer) -> Result<(), Problem> {
         let mut state = self.state();
-        if let (Some(own), Some(theirs)) = (state.cluster.as_ref().map(|cluster| cluster.id), hello.cluster)
-            && own != theirs
-        {
-            return Err(ErrorCode::WrongCluster.with("this room shows another cluster"));
-        }
-        match hello.role {
-            Role::Node(node) if state.nodes.contains_key(&node) => {
-                return Err(ErrorCode::Taken.with(format!("{node} is already in the room")));
-            }
-            Role::Node(node) if node.0 == 0 || node == RELAY => {
-                return Err(ErrorCode::NotAdmitted.with("nodes are numbered from 1"));
-            }
-            Role::Node(node) if state.cluster.as_ref().is_some_and(|cluster| !cluster.nodes.contains(&node)) => {
-                return Err(ErrorCode::WrongCluster.with(format!("{node} is not a node of this room's cluster")));
-            }
-            Role::Node(_) if state.nodes.len() >= quorumscope_core::wire::MAX_MEMBERS => {
-                return Err(ErrorCode::Full.with("the room has reached its node limit"));
-            }
-            Role::Host if state.host.is_some() => return Err(ErrorCode::Taken.with("the room already has a host")),
-            Role::Observer | Role::Controller if state.observers.len() >= MAX_OBSERVERS => {
-                return Err(ErrorCode::Full.with("the room has reached its observer limit"));
-            }
-            Role::Node(_) | Role::Host | Role::Observer | Role::Controller => {}
-        }
+        state.check_admission(hello)?;
+
         peer.send(&Frame::Welcome(hello.role));
         if let Some(cluster) = &state.cluster {
             peer.send(&Frame::Cluster(cluster.clone()));
@@ -189,13 +179,13 @@ impl Room {
             }
             Role::Host => {
                 state.host = None;
-                for (watcher, number) in std::mem::take(&mut state.pending_commands).into_values() {
-                    state.send_done(watcher, number, Some(ErrorCode::NoHost.with("the host has left the room")));
+                for PendingCommand { controller, number } in std::mem::take(&mut state.pending_commands).into_values() {
+                    state.send_done(controller, number, Some(ErrorCode::NoHost.with("the host has left the room")));
                 }
             }
             Role::Observer | Role::Controller => {
                 state.observers.remove(&id);
-                state.pending_commands.retain(|_, (watcher, _)| *watcher != id);
+                state.pending_commands.retain(|_, command| command.controller != id);
             }
         }
         state.stream.on_left(role, Instant::now());
@@ -212,10 +202,10 @@ impl Room {
             (Role::Host, Frame::Signed(request)) => state.forward_signed(request),
             (Role::Host, Frame::Read(read)) => state.forward_read(read),
             (Role::Host, Frame::Cluster(cluster)) => state.set_cluster(cluster),
-            (Role::Host, Frame::Links { cut }) => state.cut = cut.into_iter().collect(),
+            (Role::Host, Frame::Links { cut }) => state.cut_links = cut.into_iter().collect(),
             (Role::Host, Frame::Done { number, problem }) => {
-                if let Some((watcher, number)) = state.pending_commands.remove(&number) {
-                    state.send_done(watcher, number, problem);
+                if let Some(PendingCommand { controller, number }) = state.pending_commands.remove(&number) {
+                    state.send_done(controller, number, problem);
                 }
             }
             (Role::Controller, Frame::Command { number, command }) => {
@@ -235,26 +225,32 @@ impl Room {
     }
 
     /// Returns the next frames for an observer, or none if there are no new records.
-    pub(crate) fn next(&self, cursor: &Mutex<Cursor>) -> Vec<Bytes> {
+    pub(crate) fn next_frames(&self, cursor: &Mutex<Cursor>) -> Vec<Bytes> {
         let mut state = self.state();
         if state.cluster.is_none() {
             return Vec::new(); // Records cannot be interpreted without the cluster description.
         }
         let mut cursor = cursor.lock().unwrap_or_else(PoisonError::into_inner);
-        let new = *cursor == Cursor::New;
+        let is_new_observer = *cursor == Cursor::New;
         match state.stream.next(&mut cursor, Instant::now()) {
             Next::Nothing => Vec::new(),
             Next::NeedsRound => {
                 state.begin_round();
                 Vec::new()
             }
-            Next::Archived(part) => {
-                let marks = state.start_markers(part.at, new, part.missing);
-                marks.into_iter().chain(part.frames()).collect()
+            Next::Archived(read) => {
+                let mut frames = Vec::new();
+                if let Some(markers) = state.start_markers(read.at, is_new_observer, read.missing) {
+                    frames.push(markers);
+                }
+                frames.extend(read.frames());
+                frames
             }
             Next::Start { at, missing } => {
-                let mut frames: Vec<Bytes> = Vec::new();
-                frames.extend(state.start_markers(at, false, missing));
+                let mut frames = Vec::new();
+                if let Some(markers) = state.start_markers(at, false, missing) {
+                    frames.push(markers);
+                }
                 if let Next::Records(batch) = state.stream.next(&mut cursor, Instant::now()) {
                     frames.push(batch.finish(state.clock.now()));
                 }
@@ -266,6 +262,40 @@ impl Room {
 }
 
 impl State {
+    /// Checks that the room has capacity for the role in `hello`, and shows the cluster that it names.
+    fn check_admission(&self, hello: &Hello) -> Result<(), Problem> {
+        if let Some(cluster) = &self.cluster
+            && let Some(requested_id) = hello.cluster
+            && cluster.id != requested_id
+        {
+            return Err(ErrorCode::WrongCluster.with("this room shows another cluster"));
+        }
+        match hello.role {
+            Role::Node(node) => self.check_node_admission(node),
+            Role::Host if self.host.is_some() => Err(ErrorCode::Taken.with("the room already has a host")),
+            Role::Observer | Role::Controller if self.observers.len() >= MAX_OBSERVERS => {
+                Err(ErrorCode::Full.with("the room has reached its observer limit"))
+            }
+            Role::Host | Role::Observer | Role::Controller => Ok(()),
+        }
+    }
+
+    fn check_node_admission(&self, node: NodeId) -> Result<(), Problem> {
+        if self.nodes.contains_key(&node) {
+            return Err(ErrorCode::Taken.with(format!("{node} is already in the room")));
+        }
+        if node.0 == 0 || node == RELAY {
+            return Err(ErrorCode::NotAdmitted.with("nodes are numbered from 1"));
+        }
+        if self.cluster.as_ref().is_some_and(|cluster| !cluster.nodes.contains(&node)) {
+            return Err(ErrorCode::WrongCluster.with(format!("{node} is not a node of this room's cluster")));
+        }
+        if self.nodes.len() >= MAX_MEMBERS {
+            return Err(ErrorCode::Full.with("the room has reached its node limit"));
+        }
+        Ok(())
+    }
+
     fn send_to_host(&self, frame: &Frame) {
         if let Some(host) = &self.host {
             host.send(frame);
@@ -282,31 +312,32 @@ impl State {
     /// Updates the cluster description. The host resends it when a tab joins or leaves, and sends a new cluster ID when
     /// it replaces the cluster.
     fn set_cluster(&mut self, cluster: ClusterInfo) {
-        if self.cluster.as_ref().is_none_or(|last| last.epoch_unix_us != cluster.epoch_unix_us) {
+        let is_new_epoch = self.cluster.as_ref().is_none_or(|previous| previous.epoch_unix_us != cluster.epoch_unix_us);
+        if is_new_epoch {
             self.clock = RoomClock::since_epoch(cluster.epoch_unix_us);
         }
         match self.cluster.replace(cluster.clone()) {
-            Some(last) if (last.id, last.epoch_unix_us) == (cluster.id, cluster.epoch_unix_us) => {
-                if last.nodes != cluster.nodes {
+            Some(previous) if previous.id == cluster.id && !is_new_epoch => {
+                if previous.nodes != cluster.nodes {
                     self.reorder.get_or_insert_default();
-                    self.has_changed = true;
-                    self.record_nodes();
+                    self.has_node_list_changed = true;
+                    self.record_node_list();
                 }
             }
-            Some(last) if last.id != cluster.id => {
-                (self.stream, self.reorder) = (Stream::new(), None);
-                for watcher in std::mem::take(&mut self.observers).values() {
-                    watcher
-                        .end
-                        .send_replace(Some(ErrorCode::WrongCluster.with("a new round has begun; reload the page")));
+            Some(previous) if previous.id != cluster.id => {
+                self.stream = Stream::new();
+                self.reorder = None;
+                for observer in std::mem::take(&mut self.observers).values() {
+                    let problem = ErrorCode::WrongCluster.with("a new round has begun; reload the page");
+                    observer.close.send_replace(Some(problem));
                 }
             }
             Some(_) | None => self.broadcast(&Frame::Cluster(cluster)),
         }
     }
 
-    fn send_done(&self, watcher: u64, number: u64, problem: Option<Problem>) {
-        if let Some(peer) = self.observers.get(&watcher) {
+    fn send_done(&self, controller: u64, number: u64, problem: Option<Problem>) {
+        if let Some(peer) = self.observers.get(&controller) {
             peer.send(&Frame::Done { number, problem });
         }
     }
@@ -314,20 +345,19 @@ impl State {
     /// Notifies the sender that a message was dropped, or the host if the sender has disconnected.
     fn report_dropped(&self, sender: Role, message: RecordId, reason: DropReason) {
         let frame = Frame::Returned { message, reason };
-        match sender {
-            Role::Node(node) if self.nodes.contains_key(&node) => {
-                if let Some(member) = self.nodes.get(&node) {
-                    member.peer.send(&frame);
-                }
-            }
-            Role::Node(_) | Role::Host | Role::Observer | Role::Controller => self.send_to_host(&frame),
+        if let Role::Node(node) = sender
+            && let Some(member) = self.nodes.get(&node)
+        {
+            member.peer.send(&frame);
+        } else {
+            self.send_to_host(&frame);
         }
     }
 
     /// Forwards a message to a node, or reports it to the sender as dropped.
     fn forward(&mut self, sender: Role, link: (Endpoint, NodeId), message: RecordId, frame: &Frame) {
         let (from, to) = link;
-        if self.cut.contains(&(from, Endpoint::Node(to))) {
+        if self.cut_links.contains(&(from, Endpoint::Node(to))) {
             return self.report_dropped(sender, message, DropReason::Cut);
         }
         let Some(member) = self.nodes.get_mut(&to) else {
@@ -364,9 +394,10 @@ impl State {
     }
 
     fn forward_response(&mut self, response: ClientResponse) {
-        let (sender, message) = (Role::Node(response.from), response.id);
+        let sender = Role::Node(response.from);
+        let message = response.id;
         let link = (Endpoint::Node(response.from), Endpoint::Client(response.client));
-        if self.cut.contains(&link) {
+        if self.cut_links.contains(&link) {
             self.report_dropped(sender, message, DropReason::Cut);
         } else if self.host.is_none() {
             self.report_dropped(sender, message, DropReason::ReceiverDown);
@@ -376,22 +407,17 @@ impl State {
     }
 
     /// Forwards a controller's command to the host under a relay-assigned number.
-    fn forward_command(
-        &mut self,
-        watcher: u64,
-        number: u64,
-        command: quorumscope_core::record::Command,
-    ) -> Result<(), Problem> {
+    fn forward_command(&mut self, controller: u64, number: u64, command: Command) -> Result<(), Problem> {
         let Some(host) = &self.host else {
             return Err(ErrorCode::NoHost.with("no connection in this room can execute commands"));
         };
         if self.pending_commands.len() >= MAX_PENDING_COMMANDS {
             return Err(ErrorCode::Busy.with("too many commands are pending; try again"));
         }
-        let order = self.next_command;
+        let relay_number = self.next_command;
         self.next_command += 1;
-        self.pending_commands.insert(order, (watcher, number));
-        host.send(&Frame::Command { number: order, command });
+        self.pending_commands.insert(relay_number, PendingCommand { controller, number });
+        host.send(&Frame::Command { number: relay_number, command });
         Ok(())
     }
 }

@@ -9,7 +9,6 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
 use axum::extract::State;
@@ -23,40 +22,46 @@ use tokio::sync::{Semaphore, watch};
 use tokio_rustls::TlsAcceptor;
 
 use crate::analysis::{self, Published};
-use crate::limits::{MAX_CONNECTIONS, MAX_RARE_CONNECTIONS, SHUTDOWN_TIMEOUT, WRITE_TIMEOUT};
+use crate::limits::{CLOSE_TIMEOUT, MAX_CONNECTIONS, MAX_RARE_CONNECTIONS, SHUTDOWN_TIMEOUT, WRITE_TIMEOUT};
 use crate::listener::{HttpLimits, HttpServer};
 use crate::room::{Room, Rooms};
 use crate::socket::SocketCount;
 use crate::switch::{Switch, party};
 use crate::tokens::{RoomSettings, Tokens};
-use crate::{PresenterChannels, connection, guard, page, presenter};
+use crate::{PresenterChannels, connection, embedding, guard, page, presenter};
 
-/// Where observers and controllers connect.
+/// The WebSocket path for observers and controllers.
 pub const LIVE_PATH: &str = "/live";
 
-/// Where nodes and hosts connect.
+/// The WebSocket path for nodes and hosts.
 pub const PEER_PATH: &str = "/peer";
 
-/// What a relay is started with.
+/// The default backlog is too short for a whole classroom that connects at once.
+const LISTEN_BACKLOG: u32 = 4_096;
+
+/// Space for two frames and their headers. A write that stays blocked closes the connection.
+const MAX_WRITE_BUFFER_BYTES: usize = 2 * MAX_FRAME_BYTES + (64 << 10);
+
+/// The configuration of a relay.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Where to listen; port 0 takes any free one.
+    /// The address to listen on. Port 0 selects a free port.
     pub listen: SocketAddr,
     /// The page to serve, if any.
     pub page: Option<page::Page>,
-    /// Names beside IP addresses and `localhost` by which the relay may be called.
+    /// Host names under which the relay may be accessed, in addition to IP addresses and `localhost`.
     pub allowed_hosts: Vec<String>,
-    /// Its rooms.
+    /// The rooms that clients may join.
     pub rooms: Vec<RoomSettings>,
 }
 
-/// A relay that listens.
+/// A relay that is bound to an address. [`Relay::run`] serves its connections.
 #[derive(Debug)]
 pub struct Relay {
     listener: TcpListener,
     address: SocketAddr,
     router: Router,
-    hosts: guard::AllowedHosts,
+    allowed_hosts: guard::AllowedHosts,
     rooms: Rooms,
     stop: watch::Sender<bool>,
     /// The number of WebSockets that the rooms and the switch accept.
@@ -64,18 +69,18 @@ pub struct Relay {
     sockets: Arc<SocketCount>,
 }
 
-/// Why a relay cannot run.
+/// An error that prevents a relay from running.
 #[derive(Debug, thiserror::Error)]
 pub enum RelayError {
     /// The port is taken.
     #[error("{0} is in use: stop the process that listens there, or choose another address with --listen")]
     InUse(SocketAddr),
-    /// The address cannot be listened on.
+    /// Listening on the address failed.
     #[error("cannot listen on {address}: {source}")]
     Listen {
-        /// Which.
+        /// The requested address.
         address: SocketAddr,
-        /// What the system says.
+        /// The operating system's error.
         source: io::Error,
     },
     /// The listener failed while it served.
@@ -83,7 +88,7 @@ pub enum RelayError {
     Serve(io::Error),
 }
 
-/// What the doors share.
+/// The state that the WebSocket endpoints of the rooms share.
 #[derive(Clone, Debug)]
 struct ServerState {
     rooms: Rooms,
@@ -95,15 +100,15 @@ impl Relay {
     /// Binds the address. The relay serves no connection before [`Relay::run`].
     ///
     /// # Errors
-    /// The address cannot be listened on.
+    /// Listening on the address failed.
     pub async fn bind(settings: Settings) -> Result<Self, RelayError> {
         let address = settings.listen;
-        let failed = |source: io::Error| match source.kind() {
+        let bind_error = |source: io::Error| match source.kind() {
             io::ErrorKind::AddrInUse => RelayError::InUse(address),
             _ => RelayError::Listen { address, source },
         };
-        let listener = listen(address).map_err(failed)?;
-        Self::new(listener, settings).map_err(failed)
+        let listener = listen(address).map_err(bind_error)?;
+        Self::new(listener, settings).map_err(bind_error)
     }
 
     /// Like [`Relay::bind`], with a socket that already listens. `settings.listen` is ignored.
@@ -123,16 +128,19 @@ impl Relay {
         let address = listener.local_addr()?;
         let rooms = settings.rooms.into_iter().map(|room| (room.name.clone(), Room::new(room)));
         let rooms = Arc::new(rooms.collect::<BTreeMap<_, _>>());
-        let (stop, stopped) = watch::channel(false);
+        let (stop, stop_receiver) = watch::channel(false);
         let websockets = if rooms.is_empty() { MAX_RARE_CONNECTIONS } else { MAX_CONNECTIONS };
-        let server =
-            ServerState { rooms: Arc::clone(&rooms), permits: Arc::new(Semaphore::new(websockets)), stop: stopped };
-        let hosts: guard::AllowedHosts = settings.allowed_hosts.into();
-        let router =
-            Router::new().route(LIVE_PATH, any(live)).route(PEER_PATH, any(peer)).with_state(server).merge(
-                page::page(settings.page.as_ref()).layer(axum::middleware::map_response(crate::embedding::allow)),
-            );
-        Ok(Self { listener, address, router, hosts, rooms, stop, websockets, sockets: Arc::default() })
+        let server = ServerState {
+            rooms: Arc::clone(&rooms),
+            permits: Arc::new(Semaphore::new(websockets)),
+            stop: stop_receiver,
+        };
+        let allowed_hosts: guard::AllowedHosts = settings.allowed_hosts.into();
+        let room_routes = Router::new().route(LIVE_PATH, any(upgrade_live)).route(PEER_PATH, any(upgrade_peer));
+        let page_routes =
+            page::route(settings.page.as_ref()).layer(axum::middleware::map_response(embedding::allow_framing));
+        let router = room_routes.with_state(server).merge(page_routes);
+        Ok(Self { listener, address, router, allowed_hosts, rooms, stop, websockets, sockets: Arc::default() })
     }
 
     /// Also serves the newest value of `analysis` at `/analysis.json`.
@@ -141,15 +149,11 @@ impl Relay {
         Self { router: self.router.merge(analysis::route(analysis)), ..self }
     }
 
-    /// Also carries the packets of tabs, and serves `/health` and `/metrics`.
+    /// Also forwards the packets of tabs, and serves `/health` and `/metrics`.
     #[must_use]
     pub fn with_switch(self, switch: Arc<Switch>) -> Self {
         let stop = self.stop.subscribe();
         let open = async move |State(switch), upgrade| party::open(switch, upgrade, stop);
-        let health = async |State(switch): State<Arc<Switch>>| match switch.is_linked() {
-            true => (StatusCode::OK, "healthy\n"),
-            false => (StatusCode::SERVICE_UNAVAILABLE, "NATS is not connected, so other relays are unreachable\n"),
-        };
         let sockets = Arc::clone(&self.sockets);
         let metrics = async move |State(switch): State<Arc<Switch>>| switch.metrics(sockets.get());
         let websockets = self.websockets.saturating_add(switch.max_connections());
@@ -171,7 +175,7 @@ impl Relay {
         }
     }
 
-    /// Where it listens.
+    /// The address that the relay listens on.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -185,7 +189,7 @@ impl Relay {
         self.run_with(None, stop).await
     }
 
-    /// Like [`Self::run`], and with TLS if there is an acceptor.
+    /// Like [`Self::run`], and with TLS if `tls` is set.
     ///
     /// # Errors
     /// The listener fails.
@@ -194,62 +198,69 @@ impl Relay {
         tls: Option<TlsAcceptor>,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), RelayError> {
-        let router = self.router.layer(axum::middleware::from_fn_with_state(self.hosts, guard::guard));
+        let router = self.router.layer(axum::middleware::from_fn_with_state(self.allowed_hosts, guard::guard));
         let limits = HttpLimits::new(self.websockets);
         let server = HttpServer { router, tls, limits, sockets: self.sockets, stop: self.stop.subscribe() };
         let serving = async {
             server.run(self.listener).await.map_err(RelayError::Serve)?;
-            // Each WebSocket holds a receiver until it has said goodbye.
+            // Each WebSocket holds a receiver until it has sent its close frame.
             self.stop.closed().await;
             Ok(())
         };
-        let overdue = async {
+        let shutdown_deadline = async {
             stop.await;
             self.stop.send_replace(true);
             tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
         };
         tokio::select! {
-            served = serving => served,
+            result = serving => result,
             // A connection that never ends its request must not keep the process alive.
-            () = overdue => Ok(()),
+            () = shutdown_deadline => Ok(()),
         }
     }
 }
 
-/// The default backlog is too short for a class that connects at once.
+/// Binds `address` and listens with `LISTEN_BACKLOG`.
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
-    socket.listen(4_096)
+    socket.listen(LISTEN_BACKLOG)
 }
 
-async fn live(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> Response {
-    open(server, upgrade, false)
+async fn health(State(switch): State<Arc<Switch>>) -> (StatusCode, &'static str) {
+    if switch.is_healthy() {
+        (StatusCode::OK, "healthy\n")
+    } else {
+        (StatusCode::SERVICE_UNAVAILABLE, "NATS is not connected, so other relays are unreachable\n")
+    }
 }
 
-async fn peer(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> Response {
-    open(server, upgrade, true)
+async fn upgrade_live(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> Response {
+    open_websocket(server, upgrade, false)
 }
 
-fn open(server: ServerState, upgrade: WebSocketUpgrade, may_be_node: bool) -> Response {
+async fn upgrade_peer(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> Response {
+    open_websocket(server, upgrade, true)
+}
+
+fn open_websocket(server: ServerState, upgrade: WebSocketUpgrade, may_be_node: bool) -> Response {
     let Ok(permit) = server.permits.try_acquire_owned() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "the relay has reached its connection limit\n").into_response();
     };
-    let largest = if may_be_node { MAX_FRAME_BYTES } else { MAX_REQUEST_BYTES };
+    let max_bytes = if may_be_node { MAX_FRAME_BYTES } else { MAX_REQUEST_BYTES };
     upgrade
-        .max_message_size(largest)
-        .max_frame_size(largest)
-        // What cannot be written within a while ends the connection; until then one frame and its successor fit.
-        .max_write_buffer_size(2 * MAX_FRAME_BYTES + 64 * 1024)
+        .max_message_size(max_bytes)
+        .max_frame_size(max_bytes)
+        .max_write_buffer_size(MAX_WRITE_BUFFER_BYTES)
         .on_upgrade(move |socket| async move {
             connection::serve(socket, server.rooms, may_be_node, server.stop).await;
             drop(permit);
         })
 }
 
-/// A farewell fits into the time that stopping leaves for it.
+/// The shutdown grace period must leave time to send the close frames.
 const _: () = assert!(
     SHUTDOWN_TIMEOUT.as_millis() < WRITE_TIMEOUT.as_millis()
-        && Duration::from_secs(1).as_millis() < SHUTDOWN_TIMEOUT.as_millis()
+        && CLOSE_TIMEOUT.as_millis() < SHUTDOWN_TIMEOUT.as_millis()
 );

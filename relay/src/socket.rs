@@ -14,12 +14,13 @@ use tokio::time::{Sleep, sleep};
 #[derive(Debug, Default)]
 pub(crate) struct SocketCount(Arc<()>);
 
+/// A TCP stream with a write timeout.
 pub(crate) struct Socket {
     stream: TcpStream,
     write_timeout: Duration,
     /// Runs while a write is blocked.
-    blocked: Option<Pin<Box<Sleep>>>,
-    _counted: Arc<()>,
+    write_timer: Option<Pin<Box<Sleep>>>,
+    _count_guard: Arc<()>,
 }
 
 impl SocketCount {
@@ -30,17 +31,23 @@ impl SocketCount {
 
 impl Socket {
     pub(crate) fn new(stream: TcpStream, count: &SocketCount, write_timeout: Duration) -> Self {
-        // Small frames that wait for each other would cost an election its time.
+        // Disable Nagle's algorithm, which would delay small frames such as votes and heartbeats.
         drop(stream.set_nodelay(true));
-        Self { stream, write_timeout, blocked: None, _counted: Arc::clone(&count.0) }
+        Self { stream, write_timeout, write_timer: None, _count_guard: Arc::clone(&count.0) }
     }
 
-    fn limit(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if written.is_ready() {
-            self.blocked = None;
-            return written;
+    /// Passes on the result of a write, or fails if writes have been blocked for `write_timeout`.
+    fn apply_write_timeout(
+        &mut self,
+        cx: &mut Context<'_>,
+        write_result: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        if write_result.is_ready() {
+            self.write_timer = None;
+            return write_result;
         }
-        ready!(self.blocked.get_or_insert_with(|| Box::pin(sleep(self.write_timeout))).as_mut().poll(cx));
+        let timer = self.write_timer.get_or_insert_with(|| Box::pin(sleep(self.write_timeout)));
+        ready!(timer.as_mut().poll(cx));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 }
@@ -53,8 +60,8 @@ impl AsyncRead for Socket {
 
 impl AsyncWrite for Socket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.limit(cx, written)
+        let write_result = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.apply_write_timeout(cx, write_result)
     }
 
     fn poll_write_vectored(
@@ -62,8 +69,8 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        self.limit(cx, written)
+        let write_result = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        self.apply_write_timeout(cx, write_result)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -15,7 +15,7 @@ use quorumscope_core::record::Record;
 use quorumscope_core::types::Time;
 use quorumscope_core::wire::{RecordBatch, Role};
 
-use crate::archive::{Archive, Entry, Retention};
+use crate::archive::{Archive, ArchiveRead, Entry, Retention};
 use crate::limits::ROUND_TIMEOUT;
 
 /// Ring buffer capacity in records: about a minute for an idle three-node cluster.
@@ -33,13 +33,13 @@ pub(crate) struct Stream {
     records: VecDeque<Entry>,
     bytes: usize,
     /// Position of the oldest record in the ring buffer.
-    first: u64,
+    first_position: u64,
     /// Sync points, oldest first. Position 0 is a sync point, because nothing precedes it.
-    points: VecDeque<u64>,
+    sync_points: VecDeque<u64>,
     round: Option<Round>,
-    rounds: u64,
+    round_count: u64,
     /// Position where the last round began.
-    last_round: u64,
+    last_round_position: u64,
     archive: Archive,
 }
 
@@ -48,8 +48,8 @@ pub(crate) struct Stream {
 struct Round {
     number: u64,
     position: u64,
-    since: Instant,
-    missing: BTreeSet<Role>,
+    started_at: Instant,
+    pending_members: BTreeSet<Role>,
 }
 
 /// An observer's read position.
@@ -68,7 +68,7 @@ pub(crate) enum Cursor {
         /// Position at which the observer stopped reading.
         from: u64,
         /// Lowest acceptable sync point.
-        after: u64,
+        min_sync_point: u64,
     },
 }
 
@@ -87,7 +87,7 @@ pub(crate) enum Next {
         missing: u64,
     },
     /// Records from the archive, preceded by a gap if any were omitted.
-    Archived(crate::archive::ArchiveRead),
+    Archived(ArchiveRead),
     /// The next batch of records.
     Records(RecordBatch),
 }
@@ -97,11 +97,11 @@ impl Stream {
         Self {
             records: VecDeque::new(),
             bytes: 0,
-            first: 0,
-            points: VecDeque::from([0]),
+            first_position: 0,
+            sync_points: VecDeque::from([0]),
             round: None,
-            rounds: 0,
-            last_round: 0,
+            round_count: 0,
+            last_round_position: 0,
             archive: Archive::default(),
         }
     }
@@ -113,38 +113,50 @@ impl Stream {
 
     /// Appends a record, evicting the oldest records if the ring buffer is full.
     pub(crate) fn push(&mut self, record: &Record) {
-        let (bytes, kind) = (RecordBatch::encode(record), self.archive.kind_of(record));
+        let bytes = RecordBatch::encode(record);
+        let kind = self.archive.classify(record);
         self.bytes += bytes.len();
-        self.records.push_back(Entry { position: self.end(), at: record.at, kind, bytes });
+        self.records.push_back(Entry { position: self.end_position(), at: record.at, kind, bytes });
         while self.records.len() > MAX_RECORDS || self.bytes > MAX_BYTES {
-            if self.points.front() == Some(&self.first) {
+            if self.sync_points.front() == Some(&self.first_position) {
                 self.archive_segment();
             }
             let Some(oldest) = self.records.pop_front() else { break };
             self.bytes -= oldest.bytes.len();
-            self.first += 1;
+            self.first_position += 1;
         }
     }
 
     /// Archives the records between the oldest sync point and the next one, before the first of them is evicted.
     fn archive_segment(&mut self) {
-        self.points.retain(|point| *point > self.first);
-        let pending = self.round.as_ref().map(|round| round.position).filter(|position| *position > self.first);
-        let end = self.points.front().copied().or(pending).unwrap_or(self.end());
-        let turns: Vec<Time> =
-            self.records.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|turn| turn.at).collect();
-        self.archive.add(self.records.iter().take_while(|entry| entry.position < end), &turns);
+        self.sync_points.retain(|sync_point| *sync_point > self.first_position);
+        let segment_end = match (self.sync_points.front(), &self.round) {
+            (Some(sync_point), _) => *sync_point,
+            (None, Some(round)) if round.position > self.first_position => round.position,
+            (None, _) => self.end_position(),
+        };
+        let key_event_times: Vec<Time> =
+            self.records.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|entry| entry.at).collect();
+        self.archive.add(self.records.iter().take_while(|entry| entry.position < segment_end), &key_event_times);
     }
 
-    fn end(&self) -> u64 {
-        self.first + self.records.len() as u64
+    /// The position of the next record to be appended.
+    fn end_position(&self) -> u64 {
+        self.first_position + self.records.len() as u64
     }
 
     /// Returns whether a resync round is due: the newest sync point is getting old and no round is in progress.
     pub(crate) fn is_round_due(&self) -> bool {
-        let half = MAX_RECORDS as u64 / 2;
-        let heavy = self.bytes > MAX_BYTES / 2 && self.points.back().is_none_or(|point| *point <= self.first);
-        self.round.is_none() && (self.end() - self.last_round > half || (heavy && self.end() > self.last_round))
+        if self.round.is_some() {
+            return false;
+        }
+        let records_since_round = self.end_position() - self.last_round_position;
+        if records_since_round > MAX_RECORDS as u64 / 2 {
+            return true;
+        }
+        // A few large records can fill the ring buffer too.
+        let has_later_sync_point = self.sync_points.back().is_some_and(|sync_point| *sync_point > self.first_position);
+        self.bytes > MAX_BYTES / 2 && !has_later_sync_point && records_since_round > 0
     }
 
     /// Starts a resync round with `members` and returns its number, or `None` if one is already in progress.
@@ -152,11 +164,16 @@ impl Stream {
         if self.round.is_some() {
             return None;
         }
-        self.rounds += 1;
-        self.last_round = self.end();
-        self.round = Some(Round { number: self.rounds, position: self.end(), since: now, missing: members });
+        self.round_count += 1;
+        self.last_round_position = self.end_position();
+        self.round = Some(Round {
+            number: self.round_count,
+            position: self.end_position(),
+            started_at: now,
+            pending_members: members,
+        });
         self.try_finish_round(now);
-        Some(self.rounds)
+        Some(self.round_count)
     }
 
     /// Records that `member` has responded to round `number`, so its state is in the stream.
@@ -164,7 +181,7 @@ impl Stream {
         if let Some(round) = &mut self.round
             && round.number == number
         {
-            round.missing.remove(&member);
+            round.pending_members.remove(&member);
         }
         self.try_finish_round(now);
     }
@@ -172,7 +189,7 @@ impl Stream {
     /// Stops waiting for a member that has disconnected.
     pub(crate) fn on_left(&mut self, member: Role, now: Instant) {
         if let Some(round) = &mut self.round {
-            round.missing.remove(&member);
+            round.pending_members.remove(&member);
         }
         self.try_finish_round(now);
     }
@@ -180,10 +197,10 @@ impl Stream {
     /// Completes the round if all members have responded or the round has timed out.
     fn try_finish_round(&mut self, now: Instant) {
         if let Some(round) = &self.round
-            && (round.missing.is_empty() || now.saturating_duration_since(round.since) > ROUND_TIMEOUT)
+            && (round.pending_members.is_empty() || now.saturating_duration_since(round.started_at) > ROUND_TIMEOUT)
         {
-            if round.position >= self.first {
-                self.points.push_back(round.position);
+            if round.position >= self.first_position {
+                self.sync_points.push_back(round.position);
             }
             self.round = None;
         }
@@ -193,14 +210,11 @@ impl Stream {
     pub(crate) fn next(&mut self, cursor: &mut Cursor, now: Instant) -> Next {
         self.try_finish_round(now);
         match *cursor {
-            Cursor::New | Cursor::InArchive(_) => {
-                let from = if let Cursor::InArchive(from) = *cursor { from } else { 0 };
-                let Some(point) = self.points.front().copied() else { return Next::NeedsRound };
-                let part = self.archive.read(from, point, self.time_at(point));
-                *cursor = if part.next < point { Cursor::InArchive(part.next) } else { Cursor::CatchingUp(part.next) };
-                Next::Archived(part)
-            }
-            Cursor::CatchingUp(position) if position >= self.first && self.end() - position > MAX_LAG / 2 => {
+            Cursor::New => self.read_archive(cursor, 0),
+            Cursor::InArchive(from) => self.read_archive(cursor, from),
+            Cursor::CatchingUp(position)
+                if position >= self.first_position && self.end_position() - position > MAX_LAG / 2 =>
+            {
                 let (next, position) = self.read(position);
                 *cursor = Cursor::CatchingUp(position);
                 next
@@ -209,14 +223,14 @@ impl Stream {
                 *cursor = Cursor::At(position);
                 self.next(cursor, now)
             }
-            Cursor::AwaitingSyncPoint { from, after } => match self.points.back().copied() {
-                Some(point) if point >= after => self.start(cursor, from, point),
+            Cursor::AwaitingSyncPoint { from, min_sync_point } => match self.sync_points.back().copied() {
+                Some(sync_point) if sync_point >= min_sync_point => self.skip_to(cursor, from, sync_point),
                 Some(_) | None => Next::NeedsRound,
             },
-            Cursor::At(position) if position < self.first || self.end() - position > MAX_LAG => {
+            Cursor::At(position) if position < self.first_position || self.end_position() - position > MAX_LAG => {
                 // Require a recent sync point, or the observer would exceed `MAX_LAG` again right away.
-                let after = self.end().saturating_sub(MAX_LAG / 2).max(position + 1);
-                *cursor = Cursor::AwaitingSyncPoint { from: position, after };
+                let min_sync_point = self.end_position().saturating_sub(MAX_LAG / 2).max(position + 1);
+                *cursor = Cursor::AwaitingSyncPoint { from: position, min_sync_point };
                 self.next(cursor, now)
             }
             Cursor::At(position) => {
@@ -230,21 +244,30 @@ impl Stream {
     /// Makes the observer skip ahead to the next sync point at or after the current end of the stream.
     pub(crate) fn skip_ahead(&self, cursor: &mut Cursor) {
         if let Cursor::At(from) | Cursor::CatchingUp(from) | Cursor::InArchive(from) = *cursor {
-            *cursor = Cursor::AwaitingSyncPoint { from, after: self.end() };
+            *cursor = Cursor::AwaitingSyncPoint { from, min_sync_point: self.end_position() };
         }
     }
 
-    fn start(&self, cursor: &mut Cursor, from: u64, point: u64) -> Next {
-        *cursor = Cursor::At(point);
-        Next::Start { at: self.time_at(point), missing: point.saturating_sub(from) }
+    /// Reads the archive from position `from`. The cursor moves on to the ring buffer at the oldest sync point.
+    fn read_archive(&self, cursor: &mut Cursor, from: u64) -> Next {
+        let Some(&sync_point) = self.sync_points.front() else { return Next::NeedsRound };
+        let read = self.archive.read(from, sync_point, self.time_at(sync_point));
+        *cursor = if read.next < sync_point { Cursor::InArchive(read.next) } else { Cursor::CatchingUp(read.next) };
+        Next::Archived(read)
     }
 
-    fn time_at(&self, point: u64) -> Time {
-        self.record_at(point).or_else(|| self.records.back()).map_or(Time(0), |entry| entry.at)
+    fn skip_to(&self, cursor: &mut Cursor, from: u64, sync_point: u64) -> Next {
+        *cursor = Cursor::At(sync_point);
+        Next::Start { at: self.time_at(sync_point), missing: sync_point.saturating_sub(from) }
+    }
+
+    fn time_at(&self, sync_point: u64) -> Time {
+        self.record_at(sync_point).or_else(|| self.records.back()).map_or(Time(0), |entry| entry.at)
     }
 
     fn record_at(&self, position: u64) -> Option<&Entry> {
-        self.records.get(usize::try_from(position.checked_sub(self.first)?).ok()?)
+        let offset = position.checked_sub(self.first_position)?;
+        self.records.get(usize::try_from(offset).ok()?)
     }
 
     /// Returns the records from position `from` that fit in one frame, and the position after them.
@@ -261,7 +284,8 @@ impl Stream {
             }
             position += 1;
         }
-        (if batch.is_empty() { Next::Nothing } else { Next::Records(batch) }, position)
+        let next = if batch.is_empty() { Next::Nothing } else { Next::Records(batch) };
+        (next, position)
     }
 }
 
@@ -274,7 +298,7 @@ mod tests {
     use std::time::Duration;
 
     fn record(stream: &mut Stream, at: Time, body: Body) {
-        let id = RecordId { origin: NodeId(1), sequence: stream.end() + 1 };
+        let id = RecordId { origin: NodeId(1), sequence: stream.end_position() + 1 };
         stream.push(&Record {
             id,
             cause: None,
@@ -289,7 +313,7 @@ mod tests {
     /// Appends routine records, a millisecond apart.
     fn push(stream: &mut Stream, count: u64) {
         for _ in 0..count {
-            record(stream, Time(stream.end() * 1_000), Body::DeadlineReached);
+            record(stream, Time(stream.end_position() * 1_000), Body::DeadlineReached);
         }
     }
 
@@ -305,10 +329,11 @@ mod tests {
 
     #[test]
     fn early_observer_gets_every_record_once() {
-        let (mut stream, now) = (Stream::new(), Instant::now());
+        let mut stream = Stream::new();
+        let now = Instant::now();
         let mut cursor = Cursor::New;
         push(&mut stream, 2);
-        assert!(matches!(stream.next(&mut cursor, now), Next::Archived(part) if part.missing == 0));
+        assert!(matches!(stream.next(&mut cursor, now), Next::Archived(read) if read.missing == 0));
         assert_eq!(sequences(stream.next(&mut cursor, now)), [1, 2]);
         assert!(matches!(stream.next(&mut cursor, now), Next::Nothing));
         push(&mut stream, 1);
@@ -317,7 +342,8 @@ mod tests {
 
     #[test]
     fn full_ring_evicts_oldest_after_resync() {
-        let (mut stream, now) = (Stream::new(), Instant::now());
+        let mut stream = Stream::new();
+        let now = Instant::now();
         push(&mut stream, MAX_RECORDS as u64 / 2 + 1);
         assert!(stream.is_round_due());
         let number = stream.begin_round(members(), now).expect("no round is in progress");
@@ -326,63 +352,72 @@ mod tests {
         stream.on_response(Role::Node(NodeId(1)), number, now);
         push(&mut stream, MAX_RECORDS as u64 - 1);
         assert_eq!(stream.records.len(), MAX_RECORDS);
-        let mut late = Cursor::New;
-        let Next::Archived(part) = stream.next(&mut late, now) else { panic!("an archived segment remains") };
-        assert_eq!(part.missing, MAX_RECORDS as u64 / 2 + 1);
-        assert_eq!(sequences(stream.next(&mut late, now)).len(), MAX_RECORDS - 1, "a lagging viewer loses nothing");
+        let mut late_cursor = Cursor::New;
+        let Next::Archived(read) = stream.next(&mut late_cursor, now) else { panic!("an archived segment remains") };
+        assert_eq!(read.missing, MAX_RECORDS as u64 / 2 + 1);
+        assert_eq!(
+            sequences(stream.next(&mut late_cursor, now)).len(),
+            MAX_RECORDS - 1,
+            "a lagging viewer loses nothing"
+        );
     }
 
     /// The fault keeps its timestamp, and every other record is either delivered or counted as missing.
     #[test]
     fn late_observer_gets_archived_fault() {
-        let (mut stream, now) = (Stream::new(), Instant::now());
-        let fault = 20_000;
-        while stream.end() < 3 * MAX_RECORDS as u64 {
-            if stream.end() == fault {
-                record(&mut stream, Time(fault * 1_000), Body::Paused);
+        let mut stream = Stream::new();
+        let now = Instant::now();
+        let fault_position = 20_000;
+        while stream.end_position() < 3 * MAX_RECORDS as u64 {
+            if stream.end_position() == fault_position {
+                record(&mut stream, Time(fault_position * 1_000), Body::Paused);
             }
             push(&mut stream, 1);
             if stream.is_round_due() {
                 stream.begin_round(BTreeSet::new(), now);
             }
         }
-        assert!(stream.first > fault);
-        let (mut late, mut past, mut counted) = (Cursor::New, Vec::new(), 0);
+        assert!(stream.first_position > fault_position);
+        let mut late_cursor = Cursor::New;
+        let mut archived = Vec::new();
+        let mut record_count = 0;
         loop {
-            match stream.next(&mut late, now) {
-                Next::Archived(part) => {
-                    counted += part.missing + part.records.len() as u64;
-                    past.extend(part.records);
+            match stream.next(&mut late_cursor, now) {
+                Next::Archived(read) => {
+                    record_count += read.missing + read.records.len() as u64;
+                    archived.extend(read.records);
                 }
                 Next::Nothing => break,
-                next => counted += sequences(next).len() as u64,
+                next => record_count += sequences(next).len() as u64,
             }
         }
-        assert_eq!(counted, stream.end());
-        let turns: Vec<Time> =
-            past.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|turn| turn.at).collect();
-        assert_eq!(turns, [Time(fault * 1_000)]);
-        assert_eq!(past.len(), 1_501, "1 s before and 0.5 s after");
+        assert_eq!(record_count, stream.end_position());
+        let key_event_times: Vec<Time> =
+            archived.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|entry| entry.at).collect();
+        assert_eq!(key_event_times, [Time(fault_position * 1_000)]);
+        assert_eq!(archived.len(), 1_501, "1 s before and 0.5 s after");
     }
 
     #[test]
     fn slow_observer_skips_to_next_sync_point() {
-        let (mut stream, now) = (Stream::new(), Instant::now());
-        let mut slow = Cursor::At(0);
+        let mut stream = Stream::new();
+        let now = Instant::now();
+        let mut slow_cursor = Cursor::At(0);
         push(&mut stream, MAX_LAG + 5);
-        assert!(matches!(stream.next(&mut slow, now), Next::NeedsRound));
+        assert!(matches!(stream.next(&mut slow_cursor, now), Next::NeedsRound));
         let number = stream.begin_round(members(), now).expect("no round is in progress");
         stream.on_response(Role::Host, number, now);
-        assert!(matches!(stream.next(&mut slow, now), Next::NeedsRound), "one node has not responded");
+        assert!(matches!(stream.next(&mut slow_cursor, now), Next::NeedsRound), "one node has not responded");
         push(&mut stream, 1);
         stream.on_left(Role::Node(NodeId(1)), now);
-        assert!(matches!(stream.next(&mut slow, now), Next::Start { missing, .. } if missing == MAX_LAG + 5));
-        assert_eq!(sequences(stream.next(&mut slow, now)), [MAX_LAG + 6]);
+        assert!(matches!(stream.next(&mut slow_cursor, now), Next::Start { missing, .. } if missing == MAX_LAG + 5));
+        assert_eq!(sequences(stream.next(&mut slow_cursor, now)), [MAX_LAG + 6]);
     }
 
     #[test]
     fn observer_within_max_lag_never_skips() {
-        let (mut stream, now) = (Stream::new(), Instant::now());
+        let mut stream = Stream::new();
+        let now = Instant::now();
         let mut cursor = Cursor::At(0);
         for _ in 0..10 {
             push(&mut stream, MAX_LAG);
@@ -392,12 +427,13 @@ mod tests {
 
     #[test]
     fn resync_times_out_on_silent_member() {
-        let (mut stream, now) = (Stream::new(), Instant::now());
-        let mut slow = Cursor::At(0);
+        let mut stream = Stream::new();
+        let now = Instant::now();
+        let mut slow_cursor = Cursor::At(0);
         push(&mut stream, MAX_LAG + 1);
-        assert!(matches!(stream.next(&mut slow, now), Next::NeedsRound));
+        assert!(matches!(stream.next(&mut slow_cursor, now), Next::NeedsRound));
         stream.begin_round(members(), now);
         let later = now + ROUND_TIMEOUT + Duration::from_millis(1);
-        assert!(matches!(stream.next(&mut slow, later), Next::Start { .. }));
+        assert!(matches!(stream.next(&mut slow_cursor, later), Next::Start { .. }));
     }
 }

@@ -15,7 +15,7 @@ const REQUEST: &str = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
 const LAST_REQUEST: &str = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
 
 /// Limits whose timeouts never end a connection during a test.
-const PATIENT: HttpLimits = HttpLimits {
+const LONG_TIMEOUTS: HttpLimits = HttpLimits {
     websockets: 4,
     spare: 4,
     read_timeout: Duration::from_secs(600),
@@ -27,19 +27,19 @@ async fn start(limits: HttpLimits) -> (SocketAddr, Arc<SocketCount>, watch::Send
     let address = listener.local_addr().unwrap();
     let router = Router::new().route("/", get(async || "ok")).route("/large", get(async || vec![0_u8; 64 << 20]));
     let sockets = Arc::<SocketCount>::default();
-    let (running, stop) = watch::channel(false);
+    let (stop_sender, stop) = watch::channel(false);
     tokio::spawn(HttpServer { router, tls: None, limits, sockets: Arc::clone(&sockets), stop }.run(listener));
-    (address, sockets, running)
+    (address, sockets, stop_sender)
 }
 
-async fn open(address: SocketAddr, text: &str) -> TcpStream {
+async fn connect_and_send(address: SocketAddr, text: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(text.as_bytes()).await.unwrap();
     stream
 }
 
 /// Reads until the relay closes or resets the connection.
-async fn rest_of(stream: &mut TcpStream) -> String {
+async fn read_until_closed(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
     drop(timeout(TEST_TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the relay closes the connection"));
     String::from_utf8_lossy(&bytes).into()
@@ -47,35 +47,38 @@ async fn rest_of(stream: &mut TcpStream) -> String {
 
 #[tokio::test]
 async fn new_connection_evicts_oldest_idle_one() {
-    let (address, sockets, _running) = start(PATIENT).await;
+    let (address, sockets, _stop_sender) = start(LONG_TIMEOUTS).await;
     let mut idle = Vec::new();
     for text in ["", "GET / HT", REQUEST].repeat(10) {
-        idle.push(open(address, text).await);
+        idle.push(connect_and_send(address, text).await);
     }
-    assert!(rest_of(&mut open(address, LAST_REQUEST).await).await.starts_with("HTTP/1.1 200"));
+    let response = read_until_closed(&mut connect_and_send(address, LAST_REQUEST).await).await;
+    assert!(response.starts_with("HTTP/1.1 200"));
     assert!((7..=8).contains(&sockets.get()), "{} sockets are open", sockets.get());
     for stream in &mut idle[..30 - 7] {
-        rest_of(stream).await;
+        read_until_closed(stream).await;
     }
 }
 
 #[tokio::test]
 async fn silent_partial_and_idle_connections_time_out() {
-    let (address, _, _running) = start(HttpLimits { read_timeout: Duration::from_millis(100), ..PATIENT }).await;
+    let (address, _, _stop_sender) =
+        start(HttpLimits { read_timeout: Duration::from_millis(100), ..LONG_TIMEOUTS }).await;
     for text in ["", "GET / HT", REQUEST, "GET / HTTP/1.1\r\nContent-Length: 9\r\n\r\n1"] {
-        rest_of(&mut open(address, text).await).await;
+        read_until_closed(&mut connect_and_send(address, text).await).await;
     }
 }
 
 #[tokio::test]
 async fn client_that_stops_reading_is_dropped() {
-    let (address, sockets, _running) = start(HttpLimits { write_timeout: Duration::from_millis(100), ..PATIENT }).await;
-    let mut stalled = open(address, "GET /large HTTP/1.1\r\n\r\n").await;
+    let (address, sockets, _stop_sender) =
+        start(HttpLimits { write_timeout: Duration::from_millis(100), ..LONG_TIMEOUTS }).await;
+    let mut stalled = connect_and_send(address, "GET /large HTTP/1.1\r\n\r\n").await;
     stalled.read_u8().await.unwrap();
-    let closed = async {
+    let all_closed = async {
         while sockets.get() > 0 {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    timeout(TEST_TIMEOUT, closed).await.expect("the relay closes the connection");
+    timeout(TEST_TIMEOUT, all_closed).await.expect("the relay closes the connection");
 }

@@ -3,6 +3,7 @@
 //! Members publish their own records, and the host also publishes those of tabs. The relay adds `Began` and `Gap`
 //! records and reports lost messages.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -20,28 +21,37 @@ const HOST: NodeId = NodeId(0);
 impl State {
     /// Validates a member's records and appends them to the stream.
     pub(super) fn publish(&mut self, role: Role, records: Records) -> Result<(), Problem> {
-        let is_own = |record: &Record| match role {
-            Role::Node(node) => record.id.origin == node && record.node == Some(node),
-            // The host also publishes the records of tabs, which are not in the room.
-            Role::Host => !self.nodes.contains_key(&record.id.origin) && record.id.origin != RELAY,
-            Role::Observer | Role::Controller => false,
-        };
-        if !records.records.iter().all(is_own) {
+        if !records.records.iter().all(|record| self.may_publish(role, record)) {
             return Err(ErrorCode::NotAllowed.with("a connection may only publish its own records"));
         }
+
         let items = records.records.into_iter().map(|record| Item::Record(Box::new(record)));
         let items = items.chain(records.round.map(Item::Round));
-        if let Some(order) = &mut self.reorder {
-            let ready = order.push(if let Role::Node(node) = role { node } else { HOST }, items, Instant::now());
-            let role_of = |node| if node == HOST { Role::Host } else { Role::Node(node) };
-            ready.into_iter().for_each(|(node, item)| self.append(role_of(node), item));
+        if let Some(reorder) = &mut self.reorder {
+            let publisher = if let Role::Node(node) = role { node } else { HOST };
+            for (origin, item) in reorder.push(publisher, items, Instant::now()) {
+                let origin_role = if origin == HOST { Role::Host } else { Role::Node(origin) };
+                self.append(origin_role, item);
+            }
         } else {
-            items.for_each(|item| self.append(role, item));
+            for item in items {
+                self.append(role, item);
+            }
         }
+
         if self.stream.is_round_due() {
             self.begin_round();
         }
         Ok(())
+    }
+
+    fn may_publish(&self, role: Role, record: &Record) -> bool {
+        match role {
+            Role::Node(node) => record.id.origin == node && record.node == Some(node),
+            // The host also publishes the records of tabs, which are not in the room.
+            Role::Host => !self.nodes.contains_key(&record.id.origin) && record.id.origin != RELAY,
+            Role::Observer | Role::Controller => false,
+        }
     }
 
     fn append(&mut self, role: Role, item: Item) {
@@ -53,34 +63,36 @@ impl State {
                     // A node may publish before the host has named the cluster, and with it the epoch.
                     None => record.at.max(previous),
                 };
-                self.settle_message(&record);
+                self.untrack_message(&record);
                 self.stream.push(&record);
             }
             Item::Round(round) => self.stream.on_response(role, round, Instant::now()),
-            Item::Lost(message) => self.append_own(None, Body::Dropped { message, reason: DropReason::Loss }),
+            Item::Lost(message) => self.append_relay_record(None, Body::Dropped { message, reason: DropReason::Loss }),
         }
     }
 
     /// Handles a node's disconnect. An observed node is shown as crashed, because the relay cannot distinguish a crash
     /// from a lost connection.
     pub(super) fn on_node_left(&mut self, node: NodeId) {
-        let Some(order) = &mut self.reorder else { return };
-        order.release(node, Instant::now()).into_iter().for_each(|(_, item)| self.append(Role::Node(node), item));
-        if !self.observe_only {
+        let Some(reorder) = &mut self.reorder else { return };
+        for (_, item) in reorder.release(node, Instant::now()) {
+            self.append(Role::Node(node), item);
+        }
+        if !self.is_observe_only {
             return;
         }
         let text = format!("{node} left the relay, and is shown as crashed until it returns");
-        self.append_own(Some(node), Body::ConditionChanged { text });
-        self.append_own(Some(node), Body::Crashed { survived: None });
+        self.append_relay_record(Some(node), Body::ConditionChanged { text });
+        self.append_relay_record(Some(node), Body::Crashed { survived: None });
     }
 
-    fn append_own(&mut self, node: Option<NodeId>, body: Body) {
-        let record = self.own_record(self.clock.now(), node, body);
+    fn append_relay_record(&mut self, node: Option<NodeId>, body: Body) {
+        let record = self.new_relay_record(self.clock.now(), node, body);
         self.stream.push(&record);
     }
 
     /// Stops tracking a message as in flight once it is delivered or dropped.
-    fn settle_message(&mut self, record: &Record) {
+    fn untrack_message(&mut self, record: &Record) {
         if let Body::Delivered { message } | Body::Dropped { message, .. } = &record.body
             && let Some(member) = record.node.and_then(|node| self.nodes.get_mut(&node))
         {
@@ -90,46 +102,54 @@ impl State {
 
     /// Starts a resync round, which requests the current state from all nodes and the host.
     pub(super) fn begin_round(&mut self) {
-        let members = self.nodes.keys().map(|node| Role::Node(*node)).chain(self.host.iter().map(|_| Role::Host));
-        if let Some(round) = self.stream.begin_round(members.collect(), Instant::now()) {
-            self.record_nodes();
-            let frame = Frame::Resync { round };
-            for member in self.nodes.values() {
-                member.peer.send(&frame);
-            }
-            self.send_to_host(&frame);
+        let mut members: BTreeSet<Role> = self.nodes.keys().map(|node| Role::Node(*node)).collect();
+        if self.host.is_some() {
+            members.insert(Role::Host);
         }
+        let Some(round) = self.stream.begin_round(members, Instant::now()) else { return };
+
+        self.record_node_list();
+        let frame = Frame::Resync { round };
+        for member in self.nodes.values() {
+            member.peer.send(&frame);
+        }
+        self.send_to_host(&frame);
     }
 
     /// Records the node list if it has changed, so that an observer starting here knows which tabs exist.
-    pub(super) fn record_nodes(&mut self) {
-        if let Some(began) = self.cluster.as_ref().filter(|_| self.has_changed).map(began) {
-            self.append_own(None, Body::Began(began));
+    pub(super) fn record_node_list(&mut self) {
+        if self.has_node_list_changed
+            && let Some(cluster) = &self.cluster
+        {
+            let body = Body::Began(stream_start(cluster));
+            self.append_relay_record(None, body);
         }
     }
 
     /// Returns the marker records that precede a run of records: `Began` for a new observer, and `Gap` if records
     /// were skipped.
-    pub(super) fn start_markers(&mut self, at: Time, new: bool, missing: u64) -> Option<Bytes> {
-        let mut marks = RecordBatch::default();
-        if new && let Some(cluster) = &self.cluster {
-            let began = began(cluster);
-            marks.push(&RecordBatch::encode(&self.own_record(at, None, Body::Began(began))));
+    pub(super) fn start_markers(&mut self, at: Time, is_new_observer: bool, missing: u64) -> Option<Bytes> {
+        let mut markers = RecordBatch::default();
+        if is_new_observer && let Some(cluster) = &self.cluster {
+            let body = Body::Began(stream_start(cluster));
+            let record = self.new_relay_record(at, None, body);
+            markers.push(&RecordBatch::encode(&record));
         }
         if missing > 0 {
-            marks.push(&RecordBatch::encode(&self.own_record(at, None, Body::Gap { missing: Some(missing) })));
+            let record = self.new_relay_record(at, None, Body::Gap { missing: Some(missing) });
+            markers.push(&RecordBatch::encode(&record));
         }
-        (!marks.is_empty()).then(|| marks.finish(at))
+        if markers.is_empty() { None } else { Some(markers.finish(at)) }
     }
 
-    fn own_record(&mut self, at: Time, node: Option<NodeId>, body: Body) -> Record {
-        self.own_records += 1;
-        let id = RecordId { origin: RELAY, sequence: self.own_records };
+    fn new_relay_record(&mut self, at: Time, node: Option<NodeId>, body: Body) -> Record {
+        self.relay_record_count += 1;
+        let id = RecordId { origin: RELAY, sequence: self.relay_record_count };
         Record { id, cause: None, at, node, mono: MonoTime(0), body, evaluations: Vec::new() }
     }
 }
 
-fn began(cluster: &ClusterInfo) -> StreamStart {
+fn stream_start(cluster: &ClusterInfo) -> StreamStart {
     let ClusterInfo { protocol, name, nodes, voters, clients, .. } = cluster.clone();
     StreamStart { protocol, name, nodes, voters, clients, seed: None }
 }

@@ -54,8 +54,10 @@ pub struct Switch {
 /// Handle to the connection that currently holds an address.
 #[derive(Clone, Debug)]
 struct PartyHandle {
+    /// Increases with each restart of the party. A connection cannot replace one with a higher value.
     start: u64,
     queue: mpsc::Sender<Bytes>,
+    /// Set when another connection takes over the address.
     replaced: watch::Sender<bool>,
 }
 
@@ -82,7 +84,7 @@ impl Switch {
     }
 
     /// Returns `false` if NATS is configured but disconnected.
-    pub(crate) fn is_linked(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         #[cfg(feature = "nats")]
         return self.nats.as_ref().is_none_or(nats::Nats::is_connected);
         #[cfg(not(feature = "nats"))]
@@ -108,7 +110,7 @@ impl Switch {
             gauge(self.settings.max_connections),
         );
         registry.register("rooms", "Rooms with a participant on this relay", gauge(self.rooms().len()));
-        registry.register("healthy", "0 while NATS is not connected", gauge(self.is_linked().into()));
+        registry.register("healthy", "0 while NATS is not connected", gauge(self.is_healthy().into()));
         registry.register("frames", "Frames queued for participants", frames.clone());
         registry.register("bytes", "Bytes of those frames", bytes.clone());
         let help = "Frames dropped because a queue was full or NATS was unavailable";
@@ -128,23 +130,29 @@ impl Switch {
     /// not lock out its successor.
     fn assign(&self, room: &Room, address: Address, handle: PartyHandle) -> Result<(), RelayRejection> {
         let mut rooms = self.rooms.write().unwrap_or_else(PoisonError::into_inner);
-        let seats = rooms.entry(room.to_string()).or_default();
-        if seats.get(&address).is_some_and(|holder| holder.start > handle.start) {
+        let parties = rooms.entry(room.to_string()).or_default();
+        if parties.get(&address).is_some_and(|holder| holder.start > handle.start) {
             return Err(RelayRejection::Replaced);
         }
-        seats.insert(address, handle).into_iter().for_each(|former| _ = former.replaced.send_replace(true));
+        if let Some(previous_holder) = parties.insert(address, handle) {
+            previous_holder.replaced.send_replace(true);
+        }
         Ok(())
     }
 
     /// Releases an address. Returns `false` if another connection has taken it over.
     fn release(&self, room: &str, address: Address, handle: &PartyHandle) -> bool {
         let mut rooms = self.rooms.write().unwrap_or_else(PoisonError::into_inner);
-        let Some(seats) = rooms.get_mut(room) else { return false };
-        let holds = seats.get(&address).is_some_and(|holder| holder.queue.same_channel(&handle.queue));
-        if holds && seats.remove(&address).is_some() && seats.is_empty() {
+        let Some(parties) = rooms.get_mut(room) else { return false };
+        let is_holder = parties.get(&address).is_some_and(|holder| holder.queue.same_channel(&handle.queue));
+        if !is_holder {
+            return false;
+        }
+        parties.remove(&address);
+        if parties.is_empty() {
             rooms.remove(room);
         }
-        holds
+        true
     }
 
     /// Sends a frame to one party, or to all if `to` is `None`. The frame is also published to the other relays,
@@ -153,17 +161,23 @@ impl Switch {
         let bytes = frame::encode(frame);
         self.deliver(room, to, &bytes);
         #[cfg(feature = "nats")]
-        if self.nats.as_ref().is_some_and(|nats| !nats.publish(room, to, lane, bytes)) {
+        if let Some(nats) = &self.nats
+            && !nats.publish(room, to, lane, bytes)
+        {
             self.counters.dropped.inc();
         }
         #[cfg(not(feature = "nats"))]
         let _ = lane;
     }
 
+    /// Queues a frame for one party on this relay, or for all if `to` is `None`.
     fn deliver(&self, room: &str, to: Option<Address>, bytes: &Bytes) {
         let rooms = self.rooms();
-        let Some(seats) = rooms.get(room) else { return };
-        let receivers = to.map_or_else(|| seats.range(..), |to| seats.range(to..=to));
+        let Some(parties) = rooms.get(room) else { return };
+        let receivers = match to {
+            Some(address) => parties.range(address..=address),
+            None => parties.range(..),
+        };
         for (_, handle) in receivers {
             if handle.queue.try_send(bytes.clone()).is_ok() {
                 self.counters.frames.inc();

@@ -44,7 +44,17 @@ pub enum NatsError {
 
 /// One connection for each lane.
 #[derive(Debug)]
-pub(super) struct Nats([(Client, mpsc::Sender<(String, Bytes)>); 2]);
+pub(super) struct Nats {
+    control: LaneConnection,
+    bulk: LaneConnection,
+}
+
+#[derive(Debug)]
+struct LaneConnection {
+    client: Client,
+    /// The frames to publish, each with its subject.
+    queue: mpsc::Sender<(String, Bytes)>,
+}
 
 impl Switch {
     /// Creates a switch that shares its rooms with all other switches on this NATS server. All of them must use the
@@ -57,47 +67,63 @@ impl Switch {
         server: &ServerAddr,
         options: impl Fn() -> ConnectOptions,
     ) -> Result<Arc<Self>, NatsError> {
-        let nats = Nats([connect(server, options()).await?, connect(server, options()).await?]);
+        let control = connect(server, options()).await?;
+        let bulk = connect(server, options()).await?;
+        let nats = Nats { control, bulk };
         // All local parties share one broadcast subscription, so NATS sends each broadcast to this relay only once.
-        let bulletins = nats.0[0].0.subscribe(subject("*", None, Lane::Control)).await?;
+        let broadcasts = nats.control.client.subscribe(subject("*", None, Lane::Control)).await?;
         let switch = Arc::new(Self { nats: Some(nats), ..Self::new(settings) });
-        tokio::spawn(forward(bulletins, Arc::downgrade(&switch), None));
+        tokio::spawn(forward(broadcasts, Arc::downgrade(&switch), None));
         Ok(switch)
     }
 }
 
-async fn connect(
-    server: &ServerAddr,
-    options: ConnectOptions,
-) -> Result<(Client, mpsc::Sender<(String, Bytes)>), NatsError> {
+async fn connect(server: &ServerAddr, options: ConnectOptions) -> Result<LaneConnection, NatsError> {
     let options = options.name("quorumscope relay").no_echo().ping_interval(PING_INTERVAL);
     let client = options.subscription_capacity(QUEUE_FRAMES).connect(server.clone()).await?;
-    let limit = client.server_info().max_payload;
-    if limit < 2 * MAX_FRAME_BYTES {
-        return Err(NatsError::Payload(limit));
+    let max_payload = client.server_info().max_payload;
+    if max_payload < 2 * MAX_FRAME_BYTES {
+        return Err(NatsError::Payload(max_payload));
     }
-    let (queue, mut queued) = mpsc::channel::<(String, Bytes)>(QUEUE_FRAMES);
+
+    let (queue, mut outgoing) = mpsc::channel::<(String, Bytes)>(QUEUE_FRAMES);
     let publisher = client.clone();
     tokio::spawn(async move {
-        while let Some((subject, frame)) = queued.recv().await {
+        while let Some((subject, frame)) = outgoing.recv().await {
             if publisher.connection_state() == State::Connected {
                 // Frame loss is tolerated, so errors are ignored.
                 let _ = publisher.publish(subject, frame).await;
             }
         }
     });
-    Ok((client, queue))
+    Ok(LaneConnection { client, queue })
+}
+
+impl LaneConnection {
+    fn is_connected(&self) -> bool {
+        self.client.connection_state() == State::Connected
+    }
 }
 
 impl Nats {
+    fn connection(&self, lane: Lane) -> &LaneConnection {
+        match lane {
+            Lane::Control => &self.control,
+            Lane::Bulk => &self.bulk,
+        }
+    }
+
     pub(super) fn is_connected(&self) -> bool {
-        self.0.iter().all(|(client, _)| client.connection_state() == State::Connected)
+        self.control.is_connected() && self.bulk.is_connected()
     }
 
     /// Queues a frame for publishing. Returns `false` if it was dropped because NATS is down or the queue is full.
     pub(super) fn publish(&self, room: &str, to: Option<Address>, lane: Lane, frame: Bytes) -> bool {
-        let (client, queue) = &self.0[lane as usize];
-        client.connection_state() == State::Connected && queue.try_send((subject(room, to, lane), frame)).is_ok()
+        let connection = self.connection(lane);
+        if !connection.is_connected() {
+            return false;
+        }
+        connection.queue.try_send((subject(room, to, lane), frame)).is_ok()
     }
 }
 
@@ -109,8 +135,9 @@ pub(super) async fn subscribe(switch: &Arc<Switch>, room: &str, address: Address
     let mut tasks = JoinSet::new();
     let Some(nats) = &switch.nats else { return tasks };
     let lanes = if matches!(address, Address::Guest(_)) { &[Lane::Control][..] } else { &[Lane::Control, Lane::Bulk] };
-    for lane in lanes {
-        if let Ok(subscriber) = nats.0[*lane as usize].0.subscribe(subject(room, Some(address), *lane)).await {
+    for &lane in lanes {
+        let client = &nats.connection(lane).client;
+        if let Ok(subscriber) = client.subscribe(subject(room, Some(address), lane)).await {
             tasks.spawn(forward(subscriber, Arc::downgrade(switch), Some(address)));
         }
     }

@@ -4,7 +4,7 @@
 //! its outgoing queue is drained. A guest can send only to the host, and only the host can broadcast.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::response::Response;
@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::{PartyHandle, Switch};
-use crate::limits::{HELLO_TIMEOUT, IDLE_TIMEOUT, RateLimiter, WRITE_TIMEOUT};
+use crate::limits::{CLOSE_TIMEOUT, HELLO_TIMEOUT, IDLE_TIMEOUT, RateLimiter, WRITE_TIMEOUT};
 
 type Sink = SplitSink<WebSocket, Message>;
 type Source = SplitStream<WebSocket>;
@@ -25,12 +25,21 @@ type Source = SplitStream<WebSocket>;
 /// Why a connection ended: an error to send to the party, or `None` if the party disconnected.
 type CloseReason = Option<RelayRejection>;
 
-/// Outgoing queue capacity in frames for a guest, a node and the host, respectively.
-const QUEUE_FRAMES: (usize, usize, usize) = (32, 1_024, 8_192);
+/// The limits of one kind of party.
+#[derive(Clone, Copy)]
+struct PartyLimits {
+    /// The capacity of the outgoing queue.
+    queue_frames: usize,
+    /// The rate limit for incoming frames. Bursts may be twice as large.
+    frames_per_second: u32,
+}
 
-/// Rate limit for a guest, a node and the host, respectively. Bursts may be twice as large. The limit for nodes is high
-/// because a leader replicates to every learner.
-const FRAMES_PER_SECOND: (u32, u32, u32) = (20, 5_000, 20_000);
+const GUEST_LIMITS: PartyLimits = PartyLimits { queue_frames: 32, frames_per_second: 20 };
+
+/// The rate limit is high because a leader replicates to every learner.
+const NODE_LIMITS: PartyLimits = PartyLimits { queue_frames: 1_024, frames_per_second: 5_000 };
+
+const HOST_LIMITS: PartyLimits = PartyLimits { queue_frames: 8_192, frames_per_second: 20_000 };
 
 /// WebSocket buffer size. Most frames are small, and the default buffers would use 256 KiB for each of thousands of
 /// connections.
@@ -48,7 +57,7 @@ pub(crate) fn open(switch: Arc<Switch>, upgrade: WebSocketUpgrade, mut stop: wat
             () = std::future::ready(()), if permit.is_err() => Some(RelayRejection::Full),
             _ = stop.wait_for(|stop| *stop) => Some(RelayRejection::Stopping),
         };
-        let goodbye = async {
+        let send_close = async {
             if let Some(rejection) = close_reason {
                 switch.counters.rejected.inc();
                 sink.send(Message::Binary(frame::encode(&DownFrame::Rejected(rejection)))).await?;
@@ -56,7 +65,7 @@ pub(crate) fn open(switch: Arc<Switch>, upgrade: WebSocketUpgrade, mut stop: wat
             sink.close().await
         };
         // The party may be gone.
-        let _ = timeout(Duration::from_secs(1), goodbye).await;
+        let _ = timeout(CLOSE_TIMEOUT, send_close).await;
     })
 }
 
@@ -70,16 +79,16 @@ async fn run_session(switch: &Arc<Switch>, sink: &mut Sink, source: &mut Source)
         Err(_) => return Some(RelayRejection::TooSlow),
     };
     // Each `Registration` costs two signature checks, so they are strictly rate-limited.
-    let mut registrations = RateLimiter::new(2 * FRAMES_PER_SECOND.0, 1);
+    let mut registration_limiter = RateLimiter::new(2 * GUEST_LIMITS.frames_per_second, 1);
     loop {
-        if !registrations.allows(Instant::now()) {
+        if !registration_limiter.try_acquire(Instant::now()) {
             return Some(RelayRejection::TooFast);
         }
         if !registration.is_valid(&challenge, &switch.settings.token) {
             return Some(RelayRejection::NotAdmitted);
         }
         registration = match serve_party(switch, &registration, sink, source).await {
-            Ok(next) => next,
+            Ok(next_registration) => next_registration,
             Err(close_reason) => return close_reason,
         };
     }
@@ -102,7 +111,7 @@ async fn serve_party(
     source: &mut Source,
 ) -> Result<Box<Registration>, CloseReason> {
     let address = registration.credential.address();
-    let (queue, mut queued) = mpsc::channel(of_role(address, QUEUE_FRAMES));
+    let (queue, mut outgoing) = mpsc::channel(limits_of(address).queue_frames);
     let (replaced, mut is_replaced) = watch::channel(false);
     // This cannot fail, because the queue is empty.
     let _ = queue.try_send(frame::encode(&DownFrame::Entered(address)));
@@ -111,13 +120,14 @@ async fn serve_party(
     let mut party = Party { switch, room: registration.room.to_string(), address, handle, has_left: true };
     #[cfg(feature = "nats")]
     let _subscription = super::nats::subscribe(switch, &party.room, address).await;
-    let next = tokio::select! {
-        next = party.read(source) => next,
-        close_reason = write(sink, &mut queued) => Err(close_reason),
+    let next_registration = tokio::select! {
+        next_registration = party.read_loop(source) => next_registration,
+        close_reason = write_loop(sink, &mut outgoing) => Err(close_reason),
         _ = is_replaced.wait_for(|replaced| *replaced) => Err(Some(RelayRejection::Replaced)),
     };
-    party.has_left = !next.as_ref().is_ok_and(|next| next.credential.address() == address);
-    next
+    let keeps_address = next_registration.as_ref().is_ok_and(|next| next.credential.address() == address);
+    party.has_left = !keeps_address;
+    next_registration
 }
 
 /// A party that holds an address. The address is released on drop.
@@ -132,20 +142,24 @@ struct Party<'a> {
 
 impl Drop for Party<'_> {
     fn drop(&mut self) {
-        let held = self.switch.release(&self.room, self.address, &self.handle);
-        if held && self.has_left && matches!(self.address, Address::Node(_)) {
+        let was_holder = self.switch.release(&self.room, self.address, &self.handle);
+        if was_holder && self.has_left && matches!(self.address, Address::Node(_)) {
             self.switch.route(&self.room, Some(Address::Host), Lane::Control, &DownFrame::Gone(self.address));
         }
     }
 }
 
 impl Party<'_> {
-    async fn read(&self, source: &mut Source) -> Result<Box<Registration>, CloseReason> {
-        let (from, per_second) = (self.address, of_role(self.address, FRAMES_PER_SECOND));
-        let mut rate = RateLimiter::new(2 * per_second, per_second);
+    async fn read_loop(&self, source: &mut Source) -> Result<Box<Registration>, CloseReason> {
+        let from = self.address;
+        let per_second = limits_of(from).frames_per_second;
+        let mut limiter = RateLimiter::new(2 * per_second, per_second);
         loop {
-            let frame = timeout(IDLE_TIMEOUT, next_frame(source)).await.map_err(|_| RelayRejection::TooSlow)??;
-            if !rate.allows(Instant::now()) {
+            let frame = match timeout(IDLE_TIMEOUT, next_frame(source)).await {
+                Ok(result) => result?,
+                Err(_) => return Err(Some(RelayRejection::TooSlow)),
+            };
+            if !limiter.try_acquire(Instant::now()) {
                 return Err(Some(RelayRejection::TooFast));
             }
             match frame {
@@ -169,11 +183,11 @@ fn may_reach(from: Address, to: Address) -> bool {
     matches!((from, to), (Address::Host, _) | (_, Address::Host) | (Address::Node(_), Address::Node(_)))
 }
 
-fn of_role<T>(address: Address, (guest, node, host): (T, T, T)) -> T {
+fn limits_of(address: Address) -> PartyLimits {
     match address {
-        Address::Guest(_) => guest,
-        Address::Node(_) => node,
-        Address::Host => host,
+        Address::Guest(_) => GUEST_LIMITS,
+        Address::Node(_) => NODE_LIMITS,
+        Address::Host => HOST_LIMITS,
     }
 }
 
@@ -190,17 +204,17 @@ async fn next_frame(source: &mut Source) -> Result<UpFrame, CloseReason> {
     }
 }
 
-async fn write(sink: &mut Sink, queued: &mut mpsc::Receiver<Bytes>) -> CloseReason {
-    while let Some(first) = queued.recv().await {
-        let sending = async {
-            sink.feed(Message::Binary(first)).await?;
-            for _ in 0..queued.len() {
-                let Ok(next) = queued.try_recv() else { break };
-                sink.feed(Message::Binary(next)).await?;
+async fn write_loop(sink: &mut Sink, outgoing: &mut mpsc::Receiver<Bytes>) -> CloseReason {
+    while let Some(first_frame) = outgoing.recv().await {
+        let send_all = async {
+            sink.feed(Message::Binary(first_frame)).await?;
+            for _ in 0..outgoing.len() {
+                let Ok(bytes) = outgoing.try_recv() else { break };
+                sink.feed(Message::Binary(bytes)).await?;
             }
             sink.flush().await
         };
-        match timeout(WRITE_TIMEOUT, sending).await {
+        match timeout(WRITE_TIMEOUT, send_all).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return None,
             Err(_) => return Some(RelayRejection::TooSlow),

@@ -12,7 +12,7 @@ const LOGS = [1, 2, 3].map((member) => sample(`hashicorp-raft-${member}.log`));
 const LEADERS = ["term 2 n1", "term 3 n2", "term 4 n1", "term 5 n2", "term 6 n1", "term 7 n2"];
 
 const relay = readFileSync(join(ROOT, "relay/src/page.rs"), "utf8");
-const POLICY = /"(default-src [^"]+)"/.exec(relay)[1].replace(/\{own\}|\\\n\s*/g, "");
+const POLICY = /"(default-src [^"]+)"/.exec(relay)[1].replace(/\{script_hashes\}|\\\n\s*/g, "");
 const headersOf = (path) => ({
   ...(path.startsWith("/analysis") && { "Content-Security-Policy": POLICY }),
   ...(path === "/live.json" && { "x-analysis-live": "1" }),

@@ -9,7 +9,7 @@ const WIDE = { viewport: { width: 1440, height: 900 }, colorScheme: "dark", redu
 const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light", reducedMotion: "reduce", hasTouch: true };
 
 const relay = readFileSync(join(ROOT, "relay/src/page.rs"), "utf8");
-const POLICY = /"(default-src [^"]+)"/.exec(relay)[1].replace(/\{own\}|\\\n\s*/g, "");
+const POLICY = /"(default-src [^"]+)"/.exec(relay)[1].replace(/\{script_hashes\}|\\\n\s*/g, "");
 test.use({ ...WIDE, siteOptions: { headersOf: () => ({ "Content-Security-Policy": POLICY }) } });
 
 const isPaused = (page) => page.locator('#map[data-pace="paused"]').waitFor();
