@@ -26,7 +26,7 @@ mod tests {
     use crate::machine::range_of;
     use crate::machine::session::Payload;
 
-    fn set(key: &str, value: &str) -> Arc<Entry> {
+    fn set_entry(key: &str, value: &str) -> Arc<Entry> {
         let command = Operation::Set { key: key.into(), value: value.into() }.encode();
         let payload = Payload::Command { session: LogIndex(2), acknowledged: RequestNumber(4), command }.encode();
         let tags = session::ranges::<KeyValue>(&payload);
@@ -35,15 +35,21 @@ mod tests {
 
     #[test]
     fn entry_outside_subscription_is_elided() {
-        let whole = set("x/1", "a");
-        assert!(Arc::ptr_eq(&entry_for(&[range_of("x")], &whole), &whole), "an entry within the range is shared");
-        let elided = entry_for(&[range_of("y")], &whole);
-        assert_eq!((elided.index, elided.term, elided.kind), (whole.index, whole.term, EntryKind::Elided));
-        assert_eq!((elided.log_time, elided.client, elided.number), (whole.log_time, whole.client, whole.number));
-        let left_out = ElidedPayload::decode(&elided.payload).expect("the elided payload decodes");
-        assert_eq!((left_out.session, left_out.acknowledged), (LogIndex(2), RequestNumber(4)));
+        let full_entry = set_entry("x/1", "a");
+        assert!(
+            Arc::ptr_eq(&entry_for(&[range_of("x")], &full_entry), &full_entry),
+            "an entry within the range is shared"
+        );
+        let elided = entry_for(&[range_of("y")], &full_entry);
+        assert_eq!((elided.index, elided.term, elided.kind), (full_entry.index, full_entry.term, EntryKind::Elided));
+        assert_eq!(
+            (elided.log_time, elided.client, elided.number),
+            (full_entry.log_time, full_entry.client, full_entry.number)
+        );
+        let elided_payload = ElidedPayload::decode(&elided.payload).expect("the elided payload decodes");
+        assert_eq!((elided_payload.session, elided_payload.acknowledged), (LogIndex(2), RequestNumber(4)));
         assert_ne!(
-            entry_for(&[range_of("y")], &set("x/1", "b")).payload,
+            entry_for(&[range_of("y")], &set_entry("x/1", "b")).payload,
             elided.payload,
             "a different payload has a different digest"
         );
@@ -51,19 +57,19 @@ mod tests {
 
     #[test]
     fn untagged_and_non_command_entries_are_not_elided() {
-        let untagged = Arc::new(Entry { tags: Tags::new(), ..Entry::clone(&set("x", "a")) });
-        let opens = Arc::new(Entry { payload: Payload::Open.encode(), ..Entry::clone(&set("x", "a")) });
-        let noise = Arc::new(Entry { payload: vec![9; 3].into(), ..Entry::clone(&set("x", "a")) });
-        let tick = Arc::new(Entry { kind: EntryKind::Tick, ..Entry::clone(&set("x", "a")) });
-        for whole in [untagged, opens, noise, tick] {
-            assert!(Arc::ptr_eq(&entry_for(&[range_of("y")], &whole), &whole), "{whole:?}");
+        let untagged = Arc::new(Entry { tags: Tags::new(), ..Entry::clone(&set_entry("x", "a")) });
+        let open_session = Arc::new(Entry { payload: Payload::Open.encode(), ..Entry::clone(&set_entry("x", "a")) });
+        let malformed = Arc::new(Entry { payload: vec![9; 3].into(), ..Entry::clone(&set_entry("x", "a")) });
+        let tick = Arc::new(Entry { kind: EntryKind::Tick, ..Entry::clone(&set_entry("x", "a")) });
+        for full_entry in [untagged, open_session, malformed, tick] {
+            assert!(Arc::ptr_eq(&entry_for(&[range_of("y")], &full_entry), &full_entry), "{full_entry:?}");
         }
     }
 
     /// A client must not be able to hide an entry from its subscribers by supplying a wrong tag.
     #[test]
     fn tags_are_derived_from_command() {
-        let Entry { client, number, class, payload, .. } = Entry::clone(&set("x", "a"));
+        let Entry { client, number, class, payload, .. } = Entry::clone(&set_entry("x", "a"));
         let mut proposal = Proposal { client, number, class, tags: [7].into_iter().collect(), payload };
         tagged::<KeyValue>(&mut proposal);
         assert_eq!(proposal.tags.as_slice(), [range_of("x")]);

@@ -16,7 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 const PAGE_CAPACITY: usize = 64;
 
 /// A page's capacity grows by this many items at a time, to limit unused memory.
-const GROWTH: usize = 8;
+const CAPACITY_STEP: usize = 8;
 
 /// An ordered map that is cheap to clone: a clone copies one key per page. It has the same hash and postcard encoding
 /// as a `BTreeMap`.
@@ -30,7 +30,7 @@ pub struct PagedMap<K, V> {
 #[derive(Clone)]
 struct Page<K, V> {
     /// The page's inclusive lower bound, which exceeds all keys of earlier pages. Ignored for the first page.
-    from: K,
+    lower_bound: K,
     items: Arc<Vec<(K, V)>>,
 }
 
@@ -82,8 +82,9 @@ impl<K, V> PagedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (page, position) = self.find(key);
-        position.ok().map(|position| &self.pages[page].items[position].1)
+        let (page, Ok(position)) = self.find(key) else { return None };
+        let (_, value) = &self.pages[page].items[position];
+        Some(value)
     }
 
     fn iter_at(&self, page: usize, position: usize) -> impl Iterator<Item = (&K, &V)> {
@@ -95,9 +96,10 @@ impl<K, V> PagedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let Some((_, later)) = self.pages.split_first() else { return (0, Err(0)) };
-        let page = later.partition_point(|page| page.from.borrow() <= key);
-        (page, self.pages[page].items.binary_search_by(|(known, _)| known.borrow().cmp(key)))
+        let Some((_, later_pages)) = self.pages.split_first() else { return (0, Err(0)) };
+        let page = later_pages.partition_point(|page| page.lower_bound.borrow() <= key);
+        let position = self.pages[page].items.binary_search_by(|(item_key, _)| item_key.borrow().cmp(key));
+        (page, position)
     }
 }
 
@@ -107,8 +109,9 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (page, position) = self.find(key);
-        position.ok().map(|position| &mut self.make_mut(page)[position].1)
+        let (page, Ok(position)) = self.find(key) else { return None };
+        let (_, value) = &mut self.make_mut(page)[position];
+        Some(value)
     }
 
     /// Iterates mutably over the values, in key order.
@@ -119,20 +122,26 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     /// Stores a value, and returns the one that it replaces.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.find(&key) {
-            (page, Ok(position)) => return Some(core::mem::replace(&mut self.make_mut(page)[position].1, value)),
-            (page, Err(position)) => self.insert_at(page, position, key, value),
+            (page, Ok(position)) => {
+                let (_, stored_value) = &mut self.make_mut(page)[position];
+                Some(core::mem::replace(stored_value, value))
+            }
+            (page, Err(position)) => {
+                self.insert_at(page, position, key, value);
+                None
+            }
         }
-        None
     }
 
     /// Appends an item without a search. Returns false and drops the item unless its key exceeds all existing keys.
     pub fn push(&mut self, key: K, value: V) -> bool {
         let items = self.pages.last().map_or(&[][..], |page| &page.items);
-        let rises = items.last().is_none_or(|(last, _)| *last < key);
-        if rises {
-            self.insert_at(self.pages.len().saturating_sub(1), items.len(), key, value);
+        if items.last().is_some_and(|(last_key, _)| *last_key >= key) {
+            return false;
         }
-        rises
+        let last_page = self.pages.len().saturating_sub(1);
+        self.insert_at(last_page, items.len(), key, value);
+        true
     }
 
     /// Removes `key` and returns its value.
@@ -146,11 +155,11 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         let (_, value) = items.remove(position);
         if items.is_empty() {
             self.pages.remove(page);
-        } else if items.capacity() > items.len() + 2 * GROWTH {
+        } else if items.capacity() > items.len() + 2 * CAPACITY_STEP {
             items.shrink_to_fit();
         }
-        self.join(page);
-        self.join(page.saturating_sub(1));
+        self.merge_with_next(page);
+        self.merge_with_next(page.saturating_sub(1));
         Some(value)
     }
 
@@ -162,23 +171,27 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     fn insert_at(&mut self, page: usize, position: usize, key: K, value: V) {
         self.length += 1;
         // Start a new page instead of splitting the last one, so that ascending inserts produce full pages.
-        if self.pages.is_empty() || position == PAGE_CAPACITY && page + 1 == self.pages.len() {
-            return self.pages.push(Page { from: key.clone(), items: Arc::new(vec![(key, value)]) });
+        let is_after_full_last_page = position == PAGE_CAPACITY && page + 1 == self.pages.len();
+        if self.pages.is_empty() || is_after_full_last_page {
+            return self.pages.push(Page { lower_bound: key.clone(), items: Arc::new(vec![(key, value)]) });
         }
+
         let items = self.make_mut(page);
         if items.len() == items.capacity() {
-            items.reserve_exact(GROWTH);
+            items.reserve_exact(CAPACITY_STEP);
         }
         items.insert(position, (key, value));
         if items.len() > PAGE_CAPACITY {
-            let upper = items.split_off(PAGE_CAPACITY / 2);
+            let upper_half = items.split_off(PAGE_CAPACITY / 2);
             items.shrink_to_fit();
-            self.pages.insert(page + 1, Page { from: upper[0].0.clone(), items: Arc::new(upper) });
+            let (first_key, _) = &upper_half[0];
+            let lower_bound = first_key.clone();
+            self.pages.insert(page + 1, Page { lower_bound, items: Arc::new(upper_half) });
         }
     }
 
     /// Merges a page with the next one if both are small, so that deletes do not leave many small pages.
-    fn join(&mut self, page: usize) {
+    fn merge_with_next(&mut self, page: usize) {
         if let Some([first, second]) = self.pages.get(page..page + 2)
             && first.items.len() + second.items.len() <= PAGE_CAPACITY / 2
         {
@@ -196,7 +209,9 @@ impl<K, V> Default for PagedMap<K, V> {
 
 impl<K: Ord + Clone, V: Clone> Extend<(K, V)> for PagedMap<K, V> {
     fn extend<I: IntoIterator<Item = (K, V)>>(&mut self, items: I) {
-        items.into_iter().for_each(|(key, value)| drop(self.insert(key, value)));
+        for (key, value) in items {
+            self.insert(key, value);
+        }
     }
 }
 
@@ -211,7 +226,9 @@ impl<K: Eq, V: Eq> Eq for PagedMap<K, V> {}
 impl<K: Hash, V: Hash> Hash for PagedMap<K, V> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_usize(self.length);
-        self.iter().for_each(|item| item.hash(state));
+        for item in self.iter() {
+            item.hash(state);
+        }
     }
 }
 
@@ -224,7 +241,9 @@ impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for PagedMap<K, V> {
 impl<K: Serialize, V: Serialize> Serialize for PagedMap<K, V> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut items = serializer.serialize_seq(Some(self.length))?;
-        self.iter().try_for_each(|item| items.serialize_element(&item))?;
+        for item in self.iter() {
+            items.serialize_element(&item)?;
+        }
         items.end()
     }
 }
@@ -270,9 +289,10 @@ mod tests {
         chain.finish()
     }
 
-    fn assert_same(map: &PagedMap<u64, u64>, tree: &BTreeMap<u64, u64>) {
-        let bytes = postcard::to_allocvec(tree).unwrap();
-        assert_eq!((postcard::to_allocvec(map).unwrap(), digest(map)), (bytes.clone(), digest(tree)));
+    fn assert_same(map: &PagedMap<u64, u64>, model: &BTreeMap<u64, u64>) {
+        let bytes = postcard::to_allocvec(model).unwrap();
+        assert_eq!(postcard::to_allocvec(map).unwrap(), bytes);
+        assert_eq!(digest(map), digest(model));
         assert_eq!(postcard::from_bytes(&bytes).as_ref(), Ok(map));
         assert!(map.pages.iter().all(|page| (1..=PAGE_CAPACITY).contains(&page.items.len())));
     }
@@ -280,26 +300,43 @@ mod tests {
     #[test]
     fn map_matches_btree_and_clones_are_isolated() {
         for seed in 0..8 {
-            let (mut rng, mut clones) = (Rng::new(seed, 0), Vec::new());
-            let (mut map, mut tree) = (PagedMap::default(), BTreeMap::new());
+            let mut rng = Rng::new(seed, 0);
+            let mut clones = Vec::new();
+            let mut map = PagedMap::default();
+            let mut model = BTreeMap::new();
             for step in 0..6_000 {
                 // The map grows, shrinks to almost nothing, and grows again. Even seeds start with descending keys.
                 let key = if step < 300 && seed % 2 == 0 { 600 - step } else { rng.below(600) };
-                if rng.below(16) < if (1_500..4_500).contains(&step) { 15 } else { 2 } {
-                    assert_eq!(map.remove(&key), tree.remove(&key));
+                let removals_in_16 = if (1_500..4_500).contains(&step) { 15 } else { 2 };
+                if rng.below(16) < removals_in_16 {
+                    assert_eq!(map.remove(&key), model.remove(&key));
                 } else {
-                    assert_eq!(map.insert(key, step), tree.insert(key, step));
+                    assert_eq!(map.insert(key, step), model.insert(key, step));
                 }
+
                 let key = rng.below(600);
-                map.get_mut(&key).into_iter().chain(tree.get_mut(&key)).for_each(|value| *value += 1);
-                assert_eq!(map.get(&key), tree.get(&key));
-                for start in [Bound::Included(&key), Bound::Excluded(&key)] {
-                    assert!(map.iter_from(start).take(3).eq(tree.range((start, Bound::Unbounded)).take(3)));
+                if let Some(value) = map.get_mut(&key) {
+                    *value += 1;
                 }
-                clones.extend((step % 250 == 0).then(|| (map.clone(), tree.clone())));
+                if let Some(value) = model.get_mut(&key) {
+                    *value += 1;
+                }
+                assert_eq!(map.get(&key), model.get(&key));
+                for start in [Bound::Included(&key), Bound::Excluded(&key)] {
+                    assert!(map.iter_from(start).take(3).eq(model.range((start, Bound::Unbounded)).take(3)));
+                }
+                if step % 250 == 0 {
+                    clones.push((map.clone(), model.clone()));
+                }
             }
-            map.values_mut().chain(tree.values_mut()).for_each(|value| *value += 1);
-            clones.iter().chain([&(map, tree)]).for_each(|(map, tree)| assert_same(map, tree));
+
+            for value in map.values_mut().chain(model.values_mut()) {
+                *value += 1;
+            }
+            assert_same(&map, &model);
+            for (map_clone, model_clone) in &clones {
+                assert_same(map_clone, model_clone);
+            }
         }
     }
 
@@ -309,15 +346,20 @@ mod tests {
         map.extend((0..100 * PAGE_CAPACITY).map(|key| (key, 0)));
         let clone = map.clone();
         map.insert(777, 1);
-        let shared = map.pages.iter().zip(&clone.pages).filter(|(own, other)| Arc::ptr_eq(&own.items, &other.items));
-        assert_eq!((shared.count(), map.pages.len()), (99, 100));
+        let shared = map.pages.iter().zip(&clone.pages).filter(|(page, other)| Arc::ptr_eq(&page.items, &other.items));
+        assert_eq!(shared.count(), 99);
+        assert_eq!(map.pages.len(), 100);
     }
 
     #[test]
     fn deletes_free_pages() {
         let mut map = PagedMap::default();
         map.extend((0..100 * PAGE_CAPACITY).map(|key| (key, 0)));
-        (0..100 * PAGE_CAPACITY).filter(|key| key % PAGE_CAPACITY > 0).for_each(|key| _ = map.remove(&key));
+        for key in 0..100 * PAGE_CAPACITY {
+            if key % PAGE_CAPACITY > 0 {
+                map.remove(&key);
+            }
+        }
         assert!(map.pages.len() < 10, "{} pages for 100 items", map.pages.len());
     }
 

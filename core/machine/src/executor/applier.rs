@@ -126,8 +126,8 @@ impl<S: RawStateMachine> LogApplier for Sessions<S> {
     }
 
     fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        let part = ranges.map(|ranges| self.project(ranges));
-        let state = part.as_ref().unwrap_or(self);
+        let projection = ranges.map(|ranges| self.project(ranges));
+        let state = projection.as_ref().unwrap_or(self);
         (state.snapshot_digest(), state.snapshot())
     }
 

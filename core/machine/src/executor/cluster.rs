@@ -17,9 +17,16 @@ use super::{Executor, LogApplier, Output, StopReason};
 pub struct MemoryCluster<P: Protocol, M> {
     ids: Vec<NodeId>,
     nodes: Vec<Executor<P, M>>,
-    /// Messages in flight, each with its sender and receiver.
-    network: VecDeque<(NodeId, NodeId, P::Message)>,
+    /// Messages in flight, oldest first.
+    network: VecDeque<InFlight<P::Message>>,
     now: Now,
+}
+
+#[derive(Clone)]
+struct InFlight<Message> {
+    from: NodeId,
+    to: NodeId,
+    message: Message,
 }
 
 impl<P: Protocol, M: LogApplier + Clone> MemoryCluster<P, M> {
@@ -47,14 +54,15 @@ impl<P: Protocol, M: LogApplier + Clone> MemoryCluster<P, M> {
     pub fn step(&mut self, mut id: NodeId, mut input: Input<P::Message>) -> Result<Vec<Output<P>>, StopReason> {
         let mut outputs = Vec::new();
         loop {
-            if let Some((_, node)) = self.ids.iter().zip(&mut self.nodes).find(|(known, _)| **known == id) {
-                node.step(self.now, input, |output| match output {
-                    Output::Send(to, message) => self.network.push_back((id, to, message)),
+            if let Some(index) = self.ids.iter().position(|node_id| *node_id == id) {
+                self.nodes[index].step(self.now, input, |output| match output {
+                    Output::Send(to, message) => self.network.push_back(InFlight { from: id, to, message }),
                     Output::Response(..) | Output::Operator(_) => outputs.push(output),
                 })?;
             }
-            let Some((from, to, message)) = self.network.pop_front() else { return Ok(outputs) };
-            (id, input) = (to, Input::Receive { from, message });
+            let Some(InFlight { from, to, message }) = self.network.pop_front() else { return Ok(outputs) };
+            id = to;
+            input = Input::Receive { from, message };
         }
     }
 
@@ -65,8 +73,8 @@ impl<P: Protocol, M: LogApplier + Clone> MemoryCluster<P, M> {
     pub fn tick(&mut self) -> Result<Vec<Output<P>>, StopReason> {
         let deadlines = self.nodes.iter().zip(&self.ids).filter_map(|(node, id)| Some((node.next_deadline()?, *id)));
         let Some((deadline, id)) = deadlines.min() else { return Ok(Vec::new()) };
-        let wait = deadline.max(self.now.mono) - self.now.mono;
-        self.now = Now { mono: self.now.mono + wait, wall: self.now.wall + wait };
+        let elapsed = deadline.max(self.now.mono) - self.now.mono;
+        self.now = Now { mono: self.now.mono + elapsed, wall: self.now.wall + elapsed };
         self.step(id, Input::DeadlineReached)
     }
 }

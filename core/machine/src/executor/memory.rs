@@ -80,8 +80,8 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
     #[inline]
     fn complete_next(&mut self) -> Option<Input<P::Message>> {
         let outbox = &mut self.0.outbox;
-        if let Some(last) = outbox.writes.last() {
-            let report = Input::Written(last.write_id);
+        if let Some(last_write) = outbox.writes.last() {
+            let report = Input::Written(last_write.write_id);
             outbox.writes.clear();
             return Some(report);
         }
@@ -92,13 +92,12 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
             Some((state, _)) => state,
             None => outbox.snapshots.pop()?,
         };
-        let taken = match state.make_with(None) {
-            Ok(taken) => taken,
+        match state.make_with(None) {
+            Ok(snapshot) => Some(Input::SnapshotTaken(Box::new(snapshot))),
             Err(reason) => {
                 self.0.halt(reason);
-                return None;
+                None
             }
-        };
-        Some(Input::SnapshotTaken(Box::new(taken)))
+        }
     }
 }

@@ -145,7 +145,9 @@ impl AnyCommand {
     /// # Errors
     /// Returns a one-line description of this state machine's command syntax.
     pub fn read(kind: MachineKind, text: &str) -> Result<Self, String> {
-        if let (true, Some(("get", name))) = (kind != MachineKind::Kv, text.trim().split_once(char::is_whitespace)) {
+        if kind != MachineKind::Kv
+            && let Some(("get", name)) = text.trim().split_once(char::is_whitespace)
+        {
             return LookupQuery::new(kind, name.trim()).map(Self::Lookup).map_err(|error| error.to_string());
         }
         match kind {
@@ -254,7 +256,13 @@ impl AnyMachine {
             Self::Cluster(machine) => machine.names(),
             Self::User(_) => Vec::new(),
         };
-        names.into_iter().filter_map(|name| self.lookup(&name).map(|value| (name, value))).collect()
+        let mut rows = Vec::new();
+        for name in names {
+            if let Some(value) = self.lookup(&name) {
+                rows.push((name, value));
+            }
+        }
+        rows
     }
 }
 
@@ -265,7 +273,7 @@ impl Default for AnyMachine {
 }
 
 /// Dispatches a call to the wrapped state machine.
-macro_rules! each {
+macro_rules! dispatch {
     ($self:ident, $machine:ident => $call:expr) => {
         match $self {
             Self::Kv($machine) => $call,
@@ -278,27 +286,27 @@ macro_rules! each {
 
 impl RawStateMachine for AnyMachine {
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
-        each!(self, machine => machine.apply(index, log_time, command))
+        dispatch!(self, machine => machine.apply(index, log_time, command))
     }
 
     fn digest(&self) -> Digest {
-        each!(self, machine => machine.digest())
+        dispatch!(self, machine => machine.digest())
     }
 
     fn snapshot(&self) -> Bytes {
-        each!(self, machine => machine.snapshot())
+        dispatch!(self, machine => machine.snapshot())
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        each!(self, machine => machine.restore(bytes))
+        dispatch!(self, machine => machine.restore(bytes))
     }
 
     fn tree(&mut self) -> Option<&mut StateTree> {
-        each!(self, machine => machine.tree())
+        dispatch!(self, machine => machine.tree())
     }
 
     fn restore_tree(&mut self, tree: &StateTree) -> Result<(), InvalidSnapshot> {
-        each!(self, machine => machine.restore_tree(tree))
+        dispatch!(self, machine => machine.restore_tree(tree))
     }
 
     /// Returns `None` for the built-in machines, whose clones are independent of the original.
@@ -311,31 +319,31 @@ impl RawStateMachine for AnyMachine {
 
     #[inline]
     fn failure(&self) -> Option<&str> {
-        each!(self, machine => machine.failure())
+        dispatch!(self, machine => machine.failure())
     }
 
     fn on_convicted(&mut self, log_time: WallTime, conviction: &Conviction) {
-        each!(self, machine => machine.on_convicted(log_time, conviction));
+        dispatch!(self, machine => machine.on_convicted(log_time, conviction));
     }
 
     fn begin_entry(&mut self, index: LogIndex) {
-        each!(self, machine => machine.begin_entry(index));
+        dispatch!(self, machine => machine.begin_entry(index));
     }
 
     fn advance(&mut self, log_time: WallTime) {
-        each!(self, machine => machine.advance(log_time));
+        dispatch!(self, machine => machine.advance(log_time));
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        each!(self, machine => machine.next_expiry())
+        dispatch!(self, machine => machine.next_expiry())
     }
 
     fn query(&self, command: &[u8]) -> Bytes {
-        each!(self, machine => machine.query(command))
+        dispatch!(self, machine => machine.query(command))
     }
 
     fn lookup(&self, name: &str) -> Option<String> {
-        each!(self, machine => machine.lookup(name))
+        dispatch!(self, machine => machine.lookup(name))
     }
 
     fn outcome_of(&self, result: &Bytes) -> Bytes {

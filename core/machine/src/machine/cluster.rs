@@ -44,6 +44,20 @@ struct Resource {
     expires: Option<ExpiryTime>,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+struct Setting {
+    value: String,
+    /// Starts at 1.
+    version: u64,
+}
+
+/// The amount by which a node was slashed for one piece of evidence.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+struct Penalty {
+    node: String,
+    amount: u64,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct State {
     epoch: u64,
@@ -54,12 +68,11 @@ struct State {
     agents: NameMap<String>,
     #[serde(with = "name_map")]
     resources: NameMap<Resource>,
-    /// Maps each setting to its value and version.
     #[serde(with = "name_map")]
-    settings: NameMap<(String, u64)>,
-    /// Maps each piece of evidence to the accused node and the slashed amount.
+    settings: NameMap<Setting>,
+    /// Maps the name of each piece of evidence to its penalty.
     #[serde(with = "name_map")]
-    evidence: NameMap<(String, u64)>,
+    evidence: NameMap<Penalty>,
 }
 
 /// The amount by which a convicted node is slashed.
@@ -72,17 +85,41 @@ pub struct ClusterMachine {
     expiry: ExpiryQueue,
 }
 
+impl NodeEntry {
+    /// The value that a lookup returns, such as `zone-a 5/8 slashed 5`.
+    fn describe(&self) -> String {
+        let mut text = format!("{} {}/{}", self.zone, self.used, self.capacity);
+        if self.slashed > 0 {
+            text += &format!(" slashed {}", self.slashed);
+        }
+        if let Some(reason) = &self.quarantine {
+            text += &format!(" quarantined {reason}");
+        }
+        text
+    }
+}
+
 impl ClusterMachine {
     /// All names that have a value, grouped by kind.
     pub(super) fn names(&self) -> Vec<String> {
         let State { nodes, agents, resources, settings, evidence, .. } = &self.state;
         let mut names = vec!["epoch".to_owned()];
-        let mut take = |kind: &str, name: &String| names.push(format!("{kind}/{name}"));
-        nodes.iter().for_each(|(name, _)| take("node", name));
-        agents.iter().for_each(|(name, _)| take("agent", name));
-        resources.iter().for_each(|(name, _)| take("resource", name));
-        settings.iter().for_each(|(name, _)| take("setting", name));
-        evidence.iter().for_each(|(name, _)| take("evidence", name));
+        let mut add_name = |kind: &str, name: &str| names.push(format!("{kind}/{name}"));
+        for (name, _) in nodes {
+            add_name("node", name);
+        }
+        for (name, _) in agents {
+            add_name("agent", name);
+        }
+        for (name, _) in resources {
+            add_name("resource", name);
+        }
+        for (name, _) in settings {
+            add_name("setting", name);
+        }
+        for (name, _) in evidence {
+            add_name("evidence", name);
+        }
         names
     }
 
@@ -90,8 +127,9 @@ impl ClusterMachine {
     fn free(&mut self, name: &str) -> bool {
         let Some(resource) = self.state.resources.remove(name) else { return false };
         self.expiry.cancel(resource.expires);
-        let node = self.state.agents.get(&resource.agent).and_then(|node| self.state.nodes.get_mut(node.as_str()));
-        if let Some(node) = node {
+        if let Some(node_name) = self.state.agents.get(&resource.agent)
+            && let Some(node) = self.state.nodes.get_mut(node_name.as_str())
+        {
             node.used = node.used.saturating_sub(resource.amount);
         }
         true
@@ -102,59 +140,78 @@ impl ClusterMachine {
             return Err(CommandRejection::Epoch(self.state.epoch));
         }
         self.state.epoch = command.epoch;
+
         let Command { verb, name, word, number, ttl, .. } = command;
-        let state = &mut self.state;
         match verb {
-            Verb::Join => match state.nodes.get(&name) {
-                Some(node) if node.zone == word && node.capacity == number => {}
-                Some(_) => return Err(CommandRejection::Taken),
-                None => {
-                    let node = NodeEntry { zone: word, capacity: number, used: 0, slashed: 0, quarantine: None };
-                    state.nodes.insert(name, Box::new(node));
-                }
-            },
-            Verb::Leave => {
-                if state.agents.iter().any(|(_, node)| **node == name) {
-                    return Err(CommandRejection::InUse);
-                }
-                state.nodes.remove(&name).ok_or(CommandRejection::Unknown)?;
-            }
-            Verb::Spawn => match state.agents.get(&name) {
-                Some(node) if **node == word => {}
-                Some(_) => return Err(CommandRejection::Taken),
-                None => {
-                    let node = state.nodes.get(&word).ok_or(CommandRejection::Unknown)?;
-                    if node.quarantine.is_some() {
-                        return Err(CommandRejection::Quarantined);
-                    }
-                    state.agents.insert(name, Box::new(word));
-                }
-            },
-            Verb::Kill => return self.kill(&name),
+            Verb::Join => self.join(name, word, number),
+            Verb::Leave => self.leave(&name),
+            Verb::Spawn => self.spawn(name, word),
+            Verb::Kill => self.kill(&name),
             Verb::Allocate => {
-                let due = (ttl > TimeDelta(0)).then(|| ExpiryTime { at: log_time + ttl, by: index });
-                return self.allocate(name, word, number, due);
+                let expires =
+                    if ttl > TimeDelta(0) { Some(ExpiryTime { at: log_time + ttl, by: index }) } else { None };
+                self.allocate(name, word, number, expires)
             }
-            Verb::Free => return if self.free(&name) { Ok(()) } else { Err(CommandRejection::Unknown) },
-            Verb::Configure => return self.configure(name, word, number),
-            Verb::Quarantine => state.nodes.get_mut(&name).ok_or(CommandRejection::Unknown)?.quarantine = Some(word),
-            Verb::Release => state.nodes.get_mut(&name).ok_or(CommandRejection::Unknown)?.quarantine = None,
-            Verb::Slash => return self.slash(name, word, number),
+            Verb::Free => {
+                let was_allocated = self.free(&name);
+                if was_allocated { Ok(()) } else { Err(CommandRejection::Unknown) }
+            }
+            Verb::Configure => self.configure(name, word, number),
+            Verb::Quarantine => self.set_quarantine(&name, Some(word)),
+            Verb::Release => self.set_quarantine(&name, None),
+            Verb::Slash => self.slash(name, word, number),
         }
+    }
+
+    fn join(&mut self, name: String, zone: String, capacity: u64) -> Result<(), CommandRejection> {
+        if let Some(node) = self.state.nodes.get(&name) {
+            let is_retry = node.zone == zone && node.capacity == capacity;
+            return if is_retry { Ok(()) } else { Err(CommandRejection::Taken) };
+        }
+        let node = NodeEntry { zone, capacity, used: 0, slashed: 0, quarantine: None };
+        self.state.nodes.insert(name, Box::new(node));
+        Ok(())
+    }
+
+    fn leave(&mut self, name: &str) -> Result<(), CommandRejection> {
+        if self.state.agents.iter().any(|(_, node)| node.as_str() == name) {
+            return Err(CommandRejection::InUse);
+        }
+        self.state.nodes.remove(name).ok_or(CommandRejection::Unknown)?;
+        Ok(())
+    }
+
+    fn spawn(&mut self, agent: String, node_name: String) -> Result<(), CommandRejection> {
+        if let Some(current_node) = self.state.agents.get(&agent) {
+            let is_retry = **current_node == node_name;
+            return if is_retry { Ok(()) } else { Err(CommandRejection::Taken) };
+        }
+        let node = self.state.nodes.get(&node_name).ok_or(CommandRejection::Unknown)?;
+        if node.quarantine.is_some() {
+            return Err(CommandRejection::Quarantined);
+        }
+        self.state.agents.insert(agent, Box::new(node_name));
+        Ok(())
+    }
+
+    fn set_quarantine(&mut self, name: &str, reason: Option<String>) -> Result<(), CommandRejection> {
+        let node = self.state.nodes.get_mut(name).ok_or(CommandRejection::Unknown)?;
+        node.quarantine = reason;
         Ok(())
     }
 
     fn kill(&mut self, agent: &str) -> Result<(), CommandRejection> {
-        let mut held = Vec::new();
+        let mut resource_names = Vec::new();
         for (name, resource) in &self.state.resources {
             if resource.agent == agent {
-                held.push(name.clone());
+                resource_names.push(name.clone());
             }
         }
-        for name in held {
+        for name in resource_names {
             self.free(&name);
         }
-        self.state.agents.remove(agent).map(drop).ok_or(CommandRejection::Unknown)
+        self.state.agents.remove(agent).ok_or(CommandRejection::Unknown)?;
+        Ok(())
     }
 
     fn allocate(
@@ -164,8 +221,8 @@ impl ClusterMachine {
         amount: u64,
         expires: Option<ExpiryTime>,
     ) -> Result<(), CommandRejection> {
-        let node = self.state.agents.get(&agent).and_then(|node| self.state.nodes.get_mut(node.as_str()));
-        let node = node.ok_or(CommandRejection::Unknown)?;
+        let node_name = self.state.agents.get(&agent).ok_or(CommandRejection::Unknown)?;
+        let node = self.state.nodes.get_mut(node_name.as_str()).ok_or(CommandRejection::Unknown)?;
         match self.state.resources.get_mut(&name) {
             Some(resource) if resource.agent == agent && resource.amount == amount => {
                 self.expiry.cancel(resource.expires);
@@ -189,28 +246,27 @@ impl ClusterMachine {
     }
 
     fn configure(&mut self, name: String, value: String, version: u64) -> Result<(), CommandRejection> {
-        let known = self.state.settings.get(&name).map(Box::as_ref);
-        let now = known.map_or(0, |(_, version)| *version);
-        if known.is_some_and(|(held, made)| *held == value && *made == version) {
+        let current = self.state.settings.get(&name);
+        let is_retry = current.is_some_and(|setting| setting.value == value && setting.version == version);
+        if is_retry {
             return Ok(());
         }
-        if now.checked_add(1) != Some(version) {
-            return Err(CommandRejection::Version(now));
+        let current_version = current.map_or(0, |setting| setting.version);
+        if current_version.checked_add(1) != Some(version) {
+            return Err(CommandRejection::Version(current_version));
         }
-        self.state.settings.insert(name, Box::new((value, version)));
+        self.state.settings.insert(name, Box::new(Setting { value, version }));
         Ok(())
     }
 
     fn slash(&mut self, name: String, evidence: String, amount: u64) -> Result<(), CommandRejection> {
         let node = self.state.nodes.get_mut(&name).ok_or(CommandRejection::Unknown)?;
-        match self.state.evidence.get(&evidence).map(Box::as_ref) {
-            Some((against, cost)) if *against == name && *cost == amount => {}
-            Some(_) => return Err(CommandRejection::Taken),
-            None => {
-                node.slashed = node.slashed.saturating_add(amount);
-                self.state.evidence.insert(evidence, Box::new((name, amount)));
-            }
+        if let Some(penalty) = self.state.evidence.get(&evidence) {
+            let is_retry = penalty.node == name && penalty.amount == amount;
+            return if is_retry { Ok(()) } else { Err(CommandRejection::Taken) };
         }
+        node.slashed = node.slashed.saturating_add(amount);
+        self.state.evidence.insert(evidence, Box::new(Penalty { node: name, amount }));
         Ok(())
     }
 }
@@ -218,14 +274,12 @@ impl ClusterMachine {
 impl RawStateMachine for ClusterMachine {
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
         self.advance(log_time);
-        let response = match Command::decode(command) {
-            None => return self.query(command),
-            Some(command) => match self.execute(index, log_time, command) {
-                Ok(()) => CommandResult::Value(None),
-                Err(rejection) => CommandResult::Rejected(rejection),
-            },
+        let Some(command) = Command::decode(command) else { return self.query(command) };
+        let result = match self.execute(index, log_time, command) {
+            Ok(()) => CommandResult::Value(None),
+            Err(rejection) => CommandResult::Rejected(rejection),
         };
-        response.encode()
+        result.encode()
     }
 
     /// Quarantines the node and slashes it by [`SLASHED`]. Does nothing if no node has joined under that name.
@@ -235,7 +289,7 @@ impl RawStateMachine for ClusterMachine {
         let Some(node) = self.state.nodes.get_mut(&name) else { return };
         node.quarantine = Some(conviction.offence.name().to_owned());
         // Any client may have used the evidence's name in a `slash` command. That must not spare the culprit.
-        let penalty = Box::new((name, SLASHED));
+        let penalty = Box::new(Penalty { node: name, amount: SLASHED });
         if self.state.evidence.get(&conviction.name()) != Some(&penalty) {
             self.state.evidence.insert(conviction.name(), penalty);
             node.slashed = node.slashed.saturating_add(SLASHED);
@@ -268,36 +322,29 @@ impl RawStateMachine for ClusterMachine {
     }
 
     fn query(&self, query: &[u8]) -> Bytes {
-        let lookup = LookupQuery::decode(query).filter(|lookup| lookup.machine() == MachineKind::Cluster);
-        lookup.map_or(CommandResult::Malformed, |lookup| CommandResult::Value(self.lookup(lookup.name()))).encode()
+        let result = match LookupQuery::decode(query) {
+            Some(lookup) if lookup.machine() == MachineKind::Cluster => {
+                CommandResult::Value(self.lookup(lookup.name()))
+            }
+            Some(_) | None => CommandResult::Malformed,
+        };
+        result.encode()
     }
 
     /// Looks up a name such as `epoch`, `node/n1`, `agent/a1`, `resource/r1`, `setting/size` or `evidence/e1`.
     fn lookup(&self, name: &str) -> Option<String> {
         let state = &self.state;
-        match name.split_once('/') {
-            None => (name == "epoch").then(|| state.epoch.to_string()),
-            Some(("node", node)) => state.nodes.get(node).map(|node| {
-                let mut text = format!("{} {}/{}", node.zone, node.used, node.capacity);
-                if node.slashed > 0 {
-                    text += &format!(" slashed {}", node.slashed);
-                }
-                if let Some(reason) = &node.quarantine {
-                    text += &format!(" quarantined {reason}");
-                }
-                text
-            }),
-            Some(("agent", agent)) => state.agents.get(agent).map(Box::as_ref).cloned(),
-            Some(("resource", resource)) => {
-                state.resources.get(resource).map(|resource| format!("{} {}", resource.agent, resource.amount))
-            }
-            Some(("setting", setting)) => {
-                state.settings.get(setting).map(Box::as_ref).map(|(value, version)| format!("{value} v{version}"))
-            }
-            Some(("evidence", evidence)) => {
-                state.evidence.get(evidence).map(Box::as_ref).map(|(node, amount)| format!("{node} {amount}"))
-            }
-            Some(_) => None,
+        if name == "epoch" {
+            return Some(state.epoch.to_string());
+        }
+        let (kind, name) = name.split_once('/')?;
+        match kind {
+            "node" => state.nodes.get(name).map(|node| node.describe()),
+            "agent" => state.agents.get(name).map(Box::as_ref).cloned(),
+            "resource" => state.resources.get(name).map(|resource| format!("{} {}", resource.agent, resource.amount)),
+            "setting" => state.settings.get(name).map(|setting| format!("{} v{}", setting.value, setting.version)),
+            "evidence" => state.evidence.get(name).map(|penalty| format!("{} {}", penalty.node, penalty.amount)),
+            _ => None,
         }
     }
 
@@ -318,17 +365,18 @@ impl RawStateMachine for ClusterMachine {
 mod tests {
     use super::*;
 
-    fn apply_text(machine: &mut ClusterMachine, at: u64, text: &str) -> CommandResult {
+    fn apply_text(machine: &mut ClusterMachine, time_us: u64, text: &str) -> CommandResult {
         let command: Command = text.parse().expect("a command");
-        CommandResult::decode(&machine.apply(LogIndex(1 + at), WallTime(at), &command.encode())).expect("an answer")
+        CommandResult::decode(&machine.apply(LogIndex(1 + time_us), WallTime(time_us), &command.encode()))
+            .expect("a result")
     }
 
-    const DONE: CommandResult = CommandResult::Value(None);
+    const SUCCESS: CommandResult = CommandResult::Value(None);
 
     fn with_agent() -> ClusterMachine {
         let mut machine = ClusterMachine::default();
-        assert_eq!(apply_text(&mut machine, 0, "join node n1 zone-a 8"), DONE);
-        assert_eq!(apply_text(&mut machine, 0, "spawn agent a1 n1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "join node n1 zone-a 8"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, 0, "spawn agent a1 n1"), SUCCESS);
         machine
     }
 
@@ -340,42 +388,43 @@ mod tests {
             evidence: quorumscope_base::crypto::Hash256::ZERO,
             instance: 0,
         };
-        for (earlier, total) in [(1, 1 + SLASHED), (SLASHED, SLASHED)] {
+        for (earlier_amount, expected_total) in [(1, 1 + SLASHED), (SLASHED, SLASHED)] {
             let mut machine = with_agent();
-            assert_eq!(machine.slash("n1".into(), conviction.name(), earlier), Ok(()));
+            assert_eq!(machine.slash("n1".into(), conviction.name(), earlier_amount), Ok(()));
             machine.on_convicted(WallTime(0), &conviction);
-            assert_eq!(machine.state.nodes.get("n1").map(|node| node.slashed), Some(total));
+            assert_eq!(machine.state.nodes.get("n1").map(|node| node.slashed), Some(expected_total));
         }
     }
 
     #[test]
     fn stale_controller_epoch_is_fenced() {
         let mut machine = with_agent();
-        assert_eq!(apply_text(&mut machine, 0, "epoch 2 configure setting size big 1"), DONE);
-        let before = machine.digest();
+        assert_eq!(apply_text(&mut machine, 0, "epoch 2 configure setting size big 1"), SUCCESS);
+        let old_digest = machine.digest();
         assert_eq!(
             apply_text(&mut machine, 0, "epoch 1 kill agent a1"),
             CommandResult::Rejected(CommandRejection::Epoch(2))
         );
         assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), CommandResult::Rejected(CommandRejection::Epoch(2)));
-        assert_eq!(machine.digest(), before);
+        assert_eq!(machine.digest(), old_digest);
         assert_eq!(machine.lookup("epoch").as_deref(), Some("2"));
     }
 
     #[test]
     fn allocation_expires_by_log_time_unless_renewed() {
         let mut machine = with_agent();
-        assert_eq!(apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1"), SUCCESS);
         assert_eq!(
             apply_text(&mut machine, 500, "allocate resource r2 a1 4"),
             CommandResult::Rejected(CommandRejection::Full(3))
         );
-        assert_eq!(apply_text(&mut machine, 500, "allocate resource r1 a1 5 for 1"), DONE);
+        assert_eq!(apply_text(&mut machine, 500, "allocate resource r1 a1 5 for 1"), SUCCESS);
         machine.advance(WallTime(1_499));
         assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 5/8"));
         assert_eq!(machine.next_expiry(), Some(WallTime(1_500)));
-        assert_eq!(apply_text(&mut machine, 1_500, "allocate resource r2 a1 4"), DONE);
-        assert_eq!((machine.lookup("resource/r1"), machine.lookup("resource/r2")), (None, Some("a1 4".into())));
+        assert_eq!(apply_text(&mut machine, 1_500, "allocate resource r2 a1 4"), SUCCESS);
+        assert_eq!(machine.lookup("resource/r1"), None);
+        assert_eq!(machine.lookup("resource/r2").as_deref(), Some("a1 4"));
     }
 
     #[test]
@@ -383,9 +432,10 @@ mod tests {
         let mut machine = with_agent();
         apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 9");
         assert_eq!(apply_text(&mut machine, 0, "leave node n1"), CommandResult::Rejected(CommandRejection::InUse));
-        assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), DONE);
-        assert_eq!((machine.lookup("node/n1").as_deref(), machine.next_expiry()), (Some("zone-a 0/8"), None));
-        assert_eq!(apply_text(&mut machine, 0, "leave node n1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), SUCCESS);
+        assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 0/8"));
+        assert_eq!(machine.next_expiry(), None);
+        assert_eq!(apply_text(&mut machine, 0, "leave node n1"), SUCCESS);
         assert_eq!(machine, ClusterMachine::default());
     }
 
@@ -394,28 +444,28 @@ mod tests {
         let mut machine = with_agent();
         apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1");
         apply_text(&mut machine, 0, "epoch 2 configure setting size big 1");
-        let ask = |machine: &ClusterMachine, name: &str| {
+        let query = |machine: &ClusterMachine, name: &str| {
             let lookup = LookupQuery::new(MachineKind::Cluster, name).expect("a name").encode();
-            CommandResult::decode(&machine.query(&lookup)).expect("an answer")
+            CommandResult::decode(&machine.query(&lookup)).expect("a result")
         };
-        let known = [
+        let expected_values = [
             ("epoch", "2"),
             ("node/n1", "zone-a 5/8"),
             ("agent/a1", "n1"),
             ("resource/r1", "a1 5"),
             ("setting/size", "big v1"),
         ];
-        for (name, held) in known {
-            assert_eq!(ask(&machine, name), CommandResult::Value(Some(held.into())));
+        for (name, value) in expected_values {
+            assert_eq!(query(&machine, name), CommandResult::Value(Some(value.into())));
         }
-        assert_eq!(ask(&machine, "node/n2"), DONE);
+        assert_eq!(query(&machine, "node/n2"), SUCCESS);
         let kinds = KINDS.map(|kind| machine.names().iter().any(|name| name.starts_with(kind)));
         assert_eq!(kinds, [true, true, true, true, false]);
         // A query through the log first expires due allocations, and is not fenced by the epoch.
         let lookup = LookupQuery::new(MachineKind::Cluster, "resource/r1").expect("a name").encode();
-        assert_eq!(machine.apply(LogIndex(9), WallTime(1_000), &lookup), DONE.encode());
-        let changes = "kill agent a1".parse::<Command>().expect("a command").encode();
-        assert_eq!(machine.query(&changes), CommandResult::Malformed.encode());
+        assert_eq!(machine.apply(LogIndex(9), WallTime(1_000), &lookup), SUCCESS.encode());
+        let write_command = "kill agent a1".parse::<Command>().expect("a command").encode();
+        assert_eq!(machine.query(&write_command), CommandResult::Malformed.encode());
     }
 
     #[test]
@@ -425,8 +475,8 @@ mod tests {
             apply_text(&mut machine, 0, "configure setting size big 2"),
             CommandResult::Rejected(CommandRejection::Version(0))
         );
-        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), DONE);
-        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), SUCCESS);
         assert_eq!(
             apply_text(&mut machine, 0, "configure setting size small 1"),
             CommandResult::Rejected(CommandRejection::Version(1))
@@ -446,11 +496,11 @@ mod tests {
             apply_text(&mut machine, 0, "allocate resource r1 a1 1"),
             CommandResult::Rejected(CommandRejection::Quarantined)
         );
-        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), DONE);
-        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), SUCCESS);
         assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 6"), CommandResult::Rejected(CommandRejection::Taken));
         assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 0/8 slashed 5 quarantined lied"));
-        assert_eq!(apply_text(&mut machine, 0, "release node n1"), DONE);
-        assert_eq!(apply_text(&mut machine, 0, "spawn agent a2 n1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "release node n1"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, 0, "spawn agent a2 n1"), SUCCESS);
     }
 }

@@ -135,14 +135,14 @@ pub(super) fn decode_command<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> R
 }
 
 /// Returns the path at which two values differ in more than the order of their collections.
-pub(super) fn difference<T: Serialize>(one: &T, other: &T) -> Result<Option<String>, EncodingError> {
-    let one = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).encode(one)?;
-    let other = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).encode(other)?;
-    Ok(changed_path(&one, &other))
+pub(super) fn difference<T: Serialize>(left: &T, right: &T) -> Result<Option<String>, EncodingError> {
+    let left = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).encode(left)?;
+    let right = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).encode(right)?;
+    Ok(changed_path(&left, &right))
 }
 
-fn changed_path(one: &Encoded, other: &Encoded) -> Option<String> {
-    if one.hash == other.hash { None } else { first_difference(&one.bytes, &other.bytes) }
+fn changed_path(left: &Encoded, right: &Encoded) -> Option<String> {
+    if left.hash == right.hash { None } else { first_difference(&left.bytes, &right.bytes) }
 }
 
 fn encode_checked_within<T>(value: &T, max_depth: usize) -> Result<Vec<u8>, EncodingError>
@@ -165,9 +165,10 @@ where
         let reason = "the value changes when it is encoded and decoded; check its serde attributes";
         return Err(EncodingError::new(reason).inside(&path));
     }
+
     // A borrowed `Cow` is decoded as an owned one, which is the same value.
-    let is_other_variant =
-        discriminant(value) != discriminant(&decoded) && !type_name::<T>().starts_with("alloc::borrow::Cow<");
+    let is_cow = type_name::<T>().starts_with("alloc::borrow::Cow<");
+    let is_other_variant = discriminant(value) != discriminant(&decoded) && !is_cow;
     if is_other_variant || original.hash != copy.hash {
         return Err(EncodingError::new("an `untagged` enum is decoded as another variant; give the enum a tag"));
     }
@@ -192,8 +193,9 @@ where
         if reordered.is_empty() {
             break;
         }
-        let next = Encoder::new(MAX_DEPTH, original.bytes.len()).encode(&decode::<T>(&original.bytes)?)?;
-        reordered.retain(|name, order| next.orders.get(name) == Some(order));
+        let decoded: T = decode(&original.bytes)?;
+        let next_copy = Encoder::new(MAX_DEPTH, original.bytes.len()).encode(&decoded)?;
+        reordered.retain(|name, order| next_copy.orders.get(name) == Some(order));
     }
     match reordered.keys().next() {
         None => Ok(()),
@@ -208,14 +210,14 @@ where
     T: Serialize + DeserializeOwned,
 {
     let value = decode(bytes)?;
-    let kept = Encoder::new(max_depth, bytes.len()).encode(&value)?;
-    if kept.bytes != bytes {
+    let reencoded = Encoder::new(max_depth, bytes.len()).encode(&value)?;
+    if reencoded.bytes != bytes {
         let allowances = Allowances {
             may_drop_empty: is_command,
-            skipped_fields: &kept.skipped_fields,
+            skipped_fields: &reencoded.skipped_fields,
             declared_variants: &|| deserializer::declared_variants::<T>(bytes),
         };
-        leaves::check_nothing_lost(bytes, &kept.bytes, &allowances)?;
+        leaves::check_nothing_lost(bytes, &reencoded.bytes, &allowances)?;
         // A Byzantine voter may have skipped this check, and a state that stores the command must still be saved.
         if is_command {
             encode_checked_within(&value, max_depth)?;

@@ -21,45 +21,53 @@ pub(super) struct ExpiryTime {
 /// New items usually expire last, so a sorted deque performs like a tree with less code. With mixed TTLs, an insertion
 /// moves at most half of the queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct ExpiryQueue(VecDeque<(ExpiryTime, String)>);
+pub(super) struct ExpiryQueue {
+    items: VecDeque<(ExpiryTime, String)>,
+}
 
 impl ExpiryQueue {
     /// Builds the queue from names in any order.
     pub(super) fn of<'a>(names: impl Iterator<Item = (&'a String, Option<ExpiryTime>)>) -> Self {
         let mut heap = BinaryHeap::new();
-        names.for_each(|(name, due)| heap.extend(due.map(|due| (due, name.clone()))));
-        Self(heap.into_sorted_vec().into())
+        for (name, time) in names {
+            if let Some(time) = time {
+                heap.push((time, name.clone()));
+            }
+        }
+        Self { items: heap.into_sorted_vec().into() }
     }
 
-    fn position(&self, due: ExpiryTime) -> usize {
-        self.0.partition_point(|(other, _)| *other < due)
+    fn position(&self, time: ExpiryTime) -> usize {
+        self.items.partition_point(|(other, _)| *other < time)
     }
 
-    /// Schedules `name` to expire at `due`, if given.
-    pub(super) fn schedule(&mut self, due: Option<ExpiryTime>, name: &str) {
-        if let Some(due) = due {
-            self.0.insert(self.position(due), (due, name.into()));
+    /// Schedules `name` to expire at `time`, if given.
+    pub(super) fn schedule(&mut self, time: Option<ExpiryTime>, name: &str) {
+        if let Some(time) = time {
+            self.items.insert(self.position(time), (time, name.into()));
         }
     }
 
-    /// Cancels the expiry scheduled for `due`, if any.
-    pub(super) fn cancel(&mut self, due: Option<ExpiryTime>) {
-        if let Some(due) = due
-            && let position = self.position(due)
-            && self.0.get(position).is_some_and(|(other, _)| *other == due)
-        {
-            self.0.remove(position);
+    /// Cancels the expiry scheduled for `time`, if any.
+    pub(super) fn cancel(&mut self, time: Option<ExpiryTime>) {
+        let Some(time) = time else { return };
+        let position = self.position(time);
+        if self.items.get(position).is_some_and(|(other, _)| *other == time) {
+            self.items.remove(position);
         }
     }
 
     /// The log time of the next expiry.
     pub(super) fn next(&self) -> Option<WallTime> {
-        self.0.front().map(|(due, _)| due.at)
+        self.items.front().map(|(time, _)| time.at)
     }
 
     /// Removes and returns the next name that has expired by `log_time`.
     pub(super) fn pop_expired(&mut self, log_time: WallTime) -> Option<String> {
-        let due = self.next().is_some_and(|at| at <= log_time);
-        if due { self.0.pop_front().map(|(_, name)| name) } else { None }
+        if self.next()? > log_time {
+            return None;
+        }
+        let (_, name) = self.items.pop_front()?;
+        Some(name)
     }
 }

@@ -45,15 +45,8 @@ impl Fingerprint {
                 fields.pop_last();
             }
         };
-        value
-            .serialize(Walker {
-                visit,
-                path: Path::default(),
-                keys: 0,
-                kind: LeafKind::Other,
-                identifies_elements: true,
-            })
-            .ok()?;
+        let walker = Walker { identifies_elements: true, ..Walker::new(visit) };
+        value.serialize(walker).ok()?;
         Some(Self { fields, bytes })
     }
 
@@ -67,23 +60,25 @@ impl Fingerprint {
 /// of sequences.
 pub(super) fn hash_of<T: Serialize + ?Sized>(value: &T) -> u64 {
     let mut sum = 0_u64;
-    let walked = walk(value, &mut |leaf| sum = sum.wrapping_add(leaf.hash()));
-    if walked.is_ok() { sum } else { 0 }
+    let result = walk(value, &mut |leaf| sum = sum.wrapping_add(leaf.hash()));
+    if result.is_ok() { sum } else { 0 }
 }
 
 /// Hashes the properties of a command that decide whether another release can decode it: its fields, its variants, and
 /// the kind and width of its scalars.
 pub fn shapes_of<T: Serialize + ?Sized>(command: &T) -> BTreeSet<u64> {
     let mut shapes = BTreeSet::new();
+    let mut add_shape = |leaf: Leaf<'_>| {
+        let path_and_kind = combine(leaf.path.hash, leaf.kind as u64);
+        let shape = match leaf.kind {
+            LeafKind::Name => extend(path_and_kind, leaf.bytes),
+            LeafKind::Number => combine(path_and_kind, leaf.bytes.len() as u64),
+            LeafKind::Length | LeafKind::Other => combine(path_and_kind, leaf.bytes.is_empty().into()),
+        };
+        shapes.insert(shape);
+    };
     // A command whose `Serialize` fails is never proposed.
-    drop(walk(command, &mut |leaf| {
-        let shape = combine(leaf.path.hash, leaf.kind as u64);
-        shapes.insert(match leaf.kind {
-            LeafKind::Name => extend(shape, leaf.bytes),
-            LeafKind::Number => combine(shape, leaf.bytes.len() as u64),
-            LeafKind::Length | LeafKind::Other => combine(shape, leaf.bytes.is_empty().into()),
-        });
-    }));
+    drop(walk(command, &mut add_shape));
     shapes
 }
 
@@ -150,19 +145,19 @@ impl Leaf<'_> {
 
 /// Calls `visit` with each leaf of a value.
 fn walk<T: Serialize + ?Sized>(value: &T, visit: &mut dyn FnMut(Leaf<'_>)) -> Result<(), Error> {
-    value
-        .serialize(Walker { visit, path: Path::default(), keys: 0, kind: LeafKind::Other, identifies_elements: false })
-        .map(drop)
+    value.serialize(Walker::new(visit))?;
+    Ok(())
 }
 
 type Error = serde::de::value::Error;
 
 /// `Ok(true)` if the value may be indistinguishable from `None` by the leaves at its own path.
-type Walked = Result<bool, Error>;
+type WalkResult = Result<bool, Error>;
 
 /// The leaf that distinguishes an empty value from none.
 const PRESENT: &[u8] = b"present";
 
+/// A serde serializer that passes each leaf of a value to `visit`.
 struct Walker<'a> {
     visit: &'a mut dyn FnMut(Leaf<'_>),
     path: Path,
@@ -173,6 +168,10 @@ struct Walker<'a> {
 }
 
 impl<'a> Walker<'a> {
+    fn new(visit: &'a mut dyn FnMut(Leaf<'_>)) -> Self {
+        Self { visit, path: Path::default(), keys: 0, kind: LeafKind::Other, identifies_elements: false }
+    }
+
     fn reborrow(&mut self) -> Walker<'_> {
         Walker {
             visit: self.visit,
@@ -207,6 +206,7 @@ impl<'a> Walker<'a> {
         self.field(name.as_bytes())
     }
 
+    /// Visits a leaf, and returns whether it is empty.
     fn leaf(&mut self, bytes: &[u8]) -> bool {
         (self.visit)(Leaf { path: self.path, keys: self.keys, kind: self.kind, bytes });
         bytes.is_empty()
@@ -217,6 +217,7 @@ impl<'a> Walker<'a> {
     }
 }
 
+/// The state of a [`Walker`] inside a sequence, tuple, map or struct.
 struct Compound<'a> {
     walker: Walker<'a>,
     /// The number of elements so far or, in a map, the hash of the current key.
@@ -229,7 +230,7 @@ struct Compound<'a> {
 
 macro_rules! widen {
     ($($method:ident($type:ty) => $wider:ident,)*) => {$(
-        fn $method(self, value: $type) -> Walked {
+        fn $method(self, value: $type) -> WalkResult {
             self.$wider(value.into())
         }
     )*};
@@ -260,33 +261,33 @@ impl<'a> ser::Serializer for Walker<'a> {
         serialize_f32(f32) => serialize_f64,
     }
 
-    fn serialize_i128(self, value: i128) -> Walked {
+    fn serialize_i128(self, value: i128) -> WalkResult {
         self.serialize_u128(value.cast_unsigned())
     }
 
-    fn serialize_u128(self, value: u128) -> Walked {
+    fn serialize_u128(self, value: u128) -> WalkResult {
         let leading_zero_bytes = value.leading_zeros() as usize / 8;
         self.with_kind(LeafKind::Number).serialize_bytes(&value.to_be_bytes()[leading_zero_bytes..])
     }
 
     /// The bits of a NaN differ between processors.
-    fn serialize_f64(self, value: f64) -> Walked {
+    fn serialize_f64(self, value: f64) -> WalkResult {
         self.serialize_u64(if value.is_nan() { u64::MAX } else { value.to_bits() })
     }
 
-    fn serialize_str(self, value: &str) -> Walked {
+    fn serialize_str(self, value: &str) -> WalkResult {
         self.serialize_bytes(value.as_bytes())
     }
 
-    fn serialize_bytes(mut self, value: &[u8]) -> Walked {
+    fn serialize_bytes(mut self, value: &[u8]) -> WalkResult {
         Ok(self.leaf(value))
     }
 
-    fn serialize_none(self) -> Walked {
+    fn serialize_none(self) -> WalkResult {
         self.serialize_unit()
     }
 
-    fn serialize_some<T: Serialize + ?Sized>(mut self, value: &T) -> Walked {
+    fn serialize_some<T: Serialize + ?Sized>(mut self, value: &T) -> WalkResult {
         let is_empty = value.serialize(self.reborrow())?;
         if is_empty {
             self.leaf(PRESENT);
@@ -294,23 +295,23 @@ impl<'a> ser::Serializer for Walker<'a> {
         Ok(false)
     }
 
-    fn serialize_unit(self) -> Walked {
+    fn serialize_unit(self) -> WalkResult {
         self.serialize_bytes(&[])
     }
 
-    fn serialize_unit_struct(self, _: &'static str) -> Walked {
+    fn serialize_unit_struct(self, _: &'static str) -> WalkResult {
         self.serialize_unit()
     }
 
-    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Walked {
+    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> WalkResult {
         self.with_kind(LeafKind::Name).serialize_str(variant)
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Walked {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> WalkResult {
         value.serialize(self)
     }
 
-    fn serialize_newtype_variant<T>(self, _: &'static str, _: u32, variant: &'static str, value: &T) -> Walked
+    fn serialize_newtype_variant<T>(self, _: &'static str, _: u32, variant: &'static str, value: &T) -> WalkResult
     where
         T: Serialize + ?Sized,
     {
@@ -345,7 +346,7 @@ impl<'a> ser::Serializer for Walker<'a> {
         Ok(self.variant(variant).compound())
     }
 
-    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, collection: I) -> Walked {
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, collection: I) -> WalkResult {
         let order = if self.identifies_elements { Order::of(type_name::<I>()) } else { Order::Unknown };
         let mut sequence = Compound { order, ..self.compound() };
         for element in collection {
@@ -374,7 +375,7 @@ impl ser::SerializeSeq for Compound<'_> {
         value.serialize(element).map(drop)
     }
 
-    fn end(self) -> Walked {
+    fn end(self) -> WalkResult {
         self.position.serialize(self.walker.key(0).with_kind(LeafKind::Length))
     }
 }
@@ -397,7 +398,7 @@ impl ser::SerializeMap for Compound<'_> {
         entry.field_value(value)
     }
 
-    fn end(mut self) -> Walked {
+    fn end(mut self) -> WalkResult {
         Ok(self.walker.leaf(&[]))
     }
 }
@@ -413,7 +414,7 @@ macro_rules! by_position {
                 value.serialize(self.walker.reborrow().key(self.position)).map(drop)
             }
 
-            fn end(self) -> Walked {
+            fn end(self) -> WalkResult {
                 Ok(true)
             }
         }
@@ -440,7 +441,7 @@ macro_rules! by_name {
                 ser::$name::serialize_field(self, name, &())
             }
 
-            fn end(self) -> Walked {
+            fn end(self) -> WalkResult {
                 Ok(true)
             }
         }

@@ -192,13 +192,14 @@ impl CommandResult {
     /// Encodes the result.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let bytes = match self {
+        // The constants estimate the size of the variant, the lengths and the numbers.
+        let expected_bytes = match self {
             Self::Value(Some(value)) => 3 + value.len(),
             Self::Written { previous, .. } => 16 + previous.as_ref().map_or(0, Bytes::len),
             Self::Item(Some(item)) => 24 + item.value.len(),
             Self::Value(None) | Self::Item(None) | Self::Malformed | Self::Rejected(_) => 2,
         };
-        encode(self, bytes)
+        encode(self, expected_bytes)
     }
 
     /// Removes the replaced value from an encoded [`Self::Written`]. Returns any other result unchanged.
@@ -236,6 +237,9 @@ impl CommandResult {
 /// The largest state whose digest counts as cheap. A digest reads the whole state.
 const MAX_DIGESTED_BYTES: usize = 4 << 20;
 
+/// The size that each entry counts for in addition to its key and value.
+const ENTRY_OVERHEAD_BYTES: usize = 64;
+
 impl Default for KeyValue {
     fn default() -> Self {
         Self { history: Some(History::default()), ..Self::without_history() }
@@ -247,7 +251,7 @@ impl KeyValue {
     /// copies its stores often.
     #[must_use]
     pub fn without_history() -> Self {
-        Self::of(PagedMap::default())
+        Self::from_entries(PagedMap::default())
     }
 
     /// Returns the value of `key`, if it exists and is valid UTF-8.
@@ -266,24 +270,25 @@ impl KeyValue {
         self.put(key, StoredValue { value: value.into(), expires, revision })
     }
 
-    fn put(&mut self, key: String, new: StoredValue) -> Option<Bytes> {
+    /// Stores a value, and updates the history, the tree and the expiry queue. Returns the previous value.
+    fn put(&mut self, key: String, new_value: StoredValue) -> Option<Bytes> {
         self.record_event(HistoryEvent {
-            revision: new.revision,
+            revision: new_value.revision,
             kind: HistoryEventKind::Set,
             key: &key,
-            value: &new.value,
+            value: &new_value.value,
         });
-        tree::update(&mut self.tree, &key, Some(&new));
+        tree::update(&mut self.tree, &key, Some(&new_value));
         match self.entries.get_mut(&key) {
             Some(stored) => {
-                let before = core::mem::replace(stored, new);
-                self.expiry.cancel(before.expires);
+                let old_value = core::mem::replace(stored, new_value);
+                self.expiry.cancel(old_value.expires);
                 self.expiry.schedule(stored.expires, &key);
-                Some(before.value)
+                Some(old_value.value)
             }
             None => {
-                self.expiry.schedule(new.expires, &key);
-                self.entries.insert(key, new);
+                self.expiry.schedule(new_value.expires, &key);
+                self.entries.insert(key, new_value);
                 None
             }
         }
@@ -297,7 +302,7 @@ impl KeyValue {
         Some(stored.value)
     }
 
-    fn of(entries: PagedMap<String, StoredValue>) -> Self {
+    fn from_entries(entries: PagedMap<String, StoredValue>) -> Self {
         let expiry = ExpiryQueue::of(entries.iter().map(|(key, stored)| (key, stored.expires)));
         Self { entries, expiry, origin: 0, history: None, index: LogIndex::ZERO, tree: None }
     }
@@ -316,7 +321,7 @@ impl KeyValue {
 /// Ignores the history, as the digest does, because replicas retain different amounts of it.
 impl PartialEq for KeyValue {
     fn eq(&self, other: &Self) -> bool {
-        (&self.entries, &self.expiry, self.origin) == (&other.entries, &other.expiry, other.origin)
+        self.entries == other.entries && self.expiry == other.expiry && self.origin == other.origin
     }
 }
 
@@ -326,7 +331,7 @@ impl RawStateMachine for KeyValue {
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
         self.begin_entry(index);
         self.advance(log_time);
-        let response = match Operation::decode(command) {
+        let result = match Operation::decode(command) {
             Some(Operation::Set { key, value }) => CommandResult::text(self.set(key, value, None)),
             Some(Operation::Delete { key }) => CommandResult::text(self.remove(&key, HistoryEventKind::Deleted)),
             // A TTL of zero expires the key immediately.
@@ -334,13 +339,14 @@ impl RawStateMachine for KeyValue {
                 CommandResult::text(self.remove(&key, HistoryEventKind::Expired))
             }
             Some(Operation::SetFor { key, value, ttl }) => {
-                CommandResult::text(self.set(key, value, Some(ExpiryTime { at: log_time + ttl, by: index })))
+                let expires = ExpiryTime { at: log_time + ttl, by: index };
+                CommandResult::text(self.set(key, value, Some(expires)))
             }
             Some(Operation::Update(update)) => self.update(*update, log_time),
             Some(read @ (Operation::Get { .. } | Operation::Read { .. })) => self.read(&read),
             None => CommandResult::Malformed,
         };
-        response.encode()
+        result.encode()
     }
 
     fn digest(&self) -> Digest {
@@ -348,12 +354,12 @@ impl RawStateMachine for KeyValue {
     }
 
     fn snapshot(&self) -> Bytes {
-        collect(&|out| self.write(out)).into()
+        collect(&|out| self.write_state(out)).into()
     }
 
     fn write_snapshot(&self, out: Sink<'_>) {
-        put(out, &length_of(&|out| self.write(out)));
-        self.write(out);
+        put(out, &length_of(&|out| self.write_state(out)));
+        self.write_state(out);
     }
 
     fn freeze(&self) -> Option<Self> {
@@ -377,22 +383,25 @@ impl RawStateMachine for KeyValue {
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
         let (entries, origin, history): (_, _, Option<SavedHistory>) = read_state(bytes)?;
-        *self = Self { origin, history: history.map(History::from), ..Self::of(entries) };
+        *self = Self { origin, history: history.map(History::from), ..Self::from_entries(entries) };
         Ok(())
     }
 
     fn restore_from(&mut self, reader: &mut SnapshotReader) -> Result<(), InvalidSnapshot> {
         let (entries, origin, history): (_, _, Option<SavedHistory>) = reader.take_prefixed()?;
-        *self = Self { origin, history: history.map(History::from), ..Self::of(entries) };
+        *self = Self { origin, history: history.map(History::from), ..Self::from_entries(entries) };
         Ok(())
     }
 
     fn has_cheap_digest(&self) -> bool {
         let mut bytes = 0;
-        self.entries.iter().all(|(key, stored)| {
-            bytes += key.len() + stored.value.len() + 64;
-            bytes <= MAX_DIGESTED_BYTES
-        })
+        for (key, stored) in self.entries.iter() {
+            bytes += key.len() + stored.value.len() + ENTRY_OVERHEAD_BYTES;
+            if bytes > MAX_DIGESTED_BYTES {
+                return false;
+            }
+        }
+        true
     }
 
     fn release(&mut self) {
@@ -420,7 +429,11 @@ impl RawStateMachine for KeyValue {
     }
 
     fn query(&self, command: &[u8]) -> Bytes {
-        Operation::decode(command).map_or(CommandResult::Malformed, |operation| self.read(&operation)).encode()
+        let result = match Operation::decode(command) {
+            Some(operation) => self.read(&operation),
+            None => CommandResult::Malformed,
+        };
+        result.encode()
     }
 
     /// Decodes only the variant, so that a write's value is not copied.
@@ -437,17 +450,20 @@ impl RawStateMachine for KeyValue {
     }
 
     fn ranges(command: &[u8]) -> Tags {
-        let operation = Operation::decode(command);
-        operation.iter().map(Operation::key).map(range_of).collect()
+        let Some(operation) = Operation::decode(command) else { return Tags::new() };
+        Tags::from_iter([range_of(operation.key())])
     }
 
     /// The projection starts with an empty history.
     fn project(&self, ranges: &[u64]) -> Self {
-        let wanted = self.entries.iter().filter(|(key, _)| ranges.contains(&range_of(key)));
         let mut entries = PagedMap::default();
-        wanted.for_each(|(key, stored)| _ = entries.push(key.clone(), stored.clone()));
+        for (key, stored) in self.entries.iter() {
+            if ranges.contains(&range_of(key)) {
+                entries.push(key.clone(), stored.clone());
+            }
+        }
         let history = self.history.as_ref().map(|history| History::after(history.last()));
-        Self { origin: self.origin, history, ..Self::of(entries) }
+        Self { origin: self.origin, history, ..Self::from_entries(entries) }
     }
 }
 

@@ -41,19 +41,23 @@ impl LookupQuery {
     /// # Errors
     /// Fails if `name` can never exist in that state machine, because the result would always be empty.
     pub fn new(machine: MachineKind, name: &str) -> Result<Self, InvalidName> {
-        let (kind, own) = name.split_once('/').unwrap_or((name, ""));
-        let wrong = match machine {
-            MachineKind::Kv => Some(InvalidName::Store),
+        let (prefix, suffix) = name.split_once('/').unwrap_or((name, ""));
+        match machine {
+            MachineKind::Kv => return Err(InvalidName::Store),
             MachineKind::Workflow => {
-                let sound = is_word(name) && !kind.is_empty() && !name.ends_with('/');
-                (!sound).then_some(InvalidName::Case)
+                let is_valid = is_word(name) && !prefix.is_empty() && !name.ends_with('/');
+                if !is_valid {
+                    return Err(InvalidName::Case);
+                }
             }
             MachineKind::Cluster => {
-                let sound = name == "epoch" || (is_word(own) && cluster::KINDS.contains(&kind));
-                (!sound).then_some(InvalidName::Cluster)
+                let is_valid = name == "epoch" || (is_word(suffix) && cluster::KINDS.contains(&prefix));
+                if !is_valid {
+                    return Err(InvalidName::Cluster);
+                }
             }
-        };
-        wrong.map_or_else(|| Ok(Self { machine, name: name.into() }), Err)
+        }
+        Ok(Self { machine, name: name.into() })
     }
 
     /// The kind of state machine to query.

@@ -117,8 +117,7 @@ pub trait RawStateMachine: Sized {
     /// Frees the state's memory before a snapshot replaces it, so that the two are never in memory at once.
     fn release(&mut self) {}
 
-    /// The cluster has convicted one of its nodes of a lie. A machine that knows nodes records it; to the others it is
-    /// nothing.
+    /// Called when the cluster has convicted a node of Byzantine behaviour. A machine that tracks nodes may record it.
     fn on_convicted(&mut self, _log_time: WallTime, _conviction: &Conviction) {}
 
     /// Called before the entry at this index is applied, whether or not it holds a command. A state machine may use the
@@ -174,14 +173,15 @@ pub trait RawStateMachine: Sized {
 pub fn range_of(name: &str) -> u64 {
     use core::hash::Hasher as _;
     let mut chain = quorumscope_base::digest::DigestChain::new();
-    chain.write(name.split('/').next().unwrap_or_default().as_bytes());
+    let prefix = name.split('/').next().unwrap_or_default();
+    chain.write(prefix.as_bytes());
     chain.finish()
 }
 
-/// Encodes a value with an expected size of `bytes`. If the size is exact, the buffer converts to `Bytes` without
-/// another allocation.
-fn encode(value: &impl serde::Serialize, bytes: usize) -> Bytes {
-    postcard::to_extend(value, Vec::with_capacity(bytes)).expect("bytes and strings always encode").into()
+/// Encodes a value. If `expected_bytes` is exact, the buffer converts to `Bytes` without another allocation.
+fn encode(value: &impl serde::Serialize, expected_bytes: usize) -> Bytes {
+    let buffer = Vec::with_capacity(expected_bytes);
+    postcard::to_extend(value, buffer).expect("bytes and strings always encode").into()
 }
 
 /// Decodes a snapshot and rejects trailing bytes.

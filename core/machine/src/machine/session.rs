@@ -95,24 +95,60 @@ impl Session {
     fn acknowledge(&mut self, acknowledged: RequestNumber) {
         if acknowledged > self.acknowledged {
             self.acknowledged = acknowledged;
-            self.results.drain(..self.results.partition_point(|(number, _)| *number <= acknowledged));
+            let acknowledged_count = self.results.partition_point(|(number, _)| *number <= acknowledged);
+            self.results.drain(..acknowledged_count);
         }
     }
 
     /// The number of results below `number`.
     #[inline]
     fn position_of(&self, number: RequestNumber) -> usize {
-        self.results.partition_point(|(known, _)| *known < number)
+        self.results.partition_point(|(stored_number, _)| *stored_number < number)
+    }
+
+    /// The result at `position`, if it belongs to request `number`.
+    #[inline]
+    fn result_at(&self, position: usize, number: RequestNumber) -> Option<&Bytes> {
+        let (stored_number, result) = self.results.get(position)?;
+        if *stored_number == number { Some(result) } else { None }
+    }
+
+    fn has_result(&self, number: RequestNumber) -> bool {
+        self.results.binary_search_by_key(&number, |(stored_number, _)| *stored_number).is_ok()
     }
 
     fn result_bytes(&self) -> usize {
         self.results.iter().map(|(_, result)| result.len()).sum()
     }
+
+    /// A copy with the request numbers but empty results, as an edge stores it.
+    fn without_results(&self) -> Self {
+        let results = self.results.iter().map(|(number, _)| (*number, Bytes::new())).collect();
+        Self { results, ..*self }
+    }
 }
 
-/// A decoded snapshot: the sessions, the machine's state, the subscription, the convictions, the owners and the format.
-type Saved<'a> =
-    (BTreeMap<ClientId, Session>, &'a [u8], Option<Vec<u64>>, Vec<Conviction>, BTreeMap<ClientId, Owner>, u8);
+/// The output of [`Sessions::snapshot`], decoded.
+#[derive(Deserialize)]
+struct DecodedSnapshot<'a> {
+    sessions: BTreeMap<ClientId, Session>,
+    machine: &'a [u8],
+    subscription: Option<Vec<u64>>,
+    convicted: Vec<Conviction>,
+    owners: BTreeMap<ClientId, Owner>,
+    format: u8,
+}
+
+/// The content of a [`Payload::Command`].
+#[derive(Clone, Copy)]
+struct SessionCommand<'a> {
+    /// The index of the entry that opened the session.
+    session_id: LogIndex,
+    /// The client has the results of all requests up to this one.
+    acknowledged: RequestNumber,
+    /// The state machine's command, or `None` if it was elided.
+    command: Option<&'a [u8]>,
+}
 
 /// A state machine wrapped in client sessions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -178,10 +214,10 @@ impl<S: RawStateMachine> Sessions<S> {
     ///
     /// Also discards the results of one-off writes, whose deadlines cannot move. Servers bind such a write to its
     /// cluster's ID, so no copy reaches the restored cluster's log.
-    pub(crate) fn rewind_sessions(&mut self, by: TimeDelta) {
-        self.close(one_off::SHARED);
+    pub(crate) fn rewind_sessions(&mut self, delta: TimeDelta) {
+        self.close(one_off::SHARED_CLIENT);
         for session in self.sessions.values_mut() {
-            session.last_used_at = WallTime(session.last_used_at.0.saturating_sub(by.0));
+            session.last_used_at = WallTime(session.last_used_at.0.saturating_sub(delta.0));
         }
         self.index_last_uses();
     }
@@ -223,12 +259,12 @@ impl<S: RawStateMachine> Sessions<S> {
         if query.is_empty() {
             return SessionResponse::Result(Bytes::new());
         }
-        let held = |ranges: &Vec<u64>| {
-            let asked = S::ranges(query);
-            !asked.is_empty() && asked.iter().all(|range| ranges.contains(range))
-        };
-        if !self.subscription.as_ref().is_none_or(held) {
-            return SessionResponse::NotHere;
+        if let Some(subscription) = &self.subscription {
+            let query_ranges = S::ranges(query);
+            let is_covered = !query_ranges.is_empty() && query_ranges.iter().all(|range| subscription.contains(range));
+            if !is_covered {
+                return SessionResponse::NotHere;
+            }
         }
         SessionResponse::Result(self.machine.query(query))
     }
@@ -241,12 +277,8 @@ impl<S: RawStateMachine> Sessions<S> {
     /// Returns the state and sessions of an edge that subscribes to `ranges`. See [`RawStateMachine::project`].
     #[must_use]
     pub fn project(&self, ranges: &[u64]) -> Self {
-        let numbers = |session: &Session| Session {
-            results: session.results.iter().map(|(number, _)| (*number, Bytes::new())).collect(),
-            ..*session
-        };
         Self {
-            sessions: self.sessions.iter().map(|(client, session)| (*client, numbers(session))).collect(),
+            sessions: self.sessions.iter().map(|(client, session)| (*client, session.without_results())).collect(),
             owners: self.owners.clone(),
             machine: self.machine.project(ranges),
             subscription: Some(ranges.to_vec()),
@@ -265,8 +297,8 @@ impl<S: RawStateMachine> Sessions<S> {
 
     /// Writes the output of [`Sessions::snapshot`] in chunks.
     pub fn write_snapshot(&self, out: Sink<'_>) {
-        let none = BTreeMap::new();
-        let sessions = if self.snapshots_without_sessions { &none } else { &self.sessions };
+        let no_sessions = BTreeMap::new();
+        let sessions = if self.snapshots_without_sessions { &no_sessions } else { &self.sessions };
         let owners = if self.snapshots_without_sessions { BTreeMap::new() } else { self.owners.clone() };
         put(out, sessions);
         self.machine.write_snapshot(out);
@@ -301,16 +333,19 @@ impl<S: RawStateMachine> Sessions<S> {
     /// # Errors
     /// Fails if `bytes` is not a snapshot of this state machine. The state is then unchanged.
     pub fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let (sessions, machine, ranges, convicted, owners, format): Saved<'_> = read_state(bytes)?;
-        if !sessions.values().all(|session| session.results.is_sorted_by(|(a, _), (b, _)| a < b)) {
+        let DecodedSnapshot { sessions, machine, subscription, convicted, owners, format } = read_state(bytes)?;
+        let are_results_sorted = sessions.values().all(|session| session.results.is_sorted_by(|(a, _), (b, _)| a < b));
+        let are_owners_valid = owners.keys().all(|client| sessions.contains_key(client));
+        if !are_results_sorted || !are_owners_valid {
             return Err(InvalidSnapshot);
         }
-        if !owners.keys().all(|client| sessions.contains_key(client)) {
-            return Err(InvalidSnapshot);
-        }
+
         self.machine.restore(machine)?;
-        (self.subscription, self.convicted, self.owners) = (ranges, convicted, owners);
-        (self.sessions, self.format) = (sessions, format);
+        self.sessions = sessions;
+        self.subscription = subscription;
+        self.convicted = convicted;
+        self.owners = owners;
+        self.format = format;
         self.index_last_uses();
         Ok(())
     }
@@ -334,7 +369,7 @@ impl<S: RawStateMachine> Sessions<S> {
     }
 
     fn next_session_expiry(&self) -> Option<WallTime> {
-        Some(self.last_uses.oldest()? + self.limit())
+        Some(self.last_uses.oldest()? + self.idle_timeout())
     }
 
     /// Closes idle sessions. Scans the table only if one is due.
@@ -342,11 +377,16 @@ impl<S: RawStateMachine> Sessions<S> {
         if self.next_session_expiry().is_none_or(|expiry| log_time < expiry) {
             return;
         }
-        let limit = self.limit();
-        let due = |(_, session): &(&ClientId, &Session)| session.last_used_at + limit <= log_time;
-        while let Some(client) = self.sessions.iter().find(due).map(|(client, _)| *client) {
+        while let Some(client) = self.first_idle_client(log_time) {
             self.close(client);
         }
+    }
+
+    /// The first client whose session has reached the idle timeout at `log_time`.
+    fn first_idle_client(&self, log_time: WallTime) -> Option<ClientId> {
+        let idle_timeout = self.idle_timeout();
+        let (client, _) = self.sessions.iter().find(|(_, session)| session.last_used_at + idle_timeout <= log_time)?;
+        Some(*client)
     }
 
     /// Ends a session. Returns whether it was open.
@@ -357,7 +397,7 @@ impl<S: RawStateMachine> Sessions<S> {
         true
     }
 
-    fn limit(&self) -> TimeDelta {
+    fn idle_timeout(&self) -> TimeDelta {
         self.idle_limit.unwrap_or(SESSION_IDLE_LIMIT)
     }
 
@@ -378,7 +418,7 @@ impl<S: RawStateMachine> Sessions<S> {
         payload: &[u8],
     ) -> SessionResponse {
         self.advance(log_time);
-        if client == one_off::SHARED {
+        if client == one_off::SHARED_CLIENT {
             return SessionResponse::Malformed;
         }
         if submission::is_marked(payload) {
@@ -393,12 +433,13 @@ impl<S: RawStateMachine> Sessions<S> {
             Some(PayloadRef::OpenFor { owner }) => {
                 SessionResponse::Opened(self.open(client, Some(owner), number, index, log_time))
             }
-            Some(PayloadRef::Close) => match self.close(client) {
-                true => SessionResponse::Closed,
-                false => SessionResponse::NoSession,
-            },
+            Some(PayloadRef::Close) => {
+                let was_open = self.close(client);
+                if was_open { SessionResponse::Closed } else { SessionResponse::NoSession }
+            }
             Some(PayloadRef::Command { session, acknowledged, command }) => {
-                self.command(index, log_time, client, number, (session, acknowledged), Some(command))
+                let request = SessionCommand { session_id: session, acknowledged, command: Some(command) };
+                self.apply_command(index, log_time, client, number, request)
             }
             Some(PayloadRef::RaiseFormat { level }) => {
                 self.format = self.format.max(level);
@@ -435,7 +476,7 @@ impl<S: RawStateMachine> Sessions<S> {
         let Some(conviction) = evidence.and_then(|evidence| evidence.verified().ok()) else {
             return SessionResponse::Malformed;
         };
-        if self.convicted.iter().all(|known| known.culprit != conviction.culprit) {
+        if self.convicted.iter().all(|earlier| earlier.culprit != conviction.culprit) {
             self.convicted.push(conviction);
             self.machine.on_convicted(log_time, &conviction);
         }
@@ -452,10 +493,11 @@ impl<S: RawStateMachine> Sessions<S> {
         payload: &[u8],
     ) {
         self.advance(log_time);
-        if client != one_off::SHARED
+        if client != one_off::SHARED_CLIENT
             && let Some(ElidedPayload { session, acknowledged, .. }) = ElidedPayload::decode(payload)
         {
-            self.command(index, log_time, client, number, (session, acknowledged), None);
+            let request = SessionCommand { session_id: session, acknowledged, command: None };
+            self.apply_command(index, log_time, client, number, request);
         }
     }
 
@@ -471,13 +513,17 @@ impl<S: RawStateMachine> Sessions<S> {
     ) -> LogIndex {
         if let Some(session) = self.sessions.get_mut(&client) {
             self.last_uses.replace(session.last_used_at, log_time);
-            (session.last_used, session.last_used_at) = (index, log_time);
+            session.last_used = index;
+            session.last_used_at = log_time;
             return session.opened;
         }
-        if let Some(idlest) = owner::to_evict(&self.sessions, &self.owners, owner) {
-            self.close(idlest);
+        if let Some(evicted_client) = owner::session_to_evict(&self.sessions, &self.owners, owner) {
+            self.close(evicted_client);
         }
-        self.owners.extend(owner.map(|owner| (client, owner)));
+
+        if let Some(owner) = owner {
+            self.owners.insert(client, owner);
+        }
         let acknowledged = RequestNumber(number.0.saturating_sub(1));
         let results = Vec::new();
         let session = Session { opened: index, acknowledged, last_used: index, last_used_at: log_time, results };
@@ -486,87 +532,104 @@ impl<S: RawStateMachine> Sessions<S> {
         index
     }
 
-    fn command(
+    /// Executes a command at most once. A retry gets the stored result (thesis §6.3).
+    fn apply_command(
         &mut self,
         index: LogIndex,
         log_time: WallTime,
         client: ClientId,
         number: RequestNumber,
-        (named, acknowledged): (LogIndex, RequestNumber),
-        command: Option<&[u8]>,
+        request: SessionCommand<'_>,
     ) -> SessionResponse {
-        if OneOff::is_marked(named) {
-            let write = OneOff { nonce: named.0, deadline: WallTime(acknowledged.0) };
+        let SessionCommand { session_id, acknowledged, command } = request;
+        if OneOff::is_marked(session_id) {
+            let write = OneOff { nonce: session_id.0, deadline: WallTime(acknowledged.0) };
             return self.apply_one_off(index, log_time, write, command);
         }
         let is_pipelined = number.0.saturating_sub(acknowledged.0) > 1;
         let is_restricted = is_pipelined && self.exceeds_share_of_full_table(client);
         let max_result_bytes = if is_restricted { MIN_RESULT_BYTES } else { MAX_RESULT_BYTES };
-        let any = self.any_session;
-        let Some(session) = self.sessions.get_mut(&client).filter(|session| any || session.opened == named) else {
+
+        // 1. The command must name its client's open session.
+        let Some(session) = self.sessions.get_mut(&client) else { return SessionResponse::NoSession };
+        if session.opened != session_id && !self.any_session {
             return SessionResponse::NoSession;
-        };
+        }
         self.last_uses.replace(session.last_used_at, log_time);
-        (session.last_used, session.last_used_at) = (index, log_time);
+        session.last_used = index;
+        session.last_used_at = log_time;
         session.acknowledge(acknowledged);
-        let position = session.position_of(number);
-        // An edge stores no results, and therefore no fingerprints.
-        let is_bound = self.subscription.is_none() && self.owners.contains_key(&client);
-        let response = |stored: Bytes| match is_bound.then(|| Fingerprint::split(&stored)).flatten() {
-            Some((request, result)) => SessionResponse::Bound { request, result },
-            None => SessionResponse::Result(stored),
+
+        // An owned session binds each result to its command's fingerprint. An edge stores neither.
+        let is_edge = self.subscription.is_some();
+        let is_owned = self.owners.contains_key(&client);
+        let is_bound = is_owned && !is_edge;
+        let read_marker = match command {
+            Some(command) if !is_edge && S::is_read_only(command) => Some(marker_of_read(command, is_bound)),
+            Some(_) | None => None,
         };
-        // A read stores what precedes its result: the fingerprint in an owned session, and otherwise nothing.
-        let read = command.filter(|command| self.subscription.is_none() && S::is_read_only(command));
-        let marker = read.map(|read| if is_bound { Fingerprint::of(read).prepend_to(&[]) } else { Bytes::new() });
-        let stored = session.results.get(position).filter(|(known, _)| *known == number).map(|(_, result)| result);
-        let is_new = stored.is_none();
-        if !self.deduplication_off && (is_new || stored != marker.as_ref()) {
-            if let Some(result) = stored {
-                return response(result.clone());
+
+        let position = session.position_of(number);
+        let stored_result = session.result_at(position, number);
+        let is_new = stored_result.is_none();
+        let is_retried_read = !is_new && stored_result == read_marker.as_ref();
+        if !self.deduplication_off && !is_retried_read {
+            // 2. Never execute a request number twice.
+            if let Some(result) = stored_result {
+                return response_for(result.clone(), is_bound);
             }
             if self.swallows_late
-                && let Some((_, newest)) = session.results.last().filter(|(highest, _)| number < *highest)
+                && let Some((highest_number, result)) = session.results.last()
+                && number < *highest_number
             {
-                return response(newest.clone());
+                return response_for(result.clone(), is_bound);
             }
             if number <= session.acknowledged {
                 return SessionResponse::Forgotten;
             }
-            // The client cannot acknowledge any result until its oldest request has one.
+
+            // 3. Bound the stored results. The oldest request is exempt from the byte limit, because the client cannot
+            //    acknowledge any result until that request has one.
             let is_oldest = number.0 - 1 == session.acknowledged.0;
-            if session.results.len() >= MAX_RESULTS
-                || (is_bound && !is_oldest && session.result_bytes() >= max_result_bytes)
-            {
+            let has_byte_limit = is_owned && !is_oldest;
+            if session.results.len() >= MAX_RESULTS {
                 return SessionResponse::TooManyOutstanding;
             }
-            if self.subscription.is_some()
-                && !is_oldest
-                && !session.results.is_empty()
-                && self.owners.contains_key(&client)
-            {
+            if has_byte_limit && !is_edge && session.result_bytes() >= max_result_bytes {
+                return SessionResponse::TooManyOutstanding;
+            }
+            if has_byte_limit && is_edge && !session.results.is_empty() {
                 self.is_outcome_unknown = true;
                 return SessionResponse::NotHere;
             }
         }
+
+        // 4. Execute the command, and store its result for retries.
         let result = match command {
             Some(command) if is_bound => {
-                Fingerprint::of(command).prepend_to(&self.machine.apply(index, log_time, command))
+                let fingerprint = Fingerprint::of(command);
+                fingerprint.prepend_to(&self.machine.apply(index, log_time, command))
             }
             Some(_) | None => Self::execute(&mut self.machine, self.subscription.as_deref(), index, log_time, command),
         };
         if !self.deduplication_off && is_new {
-            session.results.insert(position, (number, marker.unwrap_or_else(|| result.clone())));
+            let stored_result = read_marker.unwrap_or_else(|| result.clone());
+            session.results.insert(position, (number, stored_result));
         }
-        response(result)
+        response_for(result, is_bound)
     }
 
     /// Whether `client` has an owned session with [`MIN_RESULT_BYTES`], in a table with [`MAX_TABLE_BYTES`].
     fn exceeds_share_of_full_table(&self, client: ClientId) -> bool {
-        self.owners.contains_key(&client)
-            && self.sessions.get(&client).is_some_and(|session| session.result_bytes() >= MIN_RESULT_BYTES)
-            && self.sessions.values().map(|session| session.result_bytes() as u64).sum::<u64>()
-                >= MAX_TABLE_BYTES as u64
+        if !self.owners.contains_key(&client) {
+            return false;
+        }
+        let Some(session) = self.sessions.get(&client) else { return false };
+        if session.result_bytes() < MIN_RESULT_BYTES {
+            return false;
+        }
+        let table_bytes: u64 = self.sessions.values().map(|session| session.result_bytes() as u64).sum();
+        table_bytes >= MAX_TABLE_BYTES as u64
     }
 
     /// Applies a command, unless it is a no-op, elided or outside an edge's ranges. An edge's results are empty.
@@ -582,8 +645,8 @@ impl<S: RawStateMachine> Sessions<S> {
             (None, _) | (Some([]), None) => Bytes::new(),
             (Some(command), None) => machine.apply(index, log_time, command),
             (Some(command), Some(ranges)) => {
-                let touched = S::ranges(command);
-                if touched.is_empty() || touched.iter().any(|range| ranges.contains(range)) {
+                let command_ranges = S::ranges(command);
+                if command_ranges.is_empty() || command_ranges.iter().any(|range| ranges.contains(range)) {
                     machine.apply(index, log_time, command);
                 }
                 Bytes::new()
@@ -599,6 +662,20 @@ impl<S: RawStateMachine> Sessions<S> {
     fn digest_with(&self, sessions: &BTreeMap<ClientId, Session>, owners: &BTreeMap<ClientId, Owner>) -> Digest {
         Digest::of(&(sessions, self.machine.digest(), &self.convicted, owners, self.format))
     }
+}
+
+/// The bytes that a session stores for a read in place of its result: the fingerprint if `is_bound`, or else nothing.
+fn marker_of_read(command: &[u8], is_bound: bool) -> Bytes {
+    if is_bound { Fingerprint::of(command).prepend_to(&[]) } else { Bytes::new() }
+}
+
+/// Converts a result from its stored form, which starts with a fingerprint if `is_bound`.
+#[inline]
+fn response_for(stored_result: Bytes, is_bound: bool) -> SessionResponse {
+    if is_bound && let Some((request, result)) = Fingerprint::split(&stored_result) {
+        return SessionResponse::Bound { request, result };
+    }
+    SessionResponse::Result(stored_result)
 }
 
 #[cfg(test)]

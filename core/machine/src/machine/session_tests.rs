@@ -17,12 +17,21 @@ const IDLE_LIMIT: u64 = 100;
 
 #[derive(Clone, Debug)]
 enum Event {
-    /// Opens a session. The fields are the client and the request number.
-    Open(u64, u64),
-    Close(u64),
-    /// A command. The fields are the client, its session (0 for the latest, 1 for the previous one), the request number
-    /// and the acknowledged number. A repeated request number has the same content.
-    Command(u64, usize, u64, u64),
+    Open {
+        client: u64,
+        number: u64,
+    },
+    Close {
+        client: u64,
+    },
+    /// A repeated request number has the same content.
+    Command {
+        client: u64,
+        /// 0 for the client's latest session, 1 for the previous one.
+        session_age: usize,
+        number: u64,
+        acknowledged: u64,
+    },
     /// The replica restarts from its own snapshot.
     Restore,
     /// An entry without a command advances log time.
@@ -31,10 +40,12 @@ enum Event {
 
 fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
-        3 => (1..4_u64, 0..9_u64).prop_map(|(client, number)| Event::Open(client, number)),
-        1 => (1..4_u64).prop_map(Event::Close),
+        3 => (1..4_u64, 0..9_u64).prop_map(|(client, number)| Event::Open { client, number }),
+        1 => (1..4_u64).prop_map(|client| Event::Close { client }),
         12 => (1..4_u64, prop_oneof![8 => Just(0), 1 => 1..3_usize], 1..9_u64, prop_oneof![3 => Just(0), 1 => 0..9_u64])
-            .prop_map(|(client, session, number, acknowledged)| Event::Command(client, session, number, acknowledged)),
+            .prop_map(|(client, session_age, number, acknowledged)| {
+                Event::Command { client, session_age, number, acknowledged }
+            }),
         1 => Just(Event::Restore),
         1 => Just(Event::Tick),
     ]
@@ -42,7 +53,7 @@ fn event() -> impl Strategy<Value = Event> {
 
 #[derive(Debug)]
 struct Session {
-    name: LogIndex,
+    id: LogIndex,
     acknowledged: u64,
     last_used: u64,
     results: BTreeMap<u64, Option<String>>,
@@ -61,7 +72,8 @@ struct Model {
 
 /// The key and value that `client` writes in request `number`.
 fn command_of(client: u64, number: u64) -> (String, String) {
-    (["a", "b"][(client + number) as usize % 2].to_owned(), format!("{client}.{number}"))
+    let key = if (client + number).is_multiple_of(2) { "a" } else { "b" };
+    (key.to_owned(), format!("{client}.{number}"))
 }
 
 impl Model {
@@ -69,45 +81,54 @@ impl Model {
         self.sessions.retain(|_, session| session.last_used + IDLE_LIMIT > now);
     }
 
-    /// The id of a client's latest session, or of the one `before` sessions earlier.
-    fn named(&self, client: u64, before: usize) -> LogIndex {
-        let names = self.opened.get(&client).map_or(&[][..], Vec::as_slice);
-        names.iter().rev().nth(before).copied().unwrap_or_default()
+    /// The id of a client's latest session, or of the one `age` sessions earlier.
+    fn session_id(&self, client: u64, age: usize) -> LogIndex {
+        let session_ids = self.opened.get(&client).map_or(&[][..], Vec::as_slice);
+        session_ids.iter().rev().nth(age).copied().unwrap_or_default()
     }
 
-    fn command(&mut self, now: u64, client: u64, name: LogIndex, number: u64, acknowledged: u64) -> SessionResponse {
-        let Some(session) = self.sessions.get_mut(&client).filter(|session| session.name == name) else {
+    fn command(
+        &mut self,
+        now: u64,
+        client: u64,
+        session_id: LogIndex,
+        number: u64,
+        acknowledged: u64,
+    ) -> SessionResponse {
+        let Some(session) = self.sessions.get_mut(&client) else { return SessionResponse::NoSession };
+        if session.id != session_id {
             return SessionResponse::NoSession;
-        };
+        }
         session.last_used = now;
         session.acknowledged = session.acknowledged.max(acknowledged);
-        let low = session.acknowledged;
-        session.results.retain(|number, _| *number > low);
+        let low_water_mark = session.acknowledged;
+        session.results.retain(|number, _| *number > low_water_mark);
         let response = |value: &Option<String>| SessionResponse::Result(CommandResult::Value(value.clone()).encode());
         if let Some(result) = session.results.get(&number) {
             return response(result);
         }
-        if number <= low {
+        if number <= low_water_mark {
             return SessionResponse::Forgotten;
         }
         let (key, value) = command_of(client, number);
-        let before = self.store.insert(key, value);
-        *self.executed.entry((client, name, number)).or_default() += 1;
-        let told = response(&before);
-        session.results.insert(number, before);
-        told
+        let previous_value = self.store.insert(key, value);
+        *self.executed.entry((client, session_id, number)).or_default() += 1;
+        let first_response = response(&previous_value);
+        session.results.insert(number, previous_value);
+        first_response
     }
 
     fn open(&mut self, now: u64, index: LogIndex, client: u64, number: u64) -> SessionResponse {
         let opened = &mut self.opened;
-        let fresh = || {
+        let new_session = || {
             opened.entry(client).or_default().push(index);
-            let (acknowledged, results) = (number.saturating_sub(1), BTreeMap::new());
-            Session { name: index, acknowledged, last_used: now, results }
+            let acknowledged = number.saturating_sub(1);
+            let results = BTreeMap::new();
+            Session { id: index, acknowledged, last_used: now, results }
         };
-        let session = self.sessions.entry(client).or_insert_with(fresh);
+        let session = self.sessions.entry(client).or_insert_with(new_session);
         session.last_used = now;
-        SessionResponse::Opened(session.name)
+        SessionResponse::Opened(session.id)
     }
 }
 
@@ -121,30 +142,33 @@ proptest! {
         events in prop::collection::vec((prop_oneof![9 => 0..12_u64, 1 => 50..120_u64], event()), 0..80)
     ) {
         let empty = || Sessions::of(KeyValue::default()).with_idle_limit(TimeDelta(IDLE_LIMIT));
-        let (mut sessions, mut model, mut now) = (empty(), Model::default(), 0);
-        for (index, (passes, event)) in (1..).map(LogIndex).zip(&events) {
-            now += passes;
-            let mut told = |client: u64, number: u64, payload: Payload| {
+        let mut sessions = empty();
+        let mut model = Model::default();
+        let mut now = 0;
+        for (index, (elapsed, event)) in (1..).map(LogIndex).zip(&events) {
+            now += elapsed;
+            let mut apply = |client: u64, number: u64, payload: Payload| {
                 sessions.apply(index, WallTime(now), ClientId(client), RequestNumber(number), &payload.encode())
             };
             match *event {
-                Event::Open(client, number) => {
-                    let response = told(client, number, Payload::Open);
+                Event::Open { client, number } => {
+                    let response = apply(client, number, Payload::Open);
                     model.expire(now);
                     prop_assert_eq!(response, model.open(now, index, client, number));
                 }
-                Event::Close(client) => {
-                    let response = told(client, 0, Payload::Close);
+                Event::Close { client } => {
+                    let response = apply(client, 0, Payload::Close);
                     model.expire(now);
-                    let open = model.sessions.remove(&client).is_some();
-                    prop_assert_eq!(response, if open { SessionResponse::Closed } else { SessionResponse::NoSession });
+                    let was_open = model.sessions.remove(&client).is_some();
+                    let expected = if was_open { SessionResponse::Closed } else { SessionResponse::NoSession };
+                    prop_assert_eq!(response, expected);
                 }
-                Event::Command(client, before, number, acknowledged) => {
-                    let session = model.named(client, before);
+                Event::Command { client, session_age, number, acknowledged } => {
+                    let session = model.session_id(client, session_age);
                     let (key, value) = command_of(client, number);
                     let command = Operation::Set { key, value }.encode();
-                    let low = RequestNumber(acknowledged);
-                    let response = told(client, number, Payload::Command { session, acknowledged: low, command });
+                    let payload = Payload::Command { session, acknowledged: RequestNumber(acknowledged), command };
+                    let response = apply(client, number, payload);
                     model.expire(now);
                     let expected = model.command(now, client, session, number, acknowledged);
                     prop_assert_eq!(response, expected, "{}", index);
@@ -166,7 +190,7 @@ proptest! {
                 prop_assert_eq!(sessions.read(&query), read, "{}", key);
             }
         }
-        prop_assert!(model.executed.values().all(|times| *times == 1), "{:?}", model.executed);
+        prop_assert!(model.executed.values().all(|count| *count == 1), "{:?}", model.executed);
     }
 
     /// After each entry, an edge's state equals the projection of the full state. This also holds if clients reuse a
@@ -174,20 +198,23 @@ proptest! {
     #[test]
     fn edge_state_equals_projection_of_full_state(
         events in prop::collection::vec((prop_oneof![9 => 0..12_u64, 1 => 50..120_u64], event(), 0..3_usize), 0..80),
-        tagged in any::<bool>(),
+        is_tagged in any::<bool>(),
     ) {
         let ranges = [range_of("a")];
         let empty = || Sessions::of(KeyValue::default()).with_idle_limit(TimeDelta(IDLE_LIMIT));
-        let (mut whole, mut edge, mut now) = (empty(), empty().project(&ranges), 0);
+        let mut full_state = empty();
+        let mut edge = empty().project(&ranges);
+        let mut now = 0;
         let mut opened = BTreeMap::new();
-        for (index, (passes, event, key)) in (1..).map(LogIndex).zip(&events) {
-            now += passes;
+        for (index, (elapsed, event, key)) in (1..).map(LogIndex).zip(&events) {
+            now += elapsed;
             let (client, number, payload) = match *event {
-                Event::Open(client, number) => (client, number, Payload::Open),
-                Event::Close(client) => (client, 0, Payload::Close),
-                Event::Command(client, _, number, acknowledged) => {
+                Event::Open { client, number } => (client, number, Payload::Open),
+                Event::Close { client } => (client, 0, Payload::Close),
+                Event::Command { client, number, acknowledged, .. } => {
                     let session = opened.get(&client).copied().unwrap_or_default();
-                    let (key, value) = (["a", "a/1", "b"][*key].into(), format!("{index}"));
+                    let key = ["a", "a/1", "b"][*key].into();
+                    let value = format!("{index}");
                     let command = Operation::SetFor { key, value, ttl: TimeDelta(40) }.encode();
                     (client, number, Payload::Command { session, acknowledged: RequestNumber(acknowledged), command })
                 }
@@ -199,30 +226,33 @@ proptest! {
                     continue;
                 }
                 Event::Tick => {
-                    whole.advance(WallTime(now));
+                    full_state.advance(WallTime(now));
                     edge.advance(WallTime(now));
                     continue;
                 }
             };
-            let (client, number, payload) = (ClientId(client), RequestNumber(number), payload.encode());
-            let tags = if tagged { session::ranges::<KeyValue>(&payload) } else { Tags::new() };
-            let like = quorumscope_base::testing::entries::entry(index.0, 1);
-            let entry = Arc::new(Entry { log_time: WallTime(now), client, number, tags, payload, ..like });
-            if let SessionResponse::Opened(name) = whole.apply(index, entry.log_time, client, number, &entry.payload) {
-                opened.insert(client.0, name);
+            let client = ClientId(client);
+            let number = RequestNumber(number);
+            let payload = payload.encode();
+            let tags = if is_tagged { session::ranges::<KeyValue>(&payload) } else { Tags::new() };
+            let template = quorumscope_base::testing::entries::entry(index.0, 1);
+            let entry = Arc::new(Entry { log_time: WallTime(now), client, number, tags, payload, ..template });
+            let response = full_state.apply(index, entry.log_time, client, number, &entry.payload);
+            if let SessionResponse::Opened(session_id) = response {
+                opened.insert(client.0, session_id);
             }
-            let fed = entry_for(&ranges, &entry);
-            if fed.kind == EntryKind::Elided {
-                edge.skip(index, fed.log_time, client, number, &fed.payload);
+            let edge_entry = entry_for(&ranges, &entry);
+            if edge_entry.kind == EntryKind::Elided {
+                edge.skip(index, edge_entry.log_time, client, number, &edge_entry.payload);
             } else {
-                edge.apply(index, fed.log_time, client, number, &fed.payload);
+                edge.apply(index, edge_entry.log_time, client, number, &edge_entry.payload);
             }
-            let part = whole.project(&ranges);
-            prop_assert_eq!(edge.digest(), part.digest(), "{}", index);
-            prop_assert_eq!(edge.machine(), part.machine());
+            let projection = full_state.project(&ranges);
+            prop_assert_eq!(edge.digest(), projection.digest(), "{}", index);
+            prop_assert_eq!(edge.machine(), projection.machine());
             let read = |key: &str| edge.read(&Operation::Get { key: key.into() }.encode());
             prop_assert_eq!(read("b"), SessionResponse::NotHere);
-            prop_assert_eq!(read("a/1"), whole.read(&Operation::Get { key: "a/1".into() }.encode()));
+            prop_assert_eq!(read("a/1"), full_state.read(&Operation::Get { key: "a/1".into() }.encode()));
         }
     }
 }

@@ -10,14 +10,14 @@ pub type Stream<'a> = Box<dyn Fn(Sink<'_>) + 'a>;
 /// Counts the bytes that `write` produces.
 pub fn length_of(write: &dyn Fn(Sink<'_>)) -> u64 {
     let mut length = 0;
-    write(&mut |piece| length += piece.len() as u64);
+    write(&mut |chunk| length += chunk.len() as u64);
     length
 }
 
 /// Collects the bytes that `write` produces. Calls `write` twice, so that the buffer is allocated at its exact size.
 pub fn collect(write: &dyn Fn(Sink<'_>)) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(length_of(write) as usize);
-    write(&mut |piece| bytes.extend_from_slice(piece));
+    write(&mut |chunk| bytes.extend_from_slice(chunk));
     bytes
 }
 
@@ -29,7 +29,8 @@ mod tests {
     use crate::machine::kv::{KeyValue, Operation};
 
     fn set(store: &mut KeyValue, index: u64, bytes: usize) {
-        let (key, value) = (format!("k{}", index % 100), "v".repeat(bytes));
+        let key = format!("k{}", index % 100);
+        let value = "v".repeat(bytes);
         store.apply(LogIndex(index), WallTime(0), &Operation::SetFor { key, value, ttl: TimeDelta(index) }.encode());
     }
 
@@ -37,9 +38,17 @@ mod tests {
     fn frozen_store_is_isolated_from_later_writes() {
         let mut store = KeyValue::default();
         // The history is longer than the part that a snapshot holds.
-        (2..300).for_each(|index| set(&mut store, index, 5_000));
-        let (frozen, then) = (store.freeze().unwrap(), (store.digest(), store.snapshot()));
-        (300..500).for_each(|index| set(&mut store, index, 9));
-        assert!((frozen.digest(), frozen.snapshot()) == then);
+        for index in 2..300 {
+            set(&mut store, index, 5_000);
+        }
+        let frozen = store.freeze().unwrap();
+        let digest = store.digest();
+        let snapshot = store.snapshot();
+
+        for index in 300..500 {
+            set(&mut store, index, 9);
+        }
+        assert_eq!(frozen.digest(), digest);
+        assert!(frozen.snapshot() == snapshot, "the snapshot has changed");
     }
 }

@@ -28,7 +28,8 @@ use bytes::Bytes;
 use checks::Supervision;
 pub use checks::{ReplayRecord, Supervisor};
 pub use disk::{DiskMachine, Imports, PinnedState};
-use erased::{Erased, Execution};
+use erased::{DynStateMachine, Execution};
+use payload::Header;
 pub use payload::{
     AdmissionError, MARK, admit, decode_command, decode_output, encode_command, encode_command_for, split_command,
 };
@@ -82,10 +83,10 @@ pub type Observer = Box<dyn FnMut(StateChange<'_>) + Send + Sync>;
 
 /// An application's state machine with its type erased.
 pub struct UserMachine {
-    /// `None` in a copy that holds only `saved`.
-    state: Option<Box<dyn Erased>>,
+    /// `None` in a copy that holds only `snapshot_cache`.
+    state: Option<Box<dyn DynStateMachine>>,
     /// The snapshot of the current state. Writing a snapshot takes several passes, and the state is serialized once.
-    saved: OnceLock<Bytes>,
+    snapshot_cache: OnceLock<Bytes>,
     agreement: Agreement,
     /// `None` if the machine runs without versions and checks.
     replica: Option<ReplicaInfo>,
@@ -94,8 +95,9 @@ pub struct UserMachine {
     /// The client of the current entry.
     client: ClientId,
     supervision: Option<Supervision>,
-    /// Whether the supervisor has to learn of a change to the agreement, and of new results.
-    has_news: bool,
+    /// Whether the agreement has changed since the supervisor last received it.
+    has_unpublished_changes: bool,
+    /// Whether there are results that the supervisor's record does not cover.
     has_unrecorded_results: bool,
     next_expiry: Option<WallTime>,
     /// Shared with frozen copies, so that a failure on the snapshot thread stops the node too.
@@ -124,7 +126,7 @@ impl UserMachine {
             agreement,
             is_signed: replica.is_byzantine,
             replica: Some(replica),
-            has_news: true,
+            has_unpublished_changes: true,
             ..Self::placeholder()
         }
     }
@@ -134,13 +136,13 @@ impl UserMachine {
     pub fn placeholder() -> Self {
         Self {
             state: None,
-            saved: OnceLock::new(),
+            snapshot_cache: OnceLock::new(),
             agreement: Agreement::default(),
             replica: None,
             is_signed: false,
             client: ClientId(0),
             supervision: None,
-            has_news: false,
+            has_unpublished_changes: false,
             has_unrecorded_results: false,
             next_expiry: None,
             failure: Arc::default(),
@@ -204,7 +206,7 @@ impl UserMachine {
     /// Fails, and so does the machine, if this binary cannot run the agreement's version.
     pub fn restore_agreement(&mut self, mut agreement: Agreement) -> Result<(), InvalidSnapshot> {
         if let Some(version) = agreement.version {
-            self.change(format_args!("checking its version"), |state| state.check_version(version))
+            self.modify(format_args!("checking its version"), |state| state.check_version(version))
                 .ok_or(InvalidSnapshot)?;
         }
         if let Some(replica) = &self.replica
@@ -216,13 +218,13 @@ impl UserMachine {
             agreement.history = history;
         }
         self.agreement = agreement;
-        self.has_news = true;
+        self.has_unpublished_changes = true;
         Ok(())
     }
 
     /// Replaces the application's state. If the snapshot `is_signed`, saving the state must reproduce it.
     fn restore_state(&mut self, version: u32, snapshot: &[u8], is_signed: bool) -> Option<()> {
-        self.change(format_args!("restoring a snapshot"), |state| {
+        self.modify(format_args!("restoring a snapshot"), |state| {
             state.restore(version, snapshot)?;
             if !is_signed {
                 return Ok(());
@@ -237,7 +239,7 @@ impl UserMachine {
     }
 
     fn apply_command(&mut self, context: Context, payload: &[u8]) -> Option<Bytes> {
-        let Some(((_, Some(version)), command)) = payload::unframe(payload) else {
+        let Some((Header { version: Some(version), .. }, command)) = payload::unframe(payload) else {
             self.on_undecodable(&EncodingError::new("it is not an application's command"));
             return None;
         };
@@ -245,10 +247,11 @@ impl UserMachine {
             return None;
         }
         let is_signed = self.is_signed;
-        let apply = |state: &mut dyn Erased| state.apply(command, &context, is_signed);
-        match self.change(format_args!("applying entry {}", context.index), apply)? {
+        let apply = |state: &mut dyn DynStateMachine| state.apply(command, &context, is_signed);
+        match self.modify(format_args!("applying entry {}", context.index), apply)? {
             Execution::Applied { result, output_hash } => {
-                self.agreement.history = combine(extend(self.agreement.history, payload), output_hash);
+                let history_with_command = extend(self.agreement.history, payload);
+                self.agreement.history = combine(history_with_command, output_hash);
                 self.on_state_changed();
                 self.notify(StateChange::Applied { context, command: payload, result: &result });
                 Some(result)
@@ -267,10 +270,10 @@ impl UserMachine {
         if self.agreement.is_byzantine {
             self.agreement.skipped = index;
             self.skip_error = Some(error.clone());
-            self.has_news = true;
+            self.has_unpublished_changes = true;
             return self.on_state_changed();
         }
-        let name = self.state.as_deref().map_or("", Erased::name);
+        let name = self.state.as_deref().map_or("", DynStateMachine::name);
         self.fail(format!(
             "this version of {name} cannot decode the command in entry {index}: {error}; the log is intact, so restart \
              the node with the version that proposed the command"
@@ -278,7 +281,10 @@ impl UserMachine {
     }
 
     fn on_state_changed(&mut self) {
-        self.has_news |= self.agreement.on_state_changed();
+        let is_first_change = self.agreement.on_state_changed();
+        if is_first_change {
+            self.has_unpublished_changes = true;
+        }
         self.has_unrecorded_results = true;
     }
 
@@ -287,20 +293,23 @@ impl UserMachine {
     }
 
     /// Calls application code that reads the state. `action` describes the call in a failure message.
-    fn inspect<T>(&self, action: &str, call: impl FnOnce(&dyn Erased) -> Result<T, String>) -> Option<T> {
+    fn inspect<T>(&self, action: &str, call: impl FnOnce(&dyn DynStateMachine) -> Result<T, String>) -> Option<T> {
         let state = self.state.as_deref()?;
-        guard(&self.failure, format_args!("{action}"), || call(state))
+        run_guarded(&self.failure, format_args!("{action}"), || call(state))
     }
 
     /// Calls application code that changes the state. `action` describes the call in a failure message.
-    fn change<T>(
+    fn modify<T>(
         &mut self,
         action: fmt::Arguments<'_>,
-        call: impl FnOnce(&mut dyn Erased) -> Result<T, String>,
+        call: impl FnOnce(&mut dyn DynStateMachine) -> Result<T, String>,
     ) -> Option<T> {
         let state = self.state.as_deref_mut()?;
-        self.saved.take();
-        let (value, next_expiry) = guard(&self.failure, action, || Ok((call(state)?, state.next_expiry())))?;
+        self.snapshot_cache.take();
+        let (value, next_expiry) = run_guarded(&self.failure, action, || {
+            let value = call(state)?;
+            Ok((value, state.next_expiry()))
+        })?;
         self.next_expiry = next_expiry;
         Some(value)
     }
@@ -314,14 +323,14 @@ impl UserMachine {
     /// Serializes the state. After a failure the result is empty, and the node stops before it uses it.
     fn save(&self) -> Bytes {
         if self.state.is_none() {
-            return self.saved.get().cloned().unwrap_or_default();
+            return self.snapshot_cache.get().cloned().unwrap_or_default();
         }
         // Until a version is active, every node still has its initial state.
         let Some(version) = self.version() else { return Bytes::new() };
         self.inspect("saving a snapshot", |state| self.save_as(state, version)).unwrap_or_default().into()
     }
 
-    fn save_as(&self, state: &dyn Erased, version: u32) -> Result<Vec<u8>, String> {
+    fn save_as(&self, state: &dyn DynStateMachine, version: u32) -> Result<Vec<u8>, String> {
         if self.is_signed
             && let Some(saved) = state.save_deterministic(version)?
         {
@@ -332,7 +341,7 @@ impl UserMachine {
 }
 
 /// Runs application code unless it has failed before. Records an error or a panic in `failure`.
-fn guard<T>(
+fn run_guarded<T>(
     failure: &OnceLock<String>,
     action: fmt::Arguments<'_>,
     call: impl FnOnce() -> Result<T, String>,
@@ -341,12 +350,23 @@ fn guard<T>(
         return None;
     }
     // The state is never used again after a panic.
-    let result = std::panic::catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-        let text = text.unwrap_or("no message");
-        Err(format!("the state machine panicked while {action}: {text}; the log is intact, so fix the bug and restart"))
-    });
-    result.map_err(|reason| failure.set(reason)).ok()
+    let reason = match std::panic::catch_unwind(AssertUnwindSafe(call)) {
+        Ok(Ok(value)) => return Some(value),
+        Ok(Err(reason)) => reason,
+        Err(panic) => {
+            let text = panic_message(&*panic);
+            format!("the state machine panicked while {action}: {text}; the log is intact, so fix the bug and restart")
+        }
+    };
+    failure.get_or_init(|| reason);
+    None
+}
+
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    if let Some(text) = panic.downcast_ref::<&str>() {
+        return text;
+    }
+    panic.downcast_ref::<String>().map_or("no message", String::as_str)
 }
 
 impl RawStateMachine for UserMachine {
@@ -364,7 +384,9 @@ impl RawStateMachine for UserMachine {
         self.agreement.index = index;
         self.advance(log_time);
         if let Some(control) = Control::decode(command) {
-            if let Some(from) = self.replica.as_ref().and_then(|replica| (replica.sender_of)(self.client)) {
+            if let Some(replica) = &self.replica
+                && let Some(from) = (replica.sender_of)(self.client)
+            {
                 self.apply_control(index, log_time, from, &control);
             }
             return Bytes::new();
@@ -391,17 +413,17 @@ impl RawStateMachine for UserMachine {
 
     fn write_snapshot(&self, out: Sink<'_>) {
         let agreement = self.agreement_bytes();
-        let saved = self.saved.get_or_init(|| self.save());
-        put(out, &((agreement.len() + saved.len()) as u64));
+        let state_bytes = self.snapshot_cache.get_or_init(|| self.save());
+        put(out, &((agreement.len() + state_bytes.len()) as u64));
         out(&agreement);
-        out(saved);
+        out(state_bytes);
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let (agreement, saved) = split_snapshot(bytes).ok_or(InvalidSnapshot)?;
+        let (agreement, state_bytes) = split_snapshot(bytes).ok_or(InvalidSnapshot)?;
         if let Some(version) = agreement.version {
             let is_signed = self.agreement.is_byzantine && agreement.cluster == self.agreement.cluster;
-            self.restore_state(version, saved, is_signed).ok_or(InvalidSnapshot)?;
+            self.restore_state(version, state_bytes, is_signed).ok_or(InvalidSnapshot)?;
         }
         self.restore_agreement(agreement)?;
         self.notify(StateChange::Restored);
@@ -418,23 +440,24 @@ impl RawStateMachine for UserMachine {
     }
 
     fn advance(&mut self, log_time: WallTime) {
-        let Some((due, version)) = self.next_expiry.zip(self.version()) else { return };
-        if log_time < due {
+        let Some(expiry) = self.next_expiry else { return };
+        let Some(version) = self.version() else { return };
+        if log_time < expiry {
             return;
         }
         let context = Context::new(self.agreement.index, log_time).with_version(version);
-        let Some(results) = self.change(format_args!("expiring data"), |state| Ok(state.expire(&context))) else {
+        let Some(results) = self.modify(format_args!("expiring data"), |state| Ok(state.expire(&context))) else {
             return;
         };
         // An expiry that stays due would make the entries of each check cause another.
-        if self.next_expiry != Some(due) {
+        if self.next_expiry != Some(expiry) {
             self.on_state_changed();
         }
         self.notify(StateChange::Expired { context, results: &results });
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        self.version().and(self.next_expiry)
+        if self.version().is_some() { self.next_expiry } else { None }
     }
 
     /// Applications read their state directly, so there are no queries.
@@ -453,10 +476,10 @@ impl RawStateMachine for UserMachine {
     /// Returns a frozen copy of the whole state, because any command may touch all of it.
     fn project(&self, _ranges: &[u64]) -> Self {
         let state = self.inspect("freezing the state", |state| Ok(state.freeze())).flatten();
-        let saved = if state.is_some() { OnceLock::new() } else { OnceLock::from(self.save()) };
+        let snapshot_cache = if state.is_some() { OnceLock::new() } else { OnceLock::from(self.save()) };
         Self {
             state,
-            saved,
+            snapshot_cache,
             agreement: self.agreement.clone(),
             is_signed: self.is_signed,
             next_expiry: self.next_expiry,

@@ -91,8 +91,9 @@ impl Command {
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let command: Self = postcard::from_bytes(bytes.strip_prefix(&[MARK])?).ok()?;
-        let (one, two) = command.change.words();
-        (is_word(&command.case) && is_word(one) && two.is_none_or(is_word)).then_some(command)
+        let (first_word, second_word) = command.change.words();
+        let is_valid = is_word(&command.case) && is_word(first_word) && second_word.is_none_or(is_word);
+        if is_valid { Some(command) } else { None }
     }
 
     /// A short label for displaying the command in a log view.
@@ -137,18 +138,18 @@ impl FromStr for Command {
 
     fn from_str(text: &str) -> Result<Self, ParseCommandError> {
         let words: Vec<&str> = text.split_whitespace().collect();
-        let own = |word: &&str| String::from(*word);
+        let owned = |word: &&str| String::from(*word);
         let (case, version, change) = match words.as_slice() {
-            ["create", "case", case, state] => (case, &"v1", CaseChange::Create(own(state))),
-            ["create", "case", case, version, state] => (case, version, CaseChange::Create(own(state))),
-            ["update", "case", case, version, state] => (case, version, CaseChange::Update(own(state))),
-            ["apply", "policy", case, version, policy] => (case, version, CaseChange::Policy(own(policy))),
-            ["deploy", "overlay", case, version, overlay] => (case, version, CaseChange::Overlay(own(overlay))),
-            ["custom", case, version, name, value] => (case, version, CaseChange::Custom(own(name), own(value))),
+            ["create", "case", case, state] => (case, &"v1", CaseChange::Create(owned(state))),
+            ["create", "case", case, version, state] => (case, version, CaseChange::Create(owned(state))),
+            ["update", "case", case, version, state] => (case, version, CaseChange::Update(owned(state))),
+            ["apply", "policy", case, version, policy] => (case, version, CaseChange::Policy(owned(policy))),
+            ["deploy", "overlay", case, version, overlay] => (case, version, CaseChange::Overlay(owned(overlay))),
+            ["custom", case, version, name, value] => (case, version, CaseChange::Custom(owned(name), owned(value))),
             _ => return Err(ParseCommandError),
         };
         let version = version.strip_prefix('v').and_then(|number| number.parse().ok()).ok_or(ParseCommandError)?;
-        Ok(Self { case: own(case), version, change })
+        Ok(Self { case: owned(case), version, change })
     }
 }
 
@@ -158,16 +159,16 @@ impl Case {
         format!("{} v{}", self.state, self.version)
     }
 
-    fn change(&mut self, command: &Command, digest: u64) {
-        let add = |list: &mut Vec<String>, word: &String| {
-            if let Err(at) = list.binary_search(word) {
-                list.insert(at, word.clone());
+    fn apply_change(&mut self, command: &Command, digest: u64) {
+        let insert_sorted = |list: &mut Vec<String>, word: &String| {
+            if let Err(position) = list.binary_search(word) {
+                list.insert(position, word.clone());
             }
         };
         match &command.change {
             CaseChange::Create(state) | CaseChange::Update(state) => self.state.clone_from(state),
-            CaseChange::Policy(policy) => add(&mut self.policies, policy),
-            CaseChange::Overlay(overlay) => add(&mut self.overlays, overlay),
+            CaseChange::Policy(policy) => insert_sorted(&mut self.policies, policy),
+            CaseChange::Overlay(overlay) => insert_sorted(&mut self.overlays, overlay),
             CaseChange::Custom(name, value) => {
                 self.facts.insert(name.clone(), Box::new(value.clone()));
             }
@@ -181,8 +182,9 @@ impl Case {
 
     /// Whether `command` is a duplicate of the change that created its version.
     fn is_duplicate(&self, command: &Command, digest: u64) -> bool {
-        let back = self.version.checked_sub(command.version).and_then(|back| usize::try_from(back).ok());
-        back.is_some_and(|back| self.changes.iter().rev().nth(back) == Some(&digest))
+        let Some(age) = self.version.checked_sub(command.version) else { return false };
+        let Ok(age) = usize::try_from(age) else { return false };
+        self.changes.iter().rev().nth(age) == Some(&digest)
     }
 }
 
@@ -199,24 +201,28 @@ impl Workflow {
         let mut names = Vec::new();
         for (name, case) in &self.cases {
             names.push(name.clone());
-            let lists = [("policies", &case.policies), ("overlays", &case.overlays)];
-            names.extend(
-                lists.into_iter().filter(|(_, list)| !list.is_empty()).map(|(part, _)| format!("{name}/{part}")),
-            );
-            names.extend(case.facts.iter().map(|(fact, _)| format!("{name}/{fact}")));
+            if !case.policies.is_empty() {
+                names.push(format!("{name}/policies"));
+            }
+            if !case.overlays.is_empty() {
+                names.push(format!("{name}/overlays"));
+            }
+            for (fact, _) in &case.facts {
+                names.push(format!("{name}/{fact}"));
+            }
         }
         names
     }
 
     fn execute(&mut self, command: &Command) -> Result<String, CommandRejection> {
         let digest = command.digest();
-        let creates = matches!(command.change, CaseChange::Create(_));
+        let is_create = matches!(command.change, CaseChange::Create(_));
         let Some(case) = self.cases.get_mut(&command.case) else {
-            if !creates || command.version != 1 {
+            if !is_create || command.version != 1 {
                 return Err(CommandRejection::Unknown);
             }
             let mut case = Case::default();
-            case.change(command, digest);
+            case.apply_change(command, digest);
             let text = case.text();
             self.cases.insert(command.case.clone(), Box::new(case));
             return Ok(text);
@@ -224,13 +230,13 @@ impl Workflow {
         if case.is_duplicate(command, digest) {
             return Ok(case.text());
         }
-        if creates {
+        if is_create {
             return Err(CommandRejection::Taken);
         }
         if case.version.checked_add(1) != Some(command.version) {
             return Err(CommandRejection::Version(case.version));
         }
-        case.change(command, digest);
+        case.apply_change(command, digest);
         Ok(case.text())
     }
 }
@@ -247,13 +253,12 @@ impl super::StateMachine for Workflow {
 
 impl RawStateMachine for Workflow {
     fn apply(&mut self, _index: LogIndex, _log_time: WallTime, command: &[u8]) -> Bytes {
-        match Command::decode(command) {
-            Some(command) => self
-                .execute(&command)
-                .map_or_else(CommandResult::Rejected, |case| CommandResult::Value(Some(case)))
-                .encode(),
-            None => self.query(command),
-        }
+        let Some(command) = Command::decode(command) else { return self.query(command) };
+        let result = match self.execute(&command) {
+            Ok(case_text) => CommandResult::Value(Some(case_text)),
+            Err(rejection) => CommandResult::Rejected(rejection),
+        };
+        result.encode()
     }
 
     fn digest(&self) -> Digest {
@@ -281,8 +286,13 @@ impl RawStateMachine for Workflow {
     }
 
     fn query(&self, query: &[u8]) -> Bytes {
-        let lookup = LookupQuery::decode(query).filter(|lookup| lookup.machine() == MachineKind::Workflow);
-        lookup.map_or(CommandResult::Malformed, |lookup| CommandResult::Value(self.lookup(lookup.name()))).encode()
+        let result = match LookupQuery::decode(query) {
+            Some(lookup) if lookup.machine() == MachineKind::Workflow => {
+                CommandResult::Value(self.lookup(lookup.name()))
+            }
+            Some(_) | None => CommandResult::Malformed,
+        };
+        result.encode()
     }
 
     fn lookup(&self, name: &str) -> Option<String> {
@@ -301,8 +311,13 @@ impl RawStateMachine for Workflow {
     }
 
     fn ranges(command: &[u8]) -> Tags {
-        let asked = || LookupQuery::decode(command).map(|lookup| range_of(lookup.name()));
-        Command::decode(command).map(|command| range_of(&command.case)).or_else(asked).into_iter().collect()
+        if let Some(command) = Command::decode(command) {
+            Tags::from_iter([range_of(&command.case)])
+        } else if let Some(lookup) = LookupQuery::decode(command) {
+            Tags::from_iter([range_of(lookup.name())])
+        } else {
+            Tags::new()
+        }
     }
 
     fn project(&self, ranges: &[u64]) -> Self {
@@ -322,7 +337,7 @@ mod tests {
 
     fn apply_text(machine: &mut Workflow, text: &str) -> CommandResult {
         let command: Command = text.parse().expect("a command");
-        CommandResult::decode(&machine.apply(LogIndex(1), WallTime(0), &command.encode())).expect("an answer")
+        CommandResult::decode(&machine.apply(LogIndex(1), WallTime(0), &command.encode())).expect("a result")
     }
 
     fn value(text: &str) -> CommandResult {
@@ -357,7 +372,7 @@ mod tests {
         let mut machine = Workflow::default();
         apply_text(&mut machine, "create case c1 open");
         apply_text(&mut machine, "update case c1 v2 done");
-        let before = machine.digest();
+        let old_digest = machine.digest();
         assert_eq!(apply_text(&mut machine, "create case c1 open"), value("done v2"));
         assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value("done v2"));
         assert_eq!(
@@ -365,7 +380,7 @@ mod tests {
             CommandResult::Rejected(CommandRejection::Version(2))
         );
         assert_eq!(apply_text(&mut machine, "create case c1 other"), CommandResult::Rejected(CommandRejection::Taken));
-        assert_eq!(machine.digest(), before);
+        assert_eq!(machine.digest(), old_digest);
     }
 
     #[test]
@@ -375,12 +390,12 @@ mod tests {
         for version in 2..=MAX_RECENT_CHANGES + 1 {
             apply_text(&mut machine, &format!("update case c1 v{version} s{version}"));
         }
-        let now = MAX_RECENT_CHANGES as u64 + 1;
-        assert_eq!(apply_text(&mut machine, "update case c1 v2 s2"), value(&format!("s{now} v{now}")));
-        apply_text(&mut machine, &format!("update case c1 v{} late", now + 1));
+        let latest = MAX_RECENT_CHANGES as u64 + 1;
+        assert_eq!(apply_text(&mut machine, "update case c1 v2 s2"), value(&format!("s{latest} v{latest}")));
+        apply_text(&mut machine, &format!("update case c1 v{} late", latest + 1));
         assert_eq!(
             apply_text(&mut machine, "update case c1 v2 s2"),
-            CommandResult::Rejected(CommandRejection::Version(now + 1))
+            CommandResult::Rejected(CommandRejection::Version(latest + 1))
         );
     }
 
@@ -389,18 +404,20 @@ mod tests {
         let mut machine = Workflow::default();
         apply_text(&mut machine, "create case c1 open");
         apply_text(&mut machine, "custom c1 v2 owner ann");
-        let before = machine.digest();
-        for (name, held) in [("c1", Some("open v2")), ("c1/owner", Some("ann")), ("c1/none", None), ("c2", None)] {
+        let old_digest = machine.digest();
+        for (name, expected_value) in
+            [("c1", Some("open v2")), ("c1/owner", Some("ann")), ("c1/none", None), ("c2", None)]
+        {
             let lookup = LookupQuery::new(MachineKind::Workflow, name).expect("a name").encode();
-            let wanted = CommandResult::Value(held.map(str::to_owned)).encode();
-            assert_eq!(machine.query(&lookup), wanted, "{name}");
-            assert_eq!(machine.apply(LogIndex(9), WallTime(0), &lookup), wanted, "{name}");
+            let expected = CommandResult::Value(expected_value.map(str::to_owned)).encode();
+            assert_eq!(machine.query(&lookup), expected, "{name}");
+            assert_eq!(machine.apply(LogIndex(9), WallTime(0), &lookup), expected, "{name}");
             assert_eq!(Workflow::ranges(&lookup).iter().copied().collect::<Vec<_>>(), [range_of(name)]);
         }
-        assert_eq!(machine.digest(), before);
-        let elsewhere = LookupQuery::new(MachineKind::Cluster, "epoch").expect("a name").encode();
-        let changes = "update case c1 v3 done".parse::<Command>().expect("a command").encode();
-        for bytes in [elsewhere, changes] {
+        assert_eq!(machine.digest(), old_digest);
+        let cluster_query = LookupQuery::new(MachineKind::Cluster, "epoch").expect("a name").encode();
+        let write_command = "update case c1 v3 done".parse::<Command>().expect("a command").encode();
+        for bytes in [cluster_query, write_command] {
             assert_eq!(machine.query(&bytes), CommandResult::Malformed.encode());
         }
     }

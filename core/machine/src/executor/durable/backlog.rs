@@ -51,29 +51,32 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
         if self.stop_reason.is_some() || self.backlog_bytes > self.timer_limit() {
             return None;
         }
+        if let Some(deadline) = self.protocol.next_deadline() {
+            return Some(deadline);
+        }
         // An idle HotStuff replica starts without a timer, and might never take its first step.
-        let first_step = || Some(self.stepped_at.mono + (self.initial_expiry? - self.stepped_at.wall));
-        self.protocol.next_deadline().or_else(first_step)
+        let time_to_expiry = self.initial_expiry? - self.stepped_at.wall;
+        Some(self.stepped_at.mono + time_to_expiry)
     }
 
     /// Whether to deliver [`Input::DeadlineReached`] early, because the wall clock has jumped ahead since the last step.
     /// The protocol waits for an expiry on the monotonic clock, so an idle node would otherwise miss it.
     pub fn is_deadline_outdated(&self, now: Now) -> bool {
-        let expected = self.stepped_at.wall + (now.mono - self.stepped_at.mono);
-        let has_expiry = self.expiry.is_some() || self.initial_expiry.is_some();
-        has_expiry && now.wall > expected + TOLERANCE && self.next_deadline().is_some()
+        let expected_wall_time = self.stepped_at.wall + (now.mono - self.stepped_at.mono);
+        let has_expiry = self.reported_expiry.is_some() || self.initial_expiry.is_some();
+        has_expiry && now.wall > expected_wall_time + TOLERANCE && self.next_deadline().is_some()
     }
 
     /// Lists the size of the backlog and of the protocol's buffers.
     pub fn buffers(&self, usage: &mut Vec<BufferUsage>) {
-        let writes = self.pending_writes.iter().map(|(_, bytes)| *bytes);
+        let write_sizes = self.pending_writes.iter().map(|write| write.bytes);
         let mut bytes = 0;
-        let mut largest = 0;
-        for item in writes.chain(self.tasks.iter().map(MachineTask::bytes)) {
-            bytes += item;
-            largest = item.max(largest);
+        let mut largest_item_bytes = 0;
+        for item_bytes in write_sizes.chain(self.tasks.iter().map(MachineTask::bytes)) {
+            bytes += item_bytes;
+            largest_item_bytes = item_bytes.max(largest_item_bytes);
         }
-        let limit_bytes = self.timer_limit().saturating_add(ITEMS_OVER_LIMIT * largest);
+        let limit_bytes = self.timer_limit().saturating_add(ITEMS_OVER_LIMIT * largest_item_bytes);
         usage.push(BufferUsage { name: "backlog", bytes, limit_bytes });
         self.protocol.buffers(usage);
     }

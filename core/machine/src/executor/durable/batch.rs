@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use quorumscope_base::protocol::Protocol;
 use quorumscope_base::types::LogIndex;
 
-use super::frozen::Source;
+use super::frozen::StateSource;
 use super::tasks::{MachineTask, TaskOutput};
 use super::{ApplyHook, DurableExecutor, Hook};
 use crate::executor::LogApplier;
@@ -73,37 +73,44 @@ impl TaskQueue {
         let bytes = std::mem::take(&mut self.discarded_bytes);
         let mut batch = FinishedBatch { entries: 0, applied: None, has_failed: false, outputs: Vec::new(), bytes };
         while let Some(mut task) = self.tasks.pop_front() {
-            let mut count = 0;
-            let mut continues = false;
+            let mut applied_count = 0;
+            let mut may_continue = false;
             let mut output = task.run(machine, hook, || {
-                count += 1;
-                continues = !is_due();
-                !continues
+                applied_count += 1;
+                may_continue = !is_due();
+                !may_continue
             });
+
             match &mut output {
                 TaskOutput::Apply(applied) => batch.applied = Some(applied.through),
                 TaskOutput::Restore(Ok(snapshot)) => batch.applied = Some(snapshot.meta.index),
                 TaskOutput::Restore(Err(_)) => batch.has_failed = true,
                 // The executor could not fall back on the machine if its log no longer allowed a replay.
                 TaskOutput::Snapshot(state) | TaskOutput::Checkpoint { state, .. } => {
-                    state.get_or_insert_with(|| Source::serialize(machine));
+                    if state.is_none() {
+                        *state = Some(StateSource::serialize(machine));
+                    }
                 }
                 TaskOutput::Project(..) | TaskOutput::Read { .. } => {}
             }
             batch.outputs.push(output);
-            batch.entries += count as u64;
+            batch.entries += applied_count as u64;
             batch.bytes += task.bytes();
+
+            // Put back the entries that an interrupted task has left out.
             if let MachineTask::Apply { entries, through } = &mut task
                 && batch.applied != Some(*through)
             {
-                entries.skip(count);
+                entries.skip(applied_count);
                 batch.bytes -= task.bytes();
                 self.tasks.push_front(task);
             }
-            if !continues || !matches!(self.tasks.front(), Some(MachineTask::Apply { .. })) {
+            let is_next_apply = matches!(self.tasks.front(), Some(MachineTask::Apply { .. }));
+            if !may_continue || !is_next_apply {
                 break;
             }
         }
+
         if batch.entries > 0 {
             machine.end_batch();
         }
@@ -160,6 +167,6 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     /// failure. A failure halts the node.
     pub fn set_summary(&mut self, summary: M) {
         self.machine = summary;
-        self.changed = self.is_running();
+        self.has_machine_changed = self.is_running();
     }
 }

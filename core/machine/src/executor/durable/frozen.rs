@@ -29,11 +29,12 @@ use crate::machine::stream::Stream;
 #[derive(Clone, Debug)]
 pub struct FrozenState<M> {
     index: LogIndex,
-    source: Source<M>,
+    source: StateSource<M>,
 }
 
+/// The form in which a state was captured.
 #[derive(Clone, Debug)]
-pub(super) enum Source<M> {
+pub(super) enum StateSource<M> {
     Serialized(Digest, Bytes),
     Copy(M),
     Tree(StateTree),
@@ -41,7 +42,7 @@ pub(super) enum Source<M> {
     Replay(Option<Arc<Snapshot>>, Entries),
 }
 
-impl<M: LogApplier> Source<M> {
+impl<M: LogApplier> StateSource<M> {
     /// Copies or serializes the state. Returns `None` if there is no cheap copy and the machine allows replay.
     pub(super) fn capture(machine: &M) -> Option<Self> {
         match machine.freeze() {
@@ -60,57 +61,70 @@ impl<M: LogApplier> Source<M> {
 impl<M: LogApplier> FrozenState<M> {
     /// Captures a machine outside an executor, which has applied the entries up to `index`.
     pub fn of(machine: &M, index: LogIndex) -> Self {
-        Self { index, source: Source::capture(machine).unwrap_or_else(|| Source::serialize(machine)) }
+        Self { index, source: StateSource::capture(machine).unwrap_or_else(|| StateSource::serialize(machine)) }
     }
 
     /// Makes the snapshot in memory, in time proportional to the state, or to the changes if the state is a tree.
     ///
-    /// `blank` is the state before the first entry. It is used only if the machine allows replay.
+    /// `initial_state` is the state before the first entry. It is used only if the machine allows replay.
     ///
     /// # Errors
     /// Fails if the state machine cannot decode the previous snapshot, or [fails](LogApplier::failure) to serialize.
-    pub fn make(self, blank: M) -> Result<TakenSnapshot, StopReason> {
-        self.make_with(Some(blank))
+    pub fn make(self, initial_state: M) -> Result<TakenSnapshot, StopReason> {
+        self.make_with(Some(initial_state))
     }
 
-    /// Like [`Self::make`], but a replay fails without `blank`.
-    pub(crate) fn make_with(self, blank: Option<M>) -> Result<TakenSnapshot, StopReason> {
+    /// Like [`Self::make`], but a replay fails without `initial_state`.
+    pub(crate) fn make_with(self, initial_state: Option<M>) -> Result<TakenSnapshot, StopReason> {
         let (digest, data) = match self.source {
-            Source::Serialized(digest, data) => (digest, data),
-            Source::Copy(machine) => {
+            StateSource::Serialized(digest, data) => (digest, data),
+            StateSource::Copy(machine) => {
                 let snapshot = machine.snapshot(None);
                 check_failure(&machine)?;
                 snapshot
             }
-            Source::Tree(tree) => return Ok(TakenSnapshot::of_tree(self.index, tree)),
-            Source::Replay(snapshot, entries) => {
-                replay(blank.ok_or(InvalidSnapshot)?, snapshot, &entries)?.snapshot(None)
+            StateSource::Tree(tree) => return Ok(TakenSnapshot::of_tree(self.index, tree)),
+            StateSource::Replay(snapshot, entries) => {
+                let initial_state = initial_state.ok_or(InvalidSnapshot)?;
+                let machine = replay(initial_state, snapshot, &entries)?;
+                machine.snapshot(None)
             }
         };
         Ok(TakenSnapshot { index: self.index, digest, data: data.into() })
     }
 
-    /// Calls `write` with the snapshot's index, digest and [stream](LogApplier::stream). `blank` is as for
+    /// Calls `write` with the snapshot's index, digest and [stream](LogApplier::stream). `initial_state` is as for
     /// [`Self::make`].
     ///
     /// # Errors
     /// As for [`Self::make`]. The caller must then discard what was written.
-    pub fn stream<T>(self, blank: M, write: impl FnOnce(LogIndex, Digest, Stream<'_>) -> T) -> Result<T, StopReason> {
+    pub fn stream<T>(
+        self,
+        initial_state: M,
+        write: impl FnOnce(LogIndex, Digest, Stream<'_>) -> T,
+    ) -> Result<T, StopReason> {
         let machine = match self.source {
-            Source::Serialized(digest, data) => return Ok(write(self.index, digest, Box::new(move |out| out(&data)))),
-            Source::Tree(tree) => return Ok(write(self.index, tree.digest(), Box::new(move |out| tree.write_to(out)))),
-            Source::Copy(machine) => machine,
-            Source::Replay(snapshot, entries) => replay(blank, snapshot, &entries)?,
+            StateSource::Serialized(digest, data) => {
+                return Ok(write(self.index, digest, Box::new(move |out| out(&data))));
+            }
+            StateSource::Tree(tree) => {
+                return Ok(write(self.index, tree.digest(), Box::new(move |out| tree.write_to(out))));
+            }
+            StateSource::Copy(machine) => machine,
+            StateSource::Replay(snapshot, entries) => replay(initial_state, snapshot, &entries)?,
         };
         let (digest, stream) = machine.stream();
-        let written = write(self.index, digest, stream);
+        let result = write(self.index, digest, stream);
         check_failure(&machine)?;
-        Ok(written)
+        Ok(result)
     }
 }
 
 fn check_failure(machine: &impl LogApplier) -> Result<(), StopReason> {
-    machine.failure().map_or(Ok(()), |failure| Err(StopReason::StateMachine(failure.into())))
+    match machine.failure() {
+        Some(failure) => Err(StopReason::StateMachine(failure.into())),
+        None => Ok(()),
+    }
 }
 
 fn replay<M: LogApplier>(
@@ -135,13 +149,14 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
 
     /// The applied state, for another thread.
     pub fn freeze(&self) -> FrozenState<M> {
-        self.frozen(Source::capture(&self.machine))
+        self.complete_capture(StateSource::capture(&self.machine))
     }
 
-    /// Completes the result of [`Source::capture`] for the applied state.
-    pub(super) fn frozen(&self, captured: Option<Source<M>>) -> FrozenState<M> {
+    /// Completes the result of [`StateSource::capture`] for the applied state.
+    pub(super) fn complete_capture(&self, captured: Option<StateSource<M>>) -> FrozenState<M> {
         let source = captured.or_else(|| self.replay_to(self.applied));
-        FrozenState { index: self.applied, source: source.unwrap_or_else(|| Source::serialize(&self.machine)) }
+        let source = source.unwrap_or_else(|| StateSource::serialize(&self.machine));
+        FrozenState { index: self.applied, source }
     }
 
     /// The state at an applied index, and its description without the digest.
@@ -152,17 +167,22 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
         let meta = self.meta_at(index)?;
         match self.replay_to(index) {
             Some(source) => Some((meta, FrozenState { index, source })),
-            None => (index == self.applied).then(|| (meta, self.freeze())),
+            None if index == self.applied => Some((meta, self.freeze())),
+            None => None,
         }
     }
 
     /// `None` if the machine does not allow replay, or if the log lacks the entries. A received snapshot may have
     /// replaced the log before the machine has restored it.
-    fn replay_to(&self, index: LogIndex) -> Option<Source<M>> {
-        let from = self.snapshot.as_ref().map_or(LogIndex::ZERO, |last| last.meta.index);
-        let has_entries = self.log.base().index <= from && from <= index && index <= self.applied;
-        (self.may_replay && self.machine.allows_replay() && has_entries)
-            .then(|| Source::Replay(self.snapshot.clone(), self.log.entries(from.next(), index)))
+    fn replay_to(&self, index: LogIndex) -> Option<StateSource<M>> {
+        let snapshot_index = self.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
+        let has_entries = self.log.base().index <= snapshot_index && snapshot_index <= index && index <= self.applied;
+        let can_replay = self.may_replay && self.machine.allows_replay() && has_entries;
+        if !can_replay {
+            return None;
+        }
+        let entries = self.log.entries(snapshot_index.next(), index);
+        Some(StateSource::Replay(self.snapshot.clone(), entries))
     }
 
     /// Returns the snapshot metadata of the applied state, except for the digest. Returns `None` before the first entry
@@ -175,8 +195,8 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
     /// is ahead of the executor until a quorum has confirmed the commit index.
     pub fn committed_meta(&self, index: LogIndex) -> Option<SnapshotMeta> {
         let mut meta = self.meta_at(index)?;
-        for entry in (self.applied.next().0..=index.0).map(|index| self.log.get(LogIndex(index))) {
-            let entry = entry?;
+        for unapplied_index in self.applied.next().0..=index.0 {
+            let entry = self.log.get(LogIndex(unapplied_index))?;
             if entry.kind == EntryKind::Configuration {
                 meta.membership = Membership::decode(entry.payload)?;
             }
@@ -186,7 +206,8 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
 
     fn meta_at(&self, index: LogIndex) -> Option<SnapshotMeta> {
         let Some(entry) = self.log.get(index) else {
-            return self.snapshot.as_ref().map(|last| last.meta.clone()).filter(|meta| meta.index == index);
+            let meta = &self.snapshot.as_ref()?.meta;
+            return if meta.index == index { Some(meta.clone()) } else { None };
         };
         let EntryRef { index, term, log_time, .. } = entry;
         let membership = self.members.clone();

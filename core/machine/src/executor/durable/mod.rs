@@ -27,14 +27,12 @@ pub use hook::{ApplyHook, Hook};
 pub use outbox::{ClientResponse, Outbox, Outgoing};
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
-use quorumscope_base::protocol::{
-    ApplyResult, Effect, EffectOf, Effects, EffectsOf, Input, Protocol, Status, TableExtent,
-};
+use quorumscope_base::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, Protocol, Status, TableExtent};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::storage::{DiskImage, Hard as _, StoreIdentity, Write};
 use quorumscope_base::types::{Incarnation, LogIndex, NodeId, Now, WallTime, WriteId};
 
-use self::tasks::MachineTask;
+use self::tasks::{MachineTask, UnreportedResults};
 use super::{LogApplier, StopReason};
 
 /// The maximum number of messages waiting for a write. On overflow the oldest is dropped, which is safe because every
@@ -44,6 +42,14 @@ const MAX_HELD: usize = 4_096;
 /// The maximum payload bytes in the messages that wait for a write, for each receiver. The limit is not shared, because
 /// the copies of a broadcast share their payload, and one peer's requests must not displace the messages for another.
 const MAX_HELD_BYTES: u64 = 64 << 20;
+
+/// A write that is not yet durable.
+#[derive(Clone, Copy, Debug)]
+struct PendingWrite {
+    id: WriteId,
+    /// The write's share of the backlog.
+    bytes: u64,
+}
 
 /// A node with asynchronous writes, consisting of protocol `P`, state machine `M` and an optional [`Hook`].
 ///
@@ -67,12 +73,12 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     log: Log,
     snapshot: Option<Arc<Snapshot>>,
 
-    /// The writes that are not yet durable, each with its size in bytes.
-    pending_writes: VecDeque<(WriteId, u64)>,
+    /// The writes that are not yet durable, oldest first.
+    pending_writes: VecDeque<PendingWrite>,
     /// The last write that is durable.
-    durable: Option<WriteId>,
+    last_durable_write: Option<WriteId>,
     /// Messages that are waiting for a write.
-    held: VecDeque<Outgoing<P::Message>>,
+    held_messages: VecDeque<Outgoing<P::Message>>,
 
     /// The state machine's deferred tasks, oldest first.
     tasks: VecDeque<MachineTask>,
@@ -94,12 +100,12 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     members: Membership,
 
     /// The apply results and the projection that have not yet been reported to the protocol.
-    unreported: Option<(LogIndex, Vec<ApplyResult>)>,
-    projected: Option<Input<P::Message>>,
+    unreported_results: Option<UnreportedResults>,
+    unreported_projection: Option<Input<P::Message>>,
     /// Whether the state machine's next expiry or convictions may have changed since they were last reported.
-    changed: bool,
+    has_machine_changed: bool,
     /// The last reported expiry.
-    expiry: Option<WallTime>,
+    reported_expiry: Option<WallTime>,
     /// Whether the state machine's next expiry is later than the reported one.
     is_expiry_postponed: bool,
     /// The highest wall-clock time or applied log time so far.
@@ -108,7 +114,8 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     initial_expiry: Option<WallTime>,
     /// The clocks at the last step.
     stepped_at: Now,
-    convictions: usize,
+    /// The number of convictions at the last report.
+    reported_convictions: usize,
 }
 
 impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
@@ -136,8 +143,8 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             log: Log::after(image.base, &image.log),
             snapshot: image.snapshot.clone(),
             pending_writes: VecDeque::new(),
-            durable: None,
-            held: VecDeque::new(),
+            last_durable_write: None,
+            held_messages: VecDeque::new(),
             tasks: VecDeque::new(),
             defers_tasks: false,
             task_bytes: 0,
@@ -149,16 +156,16 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             applied: LogIndex::ZERO,
             applied_time: WallTime(0),
             members: image.initial_members().cloned().unwrap_or_else(|| Membership::of(Vec::new())),
-            unreported: None,
-            projected: None,
+            unreported_results: None,
+            unreported_projection: None,
             // The initial state may already contain something that expires.
-            changed: true,
-            expiry: None,
+            has_machine_changed: true,
+            reported_expiry: None,
             is_expiry_postponed: false,
             latest_time: now.wall,
             initial_expiry: None,
             stepped_at: now,
-            convictions: 0,
+            reported_convictions: 0,
         };
         if let Some(snapshot) = &image.snapshot {
             match node.hook.restore(&mut node.machine, snapshot) {
@@ -306,7 +313,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     #[inline(always)]
     #[must_use = "a returned message must be transmitted"]
     pub fn send_or_hold(&mut self, message: Outgoing<P::Message>) -> Option<Outgoing<P::Message>> {
-        if message.after <= self.durable {
+        if message.after <= self.last_durable_write {
             self.hook.on_sent(message.id);
             return Some(message);
         }
@@ -314,8 +321,8 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         if bytes > 0 {
             self.limit_held_bytes(message.to, bytes);
         }
-        self.held.push_back(message);
-        if self.held.len() > MAX_HELD {
+        self.held_messages.push_back(message);
+        if self.held_messages.len() > MAX_HELD {
             self.drop_oldest_held();
         }
         None
@@ -323,43 +330,44 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
 
     /// Drops the oldest held messages with a payload for `to`, until the rest and `new_bytes` are within the limit.
     fn limit_held_bytes(&mut self, to: NodeId, new_bytes: u64) {
-        let bytes_of = |held: &Outgoing<P::Message>| if held.to == to { P::payload_bytes(&held.message) } else { 0 };
-        let mut total = new_bytes + self.held.iter().map(bytes_of).sum::<u64>();
-        if total <= MAX_HELD_BYTES {
+        let counted_bytes =
+            |outgoing: &Outgoing<P::Message>| if outgoing.to == to { P::payload_bytes(&outgoing.message) } else { 0 };
+        let mut total_bytes = new_bytes + self.held_messages.iter().map(counted_bytes).sum::<u64>();
+        if total_bytes <= MAX_HELD_BYTES {
             return;
         }
-        for _ in 0..self.held.len() {
-            let Some(held) = self.held.pop_front() else { break };
-            let bytes = bytes_of(&held);
-            if bytes > 0 && total > MAX_HELD_BYTES {
-                total -= bytes;
-                self.hook.on_dropped(held.id);
+        for _ in 0..self.held_messages.len() {
+            let Some(outgoing) = self.held_messages.pop_front() else { break };
+            let bytes = counted_bytes(&outgoing);
+            if bytes > 0 && total_bytes > MAX_HELD_BYTES {
+                total_bytes -= bytes;
+                self.hook.on_dropped(outgoing.id);
             } else {
-                self.held.push_back(held);
+                self.held_messages.push_back(outgoing);
             }
         }
     }
 
     #[cold]
     fn drop_oldest_held(&mut self) {
-        if let Some(lost) = self.held.pop_front() {
-            self.hook.on_dropped(lost.id);
+        if let Some(oldest) = self.held_messages.pop_front() {
+            self.hook.on_dropped(oldest.id);
         }
     }
 
     /// Sends the messages that waited for this write or an earlier one. They may overtake a message that waits for a
     /// later write.
     fn release(&mut self, written: WriteId) {
-        self.durable = self.durable.max(Some(written));
-        while let Some((_, bytes)) = self.pending_writes.pop_front_if(|(write_id, _)| *write_id <= written) {
-            self.backlog_bytes -= bytes;
+        self.last_durable_write = self.last_durable_write.max(Some(written));
+        while let Some(write) = self.pending_writes.pop_front_if(|write| write.id <= written) {
+            self.backlog_bytes -= write.bytes;
         }
-        for _ in 0..self.held.len() {
-            let Some(message) = self.held.pop_front() else { break };
-            if message.after <= self.durable {
+        for _ in 0..self.held_messages.len() {
+            let Some(message) = self.held_messages.pop_front() else { break };
+            if message.after <= self.last_durable_write {
                 self.enqueue(message);
             } else {
-                self.held.push_back(message);
+                self.held_messages.push_back(message);
             }
         }
     }
@@ -390,7 +398,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         }
         let bytes = backlog::write_bytes(&write);
         self.backlog_bytes += bytes;
-        self.pending_writes.push_back((write.write_id, bytes));
+        self.pending_writes.push_back(PendingWrite { id: write.write_id, bytes });
         self.outbox.writes.push(write);
         Ok(())
     }
@@ -410,7 +418,7 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
 
     /// The messages that are waiting for a write, oldest first.
     pub fn held_messages(&self) -> impl Iterator<Item = &Outgoing<P::Message>> {
-        self.held.iter()
+        self.held_messages.iter()
     }
 
     /// The hard state once all writes are durable.
@@ -455,8 +463,9 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
 
     /// The log time of the last entry, even if it has been compacted. Returns 0 if there is none yet.
     pub fn last_log_time(&self) -> WallTime {
-        let of_snapshot = self.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
-        self.log.last().map(|last| last.log_time).max(of_snapshot).unwrap_or_default()
+        let snapshot_time = self.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
+        let last_entry_time = self.log.last().map(|entry| entry.log_time);
+        last_entry_time.max(snapshot_time).unwrap_or_default()
     }
 
     /// The log time of the last applied entry. Returns 0 if there is none yet.
@@ -471,21 +480,29 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
 
     /// The last write, if it is not durable yet.
     pub fn writing(&self) -> Option<WriteId> {
-        self.pending_writes.back().map(|(write_id, _)| *write_id)
+        self.pending_writes.back().map(|write| write.id)
     }
 
-    /// Whether the caller may hold back the last `unstarted` writes until the next step, to save a sync. See
+    /// Whether the caller may hold back the last `unstarted_count` writes until the next step, to save a sync. See
     /// [`Protocol::may_defer_last_write`].
     #[inline]
-    pub fn may_defer_writes(&self, unstarted: usize) -> bool {
-        let is_awaited = || self.is_backlogged() || self.held.iter().any(|message| message.after == self.writing());
-        unstarted == 1 && self.protocol.may_defer_last_write() && !is_awaited()
+    pub fn may_defer_writes(&self, unstarted_count: usize) -> bool {
+        if unstarted_count != 1 || !self.protocol.may_defer_last_write() || self.is_backlogged() {
+            return false;
+        }
+        let last_write = self.writing();
+        !self.held_messages.iter().any(|message| message.after == last_write)
     }
 
     /// The store's content once all writes are durable.
     pub fn image(&self) -> DiskImage<P::Hard> {
-        let (hard, log) = (self.hard.clone(), self.log.shared());
-        let (format, snapshot) = (self.format.clone(), self.snapshot.clone());
-        DiskImage { format, incarnation: self.incarnation, hard, log, base: self.log.base(), snapshot }
+        DiskImage {
+            format: self.format.clone(),
+            incarnation: self.incarnation,
+            hard: self.hard.clone(),
+            log: self.log.shared(),
+            base: self.log.base(),
+            snapshot: self.snapshot.clone(),
+        }
     }
 }

@@ -16,7 +16,7 @@ use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{ClientId, Digest, LogIndex, RequestNumber, TimeDelta, WallTime};
 
 use super::backlog::ITEM_BYTES;
-use super::frozen::Source;
+use super::frozen::StateSource;
 use super::{ApplyHook, DurableExecutor, Hook};
 use crate::executor::{LogApplier, StopReason};
 use crate::machine::InvalidSnapshot;
@@ -36,13 +36,13 @@ pub(super) enum MachineTask {
     Read { request: ReadRequest, index: LogIndex, consistency: ReadConsistency },
 }
 
-/// The result of the [`MachineTask`] of the same name. A state is `None` if it [can be replayed](Source::capture).
+/// The result of the [`MachineTask`] of the same name. A state is `None` if it [can be replayed](StateSource::capture).
 #[derive(Debug)]
 pub(super) enum TaskOutput<M> {
     Apply(AppliedEntries),
     Restore(Result<Arc<Snapshot>, InvalidSnapshot>),
-    Snapshot(Option<Source<M>>),
-    Checkpoint { state: Option<Source<M>>, is_final: bool },
+    Snapshot(Option<StateSource<M>>),
+    Checkpoint { state: Option<StateSource<M>>, is_final: bool },
     Project(Digest, Bytes),
     Read { client: ClientId, number: RequestNumber, consistency: ReadConsistency, result: Bytes },
 }
@@ -57,15 +57,22 @@ pub(super) struct AppliedEntries {
     members: Option<Membership>,
 }
 
+/// The content of the next [`Input::Applied`].
+#[derive(Clone, Debug, Default)]
+pub(super) struct UnreportedResults {
+    through: LogIndex,
+    results: Vec<ApplyResult>,
+}
+
 impl MachineTask {
     /// The task's share of the backlog, in bytes.
     pub(super) fn bytes(&self) -> u64 {
-        let payloads = match self {
+        let payload_bytes = match self {
             Self::Apply { entries, .. } => entries.payload_bytes(),
             Self::Read { request, .. } => request.query.len() as u64,
             Self::Restore(_) | Self::Snapshot | Self::Checkpoint { .. } | Self::Project(_) => 0,
         };
-        ITEM_BYTES + payloads
+        ITEM_BYTES + payload_bytes
     }
 
     /// Runs the task. `is_due` is called after each entry, and the remaining entries are left out once it returns true.
@@ -77,13 +84,15 @@ impl MachineTask {
         is_due: impl FnMut() -> bool,
     ) -> TaskOutput<M> {
         match self {
-            Self::Apply { entries, through } => TaskOutput::Apply(apply(entries, *through, machine, hook, is_due)),
+            Self::Apply { entries, through } => {
+                TaskOutput::Apply(apply_entries(entries, *through, machine, hook, is_due))
+            }
             Self::Restore(snapshot) => {
                 TaskOutput::Restore(hook.restore(machine, snapshot).map(|()| Arc::clone(snapshot)))
             }
-            Self::Snapshot => TaskOutput::Snapshot(Source::capture(machine)),
+            Self::Snapshot => TaskOutput::Snapshot(StateSource::capture(machine)),
             &Self::Checkpoint { is_final } => {
-                let state = machine.checkpoint().map(Source::Tree).or_else(|| Source::capture(machine));
+                let state = machine.checkpoint().map(StateSource::Tree).or_else(|| StateSource::capture(machine));
                 TaskOutput::Checkpoint { state, is_final }
             }
             Self::Project(edge) => {
@@ -101,7 +110,7 @@ impl MachineTask {
 }
 
 #[inline]
-fn apply<M: LogApplier>(
+fn apply_entries<M: LogApplier>(
     entries: &Entries,
     through: LogIndex,
     machine: &mut M,
@@ -164,34 +173,41 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     #[inline]
     pub fn may_report(&self) -> bool {
         let is_expiry_outdated = self.is_expiry_postponed && !self.is_expiry_distant();
-        self.unreported.is_some() || self.changed || is_expiry_outdated || self.projected.is_some()
+        self.unreported_results.is_some()
+            || self.has_machine_changed
+            || is_expiry_outdated
+            || self.unreported_projection.is_some()
     }
 
     fn is_expiry_distant(&self) -> bool {
-        self.expiry.is_some_and(|reported| reported > self.latest_time + EXPIRY_HORIZON)
+        self.reported_expiry.is_some_and(|expiry| expiry > self.latest_time + EXPIRY_HORIZON)
     }
 
     /// Returns the next pending report from the state machine to the protocol.
     #[inline]
     pub fn next_report(&mut self) -> Option<Input<P::Message>> {
-        if let Some((through, results)) = self.unreported.take() {
+        if let Some(UnreportedResults { through, results }) = self.unreported_results.take() {
             return Some(Input::Applied { through, results });
         }
+
         let is_distant = self.is_expiry_distant();
-        if self.changed || (self.is_expiry_postponed && !is_distant) {
+        if self.has_machine_changed || (self.is_expiry_postponed && !is_distant) {
             let expiry = self.machine.next_expiry();
-            self.is_expiry_postponed = is_distant && expiry > self.expiry;
-            if expiry != self.expiry && !self.is_expiry_postponed {
-                self.expiry = expiry;
+            self.is_expiry_postponed = is_distant && expiry > self.reported_expiry;
+            if expiry != self.reported_expiry && !self.is_expiry_postponed {
+                self.reported_expiry = expiry;
                 return Some(Input::ExpiryAt(expiry));
             }
-            self.changed = false;
-            let convicted = self.machine.convicted();
-            if std::mem::replace(&mut self.convictions, convicted.len()) < convicted.len() {
-                return Some(Input::Convicted(convicted.to_vec()));
+
+            self.has_machine_changed = false;
+            let convictions = self.machine.convicted();
+            let has_new_convictions = convictions.len() > self.reported_convictions;
+            self.reported_convictions = convictions.len();
+            if has_new_convictions {
+                return Some(Input::Convicted(convictions.to_vec()));
             }
         }
-        self.projected.take()
+        self.unreported_projection.take()
     }
 
     #[inline]
@@ -242,13 +258,16 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         match output {
             TaskOutput::Apply(applied) => self.on_applied(applied),
             TaskOutput::Restore(snapshot) => {
-                self.on_restored(&*snapshot?);
-                self.unreported.get_or_insert_default().0 = self.applied;
+                let snapshot = snapshot?;
+                self.on_restored(&snapshot);
+                self.unreported_results.get_or_insert_default().through = self.applied;
             }
-            TaskOutput::Snapshot(state) => self.outbox.snapshots.push(self.frozen(state)),
-            TaskOutput::Checkpoint { state, is_final } => self.outbox.checkpoints.push((self.frozen(state), is_final)),
+            TaskOutput::Snapshot(state) => self.outbox.snapshots.push(self.complete_capture(state)),
+            TaskOutput::Checkpoint { state, is_final } => {
+                self.outbox.checkpoints.push((self.complete_capture(state), is_final))
+            }
             TaskOutput::Project(digest, data) => {
-                self.projected = Some(Input::Projected { index: self.applied, digest, data });
+                self.unreported_projection = Some(Input::Projected { index: self.applied, digest, data });
             }
             TaskOutput::Read { client, number, consistency, result } => {
                 let outcome = Outcome::Read { index: self.applied, consistency, result };
@@ -263,12 +282,12 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         if !self.is_running() {
             return;
         }
-        match &mut self.unreported {
-            Some((last, earlier)) => {
-                *last = through;
-                earlier.append(&mut results);
+        match &mut self.unreported_results {
+            Some(unreported) => {
+                unreported.through = through;
+                unreported.results.append(&mut results);
             }
-            None => self.unreported = Some((through, results)),
+            None => self.unreported_results = Some(UnreportedResults { through, results }),
         }
         if let Some(members) = members {
             self.members = members;
@@ -276,7 +295,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         self.latest_time = self.latest_time.max(log_time);
         self.applied = through;
         self.applied_time = self.applied_time.max(log_time);
-        self.changed = true;
+        self.has_machine_changed = true;
         self.hook.on_applied(through, &self.machine);
     }
 
@@ -285,6 +304,6 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         self.applied = snapshot.meta.index;
         self.applied_time = snapshot.meta.log_time;
         self.members = snapshot.meta.membership.clone();
-        self.changed = true;
+        self.has_machine_changed = true;
     }
 }

@@ -58,19 +58,7 @@ pub enum Verb {
     Slash,
 }
 
-/// The syntax of each verb: its keyword, the kind of object, and whether a word and a number follow the name.
-const FORMS: [(Verb, &str, &str, bool, bool); 10] = [
-    (Verb::Join, "join", "node", true, true),
-    (Verb::Leave, "leave", "node", false, false),
-    (Verb::Spawn, "spawn", "agent", true, false),
-    (Verb::Kill, "kill", "agent", false, false),
-    (Verb::Allocate, "allocate", "resource", true, true),
-    (Verb::Free, "free", "resource", false, false),
-    (Verb::Configure, "configure", "setting", true, true),
-    (Verb::Quarantine, "quarantine", "node", true, false),
-    (Verb::Release, "release", "node", false, false),
-    (Verb::Slash, "slash", "node", true, true),
-];
+const MICROS_PER_MILLI: u64 = 1_000;
 
 /// The error for text that is not a cluster command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -83,9 +71,27 @@ const FORMS: [(Verb, &str, &str, bool, bool); 10] = [
 pub struct ParseCommandError;
 
 impl Verb {
+    fn from_keyword(keyword: &str) -> Option<Self> {
+        Self::VARIANTS.iter().copied().find(|verb| {
+            let (verb_keyword, ..) = verb.form();
+            verb_keyword == keyword
+        })
+    }
+
+    /// The verb's syntax: its keyword, the kind of object, and whether a word and a number follow the name.
     fn form(self) -> (&'static str, &'static str, bool, bool) {
-        let found = FORMS.iter().find(|form| form.0 == self);
-        found.map_or(("", "", false, false), |(_, verb, kind, word, number)| (verb, kind, *word, *number))
+        match self {
+            Self::Join => ("join", "node", true, true),
+            Self::Leave => ("leave", "node", false, false),
+            Self::Spawn => ("spawn", "agent", true, false),
+            Self::Kill => ("kill", "agent", false, false),
+            Self::Allocate => ("allocate", "resource", true, true),
+            Self::Free => ("free", "resource", false, false),
+            Self::Configure => ("configure", "setting", true, true),
+            Self::Quarantine => ("quarantine", "node", true, false),
+            Self::Release => ("release", "node", false, false),
+            Self::Slash => ("slash", "node", true, true),
+        }
     }
 }
 
@@ -100,12 +106,16 @@ impl Command {
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let command: Self = postcard::from_bytes(bytes.strip_prefix(&[MARK])?).ok()?;
-        let (_, _, word, number) = command.verb.form();
-        let fits = is_word(&command.name)
-            && (if word { is_word(&command.word) } else { command.word.is_empty() })
-            && (number || command.number == 0)
-            && (command.verb == Verb::Allocate || command.ttl == TimeDelta(0));
-        fits.then_some(command)
+        if command.is_well_formed() { Some(command) } else { None }
+    }
+
+    /// Whether the command has exactly the arguments that its verb takes.
+    fn is_well_formed(&self) -> bool {
+        let (_, _, has_word, has_number) = self.verb.form();
+        let is_word_valid = if has_word { is_word(&self.word) } else { self.word.is_empty() };
+        let is_number_valid = has_number || self.number == 0;
+        let is_ttl_valid = self.verb == Verb::Allocate || self.ttl == TimeDelta(0);
+        is_word(&self.name) && is_word_valid && is_number_valid && is_ttl_valid
     }
 
     /// A short label for displaying the command in a log view.
@@ -140,30 +150,36 @@ impl FromStr for Command {
 
     fn from_str(text: &str) -> Result<Self, ParseCommandError> {
         let mut words = text.split_whitespace();
-        let mut next = || words.next().ok_or(ParseCommandError);
-        let number = |word: &str| word.parse::<u64>().map_err(|_| ParseCommandError);
-        let mut verb = next()?;
+        let mut next_word = || words.next().ok_or(ParseCommandError);
+        let parse_number = |word: &str| word.parse::<u64>().map_err(|_| ParseCommandError);
+
+        let mut keyword = next_word()?;
         let mut epoch = 0;
-        if verb == "epoch" {
-            epoch = number(next()?)?;
-            verb = next()?;
+        if keyword == "epoch" {
+            epoch = parse_number(next_word()?)?;
+            keyword = next_word()?;
         }
-        let kind = next()?;
-        let form = FORMS.iter().find(|form| form.1 == verb && form.2 == kind).ok_or(ParseCommandError)?;
-        let name = next()?.into();
-        let word = if form.3 { next()?.into() } else { String::new() };
-        let amount = if form.4 { number(next()?)? } else { 0 };
-        let ttl = match next() {
-            Ok("for") if form.0 == Verb::Allocate => {
-                TimeDelta(number(next()?)?.checked_mul(1_000).ok_or(ParseCommandError)?)
+        let verb = Verb::from_keyword(keyword).ok_or(ParseCommandError)?;
+        let (_, kind, has_word, has_number) = verb.form();
+        if next_word()? != kind {
+            return Err(ParseCommandError);
+        }
+
+        let name = next_word()?.into();
+        let word = if has_word { next_word()?.into() } else { String::new() };
+        let number = if has_number { parse_number(next_word()?)? } else { 0 };
+        let ttl = match next_word() {
+            Ok("for") if verb == Verb::Allocate => {
+                let millis = parse_number(next_word()?)?;
+                TimeDelta(millis.checked_mul(MICROS_PER_MILLI).ok_or(ParseCommandError)?)
             }
             Ok(_) => return Err(ParseCommandError),
             Err(_) => TimeDelta(0),
         };
-        if next().is_ok() {
+        if next_word().is_ok() {
             return Err(ParseCommandError);
         }
-        Ok(Self { epoch, verb: form.0, name, word, number: amount, ttl })
+        Ok(Self { epoch, verb, name, word, number, ttl })
     }
 }
 

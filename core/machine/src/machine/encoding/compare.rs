@@ -8,52 +8,67 @@ use super::leaves::first_unmatched;
 /// The result is `None` if the bytes are equal. It is `.` if the values differ as a whole, or have another format. A
 /// difference in order is reported only if the data is otherwise the same.
 #[must_use]
-pub fn first_difference(one: &[u8], other: &[u8]) -> Option<String> {
-    if one == other {
+pub fn first_difference(left: &[u8], right: &[u8]) -> Option<String> {
+    if left == right {
         return None;
     }
     let mut path = String::new();
-    let values = [one, other];
-    if values.iter().all(|bytes| Reader(bytes).value() == Ok(bytes)) {
-        path = first_unmatched(one, other).unwrap_or_else(|| first_differing_position(values));
+    if is_single_value(left) && is_single_value(right) {
+        path = first_unmatched(left, right).unwrap_or_else(|| first_differing_position(left, right));
     }
     Some(if path.is_empty() { ".".into() } else { path })
 }
 
-fn first_differing_position(mut values: [&[u8]; 2]) -> String {
+fn is_single_value(bytes: &[u8]) -> bool {
+    Reader::new(bytes).value() == Ok(bytes)
+}
+
+/// An entry in which two containers differ. The bytes of a missing entry are empty.
+struct DifferingEntry<'a> {
+    /// The entry's segment of the path, such as `[3]` or `.worker`.
+    segment: String,
+    left: &'a [u8],
+    right: &'a [u8],
+}
+
+fn first_differing_position<'a>(mut left: &'a [u8], mut right: &'a [u8]) -> String {
     let mut path = String::new();
     for _ in 0..MAX_DEPTH {
-        let Some((segment, children)) = differing_child(values) else { break };
-        path.push_str(&segment);
-        values = children;
+        let Some(entry) = first_differing_entry(left, right) else { break };
+        path.push_str(&entry.segment);
+        left = entry.left;
+        right = entry.right;
     }
     path
 }
 
-/// Finds the first entry in which two containers differ. The bytes of a missing entry are empty.
-fn differing_child(values: [&[u8]; 2]) -> Option<(String, [&[u8]; 2])> {
-    let mut readers = values.map(Reader);
-    let headers = [readers[0].item().ok()?, readers[1].item().ok()?];
-    let mut next = || readers.each_mut().map(|reader| reader.value().unwrap_or_default());
-    match headers {
-        [Item::Array(one), Item::Array(other)] => {
-            for index in 0..one.max(other) {
-                let elements = next();
-                if elements[0] != elements[1] {
-                    return Some((format!("[{index}]"), elements));
+/// Finds the first entry in which two arrays or two maps differ.
+fn first_differing_entry<'a>(left: &'a [u8], right: &'a [u8]) -> Option<DifferingEntry<'a>> {
+    let mut left_reader = Reader::new(left);
+    let mut right_reader = Reader::new(right);
+    let left_header = left_reader.item().ok()?;
+    let right_header = right_reader.item().ok()?;
+    let mut next_values = || (left_reader.value().unwrap_or_default(), right_reader.value().unwrap_or_default());
+
+    match (left_header, right_header) {
+        (Item::Array(left_len), Item::Array(right_len)) => {
+            for index in 0..left_len.max(right_len) {
+                let (left, right) = next_values();
+                if left != right {
+                    return Some(DifferingEntry { segment: format!("[{index}]"), left, right });
                 }
             }
         }
-        [Item::Map(one), Item::Map(other)] => {
-            for _ in 0..one.max(other) {
-                let keys = next();
-                if keys[0] != keys[1] {
-                    let unmatched = keys.into_iter().filter(|key| !key.is_empty()).min()?;
-                    return Some((key_segment(unmatched), [&[], &[]]));
+        (Item::Map(left_len), Item::Map(right_len)) => {
+            for _ in 0..left_len.max(right_len) {
+                let (left_key, right_key) = next_values();
+                if left_key != right_key {
+                    let unmatched_key = [left_key, right_key].into_iter().filter(|key| !key.is_empty()).min()?;
+                    return Some(DifferingEntry { segment: key_segment(unmatched_key), left: &[], right: &[] });
                 }
-                let values = next();
-                if values[0] != values[1] {
-                    return Some((key_segment(keys[0]), values));
+                let (left, right) = next_values();
+                if left != right {
+                    return Some(DifferingEntry { segment: key_segment(left_key), left, right });
                 }
             }
         }

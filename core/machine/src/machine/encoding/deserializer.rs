@@ -14,9 +14,9 @@ type Result<T> = core::result::Result<T, EncodingError>;
 const MAX_SIZE_HINT: usize = 256;
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
-    let mut decoder = Decoder { reader: Reader(bytes), depth: 0, variants: None };
+    let mut decoder = Decoder { reader: Reader::new(bytes), depth: 0, variants: None };
     let value = T::deserialize(&mut decoder)?;
-    if !decoder.reader.0.is_empty() {
+    if !decoder.reader.remaining.is_empty() {
         return Err(EncodingError::malformed());
     }
     Ok(value)
@@ -25,8 +25,11 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
 /// Returns the unit variants in `bytes` that their enum declares. serde does not reveal those inside `flatten`, `tag`
 /// and `untagged`.
 pub(super) fn declared_variants<T: DeserializeOwned>(bytes: &[u8]) -> BTreeSet<&'static str> {
-    let mut decoder = Decoder { reader: Reader(bytes), depth: 0, variants: Some(BTreeSet::new()) };
-    T::deserialize(&mut decoder).ok().and(decoder.variants).unwrap_or_default()
+    let mut decoder = Decoder { reader: Reader::new(bytes), depth: 0, variants: Some(BTreeSet::new()) };
+    if T::deserialize(&mut decoder).is_err() {
+        return BTreeSet::new();
+    }
+    decoder.variants.unwrap_or_default()
 }
 
 struct Decoder<'de> {
@@ -40,12 +43,13 @@ struct Decoder<'de> {
 struct Entries<'a, 'de> {
     decoder: &'a mut Decoder<'de>,
     len: usize,
-    read: usize,
+    read_count: usize,
     /// The input from the latest key on, for the path of an error.
     key: &'de [u8],
 }
 
 impl<'de> Decoder<'de> {
+    /// Calls `visit` one nesting level deeper.
     fn nested<T>(&mut self, visit: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth == MAX_DEPTH {
             return Err(EncodingError::too_deep(MAX_DEPTH));
@@ -56,11 +60,12 @@ impl<'de> Decoder<'de> {
         result
     }
 
+    /// Calls `visit` with the next `len` entries, and fails unless it reads them all.
     fn entries<T>(&mut self, len: usize, visit: impl FnOnce(&mut Entries<'_, 'de>) -> Result<T>) -> Result<T> {
         self.nested(|decoder| {
-            let mut entries = Entries { decoder, len, read: 0, key: &[] };
+            let mut entries = Entries { decoder, len, read_count: 0, key: &[] };
             let value = visit(&mut entries)?;
-            if entries.read < len {
+            if entries.read_count < len {
                 return Err(EncodingError::new("the data has more elements than the type"));
             }
             Ok(value)
@@ -96,7 +101,7 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if starts_with_option(self.reader.0) {
+        if starts_with_option(self.reader.remaining) {
             return self.deserialize_any(visitor);
         }
         self.nested(|decoder| visitor.visit_some(decoder))
@@ -114,8 +119,10 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     ) -> Result<V::Value> {
         match self.reader.item()? {
             Item::Text(variant) => {
-                if let Some(variants) = &mut self.variants {
-                    variants.extend(declared.iter().find(|name| **name == variant));
+                if let Some(variants) = &mut self.variants
+                    && let Some(&declared_name) = declared.iter().find(|name| **name == variant)
+                {
+                    variants.insert(declared_name);
                 }
                 visitor.visit_enum(BorrowedStrDeserializer::new(variant))
             }
@@ -132,8 +139,8 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
 
 impl Entries<'_, '_> {
     fn bounded_size_hint(&self) -> Option<usize> {
-        let remaining = self.len - self.read;
-        (remaining <= MAX_SIZE_HINT).then_some(remaining)
+        let remaining = self.len - self.read_count;
+        if remaining <= MAX_SIZE_HINT { Some(remaining) } else { None }
     }
 }
 
@@ -141,11 +148,11 @@ impl<'de> de::SeqAccess<'de> for Entries<'_, 'de> {
     type Error = EncodingError;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
-        let index = self.read;
+        let index = self.read_count;
         if index == self.len {
             return Ok(None);
         }
-        self.read += 1;
+        self.read_count += 1;
         seed.deserialize(&mut *self.decoder).map(Some).map_err(|error| error.inside(&format!("[{index}]")))
     }
 
@@ -158,11 +165,11 @@ impl<'de> de::MapAccess<'de> for Entries<'_, 'de> {
     type Error = EncodingError;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
-        if self.read == self.len {
+        if self.read_count == self.len {
             return Ok(None);
         }
-        self.read += 1;
-        self.key = self.decoder.reader.0;
+        self.read_count += 1;
+        self.key = self.decoder.reader.remaining;
         seed.deserialize(&mut *self.decoder).map(Some)
     }
 

@@ -42,15 +42,25 @@ pub(super) enum Item<'a> {
     Map(usize),
 }
 
-/// The bytes that have not been read yet.
-pub(super) struct Reader<'a>(pub(super) &'a [u8]);
+/// A cursor over encoded bytes.
+pub(super) struct Reader<'a> {
+    pub(super) remaining: &'a [u8],
+}
 
-/// The bytes that have been written.
-pub(super) struct Writer(pub(super) Vec<u8>);
+/// A buffer for encoded bytes.
+pub(super) struct Writer {
+    pub(super) bytes: Vec<u8>,
+}
 
 impl<'a> Reader<'a> {
+    #[inline]
+    pub(super) fn new(bytes: &'a [u8]) -> Self {
+        Self { remaining: bytes }
+    }
+
+    /// Reads a scalar, or the header of a container.
     pub(super) fn item(&mut self) -> Result<Item<'a>, EncodingError> {
-        let Some((&first, rest)) = self.0.split_first() else { return Err(EncodingError::malformed()) };
+        let Some((&first, rest)) = self.remaining.split_first() else { return Err(EncodingError::malformed()) };
         Ok(match (dec::if_major(first), first) {
             (major::UNSIGNED, _) | (_, POSITIVE_BIGNUM) => Item::Unsigned(u128::decode(self)?),
             (major::NEGATIVE, _) | (_, NEGATIVE_BIGNUM) => Item::Negative(i128::decode(self)?),
@@ -66,7 +76,7 @@ impl<'a> Reader<'a> {
             (_, marker::F32) => Item::F32(f32::decode(self)?),
             (_, marker::F64) => Item::F64(f64::decode(self)?),
             (_, marker::NULL | marker::UNDEFINED) => {
-                self.0 = rest;
+                self.remaining = rest;
                 if first == marker::NULL { Item::None } else { Item::Unit }
             }
             _ => Item::Bool(bool::decode(self)?),
@@ -75,18 +85,18 @@ impl<'a> Reader<'a> {
 
     /// Reads an item with all its contents, without recursion, and returns its bytes.
     pub(super) fn value(&mut self) -> Result<&'a [u8], EncodingError> {
-        let start = self.0;
-        let mut pending: usize = 1;
-        while pending > 0 {
-            let contents = match self.item()? {
+        let start = self.remaining;
+        let mut pending_items: usize = 1;
+        while pending_items > 0 {
+            let child_count = match self.item()? {
                 Item::Some => 1,
                 Item::Array(len) => len,
                 Item::Map(len) => len.saturating_mul(2),
                 _ => 0,
             };
-            pending = (pending - 1).saturating_add(contents);
+            pending_items = (pending_items - 1).saturating_add(child_count);
         }
-        Ok(&start[..start.len() - self.0.len()])
+        Ok(&start[..start.len() - self.remaining.len()])
     }
 }
 
@@ -95,12 +105,12 @@ impl<'a> dec::Read<'a> for Reader<'a> {
 
     #[inline]
     fn fill<'short>(&'short mut self, _want: usize) -> Result<dec::Reference<'a, 'short>, Infallible> {
-        Ok(dec::Reference::Long(self.0))
+        Ok(dec::Reference::Long(self.remaining))
     }
 
     #[inline]
     fn advance(&mut self, count: usize) {
-        self.0 = self.0.get(count..).unwrap_or_default();
+        self.remaining = self.remaining.get(count..).unwrap_or_default();
     }
 }
 
@@ -109,7 +119,7 @@ impl enc::Write for Writer {
 
     #[inline]
     fn push(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
-        self.0.extend_from_slice(bytes);
+        self.bytes.extend_from_slice(bytes);
         Ok(())
     }
 }
@@ -122,7 +132,7 @@ pub(super) fn starts_with_option(bytes: &[u8]) -> bool {
 
 /// The path segment for the map key at the start of `bytes`.
 pub(super) fn key_segment(bytes: &[u8]) -> String {
-    match Reader(bytes).item() {
+    match Reader::new(bytes).item() {
         Ok(Item::Text(name)) => format!(".{}", name.escape_debug().take(MAX_KEY_CHARS).collect::<String>()),
         Ok(Item::Unsigned(number)) => format!("[{number}]"),
         Ok(Item::Negative(number)) => format!("[{number}]"),

@@ -12,10 +12,13 @@ use crate::machine::fingerprint::{combine, extend};
 
 type Result<T = ()> = core::result::Result<T, EncodingError>;
 
-const LOSS: &str = "this version of the type would drop or change the stored value; keep its previous name and type, or \
-    raise `StateMachine::VERSION` and convert it in `Previous::restore_with`";
+/// The number of different bytes.
+const BYTE_VALUES: usize = 256;
 
-/// What the type has reported while it decoded and encoded a value.
+const DATA_LOSS_REASON: &str = "this version of the type would drop or change the stored value; keep its previous \
+    name and type, or raise `StateMachine::VERSION` and convert it in `Previous::restore_with`";
+
+/// The differences that do not count as data loss, as the type has reported them while decoding and encoding.
 pub(super) struct Allowances<'a> {
     /// Whether any leaf may be dropped if it is `None`, zero or empty.
     pub(super) may_drop_empty: bool,
@@ -61,17 +64,17 @@ struct Leaf {
 /// Receives a leaf and the number of its occurrences.
 type Visit<'a> = &'a mut dyn FnMut(Leaf, i64) -> Result;
 
-/// Checks that every leaf of `stored` is still in `kept`, which is `stored` after decoding and encoding.
+/// Checks that every leaf of `stored` is still in `reencoded`, which is `stored` after decoding and encoding.
 ///
 /// A leaf may have moved to a new path, as it does under a field with an `alias`.
-pub(super) fn check_nothing_lost(stored: &[u8], kept: &[u8], allowances: &Allowances<'_>) -> Result {
+pub(super) fn check_nothing_lost(stored: &[u8], reencoded: &[u8], allowances: &Allowances<'_>) -> Result {
     // This spares an unchanged type the memory for counting.
-    if hash_leaves(stored)? == hash_leaves(kept)? {
+    if hash_leaves(stored)? == hash_leaves(reencoded)? {
         return Ok(());
     }
-    let skipped: BTreeSet<_> = allowances.skipped_fields.iter().map(|name| Content::text(name).hash).collect();
-    let mut surplus = surplus(stored, kept)?;
-    let is_skipped = |leaf: &Leaf| leaf.content.is_empty && skipped.contains(&leaf.path.last_key);
+    let skipped_keys: BTreeSet<_> = allowances.skipped_fields.iter().map(|name| Content::text(name).hash).collect();
+    let mut surplus = count_surplus(stored, reencoded)?;
+    let is_skipped = |leaf: &Leaf| leaf.content.is_empty && skipped_keys.contains(&leaf.path.last_key);
     surplus.retain(|leaf, count| *count < 0 || !is_skipped(leaf));
 
     // A positive count is lost content, and a negative one is new content.
@@ -81,47 +84,48 @@ pub(super) fn check_nothing_lost(stored: &[u8], kept: &[u8], allowances: &Allowa
     }
     // An empty field may have been renamed to one with another default.
     let has_new_data = balance.iter().any(|(content, count)| *count < 0 && !content.is_empty);
-    let lost_texts: i64 =
+    let lost_text_count: i64 =
         balance.iter().filter(|(content, _)| content.kind == Kind::Text).map(|(_, count)| count).sum();
 
-    let mut lost = balance;
-    lost.retain(|_, count| *count > 0);
+    let mut lost_contents = balance;
+    lost_contents.retain(|_, count| *count > 0);
     if allowances.may_drop_empty && !has_new_data {
-        lost.retain(|content, _| !content.is_empty);
+        lost_contents.retain(|content, _| !content.is_empty);
     }
-    if !lost.is_empty() && lost_texts <= 0 {
-        for renamed in (allowances.declared_variants)() {
-            lost.remove(&Content::text(renamed));
+    if !lost_contents.is_empty() && lost_text_count <= 0 {
+        for variant in (allowances.declared_variants)() {
+            lost_contents.remove(&Content::text(variant));
         }
     }
-    if lost.is_empty() {
+    if lost_contents.is_empty() {
         return Ok(());
     }
-    surplus.retain(|leaf, _| lost.contains_key(&leaf.content));
-    Err(EncodingError::new(LOSS).inside(&lost_path(stored, &surplus)))
+    surplus.retain(|leaf, _| lost_contents.contains_key(&leaf.content));
+    Err(EncodingError::new(DATA_LOSS_REASON).inside(&lost_path(stored, &surplus)))
 }
 
 /// Chooses the leaf to blame. One whose content has appeared in the same map was probably only renamed.
 fn lost_path(stored: &[u8], surplus: &BTreeMap<Leaf, i64>) -> String {
-    let in_map = |leaf: &Leaf| (leaf.path.parent, leaf.content);
-    let added: BTreeSet<_> = surplus.iter().filter(|(_, count)| **count < 0).map(|(leaf, _)| in_map(leaf)).collect();
+    let map_and_content = |leaf: &Leaf| (leaf.path.parent, leaf.content);
+    let added_leaves: BTreeSet<_> =
+        surplus.iter().filter(|(_, count)| **count < 0).map(|(leaf, _)| map_and_content(leaf)).collect();
     let is_missing = |leaf: &Leaf| surplus.get(leaf).is_some_and(|count| *count > 0);
-    let not_renamed = find(stored, |leaf| is_missing(leaf) && !added.contains(&in_map(leaf)));
-    not_renamed.or_else(|| find(stored, is_missing)).unwrap_or_default()
+    let path_not_renamed = find_leaf(stored, |leaf| is_missing(leaf) && !added_leaves.contains(&map_and_content(leaf)));
+    path_not_renamed.or_else(|| find_leaf(stored, is_missing)).unwrap_or_default()
 }
 
 /// Returns the path of a leaf that occurs more often in one value than in the other.
-pub(super) fn first_unmatched(one: &[u8], other: &[u8]) -> Option<String> {
-    let surplus = surplus(one, other).ok()?;
+pub(super) fn first_unmatched(left: &[u8], right: &[u8]) -> Option<String> {
+    let surplus = count_surplus(left, right).ok()?;
     let count = |leaf: &Leaf| surplus.get(leaf).copied().unwrap_or(0);
-    find(one, |leaf| count(leaf) > 0).or_else(|| find(other, |leaf| count(leaf) < 0))
+    find_leaf(left, |leaf| count(leaf) > 0).or_else(|| find_leaf(right, |leaf| count(leaf) < 0))
 }
 
-/// How much more often each leaf occurs in `one` than in `other`. No count is zero.
-fn surplus(one: &[u8], other: &[u8]) -> Result<BTreeMap<Leaf, i64>> {
+/// How much more often each leaf occurs in `left` than in `right`. No count is zero.
+fn count_surplus(left: &[u8], right: &[u8]) -> Result<BTreeMap<Leaf, i64>> {
     let mut counts = BTreeMap::<Leaf, i64>::new();
-    for (value, sign) in [(one, 1), (other, -1)] {
-        walk(&mut Reader(value), Path::default(), 0, &mut |leaf, count| {
+    for (value, sign) in [(left, 1), (right, -1)] {
+        walk(&mut Reader::new(value), Path::default(), 0, &mut |leaf, count| {
             *counts.entry(leaf).or_default() += sign * count;
             Ok(())
         })?;
@@ -132,7 +136,7 @@ fn surplus(one: &[u8], other: &[u8]) -> Result<BTreeMap<Leaf, i64>> {
 
 fn hash_leaves(value: &[u8]) -> Result<u64> {
     let mut sum = 0_u64;
-    walk(&mut Reader(value), Path::default(), 0, &mut |leaf, count| {
+    walk(&mut Reader::new(value), Path::default(), 0, &mut |leaf, count| {
         sum = sum.wrapping_add(leaf.hash(count));
         Ok(())
     })?;
@@ -140,9 +144,10 @@ fn hash_leaves(value: &[u8]) -> Result<u64> {
 }
 
 /// Returns the path of the first wanted leaf in a well-formed value.
-fn find(value: &[u8], is_wanted: impl Fn(&Leaf) -> bool) -> Option<String> {
-    let stop = &mut |leaf, _| if is_wanted(&leaf) { Err(EncodingError::new("found")) } else { Ok(()) };
-    walk(&mut Reader(value), Path::default(), 0, stop).err().map(EncodingError::into_path)
+fn find_leaf(value: &[u8], is_wanted: impl Fn(&Leaf) -> bool) -> Option<String> {
+    // An error ends the walk, and collects the path as it propagates.
+    let stop_if_wanted = &mut |leaf, _| if is_wanted(&leaf) { Err(EncodingError::new("found")) } else { Ok(()) };
+    walk(&mut Reader::new(value), Path::default(), 0, stop_if_wanted).err().map(EncodingError::into_path)
 }
 
 /// Reads one value, and visits its leaves. An error of `visit` gets the leaf's position.
@@ -162,7 +167,7 @@ fn walk(reader: &mut Reader<'_>, path: Path, depth: usize, visit: Visit<'_>) -> 
         }
         Item::Map(len) => {
             for _ in 0..len {
-                let key = reader.0;
+                let key = reader.remaining;
                 walk_entry(reader, path, depth + 1, visit).map_err(|error| error.inside(&key_segment(key)))?;
             }
         }
@@ -174,7 +179,7 @@ fn walk(reader: &mut Reader<'_>, path: Path, depth: usize, visit: Visit<'_>) -> 
 /// A text key may be the name of a field, so it is only part of the path. Any other key also has leaves.
 fn walk_entry(reader: &mut Reader<'_>, parent: Path, depth: usize, visit: Visit<'_>) -> Result {
     let mut last_key = 0_u64;
-    let mut after_key = Reader(reader.0);
+    let mut after_key = Reader::new(reader.remaining);
     if let Item::Text(name) = after_key.item()? {
         last_key = Content::text(name).hash;
         *reader = after_key;
@@ -184,16 +189,21 @@ fn walk_entry(reader: &mut Reader<'_>, parent: Path, depth: usize, visit: Visit<
             visit(leaf, count)
         })?;
     }
-    walk(reader, Path { keys: combine(parent.keys, last_key), parent: parent.keys, last_key }, depth, visit)
+    let path = Path { keys: combine(parent.keys, last_key), parent: parent.keys, last_key };
+    walk(reader, path, depth, visit)
 }
 
 /// Visits bytes like the elements of an array, in at most 256 calls.
 fn walk_bytes(bytes: &[u8], path: Path, visit: Visit<'_>) -> Result {
     let leaf = |byte: u8| Leaf { path, content: Content::of(Item::Unsigned(byte.into())) };
-    if bytes.len() <= 256 {
-        return bytes.iter().try_for_each(|byte| visit(leaf(*byte), 1));
+    if bytes.len() <= BYTE_VALUES {
+        for byte in bytes {
+            visit(leaf(*byte), 1)?;
+        }
+        return Ok(());
     }
-    let mut counts = [0; 256];
+
+    let mut counts = [0; BYTE_VALUES];
     for byte in bytes {
         counts[usize::from(*byte)] += 1;
     }
@@ -241,6 +251,9 @@ impl Content {
         if integer as f64 != value {
             return Self::new(Kind::Fraction, &value.to_le_bytes(), false);
         }
-        Self::of(u128::try_from(integer).map_or(Item::Negative(integer), Item::Unsigned))
+        match u128::try_from(integer) {
+            Ok(unsigned) => Self::of(Item::Unsigned(unsigned)),
+            Err(_) => Self::of(Item::Negative(integer)),
+        }
     }
 }

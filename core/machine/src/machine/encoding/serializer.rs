@@ -29,6 +29,7 @@ pub(super) struct Encoded {
     pub(super) skipped_fields: BTreeSet<&'static str>,
 }
 
+/// A serde serializer that writes CBOR, and hashes the value as it goes.
 pub(super) struct Encoder {
     out: Writer,
     depth: usize,
@@ -68,7 +69,7 @@ pub(super) struct Container<'a> {
 /// The hashes of an open sequence or map.
 struct Collection {
     /// The encoder's hash before the first entry.
-    outer: DigestChain,
+    outer_hash: DigestChain,
     /// The sum of the entries' hashes, which does not depend on their order.
     sum: u64,
     /// The entries' hashes in their order.
@@ -81,7 +82,7 @@ impl Encoder {
     #[inline]
     pub(super) fn new(max_depth: usize, expected_bytes: usize) -> Self {
         Self {
-            out: Writer(Vec::with_capacity(expected_bytes)),
+            out: Writer { bytes: Vec::with_capacity(expected_bytes) },
             depth: 0,
             max_depth,
             current_type: "",
@@ -99,7 +100,7 @@ impl Encoder {
     pub(super) fn encode<T: Serialize + ?Sized>(mut self, value: &T) -> Result<Encoded> {
         self.value(value)?;
         Ok(Encoded {
-            bytes: self.out.0,
+            bytes: self.out.bytes,
             hash: self.hash.finish(),
             orders: self.orders,
             skipped_fields: self.skipped_fields,
@@ -135,9 +136,9 @@ impl Encoder {
     #[inline]
     fn scalar(&mut self, name: &str, item: impl Encode) -> Result {
         self.note_type(name);
-        let start = self.out.0.len();
+        let start = self.out.bytes.len();
         item.encode(&mut self.out)?;
-        self.hash.write(&self.out.0[start..]);
+        self.hash.write(&self.out.bytes[start..]);
         Ok(())
     }
 
@@ -151,11 +152,11 @@ impl Encoder {
         let outer_depth = self.depth;
         self.descend()?;
         self.note_type(name);
-        let start = self.out.0.len();
+        let start = self.out.bytes.len();
         kind.write_header(announced_len, &mut self.out)?;
         Ok(Container {
             kind,
-            header: start..self.out.0.len(),
+            header: start..self.out.bytes.len(),
             announced_len,
             len: 0,
             key_start: start,
@@ -167,17 +168,19 @@ impl Encoder {
 
     /// Opens a sequence or a map of `current_type`.
     fn open_collection(&mut self, kind: Kind, announced_len: usize) -> Result<Container<'_>> {
+        let is_map = matches!(kind, Kind::Map);
         let is_ordered = match Order::of(self.current_type) {
             Order::Arbitrary if self.rejects_hash_tables => return Err(EncodingError::unordered()),
             Order::Arbitrary => false,
             Order::Significant => true,
             // `flatten` hides a map's type.
-            Order::Derived | Order::Unknown => !matches!(kind, Kind::Map),
+            Order::Derived | Order::Unknown => !is_map,
         };
-        let ordered_type = is_ordered.then_some(self.current_type);
-        let container = self.open(if matches!(kind, Kind::Map) { "map" } else { "seq" }, kind, announced_len)?;
-        let outer = core::mem::take(&mut container.encoder.hash);
-        let collection = Collection { outer, sum: 0, order: DigestChain::new(), ordered_type };
+        let ordered_type = if is_ordered { Some(self.current_type) } else { None };
+        let name = if is_map { "map" } else { "seq" };
+        let container = self.open(name, kind, announced_len)?;
+        let outer_hash = core::mem::take(&mut container.encoder.hash);
+        let collection = Collection { outer_hash, sum: 0, order: DigestChain::new(), ordered_type };
         Ok(Container { collection: Some(collection), ..container })
     }
 
@@ -192,15 +195,16 @@ impl Encoder {
     fn byte_array(&mut self, bytes: impl Iterator<Item: Serialize>) -> Result {
         types::Tag(BYTE_ARRAY_TAG, types::Nothing).encode(&mut self.out)?;
         let is_list = Order::of(self.current_type) == Order::Significant;
-        let mut array = self.open_collection(Kind::Bytes, bytes.size_hint().0)?;
-        let out = &mut array.encoder.out.0;
+        let (min_len, _) = bytes.size_hint();
+        let mut array = self.open_collection(Kind::Bytes, min_len)?;
+        let out = &mut array.encoder.out.bytes;
         out.extend(bytes.map(|byte| byte.serialize(ByteSerializer).expect("the caller has checked the type")));
-        let written = &out[array.header.end..];
-        array.len = written.len();
+        let encoded_bytes = &out[array.header.end..];
+        array.len = encoded_bytes.len();
         if let Some(collection) = &mut array.collection {
-            collection.order.write(written);
+            collection.order.write(encoded_bytes);
             // Counting the bytes of every `Vec<u8>` would be slower than encoding them.
-            collection.sum = if is_list { collection.order.finish() } else { hash_unordered(written) };
+            collection.sum = if is_list { collection.order.finish() } else { hash_unordered(encoded_bytes) };
         }
         array.close()
     }
@@ -238,14 +242,15 @@ impl Container<'_> {
         self.serialize_entry(name, value)
     }
 
+    /// Corrects the header if necessary, and folds the container's hashes into the encoder's.
     fn close(self) -> Result {
         if self.len != self.announced_len {
-            let mut header = Writer(Vec::new());
+            let mut header = Writer { bytes: Vec::new() };
             self.kind.write_header(self.len, &mut header)?;
-            self.encoder.out.0.splice(self.header, header.0);
+            self.encoder.out.bytes.splice(self.header, header.bytes);
         }
         if let Some(collection) = self.collection {
-            self.encoder.hash = collection.outer;
+            self.encoder.hash = collection.outer_hash;
             self.encoder.hash.write_u64(collection.sum);
             if let Some(name) = collection.ordered_type
                 && self.len > 1
@@ -297,11 +302,11 @@ impl<'a> ser::Serializer for &'a mut Encoder {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
-        let start = self.out.0.len();
+        let start = self.out.bytes.len();
         self.note_type("Some");
         self.nested(value)?;
-        if starts_with_option(&self.out.0[start..]) {
-            self.out.0.splice(start..start, SOME_PREFIX);
+        if starts_with_option(&self.out.bytes[start..]) {
+            self.out.bytes.splice(start..start, SOME_PREFIX);
         }
         Ok(())
     }
@@ -377,7 +382,8 @@ impl<'a> ser::Serializer for &'a mut Encoder {
         if type_name::<I::Item>() == type_name::<&u8>() {
             return self.byte_array(elements);
         }
-        let mut array = self.serialize_seq(Some(elements.size_hint().0))?;
+        let (min_len, _) = elements.size_hint();
+        let mut array = self.serialize_seq(Some(min_len))?;
         for element in elements {
             array.element(&element)?;
         }
@@ -387,7 +393,8 @@ impl<'a> ser::Serializer for &'a mut Encoder {
     fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, collection: I) -> Result {
         let entries = collection.into_iter();
         self.current_type = type_name::<I>();
-        let mut map = self.serialize_map(Some(entries.size_hint().0))?;
+        let (min_len, _) = entries.size_hint();
+        let mut map = self.serialize_map(Some(min_len))?;
         for (key, value) in entries {
             map.serialize_entry(&key, &value)?;
         }
@@ -400,12 +407,15 @@ impl ser::SerializeMap for Container<'_> {
     type Error = EncodingError;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result {
-        self.key_start = self.encoder.out.0.len();
+        self.key_start = self.encoder.out.bytes.len();
         self.encoder.value(key)
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        self.encoder.value(value).map_err(|error| error.inside(&key_segment(&self.encoder.out.0[self.key_start..])))?;
+        if let Err(error) = self.encoder.value(value) {
+            let key = &self.encoder.out.bytes[self.key_start..];
+            return Err(error.inside(&key_segment(key)));
+        }
         self.end_entry();
         Ok(())
     }

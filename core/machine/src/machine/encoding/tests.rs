@@ -239,7 +239,9 @@ serde_types! {
 fn compatible_type_reads_old_data() {
     let old = json!({ "jobs": 20, "next": [{ "children": [] }], "state": "Active", "load": 0.5, "workers": [2, 1] });
     let queue: Queue = upgrade(&old).unwrap();
-    assert_eq!((queue.count, &queue.state, queue.children.len()), (20, &State::Running, 1));
+    assert_eq!(queue.count, 20);
+    assert_eq!(queue.state, State::Running);
+    assert_eq!(queue.children.len(), 1);
 
     // serde does not reveal here whether the variant was read through its alias or through `other`.
     let mut tagged = json!({ "type": "Holds", "value": old });
@@ -362,7 +364,7 @@ fn forged_length_reserves_no_memory() {
 
 #[test]
 fn first_difference_names_the_path() {
-    let path = |one: Value, other: Value| first_difference(&encode(&one).unwrap(), &encode(&other).unwrap());
+    let path = |left: Value, right: Value| first_difference(&encode(&left).unwrap(), &encode(&right).unwrap());
     let queue = |worker| json!({ "id": 1, "jobs": [0, { "worker": worker }] });
     assert_eq!(path(queue("a"), queue("a")), None);
     assert_eq!(path(queue("a"), queue("b")).unwrap(), ".jobs[1].worker");

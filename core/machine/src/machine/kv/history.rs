@@ -22,17 +22,20 @@ pub const SAVED_HISTORY_BYTES: usize = 1 << 20;
 /// A block is closed once it reaches this size. A watcher must decode its block from the start.
 const BLOCK_BYTES: usize = 4 << 10;
 
+/// The size that each event counts for in a watcher's batch, in addition to its key and value.
+const EVENT_OVERHEAD_BYTES: usize = 128;
+
 /// A store's recent events, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     blocks: VecDeque<Block>,
     /// The number of the first block. Blocks are numbered in order, and a state tree stores them by number.
-    first: u64,
+    first_block_number: u64,
     bytes: usize,
     /// The revision of the last event, or the starting revision if there is none.
-    last: u64,
+    last_revision: u64,
     /// The bytes above the limit, which only holds retain.
-    excess: usize,
+    excess_bytes: usize,
     /// The holds that were taken while there was no block. The first block inherits them.
     early_holders: Holders,
 }
@@ -40,7 +43,7 @@ pub struct History {
 #[derive(Clone, Debug)]
 struct Block {
     /// The revision that precedes the block's first event.
-    after: u64,
+    base_revision: u64,
     events: Vec<u8>,
     holders: Holders,
 }
@@ -48,6 +51,7 @@ struct Block {
 /// The part of a [`History`] that a snapshot holds.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SavedHistory {
+    /// The base revision and the encoded events of each block.
     blocks: Vec<(u64, Bytes)>,
     last: u64,
 }
@@ -87,133 +91,160 @@ impl History {
     /// An empty history that will hold the changes after `revision`.
     #[must_use]
     pub fn after(revision: u64) -> Self {
-        Self { last: revision, ..Self::default() }
+        Self { last_revision: revision, ..Self::default() }
     }
 
     /// The revision after which the history is complete.
     #[must_use]
     pub fn oldest(&self) -> u64 {
-        self.blocks.front().map_or(self.last, |block| block.after)
+        self.blocks.front().map_or(self.last_revision, |block| block.base_revision)
     }
 
     /// The revision of the last event, or the starting revision if there is none.
     #[must_use]
     pub fn last(&self) -> u64 {
-        self.last
+        self.last_revision
     }
 
-    /// Appends an event, and discards the oldest blocks while the history exceeds `limit` bytes, unless they are held.
-    pub fn push(&mut self, HistoryEvent { revision, kind, key, value }: HistoryEvent<'_>, limit: usize) {
-        let open = self.blocks.pop_back_if(|block| block.events.len() < BLOCK_BYTES);
-        let Block { after, events: notes, holders } = open.unwrap_or_else(|| Block {
-            after: self.last,
-            events: Vec::new(),
-            holders: core::mem::take(&mut self.early_holders),
-        });
-        let (before, head) = (notes.len(), (revision.saturating_sub(after), kind, key, value.len() as u64));
-        let mut notes = postcard::to_extend(&head, notes).expect("numbers and strings always encode");
-        notes.extend_from_slice(value);
-        if notes.len() >= BLOCK_BYTES {
-            notes.shrink_to_fit();
+    /// Appends an event, and discards the oldest blocks while the history exceeds `limit_bytes`, unless they are held.
+    pub fn push(&mut self, HistoryEvent { revision, kind, key, value }: HistoryEvent<'_>, limit_bytes: usize) {
+        let mut block = match self.blocks.pop_back_if(|block| block.events.len() < BLOCK_BYTES) {
+            Some(open_block) => open_block,
+            None => Block {
+                base_revision: self.last_revision,
+                events: Vec::new(),
+                holders: core::mem::take(&mut self.early_holders),
+            },
+        };
+
+        let previous_len = block.events.len();
+        let revision_offset = revision.saturating_sub(block.base_revision);
+        let header = (revision_offset, kind, key, value.len() as u64);
+        block.events = postcard::to_extend(&header, block.events).expect("numbers and strings always encode");
+        block.events.extend_from_slice(value);
+        if block.events.len() >= BLOCK_BYTES {
+            block.events.shrink_to_fit();
         }
-        (self.bytes, self.last) = (self.bytes + notes.len() - before, revision);
-        self.blocks.push_back(Block { after, events: notes, holders });
-        self.excess = self.bytes.saturating_sub(limit);
+
+        self.bytes += block.events.len() - previous_len;
+        self.last_revision = revision;
+        self.blocks.push_back(block);
+        self.excess_bytes = self.bytes.saturating_sub(limit_bytes);
         self.trim();
     }
 
     /// Discards the blocks above the limit that are no longer held. The newest block always stays.
     pub fn trim(&mut self) {
-        while self.excess > 0
+        while self.excess_bytes > 0
             && self.blocks.len() > 1
-            && !(1..=MAX_HELD_BYTES).contains(&self.held_bytes())
-            && let Some(oldest) = self.blocks.pop_front()
+            && !self.is_oldest_block_retained()
+            && let Some(oldest_block) = self.blocks.pop_front()
         {
-            self.bytes -= oldest.events.len();
-            self.first += 1;
-            self.excess = self.excess.saturating_sub(oldest.events.len());
+            self.bytes -= oldest_block.events.len();
+            self.first_block_number += 1;
+            self.excess_bytes = self.excess_bytes.saturating_sub(oldest_block.events.len());
         }
+    }
+
+    /// Whether a hold on the oldest block retains bytes above the limit, and is within [`MAX_HELD_BYTES`].
+    fn is_oldest_block_retained(&self) -> bool {
+        (1..=MAX_HELD_BYTES).contains(&self.held_bytes())
     }
 
     /// Retains the events after `revision` until the hold is dropped, or needs more than [`MAX_HELD_BYTES`].
     #[must_use]
     pub fn hold(&self, revision: u64) -> HistoryHold {
-        self.blocks.get(self.block_after(revision)).map_or(&self.early_holders, |block| &block.holders).hold()
+        match self.blocks.get(self.block_after(revision)) {
+            Some(block) => block.holders.hold(),
+            None => self.early_holders.hold(),
+        }
     }
 
     /// The number of bytes above the limit that the oldest hold retains.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
-        if self.blocks.front().is_some_and(|oldest| oldest.holders.is_held()) { self.excess } else { 0 }
+        if self.blocks.front().is_some_and(|oldest_block| oldest_block.holders.is_held()) {
+            self.excess_bytes
+        } else {
+            0
+        }
     }
 
     /// Ends the holds on the oldest block, so that the next [`History::trim`] may discard it.
     pub fn revoke_oldest_hold(&self) {
-        if let Some(oldest) = self.blocks.front() {
-            oldest.holders.revoke();
+        if let Some(oldest_block) = self.blocks.front() {
+            oldest_block.holders.revoke();
         }
     }
 
     /// Iterates over the retained events after `revision`. Some may be missing if `revision` precedes
     /// [`History::oldest`].
     pub fn since(&self, revision: u64) -> impl Iterator<Item = HistoryEvent<'_>> {
-        let first = self.block_after(revision);
-        self.blocks.range(first..).flat_map(Block::read).skip_while(move |note| note.revision <= revision)
+        let blocks = self.blocks.range(self.block_after(revision)..);
+        blocks.flat_map(Block::decode_events).skip_while(move |event| event.revision <= revision)
     }
 
     /// The position of the first block that may contain events after `revision`.
     fn block_after(&self, revision: u64) -> usize {
-        self.blocks.partition_point(|block| block.after <= revision).saturating_sub(1)
+        self.blocks.partition_point(|block| block.base_revision <= revision).saturating_sub(1)
     }
 
-    /// Copies the newest blocks that fit in `limit` bytes. The newest block is always included.
+    /// Copies the newest blocks that fit in `limit_bytes`. The newest block is always included.
     #[must_use]
-    pub fn save(&self, limit: usize) -> SavedHistory {
-        let blocks = self.newest_blocks(limit).filter_map(|number| self.block(number));
-        let blocks = blocks.map(|(after, events)| (after, Bytes::copy_from_slice(events))).collect();
-        SavedHistory { blocks, last: self.last }
+    pub fn save(&self, limit_bytes: usize) -> SavedHistory {
+        let blocks = self.newest_blocks(limit_bytes).filter_map(|number| self.block(number));
+        let blocks = blocks.map(|(base_revision, events)| (base_revision, Bytes::copy_from_slice(events))).collect();
+        SavedHistory { blocks, last: self.last_revision }
     }
 
     /// The numbers of the blocks that [`History::save`] copies.
-    pub(super) fn newest_blocks(&self, limit: usize) -> Range<u64> {
+    pub(super) fn newest_blocks(&self, limit_bytes: usize) -> Range<u64> {
         let mut bytes = 0;
-        let fits = |block: &&Block| {
+        let mut count = 0_u64;
+        for block in self.blocks.iter().rev() {
             bytes += block.events.len();
-            bytes <= limit
-        };
-        let count = self.blocks.iter().rev().take_while(fits).count().max(1).min(self.blocks.len());
-        let end = self.first + self.blocks.len() as u64;
-        end - count as u64..end
+            if count > 0 && bytes > limit_bytes {
+                break;
+            }
+            count += 1;
+        }
+        let end = self.first_block_number + self.blocks.len() as u64;
+        end - count..end
     }
 
     /// The revision that precedes a block, and the block's encoded events.
     pub(super) fn block(&self, number: u64) -> Option<(u64, &[u8])> {
-        let block = self.blocks.get(usize::try_from(number.checked_sub(self.first)?).ok()?)?;
-        Some((block.after, &block.events))
+        let position = number.checked_sub(self.first_block_number)?;
+        let block = self.blocks.get(usize::try_from(position).ok()?)?;
+        Some((block.base_revision, &block.events))
     }
 
-    /// The history with these blocks, which are numbered from `first`.
-    pub(super) fn of_blocks(first: u64, blocks: Vec<(u64, Bytes)>, last: u64) -> Self {
-        Self { first, ..SavedHistory { blocks, last }.into() }
+    /// The history with these blocks, which are numbered from `first_block_number`.
+    pub(super) fn of_blocks(first_block_number: u64, blocks: Vec<(u64, Bytes)>, last: u64) -> Self {
+        Self { first_block_number, ..SavedHistory { blocks, last }.into() }
     }
 }
 
 impl From<SavedHistory> for History {
     fn from(SavedHistory { blocks, last }: SavedHistory) -> Self {
-        let bytes = blocks.iter().map(|(_, notes)| notes.len()).sum();
-        let block = |(after, notes): (u64, Bytes)| Block { after, events: notes.into(), holders: Holders::default() };
+        let bytes = blocks.iter().map(|(_, events)| events.len()).sum();
+        let block = |(base_revision, events): (u64, Bytes)| Block {
+            base_revision,
+            events: events.into(),
+            holders: Holders::default(),
+        };
         let blocks: Vec<_> = blocks.into_iter().map(block).collect();
         Self { blocks: blocks.into(), bytes, ..Self::after(last) }
     }
 }
 
 impl Block {
-    fn read(&self) -> impl Iterator<Item = HistoryEvent<'_>> {
+    fn decode_events(&self) -> impl Iterator<Item = HistoryEvent<'_>> {
         let mut rest = self.events.as_slice();
         core::iter::from_fn(move || {
-            let (step, kind, key, value);
-            ((step, kind, key, value), rest) = postcard::take_from_bytes(rest).ok()?;
-            Some(HistoryEvent { revision: self.after.saturating_add(step), kind, key, value })
+            let ((revision_offset, kind, key, value), remaining) = postcard::take_from_bytes(rest).ok()?;
+            rest = remaining;
+            Some(HistoryEvent { revision: self.base_revision.saturating_add(revision_offset), kind, key, value })
         })
     }
 }
@@ -225,18 +256,20 @@ impl HistoryEvent<'_> {
         if !self.key.starts_with(prefix) {
             return None;
         }
-        let effect = match self.kind {
+        let kind = match self.kind {
             HistoryEventKind::Set => ChangeKind::Set(Bytes::copy_from_slice(self.value)),
             HistoryEventKind::Deleted => ChangeKind::Deleted,
             HistoryEventKind::Expired => ChangeKind::Expired,
             HistoryEventKind::Arrived { .. } => return None,
         };
-        Some(KeyChange { revision: self.revision, key: self.key.into(), kind: effect })
+        Some(KeyChange { revision: self.revision, key: self.key.into(), kind })
     }
 
     /// The number of bytes that this event counts against [`BATCH_BYTES`](super::BATCH_BYTES).
     #[must_use]
     pub fn cost(&self, prefix: &str) -> usize {
-        128 + if self.key.starts_with(prefix) { self.key.len() + self.value.len() } else { 0 }
+        let is_delivered = self.key.starts_with(prefix);
+        let payload_bytes = if is_delivered { self.key.len() + self.value.len() } else { 0 };
+        EVENT_OVERHEAD_BYTES + payload_bytes
     }
 }

@@ -15,9 +15,12 @@ pub const MAX_HELD_BYTES: usize = 64 << 20;
 #[derive(Debug, Default)]
 pub struct HistoryHold(Vec<Arc<AtomicBool>>);
 
-/// Counts the holds on one block. The flag is set once they have been revoked.
+/// Counts the holds on one block.
 #[derive(Debug, Default)]
-pub(super) struct Holders(Arc<AtomicBool>);
+pub(super) struct Holders {
+    /// Each hold has a reference to this flag.
+    is_revoked: Arc<AtomicBool>,
+}
 
 impl FromIterator<Self> for HistoryHold {
     fn from_iter<I: IntoIterator<Item = Self>>(holds: I) -> Self {
@@ -27,15 +30,15 @@ impl FromIterator<Self> for HistoryHold {
 
 impl Holders {
     pub(super) fn hold(&self) -> HistoryHold {
-        HistoryHold(vec![Arc::clone(&self.0)])
+        HistoryHold(vec![Arc::clone(&self.is_revoked)])
     }
 
     pub(super) fn is_held(&self) -> bool {
-        Arc::strong_count(&self.0) > 1 && !self.0.load(Relaxed)
+        Arc::strong_count(&self.is_revoked) > 1 && !self.is_revoked.load(Relaxed)
     }
 
     pub(super) fn revoke(&self) {
-        self.0.store(true, Relaxed);
+        self.is_revoked.store(true, Relaxed);
     }
 }
 
@@ -66,18 +69,19 @@ mod tests {
     #[test]
     fn hold_retains_events_until_dropped() {
         let mut history = History::default();
-        let first = history.hold(0);
+        let first_hold = history.hold(0);
         push(&mut history, 9);
         assert_eq!(history.since(0).count(), 9);
         assert_eq!(History::from(history.save(VALUE_BYTES * 3 / 2)).oldest(), 8, "a snapshot ignores holds");
 
-        let second = history.hold(4);
-        drop(first);
+        let second_hold = history.hold(4);
+        drop(first_hold);
         history.trim();
         assert_eq!(history.oldest(), 4);
-        drop(second);
+        drop(second_hold);
         history.trim();
-        assert_eq!((history.oldest(), history.held_bytes()), (7, 0));
+        assert_eq!(history.oldest(), 7);
+        assert_eq!(history.held_bytes(), 0);
     }
 
     #[test]

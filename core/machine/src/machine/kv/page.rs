@@ -45,15 +45,17 @@ impl ListRequest {
         }
     }
 
-    /// Fills a page of about `bytes` from the keys that follow [`ListRequest::start`], in order.
-    pub fn fill<'a>(&self, sorted: impl Iterator<Item = (&'a str, Item)>, bytes: usize) -> Page {
-        let (limit, mut page, mut used) = (self.limit.clamp(1, MAX_PAGE_KEYS) as usize, Page::default(), 0);
-        for (key, item) in sorted.take_while(|(key, _)| key.starts_with(&self.prefix)) {
-            if page.items.len() >= limit || used >= bytes.max(1) {
+    /// Fills a page of about `max_bytes` from the keys that follow [`ListRequest::start`], in order.
+    pub fn fill<'a>(&self, sorted_items: impl Iterator<Item = (&'a str, Item)>, max_bytes: usize) -> Page {
+        let limit = self.limit.clamp(1, MAX_PAGE_KEYS) as usize;
+        let mut page = Page::default();
+        let mut used_bytes = 0;
+        for (key, item) in sorted_items.take_while(|(key, _)| key.starts_with(&self.prefix)) {
+            if page.items.len() >= limit || used_bytes >= max_bytes.max(1) {
                 page.more = true;
                 break;
             }
-            used += key.len() + item.value.len();
+            used_bytes += key.len() + item.value.len();
             page.items.push((key.to_owned(), item));
         }
         page

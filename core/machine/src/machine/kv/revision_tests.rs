@@ -3,10 +3,10 @@
 use quorumscope_base::entry::{Entry, EntryKind};
 use quorumscope_base::membership::Membership;
 use quorumscope_base::snapshot::{Snapshot, SnapshotMeta};
-use quorumscope_base::types::Term;
+use quorumscope_base::types::{ClientId, RequestNumber, Term};
 
 use super::*;
-use crate::machine::session::Sessions;
+use crate::machine::session::{Payload, SESSION_IDLE_LIMIT, Sessions};
 
 /// A store with its applied index and log time.
 #[derive(Clone, Default)]
@@ -19,8 +19,9 @@ struct Replica {
 impl Replica {
     fn apply(&mut self, operation: impl Into<Operation>) -> CommandResult {
         self.index += 1;
-        CommandResult::decode(&self.store.apply(LogIndex(self.index), WallTime(self.time), &operation.into().encode()))
-            .unwrap()
+        let command = operation.into().encode();
+        let result = self.store.apply(LogIndex(self.index), WallTime(self.time), &command);
+        CommandResult::decode(&result).unwrap()
     }
 
     fn write(&mut self, update: Update) -> WriteResult {
@@ -28,7 +29,7 @@ impl Replica {
         written
     }
 
-    fn done(&mut self, update: Update) -> u64 {
+    fn write_ok(&mut self, update: Update) -> u64 {
         let WriteResult::Done { revision, .. } = self.write(update) else { panic!("the update succeeds") };
         revision
     }
@@ -43,7 +44,7 @@ impl Replica {
         self.store.changes(prefix, after, self.store.revision_at(LogIndex(self.index)))
     }
 
-    fn effects(&self, prefix: &str) -> Vec<(u64, ChangeKind)> {
+    fn change_kinds(&self, prefix: &str) -> Vec<(u64, ChangeKind)> {
         let changes = self.changes(prefix, &Cursor::after(0)).unwrap().changes;
         changes.into_iter().map(|(change, _)| (change.revision, change.kind)).collect()
     }
@@ -67,7 +68,7 @@ impl Replica {
     }
 }
 
-fn plain(key: &str, value: &str) -> Operation {
+fn plain_set(key: &str, value: &str) -> Operation {
     Operation::Set { key: key.into(), value: value.into() }
 }
 
@@ -81,105 +82,127 @@ fn renew(key: &str, ttl: u64) -> Update {
 
 #[test]
 fn conditions_follow_rfc_9110() {
-    let these = |list: &[u64]| Some(Revisions::These(list.to_vec()));
-    for (one_of, none_of, holds) in [
+    let listed = |list: &[u64]| Some(Revisions::These(list.to_vec()));
+    for (one_of, none_of, expected) in [
         (None, None, [true, true, true]),
         (Some(Revisions::Any), None, [false, true, true]),
         (None, Some(Revisions::Any), [true, false, false]),
-        (these(&[4, 9]), None, [false, true, false]),
-        (these(&[]), None, [false, false, false]),
-        (None, these(&[4, 9]), [true, false, true]),
-        (Some(Revisions::Any), these(&[4]), [false, false, true]),
+        (listed(&[4, 9]), None, [false, true, false]),
+        (listed(&[]), None, [false, false, false]),
+        (None, listed(&[4, 9]), [true, false, true]),
+        (Some(Revisions::Any), listed(&[4]), [false, false, true]),
     ] {
         let condition = Condition { one_of, none_of };
-        assert_eq!([None, Some(4), Some(6)].map(|current| condition.holds(current)), holds, "{condition:?}");
+        assert_eq!([None, Some(4), Some(6)].map(|current| condition.holds(current)), expected, "{condition:?}");
     }
 }
 
 #[test]
 fn stale_revision_is_rejected_even_after_delete() {
     let mut replica = Replica::default();
-    let first = replica.done(Update::set("x", "1").when(Condition::absent()));
+    let first = replica.write_ok(Update::set("x", "1").when(Condition::absent()));
     assert_eq!(
         replica.write(Update::set("x", "2").when(Condition::absent())),
         WriteResult::Unmet { current: Some(first) }
     );
-    let deleted = replica.done(Update::delete("x").when(Condition::revision(first)));
-    let again = replica.done(Update::set("x", "1"));
+    let deleted = replica.write_ok(Update::delete("x").when(Condition::revision(first)));
+    let recreated = replica.write_ok(Update::set("x", "1"));
     assert_eq!(
         replica.write(Update::delete("x").when(Condition::revision(first))),
-        WriteResult::Unmet { current: Some(again) }
+        WriteResult::Unmet { current: Some(recreated) }
     );
-    replica.done(Update::delete("absent"));
+    replica.write_ok(Update::delete("absent"));
     let set = || ChangeKind::Set("1".into());
-    assert_eq!(replica.effects(""), [(first, set()), (deleted, ChangeKind::Deleted), (again, set())]);
+    assert_eq!(replica.change_kinds(""), [(first, set()), (deleted, ChangeKind::Deleted), (recreated, set())]);
 }
 
 #[test]
 fn renewal_keeps_revision_and_expiry_precedes_write() {
     let mut replica = Replica::default();
     assert_eq!(replica.write(renew("lock", 9)), WriteResult::NoKey);
-    let token = replica.done(lease("lock", 10));
+    let token = replica.write_ok(lease("lock", 10));
     replica.time = 9;
-    assert_eq!(replica.done(renew("lock", 10).when(Condition::revision(token))), token);
+    assert_eq!(replica.write_ok(renew("lock", 10).when(Condition::revision(token))), token);
     assert_eq!(replica.store.item("lock").unwrap().remaining(WallTime(12)), Some(TimeDelta(7)));
     replica.time = 18;
     assert_eq!(replica.write(lease("lock", 10).when(Condition::absent())), WriteResult::Unmet { current: Some(token) });
     replica.time = 19;
-    let next = replica.done(lease("lock", 10).when(Condition::absent()));
-    let held = || ChangeKind::Set("held".into());
-    assert_eq!(replica.effects("lock"), [(token, held()), (next - 1, ChangeKind::Expired), (next, held())]);
+    let next_token = replica.write_ok(lease("lock", 10).when(Condition::absent()));
+    let set_held = || ChangeKind::Set("held".into());
+    assert_eq!(
+        replica.change_kinds("lock"),
+        [(token, set_held()), (next_token - 1, ChangeKind::Expired), (next_token, set_held())]
+    );
 }
 
 #[test]
 fn expiry_on_tick_takes_revision_from_entry() {
     let mut replica = Replica::default();
-    replica.done(lease("x", 10));
+    replica.write_ok(lease("x", 10));
     let mut state = Sessions::of(replica.store);
     let (client, number, class, tags, payload) = Default::default();
-    let (index, term, log_time, kind) = (LogIndex(7), Term(1), WallTime(10), EntryKind::Tick);
+    let index = LogIndex(7);
+    let term = Term(1);
+    let log_time = WallTime(10);
+    let kind = EntryKind::Tick;
     state.apply_entry(Entry { index, term, log_time, kind, client, number, class, tags, payload }.borrowed());
     let replica = Replica { store: state.machine().clone(), index: 7, time: 10 };
-    assert_eq!(replica.effects("x").last(), Some(&(13, ChangeKind::Expired)));
+    assert_eq!(replica.change_kinds("x").last(), Some(&(13, ChangeKind::Expired)));
 }
 
 #[test]
 fn watch_resumes_from_any_cursor_after_snapshot() {
     let mut replica = Replica::default();
-    ["a/1", "b", "a/2", "a/3"].into_iter().for_each(|key| _ = replica.done(lease(key, 10)));
-    replica.time = 10;
-    replica.done(Update::set("a/1", vec![0, 0xff]));
-    let (all, other) = (replica.changes("a/", &Cursor::after(0)).unwrap(), replica.reloaded());
-    assert_eq!(all.changes.len(), 7);
-    assert_eq!(all.changes[3..].iter().map(|(_, it)| it.to_string()).collect::<Vec<_>>(), ["9.1", "9.3", "9", "10"]);
-    for (place, (_, cursor)) in all.changes.iter().enumerate() {
-        let rest = other.changes("a/", &cursor.to_string().parse().unwrap()).unwrap();
-        assert_eq!((&rest.changes[..], &rest.next), (&all.changes[place + 1..], &all.next));
+    for key in ["a/1", "b", "a/2", "a/3"] {
+        replica.write_ok(lease(key, 10));
     }
-    assert_eq!(other.store.item("a/1").unwrap().value, [0, 0xff][..]);
-    assert_eq!(other.changes("", &Cursor::after(99)).unwrap().next, Cursor::after(99));
+    replica.time = 10;
+    replica.write_ok(Update::set("a/1", vec![0, 0xff]));
+    let batch = replica.changes("a/", &Cursor::after(0)).unwrap();
+    let other_replica = replica.reloaded();
+    assert_eq!(batch.changes.len(), 7);
+    let cursors: Vec<String> = batch.changes[3..].iter().map(|(_, cursor)| cursor.to_string()).collect();
+    assert_eq!(cursors, ["9.1", "9.3", "9", "10"]);
+
+    for (index, (_, cursor)) in batch.changes.iter().enumerate() {
+        let rest = other_replica.changes("a/", &cursor.to_string().parse().unwrap()).unwrap();
+        assert_eq!(&rest.changes[..], &batch.changes[index + 1..]);
+        assert_eq!(rest.next, batch.next);
+    }
+    assert_eq!(other_replica.store.item("a/1").unwrap().value, [0, 0xff][..]);
+    assert_eq!(other_replica.changes("", &Cursor::after(99)).unwrap().next, Cursor::after(99));
     for text in ["", "+1", "1.", "0.1", "1.2.3", "x", "18446744073709551616"] {
-        assert_eq!(text.parse().and_then(|cursor| other.changes("", &cursor)), Err(WatchError::Foreign), "{text}");
+        assert_eq!(
+            text.parse().and_then(|cursor| other_replica.changes("", &cursor)),
+            Err(WatchError::Foreign),
+            "{text}"
+        );
     }
 }
 
 #[test]
 fn history_is_bounded_and_snapshots_agree() {
     let mut replica = Replica::default();
-    let (value, mut other) = (Bytes::from(vec![7; 400_000]), replica.clone());
+    let value = Bytes::from(vec![7; 400_000]);
+    let mut other_replica = replica.clone();
     for round in 0..45 {
         let update = if round % 9 == 0 { Update::set("small", "1") } else { Update::set("x", value.clone()) };
-        assert_eq!(replica.done(update.clone()), other.done(update));
-        other = if round % 7 == 0 { other.reloaded() } else { other };
+        assert_eq!(replica.write_ok(update.clone()), other_replica.write_ok(update));
+        if round % 7 == 0 {
+            other_replica = other_replica.reloaded();
+        }
     }
-    (0..3).for_each(|_| {
-        assert_eq!(replica.done(Update::set("x", value.clone())), other.done(Update::set("x", value.clone())))
-    });
-    assert_eq!(replica.store.snapshot(), other.store.snapshot());
+    for _ in 0..3 {
+        let update = Update::set("x", value.clone());
+        assert_eq!(replica.write_ok(update.clone()), other_replica.write_ok(update));
+    }
+    assert_eq!(replica.store.snapshot(), other_replica.store.snapshot());
     assert!(replica.store.snapshot().len() < value.len() + SAVED_HISTORY_BYTES);
     let Err(WatchError::Gone { oldest }) = replica.changes("", &Cursor::after(0)) else { panic!("17 MB were written") };
-    let run = replica.changes("", &oldest).unwrap();
-    assert_eq!((run.changes.len(), run.changes[0].0.revision), (3, oldest.0[0] + 2));
+    let batch = replica.changes("", &oldest).unwrap();
+    assert_eq!(batch.changes.len(), 3);
+    let (first_change, _) = &batch.changes[0];
+    assert_eq!(first_change.revision, oldest.0[0] + 2);
     assert!(matches!(replica.reloaded().changes("", &oldest), Err(WatchError::Gone { .. })));
 }
 
@@ -187,11 +210,15 @@ fn history_is_bounded_and_snapshots_agree() {
 fn pages_respect_limits_and_hide_reserved_keys() {
     let mut replica = Replica::default();
     for (key, bytes) in [("\0", 1), ("a", 1), ("b/1", 600_000), ("b/2", 600_000), ("b/3", 0), ("c", 1)] {
-        replica.done(Update::set(key, vec![0; bytes]));
+        replica.write_ok(Update::set(key, vec![0; bytes]));
     }
     let page = |prefix: &str, after: Option<&str>, limit| {
         let page = replica.store.list(&ListRequest { prefix: prefix.into(), after: after.map(Into::into), limit });
-        page.items.iter().map(|(key, _)| key.as_str()).chain(page.more.then_some("…")).collect::<Vec<_>>().join(" ")
+        let mut words: Vec<&str> = page.items.iter().map(|(key, _)| key.as_str()).collect();
+        if page.more {
+            words.push("…");
+        }
+        words.join(" ")
     };
     assert_eq!(page("", None, 0), "a …");
     assert_eq!(page("b/", Some("a"), 9), "b/1 b/2 …");
@@ -203,25 +230,26 @@ fn pages_respect_limits_and_hide_reserved_keys() {
 fn plain_sets_get_revisions_that_survive_snapshots() {
     let mut replica = Replica::default();
     for key in ["x", "y", "x"] {
-        replica.apply(plain(key, "1"));
+        replica.apply(plain_set(key, "1"));
         replica = replica.reloaded();
     }
     assert_eq!(["x", "y"].map(|key| replica.store.item(key).unwrap().revision), [6, 4]);
-    assert_eq!(replica.effects("y"), [(4, ChangeKind::Set("1".into()))]);
+    assert_eq!(replica.change_kinds("y"), [(4, ChangeKind::Set("1".into()))]);
 }
 
 #[test]
 fn edge_revisions_match_full_replica() {
-    let (mut whole, ranges) = (Replica::default(), [range_of("x")]);
-    let mut edge = whole.clone();
+    let mut full_replica = Replica::default();
+    let ranges = [range_of("x")];
+    let mut edge = full_replica.clone();
     let swap = Update::set("x", "3").when(Condition::revision(6));
-    for operation in [plain("x", "1"), plain("y", "1"), plain("x", "2"), swap.into()] {
-        whole.apply(operation.clone());
+    for operation in [plain_set("x", "1"), plain_set("y", "1"), plain_set("x", "2"), swap.into()] {
+        full_replica.apply(operation.clone());
         if KeyValue::ranges(&operation.encode()).iter().all(|range| ranges.contains(range)) {
             edge.apply(operation);
         }
-        edge.index = whole.index;
-        assert_eq!(edge.store.digest(), whole.store.project(&ranges).digest());
+        edge.index = full_replica.index;
+        assert_eq!(edge.store.digest(), full_replica.store.project(&ranges).digest());
     }
     assert_eq!(edge.store.get("x"), Some("3"));
 }
@@ -230,25 +258,22 @@ fn edge_revisions_match_full_replica() {
 fn revisions_increase_across_restores_and_clock_skew() {
     const NOW: u64 = 1_800_000_000_000_000;
     let mut old = Replica::default();
-    let kept = old.done(Update::set("x", "1"));
-    let (backup, mut highest) = (old.clone(), old.done(Update::set("x", "2")));
+    let kept_revision = old.write_ok(Update::set("x", "1"));
+    let backup = old.clone();
+    let mut highest = old.write_ok(Update::set("x", "2"));
     for (index, floor) in [(1 << 32, 0), (0, NOW), (1 << 32, NOW + 1_000)] {
         let mut new = backup.restored(index, floor);
-        assert_eq!(new.store.item("x").unwrap().revision, kept);
+        assert_eq!(new.store.item("x").unwrap().revision, kept_revision);
         assert!(matches!(new.changes("", &Cursor::after(highest)), Err(WatchError::Gone { .. })));
-        let revision = new.done(Update::set("x", "3"));
+        let revision = new.write_ok(Update::set("x", "3"));
         assert!(highest < revision && revision < 1 << 53);
-        assert!(new.restored(0, 0).done(Update::delete("x")) > revision);
+        assert!(new.restored(0, 0).write_ok(Update::delete("x")) > revision);
         highest = revision;
     }
 }
 
 #[test]
 fn restore_rewinds_keys_and_sessions() {
-    use quorumscope_base::types::{ClientId, RequestNumber};
-
-    use crate::machine::session::{Payload, SESSION_IDLE_LIMIT};
-
     let index = LogIndex(2);
     let log_time = WallTime(9_000);
     let mut state = Sessions::<KeyValue>::default();

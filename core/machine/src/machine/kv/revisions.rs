@@ -44,11 +44,14 @@ pub fn restored(
     state.rewind_sessions(rewind);
     let store = state.machine_mut();
     // The expiry queue is not part of a snapshot, so it needs no update.
-    for due in store.entries.values_mut().filter_map(|stored| stored.expires.as_mut()) {
-        due.at = WallTime(due.at.0.saturating_sub(rewind.0));
+    for stored in store.entries.values_mut() {
+        if let Some(expires) = &mut stored.expires {
+            expires.at = WallTime(expires.at.0.saturating_sub(rewind.0));
+        }
     }
-    let first = store.revision_at(backup.meta.index).saturating_add(RESTORE_REVISION_GAP).max(floor);
-    store.origin = first.saturating_sub(index.0.saturating_mul(2));
+
+    let first_revision = store.revision_at(backup.meta.index).saturating_add(RESTORE_REVISION_GAP).max(floor);
+    store.origin = first_revision.saturating_sub(index.0.saturating_mul(2));
     store.history = Some(History::after(store.revision_at(index)));
     Ok((state.snapshot_digest(), state.snapshot()))
 }
@@ -79,17 +82,23 @@ impl KeyValue {
         if let Some(written) = update.action.rejection(&update.condition, current) {
             return CommandResult::Written { written, previous: None };
         }
-        let (Update { key, action, .. }, by) = (update, self.index);
-        let (due, mut revision) = (|ttl| ExpiryTime { at: log_time + ttl, by }, self.revision_at(by));
+
+        let Update { key, action, .. } = update;
+        let index = self.index;
+        let expiry_after = |ttl| ExpiryTime { at: log_time + ttl, by: index };
+        let mut revision = self.revision_at(index);
         let previous = match action {
             Action::Delete => self.remove(&key, HistoryEventKind::Deleted),
             Action::Set { ttl: Some(TimeDelta(0)), .. } | Action::Renew { ttl: TimeDelta(0) } => {
                 self.remove(&key, HistoryEventKind::Expired)
             }
-            Action::Set { value, ttl } => self.put(key, StoredValue { value, expires: ttl.map(due), revision }),
+            Action::Set { value, ttl } => {
+                self.put(key, StoredValue { value, expires: ttl.map(expiry_after), revision })
+            }
             Action::Renew { ttl } => {
                 if let Some(stored) = self.entries.get_mut(&key) {
-                    self.expiry.cancel(stored.expires.replace(due(ttl)));
+                    self.expiry.cancel(stored.expires);
+                    stored.expires = Some(expiry_after(ttl));
                     self.expiry.schedule(stored.expires, &key);
                     super::tree::update(&mut self.tree, &key, Some(stored));
                 }
@@ -100,14 +109,14 @@ impl KeyValue {
         CommandResult::Written { written: WriteResult::Done { revision, existed: current.is_some() }, previous }
     }
 
-    pub(super) fn record_event(&mut self, note: HistoryEvent<'_>) {
+    pub(super) fn record_event(&mut self, event: HistoryEvent<'_>) {
         if let Some(history) = &mut self.history {
-            history.push(note, HISTORY_BYTES);
+            history.push(event, HISTORY_BYTES);
         }
     }
 
     /// Writes the snapshot: the keys, the origin and the newest part of the history.
-    pub(super) fn write(&self, out: Sink<'_>) {
+    pub(super) fn write_state(&self, out: Sink<'_>) {
         let history = self.history.as_ref().map(|history| history.save(SAVED_HISTORY_BYTES));
         put(out, &(&self.entries, self.origin, history));
     }
@@ -115,6 +124,6 @@ impl KeyValue {
 
 impl StoredValue {
     fn item(&self) -> Item {
-        Item { value: self.value.clone(), revision: self.revision, expires: self.expires.map(|due| due.at) }
+        Item { value: self.value.clone(), revision: self.revision, expires: self.expires.map(|expires| expires.at) }
     }
 }

@@ -3,7 +3,7 @@
 use super::*;
 
 fn apply(store: &mut KeyValue, operation: &Operation) -> CommandResult {
-    CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &operation.encode())).expect("an answer")
+    CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &operation.encode())).expect("a result")
 }
 
 #[test]
@@ -28,10 +28,11 @@ fn key_expires_at_its_log_time() {
     assert_eq!(store.next_expiry(), Some(WallTime(150)));
     store.advance(WallTime(149));
     assert_eq!(store.get("x"), Some("1"));
-    let before = store.digest();
+    let old_digest = store.digest();
     store.advance(WallTime(150));
-    assert_eq!((store.get("x"), store.next_expiry()), (None, None));
-    assert_ne!(store.digest(), before, "expiry is part of the state");
+    assert_eq!(store.get("x"), None);
+    assert_eq!(store.next_expiry(), None);
+    assert_ne!(store.digest(), old_digest, "expiry is part of the state");
 }
 
 #[test]
@@ -64,21 +65,27 @@ fn query_serves_get_and_rejects_ttl_write() {
 
 #[test]
 fn snapshot_round_trips_and_is_canonical() {
-    let (mut forth, mut back) = (KeyValue::without_history(), KeyValue::without_history());
+    let mut ascending = KeyValue::without_history();
+    let mut descending = KeyValue::without_history();
     let set = |key: u32| Operation::Set { key: format!("k{key}"), value: format!("v{key}") };
-    (0..50).for_each(|key| drop(apply(&mut forth, &set(key))));
-    (0..50).rev().for_each(|key| drop(apply(&mut back, &set(key))));
-    assert_eq!(forth.snapshot(), back.snapshot());
+    for key in 0..50 {
+        apply(&mut ascending, &set(key));
+    }
+    for key in (0..50).rev() {
+        apply(&mut descending, &set(key));
+    }
+    assert_eq!(ascending.snapshot(), descending.snapshot());
     let mut restored = KeyValue::default();
-    assert_eq!(restored.restore(&forth.snapshot()), Ok(()));
-    assert_eq!((restored.digest(), &restored), (forth.digest(), &forth));
+    assert_eq!(restored.restore(&ascending.snapshot()), Ok(()));
+    assert_eq!(restored.digest(), ascending.digest());
+    assert_eq!(restored, ascending);
 }
 
 #[test]
 fn restore_rejects_invalid_snapshot() {
     let mut store = KeyValue::default();
     apply(&mut store, &Operation::Set { key: "x".into(), value: "1".into() });
-    let before = store.clone();
+    let old_store = store.clone();
     assert_eq!(store.restore(&[9, 9, 9]), Err(InvalidSnapshot));
     let stored = || StoredValue { value: "1".into(), expires: None, revision: 2 };
     for keys in [["y", "x"], ["x", "x"]] {
@@ -86,7 +93,7 @@ fn restore_rejects_invalid_snapshot() {
         let bytes = postcard::to_allocvec(&(entries, 0_u64, None::<SavedHistory>)).unwrap();
         assert_eq!(store.restore(&bytes), Err(InvalidSnapshot), "keys must be in ascending order");
     }
-    assert_eq!(store, before);
+    assert_eq!(store, old_store);
 }
 
 #[test]
@@ -94,22 +101,22 @@ fn query_reads_value_without_mutation() {
     let mut store = KeyValue::default();
     let set = Operation::Set { key: "x".into(), value: "1".into() };
     apply(&mut store, &set);
-    let before = store.clone();
-    let read = |query: &Operation| CommandResult::decode(&before.query(&query.encode())).expect("an answer");
+    let old_store = store.clone();
+    let read = |query: &Operation| CommandResult::decode(&old_store.query(&query.encode())).expect("a result");
     assert_eq!(read(&Operation::Get { key: "x".into() }), CommandResult::Value(Some("1".into())));
     assert_eq!(read(&set), CommandResult::Malformed);
-    assert_eq!(before, store);
+    assert_eq!(old_store, store);
 }
 
 #[test]
 fn malformed_command_leaves_state_unchanged() {
     let mut store = KeyValue::default();
-    let before = store.digest();
+    let old_digest = store.digest();
     assert_eq!(
         CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &[9, 9, 9])),
         Some(CommandResult::Malformed)
     );
-    assert_eq!(store.digest(), before);
+    assert_eq!(store.digest(), old_digest);
 }
 
 #[test]

@@ -14,11 +14,16 @@ impl Operation {
     #[must_use]
     pub fn from_text(text: &str) -> Option<Self> {
         let words: Vec<&str> = text.split_whitespace().collect();
-        let (head, mut rest) = words.split_at_checked(if words.first() == Some(&"set") { 4 } else { 2 })?;
+        let head_len = if words.first() == Some(&"set") { 4 } else { 2 };
+        let (head, mut rest) = words.split_at_checked(head_len)?;
+
         let mut ttl = None;
-        if let ["for", number, "ms", more @ ..] = rest {
-            (ttl, rest) = (Some(TimeDelta(number.parse::<u64>().ok()?.checked_mul(1_000)?)), more);
+        if let ["for", number, "ms", after_ttl @ ..] = rest {
+            let millis: u64 = number.parse().ok()?;
+            ttl = Some(TimeDelta(millis.checked_mul(1_000)?));
+            rest = after_ttl;
         }
+
         let (key, action) = match (head, ttl) {
             (["read", key], None) if rest.is_empty() => return Some(Self::Read { key: (*key).into() }),
             (["set", key, "=", value], ttl) => (key, Action::Set { value: String::from(*value).into(), ttl }),
@@ -26,22 +31,33 @@ impl Operation {
             (["renew", key], Some(ttl)) => (key, Action::Renew { ttl }),
             _ => return None,
         };
-        let mut condition = Condition::default();
-        for clause in rest.chunk_by(|_, next| !matches!(*next, "if" | "unless")) {
-            let these = |words: &[&str]| words.iter().map(|word| word.parse().ok()).collect::<Option<_>>();
-            let (part, revisions) = match clause {
-                ["if", "exists"] => (&mut condition.one_of, Revisions::Any),
-                ["if", "absent"] => (&mut condition.none_of, Revisions::Any),
-                ["if", "revision", numbers @ ..] => (&mut condition.one_of, Revisions::These(these(numbers)?)),
-                ["unless", "revision", numbers @ ..] => (&mut condition.none_of, Revisions::These(these(numbers)?)),
-                _ => return None,
-            };
-            if part.replace(revisions).is_some() {
-                return None;
-            }
-        }
+        let condition = parse_condition(rest)?;
         Some(Update { key: (*key).into(), action, condition }.into())
     }
+}
+
+/// Parses clauses that start with `if` or `unless`. Each part of the condition may occur once.
+fn parse_condition(words: &[&str]) -> Option<Condition> {
+    let mut condition = Condition::default();
+    for clause in words.chunk_by(|_, next| !matches!(*next, "if" | "unless")) {
+        let (part, revisions) = match clause {
+            ["if", "exists"] => (&mut condition.one_of, Revisions::Any),
+            ["if", "absent"] => (&mut condition.none_of, Revisions::Any),
+            ["if", "revision", numbers @ ..] => (&mut condition.one_of, parse_revisions(numbers)?),
+            ["unless", "revision", numbers @ ..] => (&mut condition.none_of, parse_revisions(numbers)?),
+            _ => return None,
+        };
+        if part.is_some() {
+            return None;
+        }
+        *part = Some(revisions);
+    }
+    Some(condition)
+}
+
+fn parse_revisions(words: &[&str]) -> Option<Revisions> {
+    let revisions: Option<Vec<u64>> = words.iter().map(|word| word.parse().ok()).collect();
+    revisions.map(Revisions::These)
 }
 
 impl fmt::Display for Update {

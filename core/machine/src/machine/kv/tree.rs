@@ -13,6 +13,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use quorumscope_base::tree::{StateTree, TreeItem};
+use serde::{Deserialize, Serialize};
 
 use super::{History, KeyValue, SAVED_HISTORY_BYTES, StoredValue};
 use crate::machine::{InvalidSnapshot, encode, read_state};
@@ -22,8 +23,25 @@ const KEY_PREFIX: &[u8] = b"k";
 const BLOCK_PREFIX: &[u8] = b"h";
 const METADATA_KEY: &[u8] = b"m";
 
-/// The origin. If there is a history, also the numbers of its blocks in the tree and its last revision.
-type Metadata = (u64, Option<(Range<u64>, u64)>);
+/// The buffer size for an item's header, in bytes. It is enough for most headers.
+const HEADER_CAPACITY: usize = 32;
+
+/// The maximum size of an encoded `u64`, in bytes.
+const MAX_VARINT_BYTES: usize = 10;
+
+#[derive(Serialize, Deserialize)]
+struct Metadata {
+    /// The revision of index 0.
+    origin: u64,
+    history: Option<HistoryMetadata>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct HistoryMetadata {
+    /// The numbers of the blocks in the tree.
+    block_numbers: Range<u64>,
+    last_revision: u64,
+}
 
 fn item_key(key: &str) -> Vec<u8> {
     [KEY_PREFIX, key.as_bytes()].concat()
@@ -33,7 +51,7 @@ fn block_key(number: u64) -> Vec<u8> {
     [BLOCK_PREFIX, &number.to_le_bytes()].concat()
 }
 
-fn metadata(tree: &StateTree) -> Result<Metadata, InvalidSnapshot> {
+fn read_metadata(tree: &StateTree) -> Result<Metadata, InvalidSnapshot> {
     read_state(tree.get(METADATA_KEY).ok_or(InvalidSnapshot)?.header())
 }
 
@@ -43,9 +61,12 @@ pub(super) fn update(tree: &mut Option<StateTree>, key: &str, stored: Option<&St
     let Some(tree) = tree else { return };
     match stored {
         Some(StoredValue { value, expires, revision }) => {
-            tree.insert(TreeItem::new(&item_key(key), &encode(&(expires, revision), 32), value.clone()));
+            let header = encode(&(expires, revision), HEADER_CAPACITY);
+            tree.insert(TreeItem::new(&item_key(key), &header, value.clone()));
         }
-        None => _ = tree.remove(&item_key(key)),
+        None => {
+            tree.remove(&item_key(key));
+        }
     }
 }
 
@@ -59,9 +80,12 @@ impl KeyValue {
             }
         }
         let tree = self.tree.as_mut()?;
-        let history = self.history.as_ref().map(|history| (update_history(tree, history), history.last()));
-        let metadata: Metadata = (self.origin, history);
-        tree.insert(TreeItem::new(METADATA_KEY, &encode(&metadata, 32), Bytes::new()));
+        let mut metadata = Metadata { origin: self.origin, history: None };
+        if let Some(history) = &self.history {
+            let block_numbers = update_history(tree, history);
+            metadata.history = Some(HistoryMetadata { block_numbers, last_revision: history.last() });
+        }
+        tree.insert(TreeItem::new(METADATA_KEY, &encode(&metadata, HEADER_CAPACITY), Bytes::new()));
         Some(tree)
     }
 
@@ -74,35 +98,38 @@ impl KeyValue {
             let (expires, revision) = read_state(item.header())?;
             entries.insert(key.to_owned(), StoredValue { value: item.value().clone(), expires, revision });
         }
-        let (origin, history) = metadata(tree)?;
-        let history = history.map(|(numbers, last)| read_history(tree, numbers, last)).transpose()?;
-        Ok(Self { origin, history, tree: Some(tree.clone()), ..Self::of(entries) })
+
+        let Metadata { origin, history } = read_metadata(tree)?;
+        let history = history.map(|metadata| read_history(tree, metadata)).transpose()?;
+        Ok(Self { origin, history, tree: Some(tree.clone()), ..Self::from_entries(entries) })
     }
 }
 
 /// Replaces the blocks in the tree with those that a snapshot holds. Returns their numbers.
 fn update_history(tree: &mut StateTree, history: &History) -> Range<u64> {
     let numbers = history.newest_blocks(SAVED_HISTORY_BYTES);
-    if let Ok((_, Some((old, _)))) = metadata(tree) {
-        for number in old.take_while(|number| *number < numbers.start) {
+    if let Ok(Metadata { history: Some(old_history), .. }) = read_metadata(tree) {
+        for number in old_history.block_numbers.take_while(|number| *number < numbers.start) {
             tree.remove(&block_key(number));
         }
     }
-    for (number, (after, events)) in numbers.clone().filter_map(|number| Some((number, history.block(number)?))) {
+    for number in numbers.clone() {
+        let Some((base_revision, events)) = history.block(number) else { continue };
         let key = block_key(number);
         // A block changes only by growing.
         if tree.get(&key).is_none_or(|item| item.value().len() != events.len()) {
-            tree.insert(TreeItem::new(&key, &encode(&after, 10), Bytes::copy_from_slice(events)));
+            tree.insert(TreeItem::new(&key, &encode(&base_revision, MAX_VARINT_BYTES), Bytes::copy_from_slice(events)));
         }
     }
     numbers
 }
 
-fn read_history(tree: &StateTree, numbers: Range<u64>, last: u64) -> Result<History, InvalidSnapshot> {
+fn read_history(tree: &StateTree, metadata: HistoryMetadata) -> Result<History, InvalidSnapshot> {
+    let first_number = metadata.block_numbers.start;
     let mut blocks = Vec::new();
-    for number in numbers.clone() {
+    for number in metadata.block_numbers {
         let item = tree.get(&block_key(number)).ok_or(InvalidSnapshot)?;
         blocks.push((read_state(item.header())?, item.value().clone()));
     }
-    Ok(History::of_blocks(numbers.start, blocks, last))
+    Ok(History::of_blocks(first_number, blocks, metadata.last_revision))
 }

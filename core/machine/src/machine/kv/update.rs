@@ -123,7 +123,10 @@ impl Action {
         if !condition.holds(current) {
             return Some(WriteResult::Unmet { current });
         }
-        (current.is_none() && matches!(self, Self::Renew { .. })).then_some(WriteResult::NoKey)
+        if current.is_none() && matches!(self, Self::Renew { .. }) {
+            return Some(WriteResult::NoKey);
+        }
+        None
     }
 }
 
@@ -149,11 +152,13 @@ impl Condition {
     /// Whether the condition holds. `current` is the key's revision, or `None` if the key does not exist.
     #[must_use]
     pub fn holds(&self, current: Option<u64>) -> bool {
-        let matches = |revisions: &Revisions| match revisions {
+        let has_current = |revisions: &Revisions| match revisions {
             Revisions::Any => current.is_some(),
-            Revisions::These(these) => these.iter().any(|revision| current == Some(*revision)),
+            Revisions::These(listed) => listed.iter().any(|revision| current == Some(*revision)),
         };
-        self.one_of.as_ref().is_none_or(matches) && !self.none_of.as_ref().is_some_and(matches)
+        let is_included = self.one_of.as_ref().is_none_or(has_current);
+        let is_excluded = self.none_of.as_ref().is_some_and(has_current);
+        is_included && !is_excluded
     }
 }
 

@@ -79,7 +79,13 @@ impl Cursor {
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().enumerate().try_for_each(|(place, part)| write!(f, "{}{part}", if place > 0 { "." } else { "" }))
+        for (index, part) in self.0.iter().enumerate() {
+            if index > 0 {
+                f.write_str(".")?;
+            }
+            write!(f, "{part}")?;
+        }
+        Ok(())
     }
 }
 
@@ -87,9 +93,15 @@ impl FromStr for Cursor {
     type Err = WatchError;
 
     fn from_str(text: &str) -> Result<Self, WatchError> {
-        let number = |part: &str| part.parse().ok().filter(|_| !part.starts_with('+'));
-        let parts: Option<Vec<u64>> = text.splitn(MAX_CURSOR_PARTS, '.').map(number).collect();
-        parts.map(Self).ok_or(WatchError::Foreign)
+        let mut parts: Vec<u64> = Vec::new();
+        for part in text.splitn(MAX_CURSOR_PARTS, '.') {
+            // `parse` would accept a plus sign.
+            if part.starts_with('+') {
+                return Err(WatchError::Foreign);
+            }
+            parts.push(part.parse().map_err(|_| WatchError::Foreign)?);
+        }
+        Ok(Self(parts))
     }
 }
 
@@ -97,12 +109,12 @@ impl KeyValue {
     /// Keeps the changes after `cursor` in this replica's history, as [`History::hold`](super::History::hold) does.
     #[must_use]
     pub fn hold(&self, cursor: &Cursor) -> HistoryHold {
-        let after = match cursor.0[..] {
+        let complete_revision = match cursor.0[..] {
             [revision] => revision,
             [revision, _] => revision.saturating_sub(1),
             _ => return HistoryHold::default(),
         };
-        self.history.as_ref().map(|history| history.hold(after)).unwrap_or_default()
+        self.history.as_ref().map(|history| history.hold(complete_revision)).unwrap_or_default()
     }
 
     /// Returns the next batch of changes to keys with this prefix. `now` is the revision of the last applied entry. A
@@ -111,31 +123,45 @@ impl KeyValue {
     /// # Errors
     /// Fails if the cursor precedes the retained history or is not valid for this store.
     pub fn changes(&self, prefix: &str, after: &Cursor, now: u64) -> Result<ChangeBatch, WatchError> {
-        let (whole, heard) = match after.0[..] {
+        // The watcher has all changes up to `complete_revision`, and `delivered_count` changes of the next revision.
+        let (complete_revision, delivered_count) = match after.0[..] {
             [revision] => (revision, 0),
-            [revision @ 1..=u64::MAX, heard] => (revision - 1, heard),
+            [revision @ 1..=u64::MAX, count] => (revision - 1, count),
             _ => return Err(WatchError::Foreign),
         };
-        let mut run = ChangeBatch { changes: Vec::new(), next: after.clone() };
-        let Some(history) = &self.history else { return Ok(run) };
-        if whole < history.oldest() {
+        let mut batch = ChangeBatch { changes: Vec::new(), next: after.clone() };
+        let Some(history) = &self.history else { return Ok(batch) };
+        if complete_revision < history.oldest() {
             return Err(WatchError::Gone { oldest: Cursor::after(history.oldest()) });
         }
-        let (mut notes, mut place, mut bytes) = (history.since(whole).peekable(), 0, 0);
-        while let Some(note) = notes.next() {
-            let is_last = notes.peek().is_none_or(|next| next.revision != note.revision);
-            let number = place + 1;
-            place = if is_last { 0 } else { number };
-            if note.revision - 1 == whole && number <= heard {
+
+        let mut events = history.since(complete_revision).peekable();
+        let mut earlier_in_revision = 0;
+        let mut bytes = 0;
+        while let Some(event) = events.next() {
+            let ends_revision = events.peek().is_none_or(|next| next.revision != event.revision);
+            let ordinal = earlier_in_revision + 1;
+            earlier_in_revision = if ends_revision { 0 } else { ordinal };
+            let is_delivered = event.revision - 1 == complete_revision && ordinal <= delivered_count;
+            if is_delivered {
                 continue;
             }
-            let cursor = || Cursor(if is_last { vec![note.revision] } else { vec![note.revision, number] });
-            run.changes.extend(note.change(prefix).map(|change| (change, cursor())));
-            bytes += note.cost(prefix);
+
+            let cursor =
+                || if ends_revision { Cursor::after(event.revision) } else { Cursor(vec![event.revision, ordinal]) };
+            if let Some(change) = event.change(prefix) {
+                batch.changes.push((change, cursor()));
+            }
+            bytes += event.cost(prefix);
             if bytes >= BATCH_BYTES {
-                return Ok(ChangeBatch { next: cursor(), ..run });
+                batch.next = cursor();
+                return Ok(batch);
             }
         }
-        Ok(if now > whole { ChangeBatch { next: Cursor::after(now), ..run } } else { run })
+
+        if now > complete_revision {
+            batch.next = Cursor::after(now);
+        }
+        Ok(batch)
     }
 }

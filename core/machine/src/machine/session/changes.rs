@@ -13,6 +13,7 @@ use crate::machine::RawStateMachine;
 #[derive(Debug, Default)]
 pub(in crate::machine) struct SessionTable(BTreeMap<ClientId, Session>);
 
+/// The changes to the sessions, the convictions and the format within one batch.
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::machine) struct SessionChanges {
     closed: Vec<ClientId>,
@@ -25,20 +26,23 @@ pub(in crate::machine) struct SessionChanges {
 impl<S: RawStateMachine> Sessions<S> {
     /// Returns the changes since `table`, and brings it up to date.
     pub(in crate::machine) fn changes_since(&self, SessionTable(table): &mut SessionTable) -> SessionChanges {
-        let is_closed =
-            |client: &ClientId, old: &mut Session| self.sessions.get(client).is_none_or(|new| new.opened != old.opened);
+        let is_closed = |client: &ClientId, old_session: &mut Session| {
+            self.sessions.get(client).is_none_or(|session| session.opened != old_session.opened)
+        };
         let closed = table.extract_if(.., is_closed).map(|(client, _)| client).collect();
+
         let mut used = Vec::new();
         for (client, session) in &self.sessions {
-            // One-off results expire without a use of their session.
-            let is_same =
-                |old: &Session| old.last_used == session.last_used && old.acknowledged == session.acknowledged;
-            if table.get(client).is_some_and(is_same) {
+            // One-off results expire without a use of their session, so `acknowledged` is compared too.
+            if let Some(old_session) = table.get(client)
+                && old_session.last_used == session.last_used
+                && old_session.acknowledged == session.acknowledged
+            {
                 continue;
             }
-            let old = table.insert(*client, session.clone()).unwrap_or_default();
+            let old_session = table.insert(*client, session.clone()).unwrap_or_default();
             let mut change = session.clone();
-            change.results.retain(|(number, _)| old.results.binary_search_by_key(number, |(known, _)| *known).is_err());
+            change.results.retain(|(number, _)| !old_session.has_result(*number));
             used.push((*client, change, self.owners.get(client).copied()));
         }
         SessionChanges { closed, used, convicted: self.convicted.clone(), format: self.format }
@@ -54,11 +58,17 @@ impl<S: RawStateMachine> Sessions<S> {
                 self.owners.remove(&client);
             }
             for (client, mut session, owner) in changes.used {
-                let old = self.sessions.remove(&client).unwrap_or_default();
-                session.results.extend(old.results.into_iter().filter(|(number, _)| *number > session.acknowledged));
+                let old_session = self.sessions.remove(&client).unwrap_or_default();
+                for (number, result) in old_session.results {
+                    if number > session.acknowledged {
+                        session.results.push((number, result));
+                    }
+                }
                 session.results.sort_by_key(|(number, _)| *number);
                 self.sessions.insert(client, session);
-                self.owners.extend(owner.map(|owner| (client, owner)));
+                if let Some(owner) = owner {
+                    self.owners.insert(client, owner);
+                }
             }
             self.convicted = changes.convicted;
             self.format = changes.format;

@@ -7,23 +7,25 @@ use serde::{Deserialize, Serialize};
 /// the sessions that were used more recently.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(super) struct LastUses(Vec<u64>);
+pub(super) struct LastUses {
+    times_us: Vec<u64>,
+}
 
 impl LastUses {
     #[inline]
     pub(super) fn oldest(&self) -> Option<WallTime> {
-        self.0.first().copied().map(WallTime)
+        self.times_us.first().copied().map(WallTime)
     }
 
     pub(super) fn insert(&mut self, time: WallTime) {
-        let position = self.0.partition_point(|known| *known <= time.0);
-        self.0.insert(position, time.0);
+        let position = self.times_us.partition_point(|other| *other <= time.0);
+        self.times_us.insert(position, time.0);
     }
 
     /// Removes one occurrence of `time`.
     pub(super) fn remove(&mut self, time: WallTime) {
-        if let Ok(position) = self.0.binary_search(&time.0) {
-            self.0.remove(position);
+        if let Ok(position) = self.times_us.binary_search(&time.0) {
+            self.times_us.remove(position);
         }
     }
 

@@ -25,16 +25,16 @@ use super::{Fingerprint, MAX_RESULT_BYTES, Payload, SessionResponse, Sessions};
 use crate::machine::RawStateMachine;
 
 /// The client ID of the shared session. No entry may use it.
-pub(super) const SHARED: ClientId = ClientId(1 << 62);
+pub(super) const SHARED_CLIENT: ClientId = ClientId(1 << 62);
 
 /// The bit that marks a session ID as a one-off write's. No log index has it.
-const MARK: u64 = 1 << 63;
+const ONE_OFF_BIT: u64 = 1 << 63;
 
 /// The number of periods in the idle timeout. By default a period lasts 10 s.
-const PERIODS: u64 = 60;
+const PERIODS_PER_TIMEOUT: u64 = 60;
 
 /// The maximum number of writes whose deadlines are in one period.
-const MAX_PER_PERIOD: usize = 512;
+const MAX_WRITES_PER_PERIOD: usize = 512;
 
 /// An outcome of this size is always stored, which covers every key-value update. A larger one must fit into
 /// [`MAX_RESULT_BYTES`].
@@ -53,14 +53,18 @@ impl OneOff {
     /// The payload that executes `command` as this write.
     #[must_use]
     pub fn payload(self, command: Bytes) -> Payload {
-        Payload::Command { session: LogIndex(self.nonce | MARK), acknowledged: RequestNumber(self.deadline.0), command }
+        Payload::Command {
+            session: LogIndex(self.nonce | ONE_OFF_BIT),
+            acknowledged: RequestNumber(self.deadline.0),
+            command,
+        }
     }
 
     /// Whether the `session` of a [`Payload::Command`] denotes a one-off write.
     #[inline]
     #[must_use]
     pub fn is_marked(session: LogIndex) -> bool {
-        session.0 & MARK != 0
+        session.0 & ONE_OFF_BIT != 0
     }
 }
 
@@ -75,26 +79,29 @@ impl<S: RawStateMachine> Sessions<S> {
         command: Option<&[u8]>,
     ) -> SessionResponse {
         let is_late = deadline <= log_time;
-        if is_late || deadline - log_time > self.limit() {
+        if is_late || deadline - log_time > self.idle_timeout() {
             return SessionResponse::Forgotten;
         }
         let period_us = self.period_us();
-        self.open(SHARED, None, RequestNumber(0), index, log_time);
-        let Some(session) = self.sessions.get_mut(&SHARED) else { return SessionResponse::Forgotten };
+        self.open(SHARED_CLIENT, None, RequestNumber(0), index, log_time);
+        let Some(session) = self.sessions.get_mut(&SHARED_CLIENT) else { return SessionResponse::Forgotten };
 
         let number = RequestNumber(deadline.0);
         let position = session.position_of(number);
         let fingerprint = Fingerprint::keyed(nonce, command.unwrap_or_default());
-        if let Some((_, stored)) = session.results.get(position).filter(|(known, _)| *known == number) {
+        if let Some(stored) = session.result_at(position, number) {
             return match Fingerprint::split(stored) {
                 Some((request, result)) if request == fingerprint => SessionResponse::Result(result),
                 Some(_) => SessionResponse::TooManyOutstanding,
                 None => SessionResponse::Forgotten,
             };
         }
-        let start = deadline.0 - deadline.0 % period_us;
-        let end = start.saturating_add(period_us);
-        if session.position_of(RequestNumber(end)) - session.position_of(RequestNumber(start)) >= MAX_PER_PERIOD {
+
+        let period_start = deadline.0 - deadline.0 % period_us;
+        let period_end = period_start.saturating_add(period_us);
+        let writes_in_period =
+            session.position_of(RequestNumber(period_end)) - session.position_of(RequestNumber(period_start));
+        if writes_in_period >= MAX_WRITES_PER_PERIOD {
             return SessionResponse::TooManyOutstanding;
         }
 
@@ -112,16 +119,18 @@ impl<S: RawStateMachine> Sessions<S> {
     /// Discards the results of the periods that have ended. This does not count as a use of the shared session.
     pub(super) fn expire_one_off_results(&mut self, log_time: WallTime) {
         let period_us = self.period_us();
-        let Some(session) = self.sessions.get_mut(&SHARED) else { return };
-        let current_period = log_time.0 - log_time.0 % period_us;
-        let expired = session.position_of(RequestNumber(current_period));
-        if let Some(&(last, _)) = expired.checked_sub(1).and_then(|last| session.results.get(last)) {
-            session.acknowledge(last);
+        let Some(session) = self.sessions.get_mut(&SHARED_CLIENT) else { return };
+        let current_period_start = log_time.0 - log_time.0 % period_us;
+        let expired_count = session.position_of(RequestNumber(current_period_start));
+        if let Some(last_position) = expired_count.checked_sub(1)
+            && let Some(&(last_number, _)) = session.results.get(last_position)
+        {
+            session.acknowledge(last_number);
         }
     }
 
     fn period_us(&self) -> u64 {
-        self.limit().0.div_ceil(PERIODS).max(1)
+        self.idle_timeout().0.div_ceil(PERIODS_PER_TIMEOUT).max(1)
     }
 }
 

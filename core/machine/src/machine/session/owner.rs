@@ -11,7 +11,7 @@ use quorumscope_base::session::{Owner, keyed_hash};
 use quorumscope_base::types::ClientId;
 use serde::{Deserialize, Serialize};
 
-use super::one_off::SHARED;
+use super::one_off::SHARED_CLIENT;
 use super::{MAX_SESSIONS, Session};
 
 /// The maximum number of sessions per owner.
@@ -50,25 +50,41 @@ impl Fingerprint {
 /// If `owner` is at its limit, this is its least recently used session. Otherwise, if the table is full, it is the
 /// least recently used session of the owner with the most sessions. Unowned sessions count as one owner without a
 /// limit. The session of the one-off writes is never chosen, because their copies would then execute again.
-pub(super) fn to_evict(
+pub(super) fn session_to_evict(
     sessions: &BTreeMap<ClientId, Session>,
     owners: &BTreeMap<ClientId, Owner>,
     owner: Option<Owner>,
 ) -> Option<ClientId> {
-    let held = |owner: Owner| owners.values().filter(|known| **known == owner).count();
-    let loser = if owner.is_some_and(|owner| held(owner) >= MAX_OWNED_SESSIONS) {
+    let target_owner = if owner.is_some_and(|owner| session_count(owners, owner) >= MAX_OWNED_SESSIONS) {
         owner
     } else if sessions.len() >= MAX_SESSIONS {
-        let mut counts = BTreeMap::new();
-        owners.values().for_each(|owner| *counts.entry(*owner).or_insert(0) += 1);
-        let most = counts.into_iter().max_by_key(|(_, count)| *count);
-        let unowned = sessions.len().saturating_sub(owners.len() + usize::from(sessions.contains_key(&SHARED)));
-        most.filter(|(_, count)| *count > unowned).map(|(owner, _)| owner)
+        largest_owner(sessions, owners)
     } else {
         return None;
     };
-    let candidates = sessions.iter().filter(|(client, _)| **client != SHARED && owners.get(client).copied() == loser);
-    candidates.min_by_key(|(client, session)| (session.last_used, **client)).map(|(client, _)| *client)
+    let candidates =
+        sessions.iter().filter(|(client, _)| **client != SHARED_CLIENT && owners.get(client).copied() == target_owner);
+    let (client, _) = candidates.min_by_key(|(client, session)| (session.last_used, **client))?;
+    Some(*client)
+}
+
+fn session_count(owners: &BTreeMap<ClientId, Owner>, owner: Owner) -> usize {
+    owners.values().filter(|other| **other == owner).count()
+}
+
+/// The owner with the most sessions, or `None` if at least as many sessions are unowned.
+fn largest_owner(sessions: &BTreeMap<ClientId, Session>, owners: &BTreeMap<ClientId, Owner>) -> Option<Owner> {
+    let mut counts = BTreeMap::<Owner, usize>::new();
+    for owner in owners.values() {
+        *counts.entry(*owner).or_insert(0) += 1;
+    }
+    let (owner, owned_count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+
+    let mut unowned_count = sessions.len().saturating_sub(owners.len());
+    if sessions.contains_key(&SHARED_CLIENT) {
+        unowned_count = unowned_count.saturating_sub(1);
+    }
+    if owned_count > unowned_count { Some(owner) } else { None }
 }
 
 #[cfg(test)]
@@ -81,7 +97,8 @@ mod tests {
 
     /// Opens a session for client `number` at log index `number`.
     fn open(sessions: &mut Sessions<KeyValue>, number: usize, owner: u64) {
-        let (number, payload) = (number as u64, Payload::OpenFor { owner: Owner(owner) }.encode());
+        let number = number as u64;
+        let payload = Payload::OpenFor { owner: Owner(owner) }.encode();
         sessions.apply(LogIndex(number), WallTime(0), ClientId(number), RequestNumber(1), &payload);
     }
 
@@ -102,7 +119,8 @@ mod tests {
         restored.restore(&sessions.snapshot()).expect("its own snapshot");
         assert_eq!(restored.digest(), sessions.digest());
         let (second, replayed) = set(&mut restored, "y");
-        assert!(second != first && replayed == response);
+        assert_ne!(second, first);
+        assert_eq!(replayed, response);
         assert_eq!(restored.machine().get("y"), None);
     }
 
@@ -110,7 +128,9 @@ mod tests {
     fn owner_at_limit_evicts_own_sessions() {
         let mut sessions = Sessions::default();
         open(&mut sessions, 1, 7);
-        (2..MAX_OWNED_SESSIONS + 4).for_each(|number| open(&mut sessions, number, 8));
+        for number in 2..MAX_OWNED_SESSIONS + 4 {
+            open(&mut sessions, number, 8);
+        }
         assert_eq!(sessions.open_count(), MAX_OWNED_SESSIONS as u64 + 1);
         let first: Vec<_> = sessions.sessions.keys().take(2).collect();
         assert_eq!(first, [&ClientId(1), &ClientId(4)]);
@@ -122,13 +142,14 @@ mod tests {
         let sessions: BTreeMap<_, _> = (0..MAX_SESSIONS as u64).map(session).collect();
         let owner = |client: &ClientId| (*client, Owner(if client.0 < 9 { 0 } else { 1 + client.0 / 1_000 }));
         let owners = sessions.keys().map(owner).collect();
-        assert_eq!(to_evict(&sessions, &owners, Some(Owner(99))), Some(ClientId(3_000)));
+        assert_eq!(session_to_evict(&sessions, &owners, Some(Owner(99))), Some(ClientId(3_000)));
     }
 
     #[test]
     fn owner_is_removed_with_session() {
         let mut sessions = Sessions::default();
-        (1..=2).for_each(|number| open(&mut sessions, number, 7));
+        open(&mut sessions, 1, 7);
+        open(&mut sessions, 2, 7);
         sessions.apply(LogIndex(3), WallTime(0), ClientId(1), RequestNumber(2), &Payload::Close.encode());
         assert_eq!(sessions.owners.len(), 1);
         sessions.advance(WallTime(0) + TimeDelta::from_secs(600));

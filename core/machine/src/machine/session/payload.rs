@@ -52,7 +52,8 @@ pub enum SessionResponse {
 #[must_use]
 pub fn signed_as(payload: &[u8]) -> Option<(ClientId, RequestNumber)> {
     let (_, client, number): (PayloadRef<'_>, ClientId, _) = postcard::from_bytes(payload).ok()?;
-    (client.0 & SIGNED_SESSION != 0).then_some((client, number))
+    let is_signed = client.0 & SIGNED_SESSION != 0;
+    if is_signed { Some((client, number)) } else { None }
 }
 
 /// The ranges of a machine's state that a payload touches. Empty if every node needs the payload.
@@ -80,7 +81,8 @@ impl SessionResponse {
     pub fn decode_shared(bytes: &Bytes) -> Option<Self> {
         const RESULT_VARIANT: u8 = 2;
         if let Some((&RESULT_VARIANT, rest)) = bytes.split_first() {
-            return Some(Self::Result(bytes.slice_ref(postcard::from_bytes(rest).ok()?)));
+            let result: &[u8] = postcard::from_bytes(rest).ok()?;
+            return Some(Self::Result(bytes.slice_ref(result)));
         }
         Self::decode(bytes)
     }

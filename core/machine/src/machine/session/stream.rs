@@ -25,7 +25,7 @@ mod tests {
     use bytes::Bytes;
     use quorumscope_base::membership::Membership;
     use quorumscope_base::snapshot::{Blob, Snapshot, SnapshotMeta, Source};
-    use quorumscope_base::types::{ClientId, LogIndex, RequestNumber, TimeDelta, WallTime};
+    use quorumscope_base::types::{ClientId, LogIndex, RequestNumber, Term, TimeDelta, WallTime};
 
     use super::*;
     use crate::executor::LogApplier;
@@ -33,12 +33,24 @@ mod tests {
     use crate::machine::kv::{KeyValue, Operation};
     use crate::machine::session::Payload;
 
-    /// A file that is read in parts of the given size.
-    struct Parts(Bytes, usize);
+    /// A file that is read in parts of `part_bytes`.
+    struct TestFile {
+        bytes: Bytes,
+        part_bytes: usize,
+    }
 
-    impl Source for Parts {
+    /// A blob that claims to have `length` bytes, and reads them from a [`TestFile`].
+    fn file_blob(length: usize, bytes: Bytes, part_bytes: usize) -> Blob {
+        Blob::of(length, Arc::new(TestFile { bytes, part_bytes }))
+    }
+
+    impl Source for TestFile {
         fn read(&self, offset: usize) -> Option<Bytes> {
-            (offset < self.0.len()).then(|| self.0.slice(offset..self.0.len().min(offset + self.1)))
+            if offset >= self.bytes.len() {
+                return None;
+            }
+            let end = self.bytes.len().min(offset + self.part_bytes);
+            Some(self.bytes.slice(offset..end))
         }
 
         fn try_read(self: Arc<Self>, _: usize) -> Option<Bytes> {
@@ -47,11 +59,12 @@ mod tests {
     }
 
     /// A state with a session, cached results and, for a key-value store, keys that expire and a history.
-    fn state<S: RawStateMachine>(machine: S) -> Sessions<S> {
+    fn sample_state<S: RawStateMachine>(machine: S) -> Sessions<S> {
         let mut state = Sessions::of(machine);
         state.apply(LogIndex(1), WallTime(5), ClientId(1), RequestNumber(1), &Payload::Open.encode());
         for number in 2..8 {
-            let (key, value) = (format!("k{}", number % 4), "v".repeat(5 * number as usize));
+            let key = format!("k{}", number % 4);
+            let value = "v".repeat(5 * number as usize);
             let command = Operation::SetFor { key, value, ttl: TimeDelta(900) }.encode();
             let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(1), command };
             state.apply(LogIndex(number), WallTime(5), ClientId(1), RequestNumber(number), &payload.encode());
@@ -59,47 +72,50 @@ mod tests {
         state
     }
 
-    fn install<S: RawStateMachine + Default>(of: &Sessions<S>, data: Blob) -> Result<Sessions<S>, InvalidSnapshot> {
-        let (index, term, log_time, subscription) = Default::default();
+    fn install<S: RawStateMachine + Default>(
+        original: &Sessions<S>,
+        data: Blob,
+    ) -> Result<Sessions<S>, InvalidSnapshot> {
         let meta = SnapshotMeta {
-            index,
-            term,
-            log_time,
+            index: LogIndex::ZERO,
+            term: Term(0),
+            log_time: WallTime(0),
             membership: Membership::default(),
-            digest: of.digest(),
-            subscription,
+            digest: original.digest(),
+            subscription: None,
         };
         let mut state = Sessions::of(S::default());
         state.install(&Snapshot { meta, data }).map(|()| state)
     }
 
-    fn stored_matches_memory<S: RawStateMachine + Default>() {
-        let state = state(S::default());
+    fn assert_file_restores_like_memory<S: RawStateMachine + Default>() {
+        let state = sample_state(S::default());
         let bytes = state.snapshot();
         let expected = install(&state, bytes.clone().into()).unwrap();
         for size in [1, 2, 7, 64, bytes.len()] {
-            let found = install(&state, Blob::of(bytes.len(), Arc::new(Parts(bytes.clone(), size)))).unwrap();
-            assert_eq!((found.snapshot(), found.next_expiry()), (bytes.clone(), expected.next_expiry()));
+            let restored = install(&state, file_blob(bytes.len(), bytes.clone(), size)).unwrap();
+            assert_eq!(restored.snapshot(), bytes);
+            assert_eq!(restored.next_expiry(), expected.next_expiry());
         }
     }
 
     #[test]
     fn stored_snapshot_restores_same_state() {
-        stored_matches_memory::<KeyValue>();
-        stored_matches_memory::<ClusterMachine>();
+        assert_file_restores_like_memory::<KeyValue>();
+        assert_file_restores_like_memory::<ClusterMachine>();
     }
 
     /// The file ends early, a read fails, or bytes follow the state.
     #[test]
     fn stored_snapshot_of_wrong_length_is_rejected() {
-        let state = state(KeyValue::default());
+        let state = sample_state(KeyValue::default());
         let bytes = state.snapshot();
-        for cut in 0..bytes.len() {
-            for length in [cut, bytes.len()] {
-                assert!(install(&state, Blob::of(length, Arc::new(Parts(bytes.slice(..cut), 7)))).is_err());
+        for cut_length in 0..bytes.len() {
+            for length in [cut_length, bytes.len()] {
+                assert!(install(&state, file_blob(length, bytes.slice(..cut_length), 7)).is_err());
             }
         }
         let longer = Bytes::from([&bytes[..], &[0]].concat());
-        assert!(install(&state, Blob::of(longer.len(), Arc::new(Parts(longer, 7)))).is_err());
+        assert!(install(&state, file_blob(longer.len(), longer, 7)).is_err());
     }
 }

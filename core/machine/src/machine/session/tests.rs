@@ -15,7 +15,7 @@ fn set_in(session: LogIndex, value: &str, acknowledged: u64) -> Bytes {
     Payload::Command { session, acknowledged: RequestNumber(acknowledged), command }.encode()
 }
 
-fn opened() -> Sessions<KeyValue> {
+fn with_open_session() -> Sessions<KeyValue> {
     let mut sessions = Sessions::default();
     assert_eq!(
         sessions.apply(LogIndex(1), WallTime(0), CLIENT, RequestNumber(1), &Payload::Open.encode()),
@@ -24,7 +24,7 @@ fn opened() -> Sessions<KeyValue> {
     sessions
 }
 
-fn before(response: SessionResponse) -> Option<String> {
+fn value_of(response: SessionResponse) -> Option<String> {
     let SessionResponse::Result(bytes) = response else { panic!("no result: {response:?}") };
     let Some(CommandResult::Value(value)) = CommandResult::decode(&bytes) else { panic!("unreadable") };
     value
@@ -32,7 +32,7 @@ fn before(response: SessionResponse) -> Option<String> {
 
 #[test]
 fn retry_returns_cached_response() {
-    let mut sessions = opened();
+    let mut sessions = with_open_session();
     let first = sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
     sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(3), &set("2", 0));
     let retry = sessions.apply(LogIndex(4), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
@@ -43,63 +43,65 @@ fn retry_returns_cached_response() {
 /// Pitfall: treating every `number ≤ last` as a duplicate drops lost or reordered commands under pipelining.
 #[test]
 fn pipelined_commands_execute_out_of_order() {
-    for rule_on in [true, false] {
-        let mut sessions = if rule_on { opened() } else { opened().dropping_late_requests() };
-        assert_eq!(before(sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(3), &set("3", 0))), None);
-        let late = before(sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(2), &set("2", 0)));
-        assert_eq!(late == Some("3".into()), rule_on, "only with the rule is the late command executed");
-        assert_eq!(sessions.machine().get("x"), Some(if rule_on { "2" } else { "3" }));
+    for is_rule_on in [true, false] {
+        let mut sessions = if is_rule_on { with_open_session() } else { with_open_session().dropping_late_requests() };
+        assert_eq!(value_of(sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(3), &set("3", 0))), None);
+        let late_response = value_of(sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(2), &set("2", 0)));
+        assert_eq!(late_response == Some("3".into()), is_rule_on, "only with the rule is the late command executed");
+        assert_eq!(sessions.machine().get("x"), Some(if is_rule_on { "2" } else { "3" }));
     }
 }
 
 #[test]
 fn acknowledged_request_is_never_executed_again() {
-    let mut sessions = opened();
+    let mut sessions = with_open_session();
     sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
     sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(3), &set("2", 2));
-    let late = sessions.apply(LogIndex(4), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
-    assert_eq!(late, SessionResponse::Forgotten);
+    let late_response = sessions.apply(LogIndex(4), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
+    assert_eq!(late_response, SessionResponse::Forgotten);
     assert_eq!(sessions.machine().get("x"), Some("2"));
 }
 
 /// Pitfall: a snapshot whose session table is older than its index.
 #[test]
 fn snapshot_preserves_session_deduplication() {
-    for carried in [true, false] {
-        let mut sessions = if carried { opened() } else { opened().without_sessions_in_snapshots() };
+    for is_rule_on in [true, false] {
+        let mut sessions =
+            if is_rule_on { with_open_session() } else { with_open_session().without_sessions_in_snapshots() };
         let first = sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
         let mut restored = Sessions::<KeyValue>::default();
         assert_eq!(restored.restore(&sessions.snapshot()), Ok(()));
-        assert_eq!(restored.digest() == sessions.digest(), carried);
+        assert_eq!(restored.digest() == sessions.digest(), is_rule_on);
         let retry = restored.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
-        assert_eq!(retry == first, carried, "the snapshot carries the sessions only with the rule");
+        assert_eq!(retry == first, is_rule_on, "the snapshot carries the sessions only with the rule");
     }
 }
 
 #[test]
 fn format_only_rises_and_survives_snapshot() {
     let mut sessions = Sessions::<KeyValue>::default();
-    let before = sessions.digest();
+    let old_digest = sessions.digest();
     for level in [5, 4] {
         sessions.apply(LogIndex(1), WallTime(0), CLIENT, RequestNumber(1), &Payload::RaiseFormat { level }.encode());
     }
-    assert_ne!(sessions.digest(), before);
+    assert_ne!(sessions.digest(), old_digest);
     for state in [sessions.project(&[1]), sessions] {
         let mut restored = Sessions::<KeyValue>::default();
         assert_eq!(restored.restore(&state.snapshot()), Ok(()));
-        assert_eq!((restored.format(), restored.digest()), (5, state.digest()));
+        assert_eq!(restored.format(), 5);
+        assert_eq!(restored.digest(), state.digest());
     }
 }
 
 #[test]
 fn restore_rejects_truncated_snapshot() {
-    let mut sessions = opened();
-    let before = sessions.digest();
-    let whole = sessions.snapshot();
-    for length in 0..whole.len() {
-        assert_eq!(sessions.restore(&whole[..length]), Err(InvalidSnapshot));
+    let mut sessions = with_open_session();
+    let old_digest = sessions.digest();
+    let snapshot = sessions.snapshot();
+    for length in 0..snapshot.len() {
+        assert_eq!(sessions.restore(&snapshot[..length]), Err(InvalidSnapshot));
     }
-    assert_eq!(sessions.digest(), before);
+    assert_eq!(sessions.digest(), old_digest);
 }
 
 #[test]
@@ -113,23 +115,24 @@ fn command_without_session_is_rejected() {
 /// Pitfall: a session expires on only one replica.
 #[test]
 fn idle_session_expires_and_rejects_commands() {
-    let mut sessions = opened().with_idle_limit(TimeDelta(100));
+    let mut sessions = with_open_session().with_idle_limit(TimeDelta(100));
     let other = ClientId(8);
     sessions.apply(LogIndex(2), WallTime(60), other, RequestNumber(1), &Payload::Open.encode());
-    let used = sessions.apply(LogIndex(3), WallTime(99), CLIENT, RequestNumber(2), &set("1", 0));
-    assert!(matches!(used, SessionResponse::Result(_)));
+    let active_response = sessions.apply(LogIndex(3), WallTime(99), CLIENT, RequestNumber(2), &set("1", 0));
+    assert!(matches!(active_response, SessionResponse::Result(_)));
     sessions.advance(WallTime(160));
-    let gone = sessions.apply(LogIndex(5), WallTime(161), other, RequestNumber(2), &set_in(LogIndex(2), "2", 0));
-    assert_eq!(gone, SessionResponse::NoSession);
-    let late = sessions.apply(LogIndex(6), WallTime(199), CLIENT, RequestNumber(3), &set("3", 0));
-    assert_eq!(late, SessionResponse::NoSession);
+    let expired_response =
+        sessions.apply(LogIndex(5), WallTime(161), other, RequestNumber(2), &set_in(LogIndex(2), "2", 0));
+    assert_eq!(expired_response, SessionResponse::NoSession);
+    let late_response = sessions.apply(LogIndex(6), WallTime(199), CLIENT, RequestNumber(3), &set("3", 0));
+    assert_eq!(late_response, SessionResponse::NoSession);
     assert_eq!(sessions.machine().get("x"), Some("1"));
 }
 
 /// A duplicate command arrives after its session has expired and its client has opened a new one.
 #[test]
 fn new_session_rejects_commands_of_expired_one() {
-    let mut sessions = opened().with_idle_limit(TimeDelta(100));
+    let mut sessions = with_open_session().with_idle_limit(TimeDelta(100));
     sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
     sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(3), &set("2", 0));
     assert_eq!(
@@ -137,51 +140,59 @@ fn new_session_rejects_commands_of_expired_one() {
         SessionResponse::NoSession
     );
     sessions.apply(LogIndex(5), WallTime(200), CLIENT, RequestNumber(5), &Payload::Open.encode());
-    for (number, late) in [(2, "1"), (4, "3")] {
-        let response = sessions.apply(LogIndex(6), WallTime(200), CLIENT, RequestNumber(number), &set(late, 0));
+    for (number, value) in [(2, "1"), (4, "3")] {
+        let response = sessions.apply(LogIndex(6), WallTime(200), CLIENT, RequestNumber(number), &set(value, 0));
         assert_eq!(response, SessionResponse::NoSession);
     }
     assert_eq!(sessions.machine().get("x"), Some("2"));
     let next = sessions.apply(LogIndex(7), WallTime(200), CLIENT, RequestNumber(6), &set_in(LogIndex(5), "4", 0));
-    assert_eq!(before(next), Some("2".into()));
+    assert_eq!(value_of(next), Some("2".into()));
 }
 
 /// Duplicates of an open request and a command arrive in order after the original session has expired.
 #[test]
 fn duplicate_open_does_not_revive_old_commands() {
-    for rule_on in [true, false] {
-        let mut sessions =
-            if rule_on { opened() } else { opened().accepting_any_session() }.with_idle_limit(TimeDelta(100));
+    for is_rule_on in [true, false] {
+        let mut sessions = with_open_session().with_idle_limit(TimeDelta(100));
+        if !is_rule_on {
+            sessions = sessions.accepting_any_session();
+        }
         sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
-        let again = sessions.apply(LogIndex(3), WallTime(50), CLIENT, RequestNumber(1), &Payload::Open.encode());
-        assert_eq!(again, SessionResponse::Opened(LogIndex(1)), "the session continues");
-        let copy = sessions.apply(LogIndex(4), WallTime(200), CLIENT, RequestNumber(1), &Payload::Open.encode());
-        assert_eq!(copy, SessionResponse::Opened(LogIndex(4)));
+        let repeated_open =
+            sessions.apply(LogIndex(3), WallTime(50), CLIENT, RequestNumber(1), &Payload::Open.encode());
+        assert_eq!(repeated_open, SessionResponse::Opened(LogIndex(1)), "the session continues");
+        let late_open = sessions.apply(LogIndex(4), WallTime(200), CLIENT, RequestNumber(1), &Payload::Open.encode());
+        assert_eq!(late_open, SessionResponse::Opened(LogIndex(4)));
         sessions.apply(LogIndex(5), WallTime(200), CLIENT, RequestNumber(9), &set_in(LogIndex(4), "2", 0));
-        let late = sessions.apply(LogIndex(6), WallTime(200), CLIENT, RequestNumber(2), &set("1", 0));
-        assert_eq!(late == SessionResponse::NoSession, rule_on, "only with the rule is it rejected: {late:?}");
-        assert_eq!(sessions.machine().get("x"), Some(if rule_on { "2" } else { "1" }));
+        let late_response = sessions.apply(LogIndex(6), WallTime(200), CLIENT, RequestNumber(2), &set("1", 0));
+        assert_eq!(
+            late_response == SessionResponse::NoSession,
+            is_rule_on,
+            "only with the rule is it rejected: {late_response:?}"
+        );
+        assert_eq!(sessions.machine().get("x"), Some(if is_rule_on { "2" } else { "1" }));
     }
 }
 
 #[test]
 fn next_expiry_is_never_late() {
-    let mut sessions = opened().with_idle_limit(TimeDelta(100));
+    let mut sessions = with_open_session().with_idle_limit(TimeDelta(100));
     assert_eq!(Sessions::<KeyValue>::default().next_expiry(), None);
     sessions.apply(LogIndex(2), WallTime(90), CLIENT, RequestNumber(2), &set("1", 0));
     for time in 91..190 {
-        assert!(sessions.next_expiry().is_some_and(|at| at <= WallTime(190)));
+        assert!(sessions.next_expiry().is_some_and(|expiry| expiry <= WallTime(190)));
         sessions.advance(WallTime(time));
         assert_eq!(sessions.sessions.len(), 1, "at {time}");
     }
     sessions.advance(WallTime(190));
-    assert_eq!((sessions.sessions.len(), sessions.next_expiry()), (0, None));
+    assert!(sessions.sessions.is_empty());
+    assert_eq!(sessions.next_expiry(), None);
 }
 
 /// A backup suspects a leader that ignores an expiry, so replicas with equal states must agree on it.
 #[test]
 fn next_expiry_depends_only_on_state() {
-    let mut sessions = opened();
+    let mut sessions = with_open_session();
     let steps = [
         (CLIENT, set("1", 0), 2),
         (ClientId(8), Payload::Open.encode(), 2),
@@ -190,7 +201,7 @@ fn next_expiry_depends_only_on_state() {
     ];
     for (time, (client, payload, oldest_use)) in (2..).zip(steps) {
         sessions.apply(LogIndex(time), WallTime(time), client, RequestNumber(time), &payload);
-        let mut restored = opened();
+        let mut restored = with_open_session();
         restored.restore(&sessions.snapshot()).unwrap();
         assert_eq!(sessions.next_expiry(), restored.next_expiry());
         assert_eq!(sessions.next_expiry(), Some(WallTime(oldest_use) + SESSION_IDLE_LIMIT));
@@ -199,21 +210,21 @@ fn next_expiry_depends_only_on_state() {
 
 #[test]
 fn full_table_evicts_least_recently_used_session() {
-    let mut sessions = opened();
+    let mut sessions = with_open_session();
     for client in 0..MAX_SESSIONS as u64 {
         let id = ClientId(100 + client);
         sessions.apply(LogIndex(2 + client), WallTime(0), id, RequestNumber(1), &Payload::Open.encode());
     }
-    let evicted = sessions.apply(LogIndex(9_000), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
-    assert_eq!(evicted, SessionResponse::NoSession);
-    let named = set_in(LogIndex(2), "1", 0);
-    let kept = sessions.apply(LogIndex(9_001), WallTime(0), ClientId(100), RequestNumber(2), &named);
-    assert!(matches!(kept, SessionResponse::Result(_)));
+    let evicted_response = sessions.apply(LogIndex(9_000), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
+    assert_eq!(evicted_response, SessionResponse::NoSession);
+    let payload = set_in(LogIndex(2), "1", 0);
+    let kept_response = sessions.apply(LogIndex(9_001), WallTime(0), ClientId(100), RequestNumber(2), &payload);
+    assert!(matches!(kept_response, SessionResponse::Result(_)));
 }
 
 #[test]
 fn session_bounds_unacknowledged_results() {
-    let mut sessions = opened();
+    let mut sessions = with_open_session();
     for number in 0..MAX_RESULTS as u64 {
         sessions.apply(LogIndex(2 + number), WallTime(0), CLIENT, RequestNumber(2 + number), &set("1", 0));
     }
@@ -241,8 +252,8 @@ fn owned_session_bounds_bytes_of_results() {
     assert!(matches!(apply(4, 2), SessionResponse::Bound { .. }));
 
     sessions.sessions.get_mut(&CLIENT).unwrap().results.push((RequestNumber(5), vec![0; MAX_RESULT_BYTES].into()));
-    let overtaken = sessions.apply(LogIndex(5), WallTime(0), CLIENT, RequestNumber(4), &set("1", 3));
-    assert!(matches!(overtaken, SessionResponse::Bound { .. }), "the oldest request is accepted");
+    let oldest_response = sessions.apply(LogIndex(5), WallTime(0), CLIENT, RequestNumber(4), &set("1", 3));
+    assert!(matches!(oldest_response, SessionResponse::Bound { .. }), "the oldest request is accepted");
 }
 
 #[test]
@@ -275,18 +286,18 @@ fn full_table_rejects_only_sessions_above_their_share() {
 /// The voters reject the last command of the owned session if the previous result is large.
 #[test]
 fn edge_stops_if_result_sizes_decide() {
-    for (open, stops) in [(Payload::Open, false), (Payload::OpenFor { owner: Owner(1) }, true)] {
+    for (open, should_stop) in [(Payload::Open, false), (Payload::OpenFor { owner: Owner(1) }, true)] {
         let mut edge = Sessions::<KeyValue>::default().project(&[crate::machine::range_of("x")]);
         for (number, payload) in (1..).zip([open.encode(), set("first", 0), set("in turn", 2), set("pipelined", 2)]) {
             assert_eq!(edge.failure(), None);
             edge.apply(LogIndex(number), WallTime(0), CLIENT, RequestNumber(number), &payload);
         }
-        assert_eq!(edge.failure().is_some(), stops);
-        assert_eq!(edge.machine().get("x"), Some(if stops { "in turn" } else { "pipelined" }));
+        assert_eq!(edge.failure().is_some(), should_stop);
+        assert_eq!(edge.machine().get("x"), Some(if should_stop { "in turn" } else { "pipelined" }));
     }
 }
 
-fn get(operation: &Operation) -> Bytes {
+fn read_payload(operation: &Operation) -> Bytes {
     Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(2), command: operation.encode() }.encode()
 }
 
@@ -300,7 +311,8 @@ fn unacknowledged_reads_store_no_value() {
         let bytes = sessions.snapshot().len();
         let reads = [Operation::Get { key: "x".into() }, Operation::Read { key: "x".into() }];
         for (number, read) in (3..).zip(&reads) {
-            let response = sessions.apply(LogIndex(number), WallTime(0), CLIENT, RequestNumber(number), &get(read));
+            let response =
+                sessions.apply(LogIndex(number), WallTime(0), CLIENT, RequestNumber(number), &read_payload(read));
             assert!(response.encode().len() > 10_000);
         }
         assert!(sessions.snapshot().len() < bytes + 100);
@@ -309,16 +321,23 @@ fn unacknowledged_reads_store_no_value() {
 
 #[test]
 fn retried_read_executes_again() {
-    let (mut sessions, read) = (opened(), get(&Operation::Get { key: "x".into() }));
-    assert_eq!(before(sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(3), &read)), None);
+    let mut sessions = with_open_session();
+    let read = read_payload(&Operation::Get { key: "x".into() });
+    assert_eq!(value_of(sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(3), &read)), None);
     sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(4), &set("1", 0));
-    assert_eq!(before(sessions.apply(LogIndex(4), WallTime(0), CLIENT, RequestNumber(3), &read)), Some("1".into()));
+    assert_eq!(value_of(sessions.apply(LogIndex(4), WallTime(0), CLIENT, RequestNumber(3), &read)), Some("1".into()));
 }
 
 #[test]
 fn write_cannot_reuse_number_of_read() {
-    let mut sessions = opened();
-    sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(3), &get(&Operation::Get { key: "x".into() }));
+    let mut sessions = with_open_session();
+    sessions.apply(
+        LogIndex(2),
+        WallTime(0),
+        CLIENT,
+        RequestNumber(3),
+        &read_payload(&Operation::Get { key: "x".into() }),
+    );
     sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(3), &set("1", 0));
     assert_eq!(sessions.machine().get("x"), None);
 }

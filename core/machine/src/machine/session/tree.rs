@@ -15,31 +15,50 @@ use bytes::Bytes;
 use quorumscope_base::conviction::Conviction;
 use quorumscope_base::tree::{StateTree, TreeItem};
 use quorumscope_base::types::{ClientId, Digest, LogIndex, RequestNumber, WallTime};
+use serde::{Deserialize, Serialize};
 
 use super::{Owner, Session, Sessions, one_off};
 use crate::machine::{InvalidSnapshot, RawStateMachine, encode, read_state};
 
 const TABLE_KEY: &[u8] = b"T";
 
-/// Each session's client and `last_used`, sorted by client. Then the convictions and the format.
-type Table = (Vec<(ClientId, LogIndex)>, Vec<Conviction>, u8);
+/// The sizes of the keys: one letter, and up to ten bytes for each number.
+const MAX_SESSION_KEY_BYTES: usize = 11;
+const MAX_RESULT_KEY_BYTES: usize = 31;
 
-/// A session's `opened`, `acknowledged` and `last_used_at`, its owner, and the sorted numbers of its results.
-type SessionHeader = (LogIndex, RequestNumber, WallTime, Option<Owner>, Vec<RequestNumber>);
+/// The list of sessions, and the state of the session layer that belongs to no session.
+#[derive(Default, Serialize, Deserialize)]
+struct Table {
+    /// Each session's client and `last_used`, sorted by client.
+    rows: Vec<(ClientId, LogIndex)>,
+    convicted: Vec<Conviction>,
+    format: u8,
+}
+
+/// A session without its `last_used` and the bytes of its results.
+#[derive(Default, Serialize, Deserialize)]
+struct SessionHeader {
+    opened: LogIndex,
+    acknowledged: RequestNumber,
+    last_used_at: WallTime,
+    owner: Option<Owner>,
+    /// The request numbers of the results, sorted.
+    result_numbers: Vec<RequestNumber>,
+}
 
 fn session_key(client: ClientId) -> Bytes {
-    encode(&(b'S', client), 11)
+    encode(&(b'S', client), MAX_SESSION_KEY_BYTES)
 }
 
 fn result_key(client: ClientId, opened: LogIndex, number: RequestNumber) -> Bytes {
-    encode(&(b'R', client, opened, number), 31)
+    encode(&(b'R', client, opened, number), MAX_RESULT_KEY_BYTES)
 }
 
-fn table(tree: &StateTree) -> Result<Table, InvalidSnapshot> {
+fn read_table(tree: &StateTree) -> Result<Table, InvalidSnapshot> {
     read_state(tree.get(TABLE_KEY).ok_or(InvalidSnapshot)?.header())
 }
 
-fn header(tree: &StateTree, client: ClientId) -> Result<SessionHeader, InvalidSnapshot> {
+fn read_header(tree: &StateTree, client: ClientId) -> Result<SessionHeader, InvalidSnapshot> {
     read_state(tree.get(&session_key(client)).ok_or(InvalidSnapshot)?.header())
 }
 
@@ -51,20 +70,24 @@ impl<S: RawStateMachine> Sessions<S> {
             return None;
         }
         let tree = self.machine.tree()?;
-        let (old, ..) = table(tree).unwrap_or_default();
-        for (client, _) in old.iter().filter(|(client, _)| !self.sessions.contains_key(client)) {
-            update_session(tree, *client, None, None);
+        let old_rows = read_table(tree).unwrap_or_default().rows;
+        for (client, _) in &old_rows {
+            if !self.sessions.contains_key(client) {
+                update_session(tree, *client, None, None);
+            }
         }
-        let mut new = Vec::with_capacity(self.sessions.len());
+
+        let mut rows = Vec::with_capacity(self.sessions.len());
         for (client, session) in &self.sessions {
             let row = (*client, session.last_used);
             // One-off results expire without a use of their session.
-            if *client == one_off::SHARED || old.binary_search(&row).is_err() {
+            if *client == one_off::SHARED_CLIENT || old_rows.binary_search(&row).is_err() {
                 update_session(tree, *client, Some(session), self.owners.get(client).copied());
             }
-            new.push(row);
+            rows.push(row);
         }
-        let table: Table = (new, self.convicted.clone(), self.format);
+
+        let table = Table { rows, convicted: self.convicted.clone(), format: self.format };
         tree.insert(TreeItem::new(TABLE_KEY, &encode(&table, 0), Bytes::new()));
         Some(tree.clone())
     }
@@ -78,21 +101,29 @@ impl<S: RawStateMachine> Sessions<S> {
         if tree.digest() != digest {
             return Err(InvalidSnapshot);
         }
-        let (rows, convicted, format) = table(tree)?;
-        let (mut sessions, mut owners) = (BTreeMap::new(), BTreeMap::new());
+        let Table { rows, convicted, format } = read_table(tree)?;
+        let mut sessions = BTreeMap::new();
+        let mut owners = BTreeMap::new();
         for (client, last_used) in rows {
-            let (opened, acknowledged, last_used_at, owner, numbers) = header(tree, client)?;
-            let mut results = Vec::with_capacity(numbers.len());
-            for number in numbers {
+            let SessionHeader { opened, acknowledged, last_used_at, owner, result_numbers } =
+                read_header(tree, client)?;
+            let mut results = Vec::with_capacity(result_numbers.len());
+            for number in result_numbers {
                 let item = tree.get(&result_key(client, opened, number)).ok_or(InvalidSnapshot)?;
                 results.push((number, item.value().clone()));
             }
             sessions.insert(client, Session { opened, acknowledged, last_used, last_used_at, results });
-            owners.extend(owner.map(|owner| (client, owner)));
+            if let Some(owner) = owner {
+                owners.insert(client, owner);
+            }
         }
+
         self.machine.restore_tree(tree)?;
-        (self.subscription, self.convicted, self.owners) = (None, convicted, owners);
-        (self.sessions, self.format) = (sessions, format);
+        self.subscription = None;
+        self.convicted = convicted;
+        self.owners = owners;
+        self.sessions = sessions;
+        self.format = format;
         self.index_last_uses();
         Ok(())
     }
@@ -100,25 +131,36 @@ impl<S: RawStateMachine> Sessions<S> {
 
 /// Replaces the items of a client's session. `session` is `None` if the session has ended.
 fn update_session(tree: &mut StateTree, client: ClientId, session: Option<&Session>, owner: Option<Owner>) {
-    let (old_opened, _, _, _, mut old_numbers) = header(tree, client).unwrap_or_default();
-    // Within one session, the result of a request number never changes.
-    let kept = session.filter(|session| session.opened == old_opened).map_or(&[][..], |session| &session.results);
-    old_numbers.retain(|old| {
-        let is_kept = kept.binary_search_by_key(old, |(number, _)| *number).is_ok();
-        if !is_kept {
-            tree.remove(&result_key(client, old_opened, *old));
+    let old_header = read_header(tree, client).unwrap_or_default();
+
+    // Remove the results that are gone. Within one session, the result of a request number never changes.
+    let same_session = session.filter(|session| session.opened == old_header.opened);
+    let mut kept_numbers = Vec::new();
+    for number in old_header.result_numbers {
+        if same_session.is_some_and(|session| session.has_result(number)) {
+            kept_numbers.push(number);
+        } else {
+            tree.remove(&result_key(client, old_header.opened, number));
         }
-        is_kept
-    });
-    let Some(Session { opened, acknowledged, last_used_at, results, .. }) = session else {
+    }
+    let Some(session) = session else {
         tree.remove(&session_key(client));
         return;
     };
-    for (number, result) in results.iter().filter(|(number, _)| old_numbers.binary_search(number).is_err()) {
-        tree.insert(TreeItem::new(&result_key(client, *opened, *number), &[], result.clone()));
+
+    // Add the new results, and replace the header.
+    for (number, result) in &session.results {
+        if kept_numbers.binary_search(number).is_err() {
+            tree.insert(TreeItem::new(&result_key(client, session.opened, *number), &[], result.clone()));
+        }
     }
-    let numbers = results.iter().map(|(number, _)| *number).collect();
-    let header: SessionHeader = (*opened, *acknowledged, *last_used_at, owner, numbers);
+    let header = SessionHeader {
+        opened: session.opened,
+        acknowledged: session.acknowledged,
+        last_used_at: session.last_used_at,
+        owner,
+        result_numbers: session.results.iter().map(|(number, _)| *number).collect(),
+    };
     tree.insert(TreeItem::new(&session_key(client), &encode(&header, 0), Bytes::new()));
 }
 
@@ -131,8 +173,9 @@ mod tests {
     use crate::machine::kv::{Action, Condition, HISTORY_BYTES, KeyValue, Operation, Update};
     use crate::machine::session::{OneOff, Payload};
 
-    fn payload(rng: &mut Rng, index: u64, value_bytes: u64) -> Bytes {
-        let (key, value) = (format!("k{}", rng.below(40)), "v".repeat(rng.below(value_bytes) as usize));
+    fn random_payload(rng: &mut Rng, index: u64, value_bytes: u64) -> Bytes {
+        let key = format!("k{}", rng.below(40));
+        let value = "v".repeat(rng.below(value_bytes) as usize);
         let ttl = TimeDelta(rng.below(50));
         let operation = match rng.below(16) {
             0 => return Payload::Close.encode(),
@@ -155,26 +198,29 @@ mod tests {
     /// Runs three replicas: one updates its tree, one is restored from each checkpoint, and one builds a new tree each
     /// time. Returns the last one.
     fn compare_replicas(entries: u64, value_bytes: u64) -> Sessions<KeyValue> {
-        let blank = Sessions::<KeyValue>::default().accepting_any_session().with_idle_limit(TimeDelta(25));
-        let (mut rng, mut replicas) = (Rng::new(1, 0), [blank.clone(), blank.clone(), blank.clone()]);
+        let initial_state = Sessions::<KeyValue>::default().accepting_any_session().with_idle_limit(TimeDelta(25));
+        let mut rng = Rng::new(1, 0);
+        let mut replicas = [initial_state.clone(), initial_state.clone(), initial_state.clone()];
         for index in 1..=entries {
-            let (client, payload) = (ClientId(rng.below(5)), payload(&mut rng, index, value_bytes));
+            let client = ClientId(rng.below(5));
+            let payload = random_payload(&mut rng, index, value_bytes);
             for replica in &mut replicas {
                 replica.machine_mut().begin_entry(LogIndex(index));
                 replica.apply(LogIndex(index), WallTime(index), client, RequestNumber(index), &payload);
             }
-            let [updated, restored, plain] = &mut replicas;
+            let [updated, restored, rebuilt] = &mut replicas;
             if rng.below(12) == 0 {
                 let tree = updated.checkpoint().unwrap();
-                let others = [restored.checkpoint(), plain.clone().checkpoint()].map(|tree| tree.unwrap().root());
-                assert_eq!(others, [tree.root(); 2], "at index {index}");
-                *restored = blank.clone();
+                let other_roots =
+                    [restored.checkpoint(), rebuilt.clone().checkpoint()].map(|tree| tree.unwrap().root());
+                assert_eq!(other_roots, [tree.root(); 2], "at index {index}");
+                *restored = initial_state.clone();
                 restored.restore_tree(&tree, tree.digest()).unwrap();
-                assert!(restored.snapshot() == plain.snapshot(), "at index {index}");
+                assert!(restored.snapshot() == rebuilt.snapshot(), "at index {index}");
             }
         }
-        let [.., plain] = replicas;
-        plain
+        let [.., rebuilt] = replicas;
+        rebuilt
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub struct Position {
 /// A replicated state in a database, which may be larger than memory. It runs under Raft and Paxos, as [`OnDisk`].
 ///
 /// Each batch of commands is one transaction: [`begin`](Self::begin), [`apply`](Self::apply) for each command, and
-/// [`commit`](Self::commit). After a restart, the node continues behind the last committed batch. As in a
+/// [`commit`](Self::commit). After a restart, the node continues after the last committed batch. As in a
 /// [`StateMachine`], all changes must be deterministic. Nothing else may change the data.
 ///
 /// # Errors
@@ -117,7 +117,7 @@ pub trait DiskStateMachine: Send + Sized + 'static {
 /// # Panics
 /// Only a node opens the database. Dereferencing any other value panics, and so does [`StateMachine::apply`] on it.
 pub struct OnDisk<D> {
-    open: Option<Opener<D>>,
+    opener: Option<Opener<D>>,
     database: Option<D>,
     /// An error from a call that [`StateMachine`] does not allow to fail. The next call reports it.
     error: OnceCell<SnapshotError>,
@@ -135,7 +135,7 @@ const NOT_IN_MEMORY: &str = "a state on disk is never loaded into memory; run it
 impl<D: DiskStateMachine> OnDisk<D> {
     /// The node calls `open` once it has locked its data directory, with the subdirectory `state` for the database.
     pub fn new(open: impl FnOnce(&Path) -> DiskResult<D> + Send + 'static) -> Self {
-        Self { open: Some(Box::new(open)), database: None, error: OnceCell::new() }
+        Self { opener: Some(Box::new(open)), database: None, error: OnceCell::new() }
     }
 
     fn get(&self) -> DiskResult<&D> {
@@ -150,11 +150,15 @@ impl<D: DiskStateMachine> OnDisk<D> {
         Ok(self.database.as_mut().ok_or(NOT_OPEN)?)
     }
 
+    /// Keeps the first error for the next call to report, and returns the default value in its place.
     fn defer_error<T: Default>(&self, result: DiskResult<T>) -> T {
-        result.unwrap_or_else(|error| {
-            self.error.get_or_init(|| error);
-            T::default()
-        })
+        match result {
+            Ok(value) => value,
+            Err(error) => {
+                self.error.get_or_init(|| error);
+                T::default()
+            }
+        }
     }
 }
 
@@ -186,12 +190,13 @@ impl<D: DiskStateMachine> StateMachine for OnDisk<D> {
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        self.defer_error(self.get().ok()?.next_expiry())
+        let database = self.get().ok()?;
+        self.defer_error(database.next_expiry())
     }
 
     fn on_expiry(&mut self, context: &Context) -> Vec<D::Output> {
-        let expired = self.get_mut().and_then(|database| database.on_expiry(context));
-        self.defer_error(expired)
+        let result = self.get_mut().and_then(|database| database.on_expiry(context));
+        self.defer_error(result)
     }
 
     fn as_database(&self) -> Option<&dyn Database> {
@@ -243,7 +248,7 @@ pub trait Database {
 
 impl<D: DiskStateMachine> Database for OnDisk<D> {
     fn open(&mut self, dir: &Path) -> DiskResult {
-        if let Some(open) = self.open.take() {
+        if let Some(open) = self.opener.take() {
             self.database = Some(open(dir)?);
         }
         Ok(())

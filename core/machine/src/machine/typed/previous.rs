@@ -83,7 +83,10 @@ impl<S: StateMachine> Previous<S> {
     #[must_use]
     pub fn of<Old: StateMachine + Serialize + DeserializeOwned>() -> Self {
         Self {
-            to_old: Some(Box::new(|state| Ok(Box::new(encoding::decode::<Old>(&state.save()?)?)))),
+            to_old: Some(Box::new(|state| {
+                let old_state: Old = encoding::decode(&state.save()?)?;
+                Ok(Box::new(old_state))
+            })),
             fingerprint_stored: |snapshot| Fingerprint::of(&encoding::decode::<Old>(snapshot).ok()?),
             ..Self::commands_of::<Old>()
         }
@@ -152,8 +155,9 @@ impl<S: StateMachine> Previous<S> {
     /// Restores an old snapshot, and checks that the next one would not lose any of it.
     pub(in crate::machine) fn restore(&self, state: &mut S, snapshot: &[u8]) -> Result<(), SnapshotError> {
         (self.restore)(state, snapshot)?;
-        let stored = (self.fingerprint_stored)(snapshot);
-        if stored.is_some() && stored != self.with_old(state, |old| old.fingerprint())? {
+        let Some(stored_fingerprint) = (self.fingerprint_stored)(snapshot) else { return Ok(()) };
+        let restored_fingerprint = self.with_old(state, |old| old.fingerprint())?;
+        if restored_fingerprint != Some(stored_fingerprint) {
             return Err("`Previous::of` would lose a renamed or removed field; use `Previous::converting`".into());
         }
         Ok(())

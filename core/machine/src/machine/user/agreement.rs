@@ -104,11 +104,14 @@ pub struct Hashes {
 
 impl Hashes {
     pub(super) fn matches(&self, other: &Self) -> bool {
-        self.common == other.common
-            && self.fields.iter().all(|(path, own)| other.fields.get(path).is_none_or(|theirs| theirs == own))
+        if self.common != other.common {
+            return false;
+        }
+        self.fields.iter().all(|(path, hash)| other.fields.get(path).is_none_or(|other_hash| other_hash == hash))
     }
 }
 
+/// An open comparison of the replicas at one log index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Check {
     pub(super) index: LogIndex,
@@ -120,7 +123,7 @@ pub(super) struct Check {
 
 impl Check {
     /// Reports that match `first` and each other. Two that match an older release may still differ in a new field.
-    fn agreeing_with(&self, first: &Hashes) -> BTreeMap<NodeId, &Hashes> {
+    fn reports_agreeing_with(&self, first: &Hashes) -> BTreeMap<NodeId, &Hashes> {
         let mut agreeing = BTreeMap::<NodeId, &Hashes>::new();
         for (voter, report) in &self.reports {
             if let Some(hashes) = report
@@ -208,14 +211,14 @@ impl Agreement {
     /// The voters that have not announced the next version. Empty if no upgrade is in progress.
     #[must_use]
     pub fn upgrade_waits_for(&self) -> Vec<NodeId> {
-        let mut newer = self.announced_versions();
-        newer.retain(|version| Some(*version) > self.version);
+        let mut newer_versions = self.announced_versions();
+        newer_versions.retain(|version| Some(*version) > self.version);
         // The highest versions may be lies, which would put the blame on the honest voters.
-        let next = newer.iter().nth_back(self.max_faulty()).or(newer.first()).copied();
-        if next.is_none() {
+        let next_version = newer_versions.iter().nth_back(self.max_faulty()).or(newer_versions.first()).copied();
+        if next_version.is_none() {
             return Vec::new();
         }
-        self.voters().filter(|voter| self.version_of(*voter) != next).collect()
+        self.voters().filter(|voter| self.version_of(*voter) != next_version).collect()
     }
 
     /// The index of the last undecodable command that this replica skipped, or 0. Other replicas may have applied it.
@@ -238,8 +241,8 @@ impl Agreement {
             return self.replay_mismatch;
         }
         let check = self.check.as_ref()?;
-        let differing = check.reports.values().flatten().filter(|hashes| !hashes.matches(&check.own));
-        (differing.count() > self.max_faulty()).then_some(check.index)
+        let differing_count = check.reports.values().flatten().filter(|hashes| !hashes.matches(&check.own)).count();
+        if differing_count > self.max_faulty() { Some(check.index) } else { None }
     }
 
     /// The index at which this replica's replay differed from its own earlier results, if no quorum has decided since.
@@ -264,14 +267,18 @@ impl Agreement {
 
     /// Whether a check that includes `scope`, at `from` or later, has been closed, opened or requested.
     pub(super) fn has_check(&self, scope: Scope, from: LogIndex) -> bool {
-        self.last_confirmed(scope) >= from
-            || self.check.as_ref().is_some_and(|check| check.scope >= scope && check.index >= from)
-            || self.requested >= Some(scope)
+        let is_closed = self.last_confirmed(scope) >= from;
+        let is_open = self.check.as_ref().is_some_and(|check| check.scope >= scope && check.index >= from);
+        let is_requested = self.requested >= Some(scope);
+        is_closed || is_open || is_requested
     }
 
     /// Records that the current entry has changed the state. Returns whether that is new since the last check.
     pub(super) fn on_state_changed(&mut self) -> bool {
-        let last_check = self.check.as_ref().map_or_else(|| self.last_confirmed(Scope::Outputs), |check| check.index);
+        let last_check = match &self.check {
+            Some(check) => check.index,
+            None => self.last_confirmed(Scope::Outputs),
+        };
         let is_first = self.changed <= last_check;
         if is_first {
             self.changed = self.index;
@@ -323,8 +330,9 @@ impl Agreement {
 
     fn on_report(&mut self, from: NodeId, index: LogIndex, hashes: Option<&Hashes>) {
         let max_fields = if self.is_byzantine { 0 } else { MAX_FIELDS };
+        let is_within_limit = hashes.is_none_or(|hashes| hashes.fields.len() <= max_fields);
         if self.is_voter(from)
-            && hashes.is_none_or(|hashes| hashes.fields.len() <= max_fields)
+            && is_within_limit
             && let Some(check) = &mut self.check
             && check.index == index
         {
@@ -337,7 +345,8 @@ impl Agreement {
         let versions = self.announced_versions();
         if self.version.is_some() {
             let newest = versions.last().copied();
-            return if newest > self.version && self.upgrade_waits_for().is_empty() { newest } else { None };
+            let is_announced_by_all = newest > self.version && self.upgrade_waits_for().is_empty();
+            return if is_announced_by_all { newest } else { None };
         }
         if !self.is_quorum(|voter| self.announcements.contains_key(&voter)) {
             return None;
@@ -350,20 +359,22 @@ impl Agreement {
     pub(super) fn verdict(&self) -> Option<Verdict> {
         let check = self.check.as_ref()?;
         for hashes in check.reports.values().flatten() {
-            let agreeing = check.agreeing_with(hashes);
+            let agreeing = check.reports_agreeing_with(hashes);
             if self.is_quorum(|voter| agreeing.contains_key(&voter)) {
                 let is_confirmed = agreeing.values().all(|hashes| hashes.matches(&check.own));
                 return Some(if is_confirmed { Verdict::Confirmed } else { Verdict::Outvoted(check.index) });
             }
         }
-        if self.is_quorum(|voter| check.reports.get(&voter) != Some(&None)) {
+
+        let has_abstained = |voter: NodeId| matches!(check.reports.get(&voter), Some(None));
+        if self.is_quorum(|voter| !has_abstained(voter)) {
             return None;
         }
         self.replay_mismatch.map(Verdict::Unconfirmable)
     }
 
-    pub(super) fn open_check(&mut self, scope: Scope, own: Hashes) {
-        self.check = Some(Check { index: self.index, scope, own, reports: BTreeMap::new() });
+    pub(super) fn open_check(&mut self, scope: Scope, local_hashes: Hashes) {
+        self.check = Some(Check { index: self.index, scope, own: local_hashes, reports: BTreeMap::new() });
         self.history = self.index.0;
     }
 
@@ -371,12 +382,15 @@ impl Agreement {
         let Some(check) = self.check.take() else { return };
         self.confirmed.insert(check.scope, check.index);
         // The earlier run was the one that had diverged.
-        self.replay_mismatch.take_if(|index| *index <= check.index && check.scope >= Scope::State);
+        let covers_mismatch = self.replay_mismatch.is_some_and(|index| index <= check.index);
+        if covers_mismatch && check.scope >= Scope::State {
+            self.replay_mismatch = None;
+        }
     }
 
     fn voters(&self) -> impl Iterator<Item = NodeId> {
-        let leaving = self.members.outgoing.iter().filter(|node| !self.members.voters.contains(node));
-        self.members.voters.iter().chain(leaving).copied()
+        let outgoing_only = self.members.outgoing.iter().filter(|node| !self.members.voters.contains(node));
+        self.members.voters.iter().chain(outgoing_only).copied()
     }
 
     /// One version for each voter that has announced one, in ascending order.
@@ -394,11 +408,11 @@ impl Agreement {
         if self.is_byzantine { quorum::max_faulty(self.members.voters.len() as u32) as usize } else { 0 }
     }
 
-    fn is_quorum(&self, has: impl Fn(NodeId) -> bool) -> bool {
+    fn is_quorum(&self, includes: impl Fn(NodeId) -> bool) -> bool {
         if self.is_byzantine {
-            ByzantineQuorum::of(&self.members.voters, false).is_quorum(self.voters().filter(|voter| has(*voter)))
+            ByzantineQuorum::of(&self.members.voters, false).is_quorum(self.voters().filter(|voter| includes(*voter)))
         } else {
-            Majority::of(&self.members, false).is_quorum(has)
+            Majority::of(&self.members, false).is_quorum(includes)
         }
     }
 }

@@ -46,7 +46,10 @@ impl ReplayRecord {
     /// Lets the entries up to `index` have other results than they had before. This includes recorded entries
     /// after `index`, which PBFT can lose from its log in a crash.
     pub fn accept_through(&mut self, index: LogIndex) {
-        self.accepted = self.results.take().map_or(index, |(recorded, _)| recorded.max(index));
+        self.accepted = match self.results.take() {
+            Some((recorded_index, _)) => recorded_index.max(index),
+            None => index,
+        };
     }
 }
 
@@ -62,6 +65,7 @@ pub trait Supervisor: Send {
     fn on_initial_state_disputed(&mut self);
 }
 
+/// A machine's connection to its node.
 pub(super) struct Supervision {
     supervisor: Box<dyn Supervisor>,
     record: ReplayRecord,
@@ -98,11 +102,11 @@ impl UserMachine {
     /// Returns to the [initial state](Self::initial_state) of the node's first run, before the whole log is replayed.
     /// A state in a file would otherwise receive each command twice.
     pub fn reset(&mut self, version: u32, initial: &[u8]) {
-        let differs = self.inspect("saving the initial state", |state| {
+        let has_other_state = self.inspect("saving the initial state", |state| {
             // The log decides whether this binary can run, because the first one's version may never have been active.
             Ok(state.check_version(version).is_ok() && state.save(version)? != initial)
         });
-        if differs == Some(true) {
+        if has_other_state == Some(true) {
             self.restore_state(version, initial, self.agreement.is_byzantine);
         }
     }
@@ -123,8 +127,9 @@ impl UserMachine {
 
     /// Closes the check and opens the next one, each if it is due.
     pub(super) fn update_checks(&mut self, log_time: WallTime) {
-        self.has_news = true;
-        let is_accepted = self.supervision.as_ref().is_some_and(|it| self.agreement.index <= it.record.accepted);
+        self.has_unpublished_changes = true;
+        let is_accepted =
+            self.supervision.as_ref().is_some_and(|supervision| self.agreement.index <= supervision.record.accepted);
         match self.agreement.verdict() {
             Some(Verdict::Outvoted(index)) if !is_accepted => {
                 self.withdraw_record();
@@ -137,54 +142,56 @@ impl UserMachine {
         if self.agreement.check.is_none()
             && let Some(scope) = self.agreement.requested.take()
         {
-            let own = self.hashes(scope, log_time);
-            self.agreement.open_check(scope, own);
+            let hashes = self.compute_hashes(scope, log_time);
+            self.agreement.open_check(scope, hashes);
         }
     }
 
     fn fail_diverged(&self, reference: &str, index: LogIndex) {
-        let confirmed = self.agreement.last_confirmed(Scope::State);
+        let confirmed_index = self.agreement.last_confirmed(Scope::State);
         let is_on_disk = self.state.as_ref().is_some_and(|state| state.database().is_some());
         let advice = if is_on_disk { DATABASE_ADVICE } else { DIVERGENCE_ADVICE };
-        let skipped = self.agreement.skipped;
+        let skipped_index = self.agreement.skipped;
         let cause = match &self.skip_error {
-            Some(error) if skipped > confirmed => {
-                format!("; it could not decode the command in entry {skipped}: {error}")
+            Some(error) if skipped_index > confirmed_index => {
+                format!("; it could not decode the command in entry {skipped_index}: {error}")
             }
             Some(_) | None => String::new(),
         };
         self.fail(format!(
             "this node has diverged: its results differ from {reference} at index {index}, and were last confirmed at \
-             index {confirmed}{cause}; {advice}"
+             index {confirmed_index}{cause}; {advice}"
         ));
     }
 
     fn activate(&mut self, context: Context) {
-        let from = self.agreement.version;
-        let activated = self.change(format_args!("activating version {}", context.version), |state| match from {
+        let old_version = self.agreement.version;
+        let result = self.modify(format_args!("activating version {}", context.version), |state| match old_version {
             Some(from) => state.activate(from, &context),
             None => state.check_version(context.version),
         });
-        if activated.is_none() {
+        if result.is_none() {
             return;
         }
         self.agreement.version = Some(context.version);
         self.on_state_changed();
-        if from.is_some() {
+        if old_version.is_some() {
             self.agreement.upgraded = context.index;
             self.notify(StateChange::Restored);
         }
         self.advance(context.time);
     }
 
-    fn hashes(&mut self, scope: Scope, log_time: WallTime) -> Hashes {
+    fn compute_hashes(&mut self, scope: Scope, log_time: WallTime) -> Hashes {
         let mut hashes = Hashes { common: self.agreement.history, ..Hashes::default() };
         let is_byzantine = self.agreement.is_byzantine;
         let elapsed_us = log_time.0.saturating_sub(self.agreement.state_hashed_at.0);
         let budget_bytes = elapsed_us.saturating_mul(MAX_HASHED_BYTES_PER_US).max(SMALL_STATE_BYTES);
-        if scope == Scope::Outputs || is_byzantine && self.agreement.state_bytes > budget_bytes {
+        let is_over_budget = is_byzantine && self.agreement.state_bytes > budget_bytes;
+        if scope == Scope::Outputs || is_over_budget {
             return hashes;
         }
+
         self.agreement.state_hashed_at = log_time;
         if let Some(fingerprint) = self.measure_state() {
             self.agreement.state_bytes = fingerprint.bytes;
@@ -216,26 +223,36 @@ impl UserMachine {
     }
 
     /// The results that no closed check covers.
-    fn latest_results(&mut self, with_state: bool) -> Hashes {
-        let in_open_check = self.agreement.check.as_ref().map_or(0, |check| check.own.common);
-        let fingerprint = if with_state { self.measure_state() } else { None };
+    fn latest_results(&mut self, includes_state: bool) -> Hashes {
+        let open_check_hash = self.agreement.check.as_ref().map_or(0, |check| check.own.common);
+        let fingerprint = if includes_state { self.measure_state() } else { None };
         Hashes {
-            common: combine(in_open_check, self.agreement.history),
+            common: combine(open_check_hash, self.agreement.history),
             fields: fingerprint.map(|fingerprint| fingerprint.fields).unwrap_or_default(),
         }
     }
 
     /// Compares the results with the record, once the replay has reached it. Call it between two entries.
     pub(super) fn verify_replay(&mut self) {
-        let Some(Supervision { record, is_replaying: is_replaying @ true, .. }) = &mut self.supervision else { return };
-        let Some((index, recorded)) = record.results.take_if(|(index, _)| *index <= self.agreement.index) else {
+        let Some(supervision) = &mut self.supervision else { return };
+        if !supervision.is_replaying {
+            return;
+        }
+        let applied_index = self.agreement.index;
+        let Some((index, recorded_hashes)) = supervision.record.results.take_if(|(index, _)| *index <= applied_index)
+        else {
             return;
         };
-        *is_replaying = false;
+        supervision.is_replaying = false;
+
         // A snapshot may have skipped the recorded entry.
-        if index == self.agreement.index && !self.latest_results(!recorded.fields.is_empty()).matches(&recorded) {
+        if index != applied_index {
+            return;
+        }
+        let includes_state = !recorded_hashes.fields.is_empty();
+        if !self.latest_results(includes_state).matches(&recorded_hashes) {
             self.agreement.replay_mismatch = Some(index);
-            self.has_news = true;
+            self.has_unpublished_changes = true;
         }
     }
 
@@ -251,8 +268,9 @@ impl UserMachine {
             self.update_record();
         }
         if let Some(supervision) = &mut self.supervision
-            && std::mem::take(&mut self.has_news)
+            && self.has_unpublished_changes
         {
+            self.has_unpublished_changes = false;
             supervision.supervisor.on_agreement(&self.agreement);
         }
     }

@@ -18,12 +18,15 @@ use quorumscope_base::snapshot::SnapshotMeta;
 use quorumscope_base::types::LogIndex;
 
 use super::position::{AppliedEntry, PositionWriter, StoredState};
-use super::{StateChange, UserMachine, guard};
+use super::{StateChange, UserMachine, run_guarded};
 use crate::machine::RawStateMachine as _;
 use crate::machine::session::Sessions;
 use crate::machine::typed::{Database, DiskResult, ExportFn, SnapshotError};
 
 const REMEDY: &str = "put this node's own database back, or replace the node through `change_voters`";
+
+/// Two keys suffice to show that the application stores positions, and keeps those with other keys.
+const KEYS_TO_VERIFY: u8 = 2;
 
 /// The exports that a node has received.
 pub trait Imports: Send {
@@ -68,7 +71,7 @@ impl DiskMachine {
     /// Opens the database in `dir`. Call [`Self::recover`] or [`Self::restore_backup`] next.
     #[must_use]
     pub fn open(machine: UserMachine, dir: &Path, imports: Box<dyn Imports>) -> Self {
-        let mut this = Self {
+        let mut disk_machine = Self {
             sessions: Sessions::of(machine),
             imports,
             applied: AppliedEntry::default(),
@@ -76,8 +79,8 @@ impl DiskMachine {
             positions: PositionWriter::default(),
             verified_keys: 0,
         };
-        this.call_mut("opening", |database| database.open(dir));
-        this
+        disk_machine.call_mut("opening", |database| database.open(dir));
+        disk_machine
     }
 
     /// The sessions, and the machine within them.
@@ -99,30 +102,34 @@ impl DiskMachine {
             }
             return self.install_from(marker, &mut export);
         }
-        let compacted = marker.map_or(LogIndex::ZERO, |marker| marker.index);
+
+        let compacted_index = marker.map_or(LogIndex::ZERO, |marker| marker.index);
         let values = self.stored_positions()?;
         if values.is_empty() && marker.is_some() {
-            return self.refuse(format_args!("is missing or empty, but the log is compacted to index {compacted}"));
+            return self
+                .reject(format_args!("is missing or empty, but the log is compacted to index {compacted_index}"));
         }
         if values.is_empty() {
             return self.check_unused();
         }
         let Some(stored) = StoredState::decode(&values) else {
-            return self.refuse(format_args!("has a corrupt or incomplete position"));
+            return self.reject(format_args!("has a corrupt or incomplete position"));
         };
         self.check_cluster(&stored)?;
+
         let index = stored.applied.index;
-        if index < compacted {
-            return self.refuse(format_args!(
-                "is at index {index}, but the log is compacted to index {compacted}, so it is an old copy, its `sync` \
-                 is not durable, or the log was repaired from a peer"
+        if index < compacted_index {
+            return self.reject(format_args!(
+                "is at index {index}, but the log is compacted to index {compacted_index}, so it is an old copy, \
+                 its `sync` is not durable, or the log was repaired from a peer"
             ));
         }
         if index > last_index {
-            return self.refuse(format_args!("is at index {index}, but the log ends at index {last_index}"));
+            return self.reject(format_args!("is at index {index}, but the log ends at index {last_index}"));
         }
+
         self.positions = PositionWriter::after(&values);
-        self.adopt(stored)?;
+        self.load_stored_state(stored)?;
         if let Some(marker) = marker {
             self.check_history(AppliedEntry { index: marker.index, log_time: marker.log_time })?;
         }
@@ -140,8 +147,10 @@ impl DiskMachine {
     #[must_use]
     pub fn pin(&self) -> Option<PinnedState> {
         let version = self.sessions.machine().version();
-        let data =
-            self.call("pinning a snapshot", |database| version.map(|active| database.pin(active)).transpose())?;
+        let data = self.call("pinning a snapshot", |database| match version {
+            Some(version) => database.pin(version).map(Some),
+            None => Ok(None),
+        })?;
         let header = PositionWriter::default().write(self.applied, &self.sessions).value;
         Some(PinnedState { applied: self.applied, header, data })
     }
@@ -160,15 +169,15 @@ impl DiskMachine {
 
     /// Commits the open transaction, if there is one.
     pub(crate) fn commit(&mut self) -> Option<()> {
-        if !std::mem::take(&mut self.is_in_transaction) {
+        if !self.is_in_transaction {
             return Some(());
         }
+        self.is_in_transaction = false;
         self.check_replay()?;
         let position = self.positions.write(self.applied, &self.sessions);
         let key = position.key;
         self.call_mut("committing a batch", |database| database.commit(position))?;
-        // Two keys suffice to show that the application stores positions, and keeps those with other keys.
-        if key == self.verified_keys && key < 2 {
+        if key == self.verified_keys && key < KEYS_TO_VERIFY {
             self.verified_keys += 1;
             self.verify_positions()?;
         }
@@ -188,7 +197,7 @@ impl DiskMachine {
         match self.open_import(marker)? {
             Some(mut export) => self.install_from(marker, &mut export),
             None if marker.index <= self.applied.index => Some(()),
-            None => self.refuse(format_args!("needs the snapshot at index {}, whose file is missing", marker.index)),
+            None => self.reject(format_args!("needs the snapshot at index {}, whose file is missing", marker.index)),
         }
     }
 
@@ -204,7 +213,7 @@ impl DiskMachine {
         // The database may now have its own old positions, the exporter's, or none.
         self.positions = PositionWriter::after(&self.stored_positions()?);
         stored.applied = AppliedEntry { index: marker.index, log_time: marker.log_time };
-        self.adopt(stored)?;
+        self.load_stored_state(stored)?;
         self.begin()?;
         self.commit()?;
         self.sync()?;
@@ -212,7 +221,7 @@ impl DiskMachine {
         Some(())
     }
 
-    fn adopt(&mut self, stored: StoredState) -> Option<()> {
+    fn load_stored_state(&mut self, stored: StoredState) -> Option<()> {
         self.applied = stored.applied;
         self.sessions.restore_changes(stored.sessions);
         self.sessions.machine_mut().restore_agreement(stored.agreement).ok()
@@ -236,7 +245,8 @@ impl DiskMachine {
 
     /// Checks that a restart would find the applied entry, while the log can still make up for a mistake.
     fn verify_positions(&self) -> Option<()> {
-        if StoredState::decode(&self.stored_positions()?).is_some_and(|stored| stored.applied == self.applied) {
+        let values = self.stored_positions()?;
+        if StoredState::decode(&values).is_some_and(|stored| stored.applied == self.applied) {
             return Some(());
         }
         self.fail(
@@ -263,22 +273,23 @@ impl DiskMachine {
     }
 
     fn check_cluster(&self, stored: &StoredState) -> Option<()> {
-        let own = self.sessions.machine().agreement.cluster;
-        let found = stored.agreement.cluster;
-        if found != own {
-            return self.refuse(format_args!("belongs to cluster {found:016x}, not to {own:016x}"));
+        let expected_cluster = self.sessions.machine().agreement.cluster;
+        let stored_cluster = stored.agreement.cluster;
+        if stored_cluster != expected_cluster {
+            return self
+                .reject(format_args!("belongs to cluster {stored_cluster:016x}, not to {expected_cluster:016x}"));
         }
         Some(())
     }
 
-    fn check_history(&self, logged: AppliedEntry) -> Option<()> {
-        if logged.index == self.applied.index && logged != self.applied {
-            return self.refuse(format_args!("has another entry at index {} than the log", logged.index));
+    fn check_history(&self, log_entry: AppliedEntry) -> Option<()> {
+        if log_entry.index == self.applied.index && log_entry != self.applied {
+            return self.reject(format_args!("has another entry at index {} than the log", log_entry.index));
         }
         Some(())
     }
 
-    fn refuse(&self, problem: fmt::Arguments<'_>) -> Option<()> {
+    fn reject(&self, problem: fmt::Arguments<'_>) -> Option<()> {
         self.fail(&format!("the database {problem}; {REMEDY}"))
     }
 
@@ -287,6 +298,7 @@ impl DiskMachine {
         None
     }
 
+    /// Calls the database, and records an error or a panic as the machine's failure. `action` describes the call.
     fn call<T>(&self, action: &str, call: impl FnOnce(&dyn Database) -> DiskResult<T>) -> Option<T> {
         self.sessions.machine().inspect(action, |state| {
             call(state.database().ok_or(IN_MEMORY)?).map_err(|error| database_failed(action, &error))
@@ -295,7 +307,7 @@ impl DiskMachine {
 
     fn call_mut(&mut self, action: &str, call: impl FnOnce(&mut dyn Database) -> DiskResult) -> Option<()> {
         let UserMachine { state, failure, .. } = self.sessions.machine_mut();
-        guard(failure, format_args!("{action}"), || {
+        run_guarded(failure, format_args!("{action}"), || {
             let database = state.as_mut().and_then(|state| state.database_mut()).ok_or(IN_MEMORY)?;
             call(database).map_err(|error| database_failed(action, &error))
         })
@@ -320,8 +332,11 @@ impl PinnedState {
         };
         let action = "exporting a snapshot";
         let failure = OnceLock::new();
-        guard(&failure, format_args!("{action}"), || write().map_err(|error| database_failed(action, &error)));
-        failure.into_inner().map_or(Ok(()), Err)
+        run_guarded(&failure, format_args!("{action}"), || write().map_err(|error| database_failed(action, &error)));
+        match failure.into_inner() {
+            Some(reason) => Err(reason),
+            None => Ok(()),
+        }
     }
 }
 

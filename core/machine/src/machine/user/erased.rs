@@ -18,7 +18,7 @@ pub(super) enum Execution {
 }
 
 /// The dyn-compatible form of [`StateMachine`]. An error is the reason to stop the node.
-pub(super) trait Erased: Any + Send {
+pub(super) trait DynStateMachine: Any + Send {
     fn name(&self) -> &'static str;
     fn version(&self) -> u32;
     fn check_version(&self, version: u32) -> Result<(), String>;
@@ -29,7 +29,7 @@ pub(super) trait Erased: Any + Send {
     fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String>;
     fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String>;
     fn fingerprint(&self, version: u32) -> Result<Option<Fingerprint>, String>;
-    fn freeze(&self) -> Option<Box<dyn Erased>>;
+    fn freeze(&self) -> Option<Box<dyn DynStateMachine>>;
     fn next_expiry(&self) -> Option<WallTime>;
     /// Returns a result for each output.
     fn expire(&mut self, context: &Context) -> Vec<Bytes>;
@@ -37,7 +37,7 @@ pub(super) trait Erased: Any + Send {
     fn database_mut(&mut self) -> Option<&mut dyn Database>;
 }
 
-impl<S: StateMachine> Erased for S {
+impl<S: StateMachine> DynStateMachine for S {
     fn name(&self) -> &'static str {
         <S as StateMachine>::name()
     }
@@ -67,25 +67,20 @@ impl<S: StateMachine> Erased for S {
     fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String> {
         let previous = previous_for::<S>(context.version)?;
         // Old and new binaries must skip the same commands.
-        let validated = previous.as_ref().map_or(Ok(()), |previous| (previous.commands.validate)(command));
-        let command = match validated.and_then(|()| encoding::decode_command(command)) {
+        if let Some(previous) = &previous
+            && let Err(error) = (previous.commands.validate)(command)
+        {
+            return Ok(Execution::Undecodable(error));
+        }
+        let command = match encoding::decode_command(command) {
             Ok(command) => command,
             Err(error) => return Ok(Execution::Undecodable(error)),
         };
         let output = self
             .try_apply(command, context)
             .map_err(|error| database_failed(&format!("applying entry {}", context.index), &error))?;
-        let (result, output_hash) = encode_result(&output, previous.as_ref(), is_signed).map_err(|error| match error {
-            OutputError::Unordered(error) => format!(
-                "the output of entry {} cannot be stored: {error}; the log is intact, so change its type and restart",
-                context.index
-            ),
-            OutputError::TooNew(error) => format!(
-                "the output of entry {} does not exist in version {}, which is active: {error}; check \
-                 `Context::version` in `apply`, and restart",
-                context.index, context.version
-            )
-        })?;
+        let (result, output_hash) =
+            encode_result(&output, previous.as_ref(), is_signed).map_err(|error| output_failed(error, context))?;
         Ok(Execution::Applied { result, output_hash })
     }
 
@@ -98,18 +93,18 @@ impl<S: StateMachine> Erased for S {
     }
 
     fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String> {
-        let restored = match previous_for::<S>(version)? {
+        let result = match previous_for::<S>(version)? {
             Some(previous) => previous.restore(self, snapshot),
             None => Snapshotter::restore(self, snapshot),
         };
-        restored.map_err(|error| format!("the snapshot cannot be restored: {error}; run a version that can read it"))
+        result.map_err(|error| format!("the snapshot cannot be restored: {error}; run a version that can read it"))
     }
 
     fn fingerprint(&self, version: u32) -> Result<Option<Fingerprint>, String> {
         in_version(self, version, |state| state.fingerprint())
     }
 
-    fn freeze(&self) -> Option<Box<dyn Erased>> {
+    fn freeze(&self) -> Option<Box<dyn DynStateMachine>> {
         Some(Box::new(StateMachine::freeze(self)?))
     }
 
@@ -127,8 +122,26 @@ impl<S: StateMachine> Erased for S {
 
     /// The results never leave the node, so they have the format of `S`.
     fn expire(&mut self, context: &Context) -> Vec<Bytes> {
-        let outputs = self.on_expiry(context);
-        outputs.iter().flat_map(|output| encode_result::<S>(output, None, false)).map(|(result, _)| result).collect()
+        let mut results = Vec::new();
+        for output in &self.on_expiry(context) {
+            if let Ok((result, _)) = encode_result::<S>(output, None, false) {
+                results.push(result);
+            }
+        }
+        results
+    }
+}
+
+fn output_failed(error: OutputError, context: &Context) -> String {
+    let Context { index, version, .. } = context;
+    match error {
+        OutputError::Unordered(error) => format!(
+            "the output of entry {index} cannot be stored: {error}; the log is intact, so change its type and restart"
+        ),
+        OutputError::TooNew(error) => format!(
+            "the output of entry {index} does not exist in version {version}, which is active: {error}; check \
+             `Context::version` in `apply`, and restart"
+        ),
     }
 }
 

@@ -4,6 +4,7 @@
 //! version holds a [`Control`] command.
 
 use bytes::Bytes;
+use serde::Deserialize;
 
 use super::agreement::{Agreement, Control};
 use crate::machine::encoding::{self, EncodingError};
@@ -56,13 +57,13 @@ pub fn encode_command_for<S: StateMachine>(
     let too_new = |reason: &dyn core::fmt::Display| {
         AdmissionError::NeedsUpgrade(format!("version {version} is active, and cannot express it: {reason}"))
     };
-    let new = encoding::encode_command(command)?;
-    let old = (previous.commands.command)(&new).map_err(|error| too_new(&error))?;
-    let applied: S::Command = encoding::decode_command(&old)?;
-    if let Some(path) = encoding::difference(command, &applied)? {
+    let new_bytes = encoding::encode_command(command)?;
+    let old_bytes = (previous.commands.command)(&new_bytes).map_err(|error| too_new(&error))?;
+    let converted_command: S::Command = encoding::decode_command(&old_bytes)?;
+    if let Some(path) = encoding::difference(command, &converted_command)? {
         return Err(too_new(&format_args!("it would lose {path}")));
     }
-    Ok(frame(label, version, &old)?)
+    Ok(frame(label, version, &old_bytes)?)
 }
 
 /// Converts the output of [`encode_command`] to the active version.
@@ -81,15 +82,15 @@ pub fn admit<S: StateMachine>(agreement: &Agreement, encoded: &[u8]) -> Result<B
 /// Fails if the bytes are not a command of this version of the state machine.
 pub fn decode_command<S: StateMachine>(bytes: &[u8]) -> Result<S::Command, EncodingError> {
     match unframe(bytes) {
-        Some(((_, Some(_)), command)) => encoding::decode_command(command),
-        Some(((_, None), _)) | None => Err(EncodingError::new("it is not an application's command")),
+        Some((Header { version: Some(_), .. }, command)) => encoding::decode_command(command),
+        Some((Header { version: None, .. }, _)) | None => Err(EncodingError::new("it is not an application's command")),
     }
 }
 
 /// Splits an encoded command into its label and the application's bytes. Returns `None` for any other payload.
 #[must_use]
 pub fn split_command(bytes: &[u8]) -> Option<(&str, &[u8])> {
-    unframe(bytes).map(|((label, _), command)| (label, command))
+    unframe(bytes).map(|(header, command)| (header.label, command))
 }
 
 /// Decodes the result of a command. Returns `None` if the command was skipped, because it is not one of the active
@@ -118,19 +119,24 @@ impl Control {
     /// Whether a payload has the header of a control command.
     #[must_use]
     pub fn has_header(bytes: &[u8]) -> bool {
-        matches!(unframe(bytes), Some(((_, None), _)))
+        matches!(unframe(bytes), Some((Header { version: None, .. }, _)))
     }
 
     /// Decodes the output of [`Self::encode`]. Returns `None` for any other payload.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let ((_, None), control) = unframe(bytes)? else { return None };
+        let (Header { version: None, .. }, control) = unframe(bytes)? else { return None };
         postcard::from_bytes(control).ok()
     }
 }
 
-/// A payload's label and version.
-type Header<'a> = (&'a str, Option<u32>);
+/// The part of a payload between [`MARK`] and the command.
+#[derive(Deserialize)]
+pub(super) struct Header<'a> {
+    label: &'a str,
+    /// `None` for a control command.
+    pub(super) version: Option<u32>,
+}
 
 fn frame(label: &str, version: u32, command: &[u8]) -> Result<Bytes, EncodingError> {
     let header = postcard::to_allocvec(&(MARK, label, Some(version))).map_err(EncodingError::new)?;
@@ -181,14 +187,19 @@ pub(super) fn previous_for<S: StateMachine>(version: u32) -> Result<Option<Previ
     if version == S::VERSION {
         return Ok(None);
     }
-    let remedy = match S::previous() {
-        _ if version > S::VERSION => format!("an active version cannot be rolled back, so run version {version}"),
-        Some(previous) if previous.version == version => return Ok(Some(previous)),
-        Some(previous) => format!(
+    let previous = S::previous();
+    let remedy = if version > S::VERSION {
+        format!("an active version cannot be rolled back, so run version {version}")
+    } else if let Some(previous) = previous {
+        if previous.version == version {
+            return Ok(Some(previous));
+        }
+        format!(
             "it upgrades only from version {}, so run each version in turn until it is active and has taken a snapshot",
             previous.version
-        ),
-        None => format!("describe version {version} in `StateMachine::previous`"),
+        )
+    } else {
+        format!("describe version {version} in `StateMachine::previous`")
     };
     Err(format!(
         "the data has version {version} of {}, but this binary has version {}; {remedy}",

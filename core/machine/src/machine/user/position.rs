@@ -24,7 +24,7 @@ pub struct AppliedEntry {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Record {
+struct PositionRecord {
     sequence: u64,
     is_full: bool,
     applied: AppliedEntry,
@@ -34,7 +34,7 @@ struct Record {
     keeps_announcements: bool,
 }
 
-impl Record {
+impl PositionRecord {
     fn encode(&self) -> Vec<u8> {
         let mut bytes = postcard::to_allocvec(self).expect("numbers, bytes and maps always encode");
         bytes.extend(checksum(&bytes));
@@ -42,8 +42,8 @@ impl Record {
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let (body, stored) = bytes.split_last_chunk()?;
-        if *stored == checksum(body) { postcard::from_bytes(body).ok() } else { None }
+        let (body, stored_checksum) = bytes.split_last_chunk()?;
+        if *stored_checksum == checksum(body) { postcard::from_bytes(body).ok() } else { None }
     }
 }
 
@@ -63,15 +63,18 @@ pub(super) struct StoredState {
 impl StoredState {
     /// Returns `None` if a position is corrupt or missing.
     pub(super) fn decode(values: &[Vec<u8>]) -> Option<Self> {
-        let mut records: Vec<_> = values.iter().map(|value| Record::decode(value)).collect::<Option<_>>()?;
+        let mut records: Vec<_> = values.iter().map(|value| PositionRecord::decode(value)).collect::<Option<_>>()?;
         records.sort_by_key(|record| record.sequence);
-        let current = records.split_off(records.iter().rposition(|record| record.is_full)?);
-        if !current.is_sorted_by(|earlier, later| earlier.sequence + 1 == later.sequence) {
+        let last_full_index = records.iter().rposition(|record| record.is_full)?;
+        let current_records = records.split_off(last_full_index);
+        let is_contiguous = current_records.is_sorted_by(|earlier, later| earlier.sequence + 1 == later.sequence);
+        if !is_contiguous {
             return None;
         }
+
         let mut state =
             Self { applied: AppliedEntry::default(), sessions: Vec::new(), agreement: Agreement::default() };
-        for mut record in current {
+        for mut record in current_records {
             if record.keeps_announcements {
                 record.agreement.announcements = state.agreement.announcements;
             }
@@ -98,27 +101,29 @@ pub(super) struct PositionWriter {
 impl PositionWriter {
     /// Creates a writer whose positions supersede `stored`.
     pub(super) fn after(stored: &[Vec<u8>]) -> Self {
-        let sequences = stored.iter().filter_map(|value| Some(Record::decode(value)?.sequence));
+        let sequences = stored.iter().filter_map(|value| PositionRecord::decode(value)).map(|record| record.sequence);
         Self { sequence: sequences.max().unwrap_or(0), ..Self::default() }
     }
 
     pub(super) fn write(&mut self, applied: AppliedEntry, state: &Sessions<UserMachine>) -> Position {
         self.sequence += 1;
         if self.spare_bytes > 0 && self.key < u8::MAX {
-            let value = self.record(applied, state, false);
+            let value = self.encode_record(applied, state, false);
             if value.len() <= self.spare_bytes {
                 self.spare_bytes -= value.len();
                 self.key += 1;
                 return Position { key: self.key, value };
             }
         }
+
+        // Start over with a full record.
         *self = Self { sequence: self.sequence, ..Self::default() };
-        let value = self.record(applied, state, true);
+        let value = self.encode_record(applied, state, true);
         self.spare_bytes = value.len();
         Position { key: 0, value }
     }
 
-    fn record(&mut self, applied: AppliedEntry, state: &Sessions<UserMachine>, is_full: bool) -> Vec<u8> {
+    fn encode_record(&mut self, applied: AppliedEntry, state: &Sessions<UserMachine>, is_full: bool) -> Vec<u8> {
         let mut agreement = state.machine().agreement.clone();
         let keeps_announcements = agreement.announcements == self.agreement.announcements;
         self.agreement.clone_from(&agreement);
@@ -126,7 +131,7 @@ impl PositionWriter {
             agreement.announcements.clear();
         }
         let sessions = state.changes_since(&mut self.sessions);
-        Record { sequence: self.sequence, is_full, applied, sessions, agreement, keeps_announcements }.encode()
+        PositionRecord { sequence: self.sequence, is_full, applied, sessions, agreement, keeps_announcements }.encode()
     }
 }
 
@@ -162,27 +167,28 @@ mod tests {
         let mut rng = Rng::new(1, 1);
         let mut state = Sessions::of(UserMachine::new(Filler));
         let mut writer = PositionWriter::default();
-        let mut opened = BTreeMap::new();
+        let mut open_sessions = BTreeMap::new();
         let mut stored = BTreeMap::new();
-        let mut written = 0;
+        let mut written_bytes = 0;
         for index in 1..=ENTRIES {
             let client = ClientId(if index <= 2 { 9 } else { 1 + rng.below(3) });
-            let payload = match opened.get(&client) {
+            let payload = match open_sessions.get(&client) {
                 None => Payload::Open,
                 Some(_) if index > 2 && rng.below(10) == 0 => Payload::Close,
-                Some(session) => Payload::Command {
-                    session: *session,
-                    acknowledged: RequestNumber(index.saturating_sub(10 + rng.below(20))),
-                    command: encode_command::<Filler>(&if index == 2 { 20_000 } else { rng.below(9) }, "").unwrap(),
-                },
+                Some(session) => {
+                    let acknowledged = RequestNumber(index.saturating_sub(10 + rng.below(20)));
+                    let output_bytes = if index == 2 { 20_000 } else { rng.below(9) };
+                    let command = encode_command::<Filler>(&output_bytes, "").unwrap();
+                    Payload::Command { session: *session, acknowledged, command }
+                }
             };
             let applied = AppliedEntry { index: LogIndex(index), log_time: WallTime(index) };
             let number = RequestNumber(index + rng.below(index.min(8)));
             let response = state.apply(applied.index, applied.log_time, client, number, &payload.encode());
             if let SessionResponse::Opened(session) = response {
-                opened.insert(client, session);
+                open_sessions.insert(client, session);
             } else if response == SessionResponse::Closed {
-                opened.remove(&client);
+                open_sessions.remove(&client);
             }
             if index % 100 == 0 {
                 state.machine_mut().agreement.announcements.insert(NodeId(index as _), Announcement::of::<Filler>());
@@ -191,7 +197,7 @@ mod tests {
                 continue;
             }
             let position = writer.write(applied, &state);
-            written += position.value.len() as u64;
+            written_bytes += position.value.len() as u64;
             stored.insert(position.key, position.value);
 
             let mut values: Vec<_> = stored.values().cloned().collect();
@@ -206,6 +212,6 @@ mod tests {
                 assert!(StoredState::decode(&values).is_none());
             }
         }
-        assert!((20_000..200 * ENTRIES).contains(&written), "{written} bytes");
+        assert!((20_000..200 * ENTRIES).contains(&written_bytes), "{written_bytes} bytes");
     }
 }

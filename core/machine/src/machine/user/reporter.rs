@@ -28,17 +28,25 @@ pub struct Reporter {
     node: NodeId,
     announcement: Announcement,
     /// The first index after the entries that were committed before the node started.
-    first_new: LogIndex,
-    /// The oldest change that no check of the outputs, and of the state, covers, with the time it was first seen.
-    unchecked_outputs: Option<(LogIndex, MonoTime)>,
-    unchecked_state: Option<(LogIndex, MonoTime)>,
+    first_new_index: LogIndex,
+    /// The oldest change that no check of the outputs covers.
+    unchecked_outputs: Option<UncheckedChange>,
+    /// The oldest change that no check of the state covers.
+    unchecked_state: Option<UncheckedChange>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct UncheckedChange {
+    index: LogIndex,
+    /// The time at which the reporter first saw the change.
+    noticed_at: MonoTime,
 }
 
 impl Reporter {
     /// Creates the reporter of a node that has started, and has then caught up by applying the entries to `applied`.
     #[must_use]
     pub fn new(node: NodeId, announcement: Announcement, applied: LogIndex) -> Self {
-        Self { node, announcement, first_new: applied.next(), unchecked_outputs: None, unchecked_state: None }
+        Self { node, announcement, first_new_index: applied.next(), unchecked_outputs: None, unchecked_state: None }
     }
 
     /// Whether a quorum has confirmed the state with which the node started, and knows its version.
@@ -58,17 +66,20 @@ impl Reporter {
             return ReporterAction::Wait(None);
         }
 
-        let urgent = [
-            (Scope::Format, self.first_new),
+        let urgent_checks = [
+            (Scope::Format, self.first_new_index),
             (Scope::State, snapshot.min(agreement.changed)),
             (Scope::Outputs, agreement.skipped),
         ];
-        if let Some((scope, from)) = urgent.into_iter().find(|(scope, from)| !agreement.has_check(*scope, *from)) {
-            return ReporterAction::Propose(Control::Check { scope, from });
+        for (scope, from) in urgent_checks {
+            if !agreement.has_check(scope, from) {
+                return ReporterAction::Propose(Control::Check { scope, from });
+            }
         }
 
         if let Some(check) = &agreement.check {
-            let hashes = agreement.replay_mismatch.is_none().then(|| check.own.clone());
+            let must_abstain = agreement.replay_mismatch.is_some();
+            let hashes = if must_abstain { None } else { Some(check.own.clone()) };
             if agreement.is_voter(self.node) && check.reports.get(&self.node) != Some(&hashes) {
                 return ReporterAction::Propose(Control::Report { check: check.index, hashes });
             }
@@ -84,21 +95,22 @@ impl Reporter {
         ];
         let mut deadlines = Vec::new();
         for (scope, unchecked, delay) in schedules {
-            unchecked.take_if(|(index, _)| agreement.has_check(scope, *index));
+            unchecked.take_if(|change| agreement.has_check(scope, change.index));
             if agreement.has_check(scope, agreement.changed) {
                 continue;
             }
-            let (from, since) = *unchecked.get_or_insert((agreement.changed, now));
-            if since + delay <= now {
-                return ReporterAction::Propose(Control::Check { scope, from });
+            let change = unchecked.get_or_insert(UncheckedChange { index: agreement.changed, noticed_at: now });
+            let deadline = change.noticed_at + delay;
+            if deadline <= now {
+                return ReporterAction::Propose(Control::Check { scope, from: change.index });
             }
-            deadlines.push(since + delay);
+            deadlines.push(deadline);
         }
         ReporterAction::Wait(deadlines.into_iter().min())
     }
 
     fn is_verified(&self, agreement: &Agreement) -> bool {
-        agreement.last_confirmed(Scope::Format) >= self.first_new
+        agreement.last_confirmed(Scope::Format) >= self.first_new_index
     }
 
     fn must_announce(&self, agreement: &Agreement) -> bool {

@@ -40,7 +40,7 @@ impl<const PARAMETER: bool> StateMachine for Leases<PARAMETER> {
     }
 
     fn expire(&mut self, now: WallTime) {
-        self.0.retain(|_, until| *until > now.0);
+        self.0.retain(|_, expiry| *expiry > now.0);
     }
 }
 
@@ -64,33 +64,40 @@ fn default_name_omits_path_and_parameters() {
 #[test]
 fn command_never_observes_expired_data() {
     let mut machine = leases();
-    assert_eq!([(1, "a"), (5, "b"), (11, "c")].map(|(now, name)| grant(&mut machine, now, name)), [1, 2, 2].map(Some));
+    assert_eq!(grant(&mut machine, 1, "a"), Some(1));
+    assert_eq!(grant(&mut machine, 5, "b"), Some(2));
+    assert_eq!(grant(&mut machine, 11, "c"), Some(2));
     assert_eq!(machine.next_expiry(), Some(WallTime(15)));
 }
 
 #[test]
 fn data_that_expires_at_once_is_removed_and_reported() {
     static EXPIRIES: AtomicUsize = AtomicUsize::new(0);
-    let count = |change: StateChange<'_>| {
-        EXPIRIES.fetch_add(
-            usize::from(matches!(change, StateChange::Expired { context, .. } if context.time == WallTime(5))),
-            Relaxed,
-        );
+    let count_expiries = |change: StateChange<'_>| {
+        if let StateChange::Expired { context, .. } = change
+            && context.time == WallTime(5)
+        {
+            EXPIRIES.fetch_add(1, Relaxed);
+        }
     };
-    let mut machine = leases().with_observer(Box::new(count));
+    let mut machine = leases().with_observer(Box::new(count_expiries));
     machine.apply(LogIndex(1), WallTime(5), &encode_command::<Leases>(&Command::Grant("a".into(), 0), "").unwrap());
-    assert_eq!((machine.state(), EXPIRIES.load(Relaxed)), (Some(&<Leases>::default()), 1));
+    assert_eq!(machine.state::<Leases>(), Some(&<Leases>::default()));
+    assert_eq!(EXPIRIES.load(Relaxed), 1);
 }
 
 #[test]
 fn snapshot_restores_state_digest_and_expiry() {
     let mut machine = leases();
     grant(&mut machine, 1, "a");
-    let (frozen, state) = (machine.freeze().unwrap(), machine.state::<Leases>().cloned());
+    let frozen = machine.freeze().unwrap();
+    let state = machine.state::<Leases>().cloned();
     grant(&mut machine, 2, "b");
-    let (saved, mut restored) = (Sessions::of(frozen), Sessions::of(leases()));
+    let saved = Sessions::of(frozen);
+    let mut restored = Sessions::of(leases());
     restored.restore(&saved.snapshot()).unwrap();
-    assert_eq!((restored.machine().state::<Leases>(), restored.digest()), (state.as_ref(), saved.digest()));
+    assert_eq!(restored.machine().state::<Leases>(), state.as_ref());
+    assert_eq!(restored.digest(), saved.digest());
     assert_eq!(restored.next_expiry(), Some(WallTime(11)));
     assert_ne!(restored.machine().digest(), machine.digest());
 }
@@ -100,7 +107,8 @@ fn panic_fails_machine_and_hides_state() {
     let mut machine = leases();
     machine.apply(LogIndex(7), WallTime(0), &encode_command::<Leases>(&Command::Panic, "").unwrap());
     assert!(machine.failure().unwrap().starts_with("the state machine panicked while applying entry 7: a bug;"));
-    assert_eq!((grant(&mut machine, 8, "a"), machine.state::<Leases>()), (None, None));
+    assert_eq!(grant(&mut machine, 8, "a"), None);
+    assert_eq!(machine.state::<Leases>(), None);
 }
 
 #[test]
@@ -162,7 +170,8 @@ fn cheap_copy_is_serialized_later_and_only_once() {
 
     let machine = UserMachine::new(Cheap);
     let frozen = Sessions::of(machine.freeze().unwrap());
-    assert_eq!((SAVES.load(Relaxed), machine.failure()), (0, None));
+    assert_eq!(SAVES.load(Relaxed), 0);
+    assert_eq!(machine.failure(), None);
     drop(frozen.snapshot());
     assert_eq!(SAVES.load(Relaxed), 1);
     assert!(machine.failure().unwrap().contains("out of memory"), "the copy's failure must reach the live machine");

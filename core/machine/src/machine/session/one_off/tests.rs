@@ -14,13 +14,13 @@ use crate::machine::range_of;
 use crate::machine::session::{MAX_SESSIONS, Owner, SESSION_IDLE_LIMIT, SessionTable, ranges};
 
 #[derive(Default)]
-struct Log {
+struct TestReplica {
     state: Sessions<KeyValue>,
     index: u64,
     time: WallTime,
 }
 
-impl Log {
+impl TestReplica {
     fn apply_as(&mut self, client: ClientId, payload: &Payload) -> SessionResponse {
         self.index += 1;
         self.state.machine.begin_entry(LogIndex(self.index));
@@ -47,149 +47,154 @@ fn set(nonce: u64, deadline_us: u64, key: &str, value: &str) -> Payload {
 /// Copies arrive early, in time and late. The state passes through each of its stored forms, and an edge follows it.
 #[test]
 fn random_copies_execute_at_most_once() {
-    let blank = Sessions::<KeyValue>::default().with_idle_limit(TimeDelta(180));
+    let initial_state = Sessions::<KeyValue>::default().with_idle_limit(TimeDelta(180));
     let subscription = [range_of("x")];
-    let mut edge = blank.project(&subscription);
-    let mut log = Log { state: blank.clone(), ..Log::default() };
+    let mut edge = initial_state.project(&subscription);
+    let mut replica = TestReplica { state: initial_state.clone(), ..TestReplica::default() };
     let mut rng = Rng::new(1, 0);
     let mut writes = Vec::new();
     let mut outcomes = BTreeMap::new();
     let mut table = SessionTable::default();
     let mut changes = Vec::new();
     for nonce in 0..1_000 {
-        log.time.0 += if rng.below(60) == 0 { rng.below(400) } else { rng.below(4) };
+        replica.time.0 += if rng.below(60) == 0 { rng.below(400) } else { rng.below(4) };
         let key = if rng.below(2) == 0 { "x" } else { "y" };
-        writes.push((key, set(nonce, log.time.0 + rng.below(250), key, &rng.below(3).to_string())));
-        let chosen = nonce.saturating_sub(rng.below(30)) as usize;
-        let (key, write) = &writes[chosen];
-        let response = log.apply(write);
-        let is_first = matches!(response, SessionResponse::Result(_)) && !outcomes.contains_key(&chosen);
-        assert_eq!(log.has_written(key), is_first);
+        writes.push((key, set(nonce, replica.time.0 + rng.below(250), key, &rng.below(3).to_string())));
+        let write_index = nonce.saturating_sub(rng.below(30)) as usize;
+        let (key, write) = &writes[write_index];
+        let response = replica.apply(write);
+        let is_first = matches!(response, SessionResponse::Result(_)) && !outcomes.contains_key(&write_index);
+        assert_eq!(replica.has_written(key), is_first);
         if response != SessionResponse::Forgotten {
-            assert_eq!(*outcomes.entry(chosen).or_insert(response.clone()), response);
+            assert_eq!(*outcomes.entry(write_index).or_insert(response.clone()), response);
         }
 
         let payload = write.encode();
-        let whole = Entry { log_time: log.time, tags: ranges::<KeyValue>(&payload), payload, ..entry(log.index, 1) };
-        edge.apply_entry(edge::entry_for(&subscription, &whole.into()).borrowed());
-        assert_eq!(edge.digest(), log.state.project(&subscription).digest());
+        let full_entry =
+            Entry { log_time: replica.time, tags: ranges::<KeyValue>(&payload), payload, ..entry(replica.index, 1) };
+        edge.apply_entry(edge::entry_for(&subscription, &full_entry.into()).borrowed());
+        assert_eq!(edge.digest(), replica.state.project(&subscription).digest());
 
-        changes.push(log.state.changes_since(&mut table));
+        changes.push(replica.state.changes_since(&mut table));
         if nonce % 7 == 0 {
-            let tree = log.state.checkpoint().unwrap();
-            log.state = blank.clone();
-            log.state.restore_tree(&tree, tree.digest()).unwrap();
+            let tree = replica.state.checkpoint().unwrap();
+            replica.state = initial_state.clone();
+            replica.state.restore_tree(&tree, tree.digest()).unwrap();
         } else if nonce % 11 == 0 {
-            let snapshot = log.state.snapshot();
-            log.state = blank.clone();
-            log.state.restore(&snapshot).unwrap();
+            let snapshot = replica.state.snapshot();
+            replica.state = initial_state.clone();
+            replica.state.restore(&snapshot).unwrap();
         }
     }
-    let digest = log.state.digest();
-    log.state.restore_changes(changes);
-    assert_eq!(log.state.digest(), digest);
-    let declined = outcomes.values().filter(|outcome| **outcome == SessionResponse::TooManyOutstanding).count();
-    assert!(declined > 10 && outcomes.len() > declined + 100);
+    let digest = replica.state.digest();
+    replica.state.restore_changes(changes);
+    assert_eq!(replica.state.digest(), digest);
+    let declined_count = outcomes.values().filter(|outcome| **outcome == SessionResponse::TooManyOutstanding).count();
+    assert!(declined_count > 10 && outcomes.len() > declined_count + 100);
 }
 
 #[test]
 fn result_is_stored_until_furthest_deadline() {
-    let mut log = Log::default();
+    let mut replica = TestReplica::default();
     let limit = SESSION_IDLE_LIMIT.0;
     for deadline in [0, limit + 1, u64::MAX] {
-        assert_eq!(log.apply(&set(1, deadline, "x", "1")), SessionResponse::Forgotten);
+        assert_eq!(replica.apply(&set(1, deadline, "x", "1")), SessionResponse::Forgotten);
     }
     let write = set(1, limit, "x", "1");
-    let first = log.apply(&write);
-    assert!(log.has_written("x"));
-    log.time = WallTime(limit - 1);
-    assert_eq!(log.apply(&write), first);
+    let first_response = replica.apply(&write);
+    assert!(replica.has_written("x"));
+    replica.time = WallTime(limit - 1);
+    assert_eq!(replica.apply(&write), first_response);
     for time in [limit, 2 * limit] {
-        log.time = WallTime(time);
-        assert_eq!(log.apply(&write), SessionResponse::Forgotten);
+        replica.time = WallTime(time);
+        assert_eq!(replica.apply(&write), SessionResponse::Forgotten);
     }
-    assert_eq!(log.state.open_count(), 0);
+    assert_eq!(replica.state.open_count(), 0);
 }
 
 #[test]
 fn shared_session_cannot_be_closed_or_evicted() {
     for is_owned in [false, true] {
-        let mut log = Log::default();
+        let mut replica = TestReplica::default();
         let write = set(1, 9, "x", "1");
-        let first = log.apply(&write);
-        assert_eq!(log.apply_as(SHARED, &Payload::Close), SessionResponse::Malformed);
+        let first_response = replica.apply(&write);
+        assert_eq!(replica.apply_as(SHARED_CLIENT, &Payload::Close), SessionResponse::Malformed);
         for owner in (0..=MAX_SESSIONS as u64).map(Owner) {
-            log.apply(&if is_owned { Payload::OpenFor { owner } } else { Payload::Open });
+            replica.apply(&if is_owned { Payload::OpenFor { owner } } else { Payload::Open });
         }
-        assert_eq!(log.state.open_count(), MAX_SESSIONS as u64);
-        assert_eq!(log.apply(&write), first);
+        assert_eq!(replica.state.open_count(), MAX_SESSIONS as u64);
+        assert_eq!(replica.apply(&write), first_response);
     }
 }
 
 #[test]
 fn full_period_declines_until_its_end() {
-    let mut log = Log::default();
-    let period = SESSION_IDLE_LIMIT.0 / PERIODS;
-    for offset in 0..MAX_PER_PERIOD as u64 {
-        log.apply(&set(1, period + offset, "x", "1"));
-        assert!(log.has_written("x"));
+    let mut replica = TestReplica::default();
+    let period = SESSION_IDLE_LIMIT.0 / PERIODS_PER_TIMEOUT;
+    for offset in 0..MAX_WRITES_PER_PERIOD as u64 {
+        replica.apply(&set(1, period + offset, "x", "1"));
+        assert!(replica.has_written("x"));
     }
     for time in [0, period, 2 * period - 2] {
-        log.time = WallTime(time);
-        assert_eq!(log.apply(&set(1, 2 * period - 1, "x", "2")), SessionResponse::TooManyOutstanding);
+        replica.time = WallTime(time);
+        assert_eq!(replica.apply(&set(1, 2 * period - 1, "x", "2")), SessionResponse::TooManyOutstanding);
     }
-    log.time = WallTime(2 * period);
-    log.apply(&set(1, 2 * period + 1, "x", "3"));
-    assert_eq!(log.state.sessions[&SHARED].results.len(), 1);
+    replica.time = WallTime(2 * period);
+    replica.apply(&set(1, 2 * period + 1, "x", "3"));
+    assert_eq!(replica.state.sessions[&SHARED_CLIENT].results.len(), 1);
 }
 
 #[test]
 fn write_with_unstored_result_is_not_repeated() {
-    let mut log = Log::default();
+    let mut replica = TestReplica::default();
     let large = Operation::Set { key: "x".into(), value: "v".repeat(MAX_RESULT_BYTES) };
-    log.state.machine.apply(LogIndex::ZERO, log.time, &large.encode());
+    replica.state.machine.apply(LogIndex::ZERO, replica.time, &large.encode());
     let write = set(1, 9, "x", "1");
-    assert!(matches!(log.apply(&write), SessionResponse::Result(_)));
-    assert_eq!(log.state.sessions[&SHARED].result_bytes(), 0);
-    assert_eq!(log.apply(&write), SessionResponse::Forgotten);
-    assert!(!log.has_written("x"));
+    assert!(matches!(replica.apply(&write), SessionResponse::Result(_)));
+    assert_eq!(replica.state.sessions[&SHARED_CLIENT].result_bytes(), 0);
+    assert_eq!(replica.apply(&write), SessionResponse::Forgotten);
+    assert!(!replica.has_written("x"));
 }
 
 #[test]
 fn update_stores_outcome_without_replaced_value() {
     for bytes in [1, MAX_RESULT_BYTES] {
-        let mut log = Log::default();
-        let old = Bytes::from(vec![0; bytes]);
-        log.state.machine.apply(LogIndex::ZERO, log.time, &Operation::from(Update::set("x", old.clone())).encode());
+        let mut replica = TestReplica::default();
+        let old_value = Bytes::from(vec![0; bytes]);
+        replica.state.machine.apply(
+            LogIndex::ZERO,
+            replica.time,
+            &Operation::from(Update::set("x", old_value.clone())).encode(),
+        );
         let write = OneOff { nonce: 1, deadline: WallTime(9) }.payload(Operation::from(Update::delete("x")).encode());
         let written = WriteResult::Done { revision: 2, existed: true };
-        for previous in [Some(old), None] {
+        for previous in [Some(old_value), None] {
             assert!(
-                log.apply(&write) == SessionResponse::Result(CommandResult::Written { written, previous }.encode())
+                replica.apply(&write) == SessionResponse::Result(CommandResult::Written { written, previous }.encode())
             );
         }
-        assert!(log.state.sessions[&SHARED].result_bytes() < 32);
+        assert!(replica.state.sessions[&SHARED_CLIENT].result_bytes() < 32);
     }
 }
 
 /// A checkpoint and a state on disk must notice the change too.
 #[test]
 fn any_entry_discards_expired_results() {
-    let mut log = Log::default();
-    let period = SESSION_IDLE_LIMIT.0 / PERIODS;
-    log.apply(&set(1, period - 1, "x", "1"));
-    log.apply(&set(1, period, "x", "2"));
+    let mut replica = TestReplica::default();
+    let period = SESSION_IDLE_LIMIT.0 / PERIODS_PER_TIMEOUT;
+    replica.apply(&set(1, period - 1, "x", "1"));
+    replica.apply(&set(1, period, "x", "2"));
     let mut table = SessionTable::default();
-    let before = log.state.changes_since(&mut table);
-    log.state.checkpoint();
+    let first_changes = replica.state.changes_since(&mut table);
+    replica.state.checkpoint();
 
-    log.state.advance(WallTime(period));
-    assert_eq!(log.state.sessions[&SHARED].results.len(), 1);
+    replica.state.advance(WallTime(period));
+    assert_eq!(replica.state.sessions[&SHARED_CLIENT].results.len(), 1);
 
     let mut restored = Sessions::<KeyValue>::default();
-    let tree = log.state.checkpoint().unwrap();
+    let tree = replica.state.checkpoint().unwrap();
     restored.restore_tree(&tree, tree.digest()).unwrap();
-    assert_eq!(restored.sessions, log.state.sessions);
-    restored.restore_changes(vec![before, log.state.changes_since(&mut table)]);
-    assert_eq!(restored.sessions, log.state.sessions);
+    assert_eq!(restored.sessions, replica.state.sessions);
+    restored.restore_changes(vec![first_changes, replica.state.changes_since(&mut table)]);
+    assert_eq!(restored.sessions, replica.state.sessions);
 }

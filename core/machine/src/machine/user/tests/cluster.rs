@@ -58,9 +58,20 @@ impl StateMachine for New {
 /// Four voters. One that is never started can lie through [`Cluster::append`].
 struct Cluster {
     is_byzantine: bool,
-    log: Vec<(NodeId, WallTime, Bytes)>,
-    replicas: [Option<(UserMachine, Reporter)>; 4],
+    log: Vec<LogEntry>,
+    replicas: [Option<Replica>; 4],
     now: MonoTime,
+}
+
+struct LogEntry {
+    from: NodeId,
+    log_time: WallTime,
+    payload: Bytes,
+}
+
+struct Replica {
+    machine: UserMachine,
+    reporter: Reporter,
 }
 
 impl Cluster {
@@ -77,14 +88,14 @@ impl Cluster {
                 apply(&mut machine, index, entry);
             }
             let reporter = Reporter::new(NodeId(node), Announcement::of::<S>(), LogIndex(self.log.len() as u64));
-            self.replicas[node as usize] = Some((machine, reporter));
+            self.replicas[node as usize] = Some(Replica { machine, reporter });
         }
-        self.settle();
+        self.run_until_idle();
     }
 
     fn append(&mut self, from: u32, payload: Bytes) {
-        let entry = (NodeId(from), WallTime(self.now.0), payload);
-        for (machine, _) in self.replicas.iter_mut().flatten() {
+        let entry = LogEntry { from: NodeId(from), log_time: WallTime(self.now.0), payload };
+        for Replica { machine, .. } in self.replicas.iter_mut().flatten() {
             apply(machine, self.log.len() as u64 + 1, &entry);
         }
         self.log.push(entry);
@@ -92,21 +103,23 @@ impl Cluster {
 
     fn add(&mut self, step: u64) {
         self.append(0, encode_command::<Old>(&Command::Add(step), "").unwrap());
-        self.settle();
+        self.run_until_idle();
     }
 
     /// Runs the reporters until all are idle.
-    fn settle(&mut self) {
+    fn run_until_idle(&mut self) {
         for _ in 0..20 {
             self.now = self.now + TimeDelta::from_secs(1);
             let mut is_idle = true;
             for node in 0..4 {
-                let Some((machine, reporter)) = &mut self.replicas[node as usize] else { continue };
+                let Some(Replica { machine, reporter }) = &mut self.replicas[node as usize] else { continue };
                 if machine.failure().is_some() {
                     continue;
                 }
                 let action = reporter.next_action(machine.agreement(), LogIndex::ZERO, self.now);
-                is_idle &= action == ReporterAction::Wait(None);
+                if action != ReporterAction::Wait(None) {
+                    is_idle = false;
+                }
                 if let ReporterAction::Propose(control) = action {
                     self.append(node, control.encode());
                 }
@@ -119,11 +132,11 @@ impl Cluster {
     }
 
     fn machine(&self, node: usize) -> &UserMachine {
-        &self.replicas[node].as_ref().unwrap().0
+        &self.replicas[node].as_ref().unwrap().machine
     }
 
     fn assert_healthy(&self) {
-        for (machine, reporter) in self.replicas.iter().flatten() {
+        for Replica { machine, reporter } in self.replicas.iter().flatten() {
             assert_eq!(machine.failure(), None);
             assert!(reporter.has_started(machine.agreement()));
             assert!(machine.agreement().is_confirmed(Scope::State, LogIndex(u64::MAX)));
@@ -132,10 +145,11 @@ impl Cluster {
     }
 }
 
-fn apply(machine: &mut UserMachine, index: u64, (from, time, payload): &(NodeId, WallTime, Bytes)) {
+fn apply(machine: &mut UserMachine, index: u64, entry: &LogEntry) {
+    let LogEntry { from, log_time, payload } = entry;
     match Control::decode(payload) {
-        Some(control) => machine.apply_control(LogIndex(index), *time, *from, &control),
-        None => drop(machine.apply(LogIndex(index), *time, payload)),
+        Some(control) => machine.apply_control(LogIndex(index), *log_time, *from, &control),
+        None => drop(machine.apply(LogIndex(index), *log_time, payload)),
     }
 }
 
@@ -208,7 +222,7 @@ fn difference_in_unversioned_field_is_found_and_corrected_by_upgrade() {
     cluster.start::<Unversioned<2>>(&[3]);
     cluster.add(1);
     let has_stopped = [0, 1, 2, 3].map(|node| cluster.machine(node).failure().is_some());
-    assert!(matches!(has_stopped, [false, false, one, other] if one != other), "{has_stopped:?}");
+    assert!(matches!(has_stopped, [false, false, third, fourth] if third != fourth), "{has_stopped:?}");
     cluster.start::<New>(&[0, 1, 2, 3]);
     cluster.assert_healthy();
 }
@@ -288,13 +302,14 @@ fn backup_keeps_version_and_forgets_voters() {
     let info = ReplicaInfo { cluster: 7, ..ReplicaInfo::new(NodeId(9), vec![NodeId(9)], false) };
     let mut restored = UserMachine::in_cluster(New::default(), info);
     restored.restore(&cluster.machine(0).snapshot()).unwrap();
-    assert_eq!((restored.version(), restored.digest()), (Some(1), cluster.machine(0).digest()));
+    assert_eq!(restored.version(), Some(1));
+    assert_eq!(restored.digest(), cluster.machine(0).digest());
     restored.apply_control(LogIndex(99), WallTime(0), NodeId(9), &Control::Announce(Announcement::of::<New>()));
     assert_eq!(restored.version(), Some(2));
 }
 
 #[test]
-fn conversion_that_loses_a_field_is_refused() {
+fn conversion_that_loses_field_is_rejected() {
     #[derive(Default, Serialize, Deserialize)]
     struct Renamed {
         #[serde(alias = "sum")]
