@@ -50,13 +50,16 @@ pub(crate) struct Router {
     written: LogIndex,
     /// The records for the next entry.
     records: Vec<Record>,
-    /// The size of the current round, and the size at which it ends.
+    /// The size of the current round.
     bytes: u64,
+    /// The size at which a round ends.
     round_bytes: u64,
     /// The last index of the previous round, until the log has dropped that round.
-    ended: Option<LogIndex>,
-    /// The store that wrote last, and the number of consecutive iterations in which it was the only writer.
-    streak: (u64, u32),
+    previous_round_end: Option<LogIndex>,
+    /// The store that wrote last.
+    last_writer: u64,
+    /// The number of consecutive iterations in which `last_writer` was the only writer.
+    solo_turns: u32,
 }
 
 /// One group's in-flight writes.
@@ -74,23 +77,26 @@ pub(crate) struct Lane {
     /// In-flight shared log entries, each with the last write ID that it contains.
     shared: VecDeque<(LogIndex, WriteId)>,
     /// The last in-flight write to the group's store.
-    own: Option<WriteId>,
+    last_direct_write: Option<WriteId>,
     durable: Option<WriteId>,
 }
 
 impl Lane {
     /// Records the last durable writes of the group's store and the shared log. Returns the
     /// group's last durable write.
-    pub(crate) fn on_written(&mut self, own: Option<WriteId>, shared: Option<WriteId>) -> Option<WriteId> {
-        self.own.take_if(|last| own >= Some(*last));
-        if self.copying.take_if(|copying| own >= Some(*copying)).is_some() {
+    pub(crate) fn on_written(&mut self, direct: Option<WriteId>, shared: Option<WriteId>) -> Option<WriteId> {
+        if direct >= self.last_direct_write {
+            self.last_direct_write = None;
+        }
+        if self.copying.is_some() && direct >= self.copying {
+            self.copying = None;
             self.needs = None;
         }
         let through = index_of(shared);
         while let Some((_, write_id)) = self.shared.pop_front_if(|(index, _)| *index <= through) {
             self.durable = self.durable.max(Some(write_id));
         }
-        self.durable = self.durable.max(own);
+        self.durable = self.durable.max(direct);
         self.durable
     }
 
@@ -100,20 +106,43 @@ impl Lane {
     }
 
     fn holds_small_appends(&self) -> bool {
-        let only_appends = |write: &Write<HardState>| {
-            let Write { write_id: _, hard, truncate, append, snapshot, compact } = write;
-            hard.is_none() && truncate.is_none() && snapshot.is_none() && compact.is_none() && !append.is_empty()
-        };
-        let bytes = self.held.iter().flat_map(|write| write.append.iter()).map(|entry| entry.payload.len());
-        self.held.len() <= HELD_WRITES && self.held.iter().all(only_appends) && bytes.sum::<usize>() <= SHARED_BYTES
+        if self.held.len() > HELD_WRITES || !self.held.iter().all(only_appends) {
+            return false;
+        }
+        let entries = self.held.iter().flat_map(|write| write.append.iter());
+        let bytes: usize = entries.map(|entry| entry.payload.len()).sum();
+        bytes <= SHARED_BYTES
+    }
+
+    /// Returns the writes for the group's own store: its entries in the shared log, then the held writes.
+    fn take_direct_writes(&mut self) -> Vec<Write<HardState>> {
+        let mut writes = Vec::new();
+        if let Some(copies) = self.copies.take() {
+            self.copying = Some(copies.write_id);
+            writes.push(copies);
+        }
+        writes.append(&mut self.held);
+        if let Some(last) = writes.last() {
+            self.last_direct_write = Some(last.write_id);
+        }
+        writes
     }
 }
 
 impl Router {
     /// Creates a router for a shared log that ends at `last` and whose entries no group needs.
     pub(crate) fn new(last: LogIndex, round_bytes: u64) -> Self {
-        let ended = (last > LogIndex::ZERO).then_some(last);
-        Self { last, written: last, records: Vec::new(), bytes: 0, round_bytes, ended, streak: (0, 0) }
+        let previous_round_end = if last > LogIndex::ZERO { Some(last) } else { None };
+        Self {
+            last,
+            written: last,
+            records: Vec::new(),
+            bytes: 0,
+            round_bytes,
+            previous_round_end,
+            last_writer: 0,
+            solo_turns: 0,
+        }
     }
 
     /// Routes a group's new writes and returns those for its own store. Call it for every group in every iteration.
@@ -125,19 +154,31 @@ impl Router {
         writes: &mut Vec<Write<HardState>>,
         mark: Option<FrameMark>,
     ) -> Vec<Write<HardState>> {
-        let is_alone = mark.is_some_and(|mark| !writes.is_empty() && self.count_turn(mark) > ALONE_AFTER);
+        let mut is_alone = false;
+        if let Some(mark) = mark
+            && !writes.is_empty()
+        {
+            self.count_turn(mark);
+            is_alone = self.solo_turns > ALONE_AFTER;
+        }
         lane.held.append(writes);
-        let must_leave = lane.copies.is_some() && lane.needs <= self.ended;
-        let is_full = self.ended.is_some() && self.bytes >= self.round_bytes;
-        let Some(after) = mark.filter(|_| !is_alone && !must_leave && !is_full && lane.holds_small_appends()) else {
-            lane.copying = lane.copies.as_ref().map(|copies| copies.write_id).or(lane.copying);
-            let own: Vec<_> = lane.copies.take().into_iter().chain(lane.held.drain(..)).collect();
-            lane.own = own.last().map(|last| last.write_id).or(lane.own);
-            return own;
-        };
-        if let Some(write_id) = lane.held.last().map(|last| last.write_id).filter(|_| lane.own.is_none()) {
+
+        let Some(after) = mark else { return lane.take_direct_writes() };
+        let must_leave = lane.copies.is_some() && lane.needs <= self.previous_round_end;
+        let is_full = self.previous_round_end.is_some() && self.bytes >= self.round_bytes;
+        if is_alone || must_leave || is_full || !lane.holds_small_appends() {
+            return lane.take_direct_writes();
+        }
+
+        // Hold the writes back while the group's own store is busy (rule 2).
+        if lane.last_direct_write.is_none()
+            && let Some(last_held) = lane.held.last()
+        {
+            let write_id = last_held.write_id;
             let mut entries = Entries::new();
-            lane.held.drain(..).for_each(|write| entries.append(write.append));
+            for write in lane.held.drain(..) {
+                entries.append(write.append);
+            }
             let copies = lane.copies.get_or_insert_with(|| append(write_id, Entries::new()));
             copies.write_id = write_id;
             copies.append.append(entries.clone());
@@ -159,18 +200,33 @@ impl Router {
         is_tight: bool,
     ) -> Option<Write<HardState>> {
         self.written = self.written.max(index_of(written));
-        let dropped = self.ended.take_if(|ended| *ended <= self.written && needed.is_none_or(|needed| needed > *ended));
-        let write = (dropped.is_some() || !self.records.is_empty()).then(|| self.next_write(dropped));
-        if self.ended.is_none() && self.bytes >= if is_tight { 1 } else { self.round_bytes } {
-            (self.ended, self.bytes) = (Some(self.last), 0);
+
+        // Drop the previous round once it is durable and no group needs it (rule 3).
+        let mut dropped = None;
+        if let Some(round_end) = self.previous_round_end
+            && round_end <= self.written
+            && needed.is_none_or(|needed| needed > round_end)
+        {
+            dropped = self.previous_round_end.take();
+        }
+        let has_work = dropped.is_some() || !self.records.is_empty();
+        let write = if has_work { Some(self.next_write(dropped)) } else { None };
+
+        let round_limit = if is_tight { 1 } else { self.round_bytes };
+        if self.previous_round_end.is_none() && self.bytes >= round_limit {
+            self.previous_round_end = Some(self.last);
+            self.bytes = 0;
         }
         write
     }
 
-    fn count_turn(&mut self, mark: FrameMark) -> u32 {
-        let (store, turns) = self.streak;
-        self.streak = (mark.store, if store == mark.store { turns.saturating_add(1) } else { 1 });
-        self.streak.1
+    fn count_turn(&mut self, mark: FrameMark) {
+        if self.last_writer == mark.store {
+            self.solo_turns = self.solo_turns.saturating_add(1);
+        } else {
+            self.last_writer = mark.store;
+            self.solo_turns = 1;
+        }
     }
 
     fn next_write(&mut self, dropped: Option<LogIndex>) -> Write<HardState> {
@@ -198,6 +254,11 @@ impl Router {
     }
 }
 
+fn only_appends(write: &Write<HardState>) -> bool {
+    let Write { write_id: _, hard, truncate, append, snapshot, compact } = write;
+    hard.is_none() && truncate.is_none() && snapshot.is_none() && compact.is_none() && !append.is_empty()
+}
+
 /// Each write to the shared log has one entry, whose index is the write ID's sequence number.
 fn index_of(write_id: Option<WriteId>) -> LogIndex {
     LogIndex(write_id.map_or(0, |write_id| write_id.sequence))
@@ -205,7 +266,13 @@ fn index_of(write_id: Option<WriteId>) -> LogIndex {
 
 /// A store only compacts its log up to a snapshot. This one is empty, because the data is in the groups' stores.
 fn empty_snapshot(index: LogIndex) -> Arc<Snapshot> {
-    let (log_time, membership, digest) = (WallTime(0), Membership::default(), Digest(0));
-    let meta = SnapshotMeta { index, term: TERM, log_time, membership, digest, subscription: None };
+    let meta = SnapshotMeta {
+        index,
+        term: TERM,
+        log_time: WallTime(0),
+        membership: Membership::default(),
+        digest: Digest(0),
+        subscription: None,
+    };
     Arc::new(Snapshot { meta, data: Default::default() })
 }

@@ -194,17 +194,17 @@ impl<H: Hard> MemoryStore<H> {
 
 impl<H: Hard + Send + 'static> Store<H> for MemoryStore<H> {
     fn open(&mut self) -> Result<DiskImage<H>, StoreError> {
-        let mut kept = lock(&self.contents);
-        kept.image.incarnation = Incarnation(kept.image.incarnation.0.saturating_add(1));
-        Ok(kept.image.clone())
+        let mut contents = lock(&self.contents);
+        contents.image.incarnation = Incarnation(contents.image.incarnation.0.saturating_add(1));
+        Ok(contents.image.clone())
     }
 
     fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
         self.disk.write(|| {
-            let mut kept = lock(&self.contents);
+            let mut contents = lock(&self.contents);
             for write in batch {
-                kept.image.apply(write)?;
-                kept.last = Some(write.write_id);
+                contents.image.apply(write)?;
+                contents.last = Some(write.write_id);
             }
             Ok(())
         })
@@ -246,7 +246,8 @@ mod tests {
     #[test]
     fn hung_write_completes_when_fault_is_cleared() {
         let store = MemoryStore::formatted(9, NodeId(1), &[NodeId(1)]);
-        let (disk, mut writer) = (store.disk(), store.clone());
+        let disk = store.disk();
+        let mut writer = store.clone();
         disk.set_faults(DiskFaults { hangs: true, full: true, ..DiskFaults::default() });
         let writer = std::thread::spawn(move || writer.write(&[write(1, 4)]));
         std::thread::sleep(std::time::Duration::from_millis(50));

@@ -69,15 +69,15 @@ impl<H: Send + 'static> Writer<H> {
     ) -> std::io::Result<(Self, watch::Receiver<WriteProgress>)> {
         let queue = Mutex::new(Queue { writes: Vec::new(), format: None, closed: false });
         let shared = Arc::new(Shared { queue, changed: Condvar::new() });
-        let (report, written) = watch::channel(WriteProgress::default());
+        let (progress_sender, progress) = watch::channel(WriteProgress::default());
         let writer = Self { shared: Arc::clone(&shared), disk: store.disk(), unwritten: VecDeque::new() };
         std::thread::Builder::new().name("writer".into()).spawn(move || {
-            if let Err(error) = shared.write_batches(store, &report, &wakeup) {
-                report.send_modify(|written| written.failed = Some(error));
+            if let Err(error) = shared.write_batches(store, &progress_sender, &wakeup) {
+                progress_sender.send_modify(|progress| progress.failed = Some(error));
                 wakeup.notify_one();
             }
         })?;
-        Ok((writer, written))
+        Ok((writer, progress))
     }
 }
 
@@ -90,7 +90,9 @@ impl<H> Writer<H> {
 
     /// Starts tracking writes as pending, whichever store they are routed to.
     pub(crate) fn track(&mut self, now: MonoTime, writes: &[Write<H>]) {
-        self.unwritten.extend(writes.last().map(|last| (last.write_id, now)));
+        if let Some(last) = writes.last() {
+            self.unwritten.push_back((last.write_id, now));
+        }
     }
 
     /// Queues writes that `track` already tracks.
@@ -111,7 +113,8 @@ impl<H> Writer<H> {
 
     /// How long the oldest unfinished write has waited.
     pub(crate) fn oldest_wait(&self, now: MonoTime) -> Duration {
-        Duration::from_micros(self.unwritten.front().map_or(0, |(_, since)| (now - *since).0))
+        let Some(&(_, queued_at)) = self.unwritten.front() else { return Duration::ZERO };
+        Duration::from_micros((now - queued_at).0)
     }
 
     pub(crate) fn set_format(&self, upgrade: FormatUpgrade) {
@@ -156,7 +159,7 @@ impl<H> Shared<H> {
     fn write_batches(
         &self,
         mut store: impl Store<H>,
-        report: &watch::Sender<WriteProgress>,
+        progress_sender: &watch::Sender<WriteProgress>,
         wakeup: &Notify,
     ) -> Result<(), StoreError> {
         let mut batch = Vec::new();
@@ -168,25 +171,26 @@ impl<H> Shared<H> {
                 drop(queue);
                 return store.idle();
             }
-            let (format, count) = (queue.format.take(), batch_length(&queue.writes));
+            let format = queue.format.take();
+            let count = batch_length(&queue.writes);
             batch.extend(queue.writes.drain(..count));
             drop(queue);
             if let Some(upgrade) = format {
                 upgrade.apply(&mut store)?;
             }
-            match batch.last().map(|last| last.write_id) {
-                Some(write_id) => {
-                    let began = Instant::now();
-                    store.write(&batch)?;
-                    if began.elapsed() > SLOW_SYNC {
-                        tracing::warn!(took = ?began.elapsed(), "slow sync");
-                    }
-                    report.send_modify(|written| written.through = Some(write_id));
-                    wakeup.notify_one();
-                    batch.clear();
-                }
-                None => store.idle()?,
+
+            let Some(write_id) = batch.last().map(|last| last.write_id) else {
+                store.idle()?;
+                continue;
+            };
+            let start = Instant::now();
+            store.write(&batch)?;
+            if start.elapsed() > SLOW_SYNC {
+                tracing::warn!(took = ?start.elapsed(), "slow sync");
             }
+            progress_sender.send_modify(|progress| progress.through = Some(write_id));
+            wakeup.notify_one();
+            batch.clear();
         }
     }
 }
@@ -219,18 +223,21 @@ fn stage_snapshot(
         Err(StoreError::Full(error)) => tracing::debug!(error, "a snapshot is waiting for free space"),
         Err(error) => return Err(StopReason::Storage(error.to_string())),
     }
-    let began = Instant::now();
-    while began.elapsed() < SNAPSHOT_RETRY_DELAY && !disk.is_abandoned() {
+    let start = Instant::now();
+    while start.elapsed() < SNAPSHOT_RETRY_DELAY && !disk.is_abandoned() {
         std::thread::sleep(IDLE_AFTER);
     }
     Ok(None)
 }
 
+/// The number of leading `writes` that form the next batch.
 fn batch_length<H>(writes: &[Write<H>]) -> usize {
     let mut bytes = 0;
-    let fills = |write: &Write<H>| {
+    for (position, write) in writes.iter().enumerate() {
         bytes += write.append.iter().map(|entry| entry.payload.len()).sum::<usize>();
-        bytes >= BATCH_BYTES
-    };
-    writes.iter().position(fills).map_or(writes.len(), |last| last + 1)
+        if bytes >= BATCH_BYTES {
+            return position + 1;
+        }
+    }
+    writes.len()
 }

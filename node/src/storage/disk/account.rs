@@ -8,7 +8,8 @@
 use std::collections::BTreeMap;
 
 /// Bounds on the margin, which is 1/16 of the file system. On a tiny file system it is capped at 1/4.
-const MARGIN_BYTES: (u64, u64) = (8 << 20, 64 << 20);
+const MIN_MARGIN_BYTES: u64 = 8 << 20;
+const MAX_MARGIN_BYTES: u64 = 64 << 20;
 
 /// Worst-case space amplification of a command: two copies in the log and two in the next snapshot. Including the space
 /// reserved for further copies, its claim can be twice that.
@@ -48,9 +49,9 @@ pub(super) struct SpaceAccount {
 }
 
 impl SpaceAccount {
-    /// Records a measurement. `own` is the total size of the stores' files.
-    pub(super) fn on_measured(&mut self, space: Space, own: u64) {
-        self.measured = Some((space, space.free.saturating_add(own)));
+    /// Records a measurement. `store_bytes` is the total size of the stores' files.
+    pub(super) fn on_measured(&mut self, space: Space, store_bytes: u64) {
+        self.measured = Some((space, space.free.saturating_add(store_bytes)));
         self.update_low();
     }
 
@@ -59,7 +60,9 @@ impl SpaceAccount {
         let reservation = self.reservations.entry(store).or_default();
         let old = *reservation;
         change(reservation);
-        let (new, total) = (*reservation, &mut self.total);
+        let new = *reservation;
+
+        let total = &mut self.total;
         total.files = total.files - old.files + new.files;
         total.log = total.log - old.log + new.log;
         total.next = total.next - old.next.max(old.rejected) + new.next.max(new.rejected);
@@ -120,7 +123,7 @@ impl SpaceAccount {
 
     pub(super) fn margin(&self) -> u64 {
         let size = self.measured.map_or(0, |(space, _)| space.size);
-        (size / 16).clamp(MARGIN_BYTES.0, MARGIN_BYTES.1).min(size / 4)
+        (size / 16).clamp(MIN_MARGIN_BYTES, MAX_MARGIN_BYTES).min(size / 4)
     }
 
     pub(super) fn free(&self) -> u64 {
@@ -145,8 +148,9 @@ impl SpaceAccount {
     /// another program is filling the disk, and the stores keep their spare files for deletes.
     fn update_low(&mut self) {
         let margin = self.margin();
-        let (slack, free) = if self.low { (margin / 4, margin / 4) } else { (0, margin / 8) };
-        self.low = self.budget() < self.reserved().saturating_add(slack) || self.free() < free;
+        let required_slack = if self.low { margin / 4 } else { 0 };
+        let required_free = if self.low { margin / 4 } else { margin / 8 };
+        self.low = self.budget() < self.reserved().saturating_add(required_slack) || self.free() < required_free;
     }
 }
 
@@ -164,7 +168,10 @@ mod tests {
     }
 
     fn hold(account: &mut SpaceAccount, store: u64, mib: u64) {
-        account.set_reservation(store, |reservation| (reservation.files, reservation.next) = (mib * MIB, mib * MIB));
+        account.set_reservation(store, |reservation| {
+            reservation.files = mib * MIB;
+            reservation.next = mib * MIB;
+        });
     }
 
     #[test]
@@ -181,7 +188,13 @@ mod tests {
     #[test]
     fn admission_counts_unwritten_commands() {
         let mut account = account();
-        assert_eq!((0..100).filter(|_| account.admit(1, MIB)).count(), 12);
+        let mut admitted = 0;
+        for _ in 0..100 {
+            if account.admit(1, MIB) {
+                admitted += 1;
+            }
+        }
+        assert_eq!(admitted, 12);
         account.set_reservation(1, |reservation| reservation.admitted = 0);
         assert!(account.admit(1, MIB));
     }

@@ -62,7 +62,10 @@ impl Directory for RealDirectory {
         let path = std::path::absolute(&self.0)?;
         let missing = path.ancestors().take_while(|dir| !dir.exists()).count();
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
-        path.ancestors().skip(1).take(missing.max(1)).try_for_each(|parent| fs::File::open(parent)?.sync_all())
+        for parent in path.ancestors().skip(1).take(missing.max(1)) {
+            fs::File::open(parent)?.sync_all()?;
+        }
+        Ok(())
     }
 
     fn lock(&self) -> io::Result<Option<Lock>> {
@@ -167,30 +170,31 @@ fn open_direct(_: &Path) -> Option<fs::File> {
 impl RealFile {
     fn write_direct(&self, direct: &fs::File, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut buffer = self.buffer.borrow_mut();
-        bytes.chunks(DIRECT_BYTES).zip((offset..).step_by(DIRECT_BYTES)).try_for_each(|(piece, offset)| {
-            let copy = aligned(&mut buffer, piece.len());
-            copy.copy_from_slice(piece);
-            direct.write_all_at(copy, offset)
-        })
+        for (chunk, offset) in bytes.chunks(DIRECT_BYTES).zip((offset..).step_by(DIRECT_BYTES)) {
+            let copy = aligned(&mut buffer, chunk.len());
+            copy.copy_from_slice(chunk);
+            direct.write_all_at(copy, offset)?;
+        }
+        Ok(())
     }
 }
 
 impl File for RealFile {
     fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        match self.direct.as_ref().map(|direct| direct.read_exact_at(buffer, offset)) {
+        let Some(direct) = &self.direct else { return self.file.read_exact_at(buffer, offset) };
+        match direct.read_exact_at(buffer, offset) {
             // The buffer or the offset is not aligned for this file system.
-            Some(Err(error)) if error.kind() == io::ErrorKind::InvalidInput => self.file.read_exact_at(buffer, offset),
-            Some(read) => read,
-            None => self.file.read_exact_at(buffer, offset),
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => self.file.read_exact_at(buffer, offset),
+            result => result,
         }
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        match self.direct.as_ref().map(|direct| self.write_direct(direct, offset, bytes)) {
+        let Some(direct) = &self.direct else { return self.file.write_all_at(bytes, offset) };
+        match self.write_direct(direct, offset, bytes) {
             // This file system needs a different alignment. Fall back to buffered I/O.
-            Some(Err(error)) if error.kind() == io::ErrorKind::InvalidInput => self.file.write_all_at(bytes, offset),
-            Some(written) => written,
-            None => self.file.write_all_at(bytes, offset),
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => self.file.write_all_at(bytes, offset),
+            result => result,
         }
     }
 

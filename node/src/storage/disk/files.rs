@@ -58,20 +58,22 @@ type ChunkSink<'a> = &'a mut dyn FnMut(&[u8]) -> io::Result<()>;
 
 /// Forwards the output of `write` to `out` in pieces of [`SYNC_CHUNK_BYTES`] bytes, stopping at the first error.
 fn in_chunks(write: &dyn Fn(Sink<'_>), out: ChunkSink<'_>) -> io::Result<()> {
-    let (mut piece, mut result) = (Vec::new(), Ok(()));
+    let mut chunk = Vec::new();
+    let mut result = Ok(());
     write(&mut |mut bytes| {
-        while result.is_ok() && piece.len() + bytes.len() > SYNC_CHUNK_BYTES {
-            let rest;
-            (rest, bytes) = bytes.split_at(SYNC_CHUNK_BYTES - piece.len());
-            piece.extend_from_slice(rest);
-            result = out(&piece);
-            piece.clear();
+        while result.is_ok() && chunk.len() + bytes.len() > SYNC_CHUNK_BYTES {
+            let (head, tail) = bytes.split_at(SYNC_CHUNK_BYTES - chunk.len());
+            bytes = tail;
+            chunk.extend_from_slice(head);
+            result = out(&chunk);
+            chunk.clear();
         }
         if result.is_ok() {
-            piece.extend_from_slice(bytes);
+            chunk.extend_from_slice(bytes);
         }
     });
-    result.and_then(|()| if piece.is_empty() { Ok(()) } else { out(&piece) })
+    result?;
+    if chunk.is_empty() { Ok(()) } else { out(&chunk) }
 }
 
 /// A log segment file.
@@ -89,6 +91,13 @@ impl Segment {
     }
 }
 
+/// A snapshot file that no log frame references yet.
+struct StagedSnapshot {
+    index: LogIndex,
+    digest: Digest,
+    file: SnapshotFile,
+}
+
 /// File bookkeeping shared between threads. Its lock is never held during I/O.
 #[derive(Default)]
 pub(super) struct Inventory {
@@ -100,7 +109,7 @@ pub(super) struct Inventory {
     pub(super) trash: Vec<String>,
     pub(super) last_segment: u64,
     pub(super) last_snapshot: u64,
-    staged: Vec<(LogIndex, Digest, SnapshotFile)>,
+    staged: Vec<StagedSnapshot>,
     /// Total size of the snapshots currently being written.
     staging: u64,
     /// The first error. The store rejects all writes after it.
@@ -110,15 +119,15 @@ pub(super) struct Inventory {
 impl Inventory {
     /// Total size of the snapshots that occupy disk space but that the log does not reference yet.
     pub(super) fn staged_bytes(&self) -> u64 {
-        self.staging + self.staged.iter().map(|(.., file)| file.stored).sum::<u64>()
+        self.staging + self.staged.iter().map(|staged| staged.file.stored).sum::<u64>()
     }
 
     /// Takes the first spare after segment `current`, once the spares are limited to twice the `allowance`.
     pub(super) fn take_spare(&mut self, current: u64, allowance: u64) -> Option<Segment> {
         self.limit_spares(allowance.saturating_mul(2));
         // The keeper may have finished preparing a segment after the log moved past its number.
-        while let Some(passed) = self.spares.pop_front_if(|spare| spare.number < current) {
-            self.trash.push(name(LOG, passed.number));
+        while let Some(stale) = self.spares.pop_front_if(|spare| spare.number < current) {
+            self.trash.push(name(LOG, stale.number));
         }
         self.spares.pop_front()
     }
@@ -126,7 +135,9 @@ impl Inventory {
     /// Moves spare segments to the trash until their total size is at most `bytes`, or `SMALL_SEGMENT` if larger.
     fn limit_spares(&mut self, bytes: u64) {
         while self.spares.iter().map(|spare| spare.length).sum::<u64>() > bytes.max(SMALL_SEGMENT) {
-            self.trash.extend(self.spares.pop_back().map(|spare| name(LOG, spare.number)));
+            if let Some(spare) = self.spares.pop_back() {
+                self.trash.push(name(LOG, spare.number));
+            }
         }
     }
 }
@@ -157,7 +168,8 @@ pub(super) struct Files {
 impl Files {
     pub(super) fn new(
         dir: Arc<dyn Directory>,
-        (volume, number): (Arc<Volume>, u64),
+        volume: Arc<Volume>,
+        number: u64,
         gauges: Arc<Gauges>,
         slots: Slots,
         settings: &DiskSettings,
@@ -185,21 +197,26 @@ impl Files {
     /// Runs `work` unless the store has already failed, and records any error, so a failed sync is never retried.
     pub(super) fn guarded<T>(&self, work: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
         let failure = lock(&self.inventory).failure.clone();
-        failure.map_or_else(work, Err).inspect_err(|error| {
+        if let Some(error) = failure {
+            return Err(error);
+        }
+        let result = work();
+        if let Err(error) = &result {
             lock(&self.inventory).failure.get_or_insert_with(|| error.clone());
-        })
+        }
+        result
     }
 
     pub(super) fn remove(&self, name: &str) -> io::Result<()> {
         self.volume.with_space_lock(|| self.dir.remove(name))
     }
 
-    /// Creates a file atomically: writes and syncs a temporary file, renames it and syncs the directory. Only a
-    /// `needed` file may use reserved space.
+    /// Creates a file atomically: writes and syncs a temporary file, renames it and syncs the directory. The file may
+    /// use reserved space only if it `is_essential`.
     fn write_atomic(
         &self,
         name: &str,
-        needed: bool,
+        is_essential: bool,
         fill: impl FnOnce(ChunkSink<'_>) -> io::Result<()>,
     ) -> io::Result<()> {
         let temporary = format!("{name}.tmp");
@@ -209,14 +226,26 @@ impl Files {
             if self.closed.load(Relaxed) {
                 return Err(io::Error::other("the store is closed"));
             }
-            if needed { self.write(&*file, offset, piece) } else { file.write(offset, piece) }?;
+            if is_essential {
+                self.write(&*file, offset, piece)?;
+            } else {
+                file.write(offset, piece)?;
+            }
             offset += piece.len() as u64;
             file.sync()
         });
         drop(file);
+
         let renamed = written.and_then(|()| self.volume.with_space_lock(|| self.dir.rename(&temporary, name)));
-        renamed.inspect_err(|_| drop(self.remove(&temporary)))?;
-        self.dir.sync().inspect_err(|_| drop(self.remove(name)))
+        if let Err(error) = renamed {
+            let _ = self.remove(&temporary);
+            return Err(error);
+        }
+        if let Err(error) = self.dir.sync() {
+            let _ = self.remove(name);
+            return Err(error);
+        }
+        Ok(())
     }
 
     /// Writes a snapshot file for a later log write to reference.
@@ -243,8 +272,8 @@ impl Files {
         length: u64,
         write: &dyn Fn(Sink<'_>),
     ) -> Result<Blob, StoreError> {
-        let (file, outline) = self.write_snapshot(length, write, false)?;
-        let stored = StoredSnapshot::open(self, name(SNAPSHOT, file.number), outline);
+        let (file, checksums) = self.write_snapshot(length, write, false)?;
+        let stored = StoredSnapshot::open(self, name(SNAPSHOT, file.number), checksums);
         self.add_staged(index, digest, file);
         Ok(Blob::of(length as usize, stored?))
     }
@@ -258,9 +287,9 @@ impl Files {
         data: Vec<u8>,
         wait: &dyn Fn() -> bool,
     ) -> Result<Blob, StoreError> {
-        let packed = self.compress(&data);
-        let stored = packed.as_ref().map_or(data.len(), Vec::len) as u64;
-        let write = || self.write_packed(&data, packed.as_deref(), false);
+        let compressed = self.compress(&data);
+        let stored = compressed.as_ref().map_or(data.len(), Vec::len) as u64;
+        let write = || self.write_compressed(&data, compressed.as_deref(), false);
         let mut written = write();
         while matches!(written, Err(StoreError::Full(_))) && !self.closed.load(Relaxed) && wait() {
             // A failed attempt discards all staged snapshots, including one that would compact this node's log.
@@ -274,44 +303,64 @@ impl Files {
 
     fn add_staged(&self, index: LogIndex, digest: Digest, file: SnapshotFile) {
         let mut inventory = lock(&self.inventory);
-        inventory.staged.push((index, digest, file));
+        inventory.staged.push(StagedSnapshot { index, digest, file });
         if inventory.staged.len() > MAX_STAGED {
-            let (_, _, oldest) = inventory.staged.remove(0);
-            inventory.trash.push(name(SNAPSHOT, oldest.number));
+            let oldest = inventory.staged.remove(0);
+            inventory.trash.push(name(SNAPSHOT, oldest.file.number));
         }
     }
 
     /// Returns a durable file for the snapshot: the staged one if it exists, otherwise a newly written one.
     pub(super) fn file_of(&self, snapshot: &Snapshot) -> Result<SnapshotFile, StoreError> {
-        let (meta, mut found) = (&snapshot.meta, None);
+        if let Some(file) = self.take_staged(snapshot) {
+            return Ok(file);
+        }
+
+        let data = &snapshot.data;
+        let length = data.len() as u64;
+        if !self.streams(length) {
+            let mut bytes = data.in_memory();
+            if bytes.is_none() && data.as_tree().is_some() {
+                bytes = data.load().ok();
+            }
+            if let Some(bytes) = bytes {
+                return self.write_small_snapshot(&bytes, true);
+            }
+        }
+        let (file, _) = self.write_snapshot(length, &|out| data.write_to(out), true)?;
+        Ok(file)
+    }
+
+    /// Takes the staged file of `snapshot`, if there is one, and discards the staged files that it supersedes.
+    fn take_staged(&self, snapshot: &Snapshot) -> Option<SnapshotFile> {
+        let meta = &snapshot.meta;
+        let length = snapshot.data.len() as u64;
+        let mut matching_file = None;
         let mut inventory = lock(&self.inventory);
-        for staged @ (index, digest, file) in std::mem::take(&mut inventory.staged) {
-            if found.is_none() && (index, digest, file.length) == (meta.index, meta.digest, snapshot.data.len() as u64)
-            {
-                found = Some(file);
-            } else if index <= meta.index {
-                inventory.trash.push(name(SNAPSHOT, file.number));
+        for staged in std::mem::take(&mut inventory.staged) {
+            let matches = staged.index == meta.index && staged.digest == meta.digest && staged.file.length == length;
+            if matches && matching_file.is_none() {
+                matching_file = Some(staged.file);
+            } else if staged.index <= meta.index {
+                inventory.trash.push(name(SNAPSHOT, staged.file.number));
             } else {
                 inventory.staged.push(staged);
             }
         }
-        drop(inventory);
-        let (data, length) = (&snapshot.data, snapshot.data.len() as u64);
-        let bytes = || data.in_memory().or_else(|| data.as_tree().and_then(|_| data.load().ok()));
-        found.map(Ok).unwrap_or_else(|| match (!self.streams(length)).then(bytes).flatten() {
-            Some(bytes) => self.write_small_snapshot(&bytes, true),
-            None => self.write_snapshot(length, &|out| data.write_to(out), true).map(|(file, _)| file),
-        })
+        matching_file
     }
 
     /// Backs a large snapshot's data with its file instead of memory, if their checksums match.
     pub(super) fn back_with_file(self: &Arc<Self>, file: &SnapshotFile, data: &Blob) -> Result<(), StoreError> {
         let is_large = !file.compressed && file.length >= self.large_bytes;
-        let Some(bytes) = data.in_memory().filter(|_| is_large) else { return Ok(()) };
-        let mut outline = PartChecksums::default();
-        outline.add(&bytes);
-        if outline.checksum == file.checksum {
-            data.set_stored_copy(StoredSnapshot::open(self, name(SNAPSHOT, file.number), outline)?);
+        if !is_large {
+            return Ok(());
+        }
+        let Some(bytes) = data.in_memory() else { return Ok(()) };
+        let mut checksums = PartChecksums::default();
+        checksums.add(&bytes);
+        if checksums.checksum == file.checksum {
+            data.set_stored_copy(StoredSnapshot::open(self, name(SNAPSHOT, file.number), checksums)?);
         }
         Ok(())
     }
@@ -322,28 +371,36 @@ impl Files {
     }
 
     /// Writes a snapshot from memory, compressed if the format allows it.
-    fn write_small_snapshot(&self, data: &[u8], waits: bool) -> Result<SnapshotFile, StoreError> {
-        self.write_packed(data, self.compress(data).as_deref(), waits)
+    fn write_small_snapshot(&self, data: &[u8], waits_for_space: bool) -> Result<SnapshotFile, StoreError> {
+        self.write_compressed(data, self.compress(data).as_deref(), waits_for_space)
     }
 
     fn compress(&self, data: &[u8]) -> Option<Vec<u8>> {
-        (self.gauges.format.load(Relaxed) >= COMPRESSED_FORMAT).then(|| lz4_flex::block::compress(data))
+        if self.gauges.format.load(Relaxed) < COMPRESSED_FORMAT {
+            return None;
+        }
+        Some(lz4_flex::block::compress(data))
     }
 
-    /// Writes `packed`, the compressed form of `data`, or `data` itself if there is none.
-    fn write_packed(&self, data: &[u8], packed: Option<&[u8]>, waits: bool) -> Result<SnapshotFile, StoreError> {
-        let bytes = packed.unwrap_or(data);
-        let (file, _) = self.write_snapshot(bytes.len() as u64, &|out| out(bytes), waits)?;
-        Ok(SnapshotFile { length: data.len() as u64, compressed: packed.is_some(), ..file })
+    /// Writes the `compressed` form of `data`, or `data` itself if there is none.
+    fn write_compressed(
+        &self,
+        data: &[u8],
+        compressed: Option<&[u8]>,
+        waits_for_space: bool,
+    ) -> Result<SnapshotFile, StoreError> {
+        let bytes = compressed.unwrap_or(data);
+        let (file, _) = self.write_snapshot(bytes.len() as u64, &|out| out(bytes), waits_for_space)?;
+        Ok(SnapshotFile { length: data.len() as u64, compressed: compressed.is_some(), ..file })
     }
 
-    /// Writes a snapshot file. If `waits` is set, blocks until there is space: the log cannot proceed without a
-    /// snapshot that a write references.
+    /// Writes a snapshot file. If `waits_for_space` is set, blocks until there is space: the log cannot proceed without
+    /// a snapshot that a write references.
     fn write_snapshot(
         &self,
         length: u64,
         write: &dyn Fn(Sink<'_>),
-        waits: bool,
+        waits_for_space: bool,
     ) -> Result<(SnapshotFile, PartChecksums), StoreError> {
         let number = {
             let mut inventory = lock(&self.inventory);
@@ -352,43 +409,52 @@ impl Files {
         };
         let name = name(SNAPSHOT, number);
         let try_write = || self.write_reserved(&name, length, write).context("writing", &name);
-        let outline = if waits { self.retry_while_full(try_write) } else { try_write() }?;
-        Ok((SnapshotFile { number, stored: length, length, checksum: outline.checksum, compressed: false }, outline))
+        let checksums = if waits_for_space { self.retry_while_full(try_write)? } else { try_write()? };
+        let file = SnapshotFile { number, stored: length, length, checksum: checksums.checksum, compressed: false };
+        Ok((file, checksums))
     }
 
     /// Writes a snapshot using the reserved space. Fails up front if it cannot fit, because a full disk blocks the log.
     fn write_reserved(&self, file: &str, length: u64, write: &dyn Fn(Sink<'_>)) -> io::Result<PartChecksums> {
-        let fits = || self.account(|account| account.fits(length));
         lock(&self.inventory).staging += length;
-        let put = || {
-            if !fits() && !self.measure().map(|()| fits())? {
-                return Err(io::ErrorKind::StorageFull.into());
-            }
-            if self.dir.space()?.free < length + self.account(|account| account.margin()) {
-                self.release(length)?;
-            }
-            let mut outline = PartChecksums::default();
-            self.write_atomic(file, true, |store| {
-                in_chunks(write, &mut |piece| {
-                    outline.add(piece);
-                    store(piece)
-                })?;
-                let is_whole = outline.length as u64 == length;
-                if is_whole { Ok(()) } else { Err(io::Error::other("its source cannot be read")) }
-            })?;
-            Ok(outline)
-        };
-        let result = put();
-        let rejected = result.as_ref().is_err_and(is_full);
-        self.set_reservation(|claim| claim.rejected = if rejected { length } else { 0 });
+        let result = self.write_if_fits(file, length, write);
+        let is_rejected = result.as_ref().is_err_and(is_full);
+        self.set_reservation(|reservation| reservation.rejected = if is_rejected { length } else { 0 });
+
         let mut inventory = lock(&self.inventory);
         inventory.staging -= length;
-        if rejected {
+        if is_rejected {
             // Staged snapshots may never be referenced, so free them. A write that needs one recreates its file.
-            let staged = std::mem::take(&mut inventory.staged);
-            inventory.trash.extend(staged.iter().map(|(.., file)| name(SNAPSHOT, file.number)));
+            for staged in std::mem::take(&mut inventory.staged) {
+                inventory.trash.push(name(SNAPSHOT, staged.file.number));
+            }
         }
         result
+    }
+
+    fn write_if_fits(&self, file: &str, length: u64, write: &dyn Fn(Sink<'_>)) -> io::Result<PartChecksums> {
+        let fits = || self.account(|account| account.fits(length));
+        if !fits() {
+            // The last measurement may be out of date.
+            self.measure()?;
+            if !fits() {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+        }
+        if self.dir.space()?.free < length + self.account(|account| account.margin()) {
+            self.release(length)?;
+        }
+
+        let mut checksums = PartChecksums::default();
+        self.write_atomic(file, true, |write_chunk| {
+            in_chunks(write, &mut |chunk| {
+                checksums.add(chunk);
+                write_chunk(chunk)
+            })?;
+            let is_complete = checksums.length as u64 == length;
+            if is_complete { Ok(()) } else { Err(io::Error::other("its source cannot be read")) }
+        })?;
+        Ok(checksums)
     }
 
     /// Records the last synced frame in the slots, if it has changed.
@@ -396,11 +462,14 @@ impl Files {
         let mut slots = lock(&self.slots);
         self.guarded(|| {
             let synced = self.synced.load(Relaxed);
-            let proven = std::mem::replace(&mut slots.label.synced, synced);
-            match if proven == synced { Ok(()) } else { slots.write() } {
+            let recorded = std::mem::replace(&mut slots.label.synced, synced);
+            if recorded == synced {
+                return Ok(());
+            }
+            match slots.write() {
                 // A copy-on-write file system needs free space even for an overwrite. The next round retries.
-                Err(StoreError::Full(_)) => slots.label.synced = proven,
-                written => written?,
+                Err(StoreError::Full(_)) => slots.label.synced = recorded,
+                result => result?,
             }
             Ok(())
         })
@@ -409,12 +478,19 @@ impl Files {
     /// Runs one round of the keeper's maintenance. A full disk postpones the work; any other error fails the store.
     pub(super) fn maintain(&self) -> Result<(), StoreError> {
         self.record_synced()?;
-        let measure = || if self.is_measurer() { self.measure() } else { Ok(()) };
-        let chores = || self.clean_up().and_then(|()| measure()).and_then(|()| self.hold_reserve());
-        self.guarded(|| match chores().and_then(|()| self.ensure_spare()) {
+        self.guarded(|| match self.maintain_files() {
             Err(error) if !is_full(&error) => Err(io_error("preparing", "the next segment", &error)),
             Ok(()) | Err(_) => Ok(()),
         })
+    }
+
+    fn maintain_files(&self) -> io::Result<()> {
+        self.clean_up()?;
+        if self.is_measurer() {
+            self.measure()?;
+        }
+        self.hold_reserve()?;
+        self.ensure_spare()
     }
 
     /// Deletes the trash, and recycles or deletes obsolete segments.
@@ -422,20 +498,25 @@ impl Files {
         let allowance = self.account(|account| account.allowance());
         lock(&self.inventory).limit_spares(allowance.saturating_mul(2));
         let trash = std::mem::take(&mut lock(&self.inventory).trash);
-        trash.iter().try_for_each(|name| self.remove(name))?;
+        for file in &trash {
+            self.remove(file)?;
+        }
+
         let obsolete = std::mem::take(&mut lock(&self.inventory).obsolete);
         for segment in obsolete {
-            let (old, spares) = (name(LOG, segment.number), lock(&self.inventory).spares.len());
+            let old_name = name(LOG, segment.number);
+            let spares = lock(&self.inventory).spares.len();
             let is_affordable = segment.length.saturating_mul(spares as u64 + 1) <= allowance;
             if spares >= MAX_SPARES || segment.length < self.segment_bytes || !is_affordable {
-                self.remove(&old)?;
+                self.remove(&old_name)?;
                 continue;
             }
             let number = self.next_segment();
-            match self.volume.with_space_lock(|| self.dir.rename(&old, &name(LOG, number))) {
-                Err(error) if is_full(&error) => self.remove(&old)?,
+            match self.volume.with_space_lock(|| self.dir.rename(&old_name, &name(LOG, number))) {
+                Err(error) if is_full(&error) => self.remove(&old_name)?,
                 renamed => {
-                    renamed.and_then(|()| self.dir.sync())?;
+                    renamed?;
+                    self.dir.sync()?;
                     lock(&self.inventory).spares.push_back(Segment { number, highest: LogIndex::ZERO, ..segment });
                 }
             }
@@ -446,20 +527,35 @@ impl Files {
     /// Preallocates a zeroed segment if there is no spare. The first segments are small, so a new store starts quickly.
     pub(super) fn ensure_spare(&self) -> io::Result<()> {
         let inventory = lock(&self.inventory);
-        let (has_one, last) = (!inventory.spares.is_empty(), inventory.last_segment);
+        let has_spare = !inventory.spares.is_empty();
+        let last_segment = inventory.last_segment;
         drop(inventory);
-        // Leave space for the snapshot that would compact the log. Without a spare, the current segment grows.
-        let (allowance, margin) = self.account(|account| (account.allowance(), account.margin()));
-        let affordable = if last == 0 { u64::MAX } else { SMALL_SEGMENT.max(allowance - allowance % SMALL_SEGMENT) };
-        let length = self.segment_bytes.min(SMALL_SEGMENT << (2 * (last + 1).min(16))).min(affordable);
-        if has_one || last > 0 && self.dir.space()?.free < length + margin / 2 {
+        if has_spare {
             return Ok(());
         }
-        let (number, zeros) = (self.next_segment(), vec![0; SYNC_CHUNK_BYTES.min(length as usize)]);
-        let pieces = (0..length)
-            .step_by(SYNC_CHUNK_BYTES)
-            .map(|offset| &zeros[..SYNC_CHUNK_BYTES.min((length - offset) as usize)]);
-        self.write_atomic(&name(LOG, number), false, |store| pieces.into_iter().try_for_each(store))?;
+
+        // Each segment is four times as large as the previous one, up to the configured size.
+        let growth_limit = SMALL_SEGMENT << (2 * (last_segment + 1).min(16));
+        let mut length = self.segment_bytes.min(growth_limit);
+        if last_segment > 0 {
+            // Leave space for the snapshot that would compact the log. Without a spare, the current segment grows.
+            let (allowance, margin) = self.account(|account| (account.allowance(), account.margin()));
+            let affordable = SMALL_SEGMENT.max(allowance - allowance % SMALL_SEGMENT);
+            length = length.min(affordable);
+            if self.dir.space()?.free < length + margin / 2 {
+                return Ok(());
+            }
+        }
+
+        let number = self.next_segment();
+        let zeros = vec![0; SYNC_CHUNK_BYTES.min(length as usize)];
+        self.write_atomic(&name(LOG, number), false, |write_chunk| {
+            for offset in (0..length).step_by(SYNC_CHUNK_BYTES) {
+                let chunk_bytes = SYNC_CHUNK_BYTES.min((length - offset) as usize);
+                write_chunk(&zeros[..chunk_bytes])?;
+            }
+            Ok(())
+        })?;
         lock(&self.inventory).spares.push_back(Segment { number, length, highest: LogIndex::ZERO });
         Ok(())
     }

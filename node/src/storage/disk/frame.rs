@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::directory::BLOCK;
 use crate::storage::store::StoreError;
 
-const HEADER: usize = 16;
+const HEADER_BYTES: usize = 16;
 
 /// One batch of writes and the resulting log position.
 #[derive(Debug, Serialize, Deserialize)]
@@ -48,6 +48,13 @@ pub(super) struct Position {
     pub(super) next: SegmentFile,
     /// Whether the latest Raft membership has another node, which could repair the store.
     pub(super) has_peers: bool,
+}
+
+impl Position {
+    /// The number of the current snapshot's file.
+    pub(super) fn snapshot_number(&self) -> Option<u64> {
+        self.snapshot.as_deref().map(|(_, file)| file.number)
+    }
 }
 
 /// A segment whose name and length were durable before the frame that names it was written.
@@ -93,26 +100,30 @@ impl Seed {
     /// Encodes `body` as a frame padded to whole blocks, reusing the allocation of `buffer`.
     pub(super) fn seal(self, body: &impl Serialize, mut buffer: Vec<u8>) -> Result<Vec<u8>, StoreError> {
         buffer.clear();
-        buffer.resize(HEADER, 0);
+        buffer.resize(HEADER_BYTES, 0);
         let mut buffer =
             postcard::to_io(body, buffer).map_err(|error| StoreError::Io(format!("encoding a write: {error}")))?;
-        let (header, body) = buffer.split_at_mut(HEADER);
+        let (header, body) = buffer.split_at_mut(HEADER_BYTES);
         header[..8].copy_from_slice(&(body.len() as u64).to_le_bytes());
         header[8..12].copy_from_slice(&self.checksum(body));
-        let own = self.checksum(&header[..12]);
-        header[12..].copy_from_slice(&own);
-        buffer.extend_from_slice(&[0; BLOCK][..buffer.len().next_multiple_of(BLOCK) - buffer.len()]);
+        let header_checksum = self.checksum(&header[..12]);
+        header[12..].copy_from_slice(&header_checksum);
+        let padding = buffer.len().next_multiple_of(BLOCK) - buffer.len();
+        buffer.extend_from_slice(&[0; BLOCK][..padding]);
         Ok(buffer)
     }
 
     /// Returns the body and padded length of the frame at the start of `bytes`, if both checksums match.
     pub(super) fn unseal(self, bytes: &[u8]) -> Option<(&[u8], usize)> {
-        let (header, rest) = bytes.split_first_chunk::<HEADER>()?;
+        let (header, rest) = bytes.split_first_chunk::<HEADER_BYTES>()?;
         let length = usize::try_from(u64::from_le_bytes(*header.first_chunk()?)).ok()?;
         if length == 0 || header[12..] != self.checksum(&header[..12]) {
             return None;
         }
-        let body = rest.get(..length).filter(|body| header[8..12] == self.checksum(body))?;
-        Some((body, (HEADER + length).next_multiple_of(BLOCK)))
+        let body = rest.get(..length)?;
+        if header[8..12] != self.checksum(body) {
+            return None;
+        }
+        Some((body, (HEADER_BYTES + length).next_multiple_of(BLOCK)))
     }
 }

@@ -13,6 +13,9 @@ use super::shared::FrameMark;
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
+/// How long a write that an injected fault has hung sleeps before it checks the faults again.
+const HANG_POLL_INTERVAL: Duration = Duration::from_secs(60);
+
 /// A thread-safe handle to a store's disk. The default value has no files and never runs out of space.
 #[derive(Clone, Debug, Default)]
 pub struct Disk(pub(super) Arc<Gauges>);
@@ -61,7 +64,7 @@ pub(super) struct Gauges {
     /// `None` until a store opens a directory.
     pub(super) files: Mutex<Option<Weak<Files>>>,
     /// The shared log, if this store includes its bytes and syncs in its own statistics.
-    counted: OnceLock<Disk>,
+    shared_log: OnceLock<Disk>,
     syncs: AtomicU64,
     sync_micros: AtomicU64,
     full: AtomicBool,
@@ -95,14 +98,21 @@ impl Disk {
     /// Whether the node may accept commands that add data.
     #[must_use]
     pub fn has_free_space(&self) -> bool {
-        !self.is_blocked() && self.files().is_none_or(|files| !files.account(|account| account.is_low()))
+        if self.is_blocked() {
+            return false;
+        }
+        let Some(files) = self.files() else { return true };
+        !files.account(|account| account.is_low())
     }
 
     /// Returns whether the node may propose a command that adds `bytes`. If so, reserves the space until it is written.
     #[must_use]
     pub fn admit(&self, bytes: usize) -> bool {
-        let admits = |files: Arc<Files>| files.account(|account| account.admit(files.number, bytes as u64));
-        !self.is_blocked() && self.files().is_none_or(admits)
+        if self.is_blocked() {
+            return false;
+        }
+        let Some(files) = self.files() else { return true };
+        files.account(|account| account.admit(files.number, bytes as u64))
     }
 
     /// Whether a write is blocked on disk space.
@@ -114,7 +124,11 @@ impl Disk {
     /// Whether space is low enough that a snapshot should compact the log now.
     #[must_use]
     pub fn is_tight(&self) -> bool {
-        self.0.full.load(Relaxed) || self.files().is_some_and(|files| files.account(|account| account.is_tight()))
+        if self.0.full.load(Relaxed) {
+            return true;
+        }
+        let Some(files) = self.files() else { return false };
+        files.account(|account| account.is_tight())
     }
 
     /// Cancels all waits for disk space. Called when the node stops.
@@ -129,13 +143,16 @@ impl Disk {
     /// The store's last frame, or `None` if its appends may not use a shared log. They must not
     /// bypass an injected fault.
     pub(crate) fn mark(&self) -> Option<FrameMark> {
-        let files = self.files().filter(|_| !self.is_stalled() && *lock(&self.0.faults) == DiskFaults::default())?;
+        let files = self.files()?;
+        if self.is_stalled() || *lock(&self.0.faults) != DiskFaults::default() {
+            return None;
+        }
         Some(FrameMark { store: files.shared_id?, frame: files.synced.load(Relaxed) })
     }
 
     /// Adds a shared log's statistics to this store's, so that totals over a node's groups are correct.
     pub(super) fn include_stats(&self, log: &Self) {
-        self.0.counted.get_or_init(|| log.clone());
+        self.0.shared_log.get_or_init(|| log.clone());
     }
 
     fn is_blocked(&self) -> bool {
@@ -149,9 +166,11 @@ impl Disk {
     /// Returns the current statistics.
     #[must_use]
     pub fn usage(&self) -> DiskUsage {
-        let space = self.files().map(|files| files.account(|account| (account.free(), account.slack())));
-        let (free_bytes, slack) = space.unwrap_or_default();
-        let shared = self.0.counted.get().map(Self::usage).unwrap_or_default();
+        let (free_bytes, slack) = match self.files() {
+            Some(files) => files.account(|account| (account.free(), account.slack())),
+            None => (0, 0),
+        };
+        let shared = self.0.shared_log.get().map(Self::usage).unwrap_or_default();
         DiskUsage {
             free_bytes,
             available_bytes: if self.has_free_space() { slack } else { 0 },
@@ -172,17 +191,16 @@ impl Disk {
 
     /// Applies the injected faults, then runs one write and records its duration.
     pub(crate) fn write(&self, write: impl FnOnce() -> Result<(), StoreError>) -> Result<(), StoreError> {
-        let began = Instant::now();
+        let start = Instant::now();
         let mut faults = lock(&self.0.faults);
-        while faults.hangs || began.elapsed() < faults.delay {
-            let wait =
-                if faults.hangs { Duration::from_secs(60) } else { faults.delay.saturating_sub(began.elapsed()) };
-            faults = self.0.faults_changed.wait_timeout(faults, wait).unwrap_or_else(PoisonError::into_inner).0;
+        while faults.hangs || start.elapsed() < faults.delay {
+            let timeout = if faults.hangs { HANG_POLL_INTERVAL } else { faults.delay.saturating_sub(start.elapsed()) };
+            (faults, _) = self.0.faults_changed.wait_timeout(faults, timeout).unwrap_or_else(PoisonError::into_inner);
         }
         drop(faults);
         write()?;
         self.0.syncs.fetch_add(1, Relaxed);
-        self.0.sync_micros.fetch_add(began.elapsed().as_micros() as u64, Relaxed);
+        self.0.sync_micros.fetch_add(start.elapsed().as_micros() as u64, Relaxed);
         Ok(())
     }
 }

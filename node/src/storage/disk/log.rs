@@ -34,7 +34,7 @@ const HISTORY_BYTES: u64 = 4 << 20;
 /// The number of hard state copies to reserve space for, if the protocol writes its hard state incrementally. A
 /// Byzantine hard state contains the commands since the stable checkpoint, and both a view change and crash recovery
 /// rewrite them.
-const COPIES: u64 = 3;
+const HARD_STATE_COPIES: u64 = 3;
 
 /// The end of the log, where the next frame is written.
 pub(super) struct LogEnd {
@@ -64,10 +64,12 @@ pub(super) struct Log<H> {
     /// The first entry of each term after the base.
     terms: Vec<LogBase>,
     buffer: Vec<u8>,
-    /// For each frame since the snapshot, its last index and entry bytes; and the sum of those bytes.
-    unsaved: (VecDeque<(LogIndex, u64)>, u64),
+    /// For each frame since the snapshot, its last index and entry bytes.
+    unsaved_frames: VecDeque<(LogIndex, u64)>,
+    /// The sum of the bytes in `unsaved_frames`.
+    unsaved_bytes: u64,
     /// The size of the full hard state in the segment's first frame.
-    opening: u64,
+    first_hard_state_bytes: u64,
     payloads: WrittenPayloads,
 }
 
@@ -85,12 +87,9 @@ impl<H: StorableState> Log<H> {
         let watermark = Watermark::open(&*files.dir, label.secret).context("opening", WATERMARK)?;
         let name = name(LOG, end.segment.number);
         let file = files.dir.open(&name, false).context("opening", &name)?;
-        let hard = image.hard.clone();
-        let (chores, terms, buffer, unsaved, opening) = Default::default();
-        let payloads = WrittenPayloads::default();
         let mut log = Self {
             files,
-            needs_maintenance: chores,
+            needs_maintenance: false,
             file,
             watermark,
             secret: label.secret,
@@ -98,33 +97,45 @@ impl<H: StorableState> Log<H> {
             initial_members: label.members,
             memberships: Vec::new(),
             end,
-            hard,
-            terms,
-            buffer,
-            unsaved,
-            opening,
-            payloads,
+            hard: image.hard.clone(),
+            terms: Vec::new(),
+            buffer: Vec::new(),
+            unsaved_frames: VecDeque::new(),
+            unsaved_bytes: 0,
+            first_hard_state_bytes: 0,
+            payloads: WrittenPayloads::default(),
         };
+
         let position = &mut log.end.position;
-        (position.incarnation, position.base, position.last) = (image.incarnation, image.base, image.base);
+        position.incarnation = image.incarnation;
+        position.base = image.base;
+        position.last = image.base;
         log.extend(&image.log.iter().cloned().collect())?;
-        match (&image.snapshot, &log.end.position.snapshot) {
-            (Some(snapshot), None) => _ = log.set_snapshot(snapshot)?,
-            (Some(snapshot), Some(named)) => log.files.back_with_file(&named.1, &snapshot.data)?,
-            (None, _) => {}
+        if let Some(snapshot) = &image.snapshot {
+            if let Some((_, file)) = log.end.position.snapshot.as_deref() {
+                log.files.back_with_file(file, &snapshot.data)?;
+            } else {
+                log.set_snapshot(snapshot)?;
+            }
         }
-        image.log.iter().for_each(|entry| log.count(&Arc::clone(entry).into()));
+        for entry in &image.log {
+            log.count_unsaved(&Arc::clone(entry).into());
+        }
+
         // A Byzantine hard state contains whole batches. Avoid rewriting it, or a restart could fail on a full disk.
-        let repeats = from < LogIndex::MAX || follows < log.end.position.number || as_raft(&log.hard).is_some();
+        let rewrites_frames = from < LogIndex::MAX || follows < log.end.position.number;
+        let needs_full_hard_state = rewrites_frames || as_raft(&log.hard).is_some();
+        let changes = if needs_full_hard_state { None } else { Some(Vec::new()) };
         let entries = image.log.iter().filter(|entry| entry.index >= from).cloned().collect();
         log.roll_segment(false)?;
-        log.append(follows, (!repeats).then(Vec::new), entries)?;
+        log.append(follows, changes, entries)?;
         Ok(log)
     }
 
     /// Makes a batch durable as one frame.
     pub(super) fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
-        let (mut changes, mut replaced) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut replaced_files = Vec::new();
         let mut entries = Entries::new();
         for write in batch {
             self.trim(write)?;
@@ -134,39 +145,50 @@ impl<H: StorableState> Log<H> {
                 self.hard.merge(hard.clone());
                 changes.push(hard.clone());
             }
-            if let Some(snapshot) = &write.snapshot {
-                replaced.extend(self.set_snapshot(snapshot)?);
+            if let Some(snapshot) = &write.snapshot
+                && let Some(replaced_file) = self.set_snapshot(snapshot)?
+            {
+                replaced_files.push(replaced_file);
             }
         }
-        self.count(&entries);
+        self.count_unsaved(&entries);
         self.roll_segment(batch.iter().any(|write| write.snapshot.is_some()))?;
+
         // Raft's term and vote are in every frame, so they can be recovered from the frames after a hole.
-        self.append(self.end.position.number, as_raft(&self.hard).is_none().then_some(changes), entries)?;
-        if !replaced.is_empty() {
-            lock(&self.files.inventory).trash.extend(replaced);
+        let changes = if as_raft(&self.hard).is_some() { None } else { Some(changes) };
+        self.append(self.end.position.number, changes, entries)?;
+
+        if !replaced_files.is_empty() {
+            lock(&self.files.inventory).trash.extend(replaced_files);
             self.needs_maintenance = true;
         }
         Ok(())
     }
 
     /// Adds entries to the size estimate of the next snapshot. Truncated entries count until a snapshot covers them.
-    fn count(&mut self, entries: &Entries) {
-        let bytes = entries.iter().map(|entry| entry.payload.len() as u64 + ENTRY_BYTES).sum();
-        self.unsaved.0.extend(entries.last().map(|last| (last.index, bytes)));
-        self.unsaved.1 += bytes;
+    fn count_unsaved(&mut self, entries: &Entries) {
+        let bytes: u64 = entries.iter().map(|entry| entry.payload.len() as u64 + ENTRY_BYTES).sum();
+        if let Some(last) = entries.last() {
+            self.unsaved_frames.push_back((last.index, bytes));
+        }
+        self.unsaved_bytes += bytes;
     }
 
     /// Points the position at a durable file for the snapshot. Returns the name of the file that it replaces.
     fn set_snapshot(&mut self, snapshot: &Snapshot) -> Result<Option<String>, StoreError> {
-        let named = &mut self.end.position.snapshot;
-        let length = snapshot.data.len() as u64;
-        if let Some((_, file)) = named.as_deref().filter(|(meta, file)| *meta == snapshot.meta && file.length == length)
+        let current = &mut self.end.position.snapshot;
+        if let Some((meta, file)) = current.as_deref()
+            && *meta == snapshot.meta
+            && file.length == snapshot.data.len() as u64
         {
-            return self.files.back_with_file(file, &snapshot.data).map(|()| None);
+            self.files.back_with_file(file, &snapshot.data)?;
+            return Ok(None);
         }
+
         let file = self.files.file_of(snapshot)?;
         self.files.back_with_file(&file, &snapshot.data)?;
-        Ok(named.replace(Arc::new((snapshot.meta.clone(), file))).map(|old| name(SNAPSHOT, old.1.number)))
+        let replaced = current.replace(Arc::new((snapshot.meta.clone(), file)));
+        Ok(replaced.as_deref().map(|(_, old_file)| name(SNAPSHOT, old_file.number)))
     }
 
     /// Writes and syncs one frame. If `changes` is `None`, the frame contains the full hard state.
@@ -176,14 +198,17 @@ impl<H: StorableState> Log<H> {
         position.number += 1;
         position.next = segment.file();
         segment.highest = entries.iter().map(|entry| entry.index).fold(segment.highest, Ord::max);
-        let (hard, changes) = match changes.filter(|_| *offset > 0) {
-            Some(changes) => (None, changes),
-            None => (Some(self.hard.clone()), Vec::new()),
+
+        // The first frame of a segment always has the full hard state.
+        let (hard, changes) = match changes {
+            Some(changes) if *offset > 0 => (None, changes),
+            _ => (Some(self.hard.clone()), Vec::new()),
         };
         let payload_bytes = entries.iter().map(|entry| entry.payload.len() as u64).sum();
         let mut frame = Frame { follows, position: position.clone(), hard, changes, entries };
         let allows_references = self.files.gauges.format.load(Relaxed) >= REFERENCES_FORMAT;
         let references = if allows_references { self.payloads.deduplicate(&mut frame) } else { Vec::new() };
+
         let seed = Seed::new(self.secret, segment.number);
         let seal = |frame: &Frame<H>, buffer| {
             if references.is_empty() { seed.seal(frame, buffer) } else { seed.seal(&(frame, &references), buffer) }
@@ -196,10 +221,10 @@ impl<H: StorableState> Log<H> {
         }
 
         let LogEnd { segment, offset, position, .. } = &mut self.end;
-        let failed = |doing, error| super::io_error(doing, &name(LOG, segment.number), &error);
-        let write = || self.files.write(&*self.file, *offset, &bytes).map_err(|error| failed("writing", error));
+        let segment_error = |operation, error| super::io_error(operation, &name(LOG, segment.number), &error);
+        let write = || self.files.write(&*self.file, *offset, &bytes).map_err(|error| segment_error("writing", error));
         self.files.retry_while_full(write)?;
-        self.file.sync().map_err(|error| failed(SYNCING, error))?;
+        self.file.sync().map_err(|error| segment_error(SYNCING, error))?;
         self.watermark.advance(position.number)?;
         self.files.synced.store(position.number, Relaxed);
         *offset += bytes.len() as u64;
@@ -212,38 +237,52 @@ impl<H: StorableState> Log<H> {
 
     /// The latest Raft membership.
     fn membership(&self) -> &Membership {
-        let logged = self.memberships.last().map(|(_, members)| members);
-        let saved = self.end.position.snapshot.as_ref().map(|named| &named.0.membership);
-        logged.or(saved).unwrap_or(&self.initial_members)
+        if let Some((_, members)) = self.memberships.last() {
+            return members;
+        }
+        match self.end.position.snapshot.as_deref() {
+            Some((meta, _)) => &meta.membership,
+            None => &self.initial_members,
+        }
     }
 
-    /// Releases obsolete segments and updates the store's space claim. `written` is the payload size of the last
+    /// Releases obsolete segments and updates the store's reservation. `payload_bytes` is the payload size of the last
     /// frame's entries.
-    fn release_obsolete(&mut self, written: u64) {
-        let (LogEnd { earlier, segment, offset, successor, position }, files) = (&mut self.end, &self.files);
-        let (saved, stored) = position.snapshot.as_ref().map_or_else(Default::default, |it| (it.0.index, it.1.stored));
+    fn release_obsolete(&mut self, payload_bytes: u64) {
+        let LogEnd { earlier, segment, offset, successor, position } = &mut self.end;
+        let files = &self.files;
+        let (snapshot_index, snapshot_file_bytes, state_bytes) = match position.snapshot.as_deref() {
+            Some((meta, file)) => (meta.index, file.stored, file.length),
+            None => (LogIndex::ZERO, 0, 0),
+        };
+
         // Entries covered by a snapshot are only kept for slow followers, and they are still in memory.
-        let covered = if files.account(|account| account.is_tight()) { saved } else { LogIndex::ZERO };
-        let obsolete = earlier.iter().take_while(|old| old.highest <= covered.max(position.base.index)).count();
-        if obsolete > 0 {
-            lock(&files.inventory).obsolete.extend(earlier.drain(..obsolete));
+        let is_tight = files.account(|account| account.is_tight());
+        let obsolete_through = if is_tight { snapshot_index.max(position.base.index) } else { position.base.index };
+        let obsolete_count = earlier.iter().take_while(|old| old.highest <= obsolete_through).count();
+        if obsolete_count > 0 {
+            lock(&files.inventory).obsolete.extend(earlier.drain(..obsolete_count));
             self.needs_maintenance = true;
         }
-        while let Some((_, bytes)) = self.unsaved.0.pop_front_if(|(last, _)| *last <= saved) {
-            self.unsaved.1 -= bytes;
+        while let Some((_, bytes)) = self.unsaved_frames.pop_front_if(|(last, _)| *last <= snapshot_index) {
+            self.unsaved_bytes -= bytes;
         }
-        let (before, unsaved) = (earlier.iter().map(|old| old.length).sum::<u64>(), self.unsaved.1);
-        files.gauges.log_bytes.store(before + *offset, Relaxed);
-        files.gauges.snapshot_bytes.store(stored, Relaxed);
-        let copies = if as_raft(&self.hard).is_some() { 0 } else { COPIES * unsaved };
-        let length = position.snapshot.as_ref().map_or(0, |it| it.1.length);
-        let measured_growth = files.gauges.checkpoint_bytes.load(Relaxed).saturating_sub(length);
-        let after = successor.map_or(0, |successor| successor.length);
-        files.set_reservation(|claim| {
-            claim.files = before + segment.length.max(*offset) + after + stored + files.start_bytes();
-            claim.log = before + *offset + copies;
-            claim.next = stored + measured_growth.max(unsaved + unsaved.min(HISTORY_BYTES)) + copies;
-            claim.admitted = claim.admitted.saturating_sub(written);
+
+        let earlier_bytes: u64 = earlier.iter().map(|old| old.length).sum();
+        let log_bytes = earlier_bytes + *offset;
+        files.gauges.log_bytes.store(log_bytes, Relaxed);
+        files.gauges.snapshot_bytes.store(snapshot_file_bytes, Relaxed);
+
+        let successor_bytes = successor.map_or(0, |successor| successor.length);
+        let all_segment_bytes = earlier_bytes + segment.length.max(*offset) + successor_bytes;
+        let hard_state_bytes = if as_raft(&self.hard).is_some() { 0 } else { HARD_STATE_COPIES * self.unsaved_bytes };
+        let measured_growth = files.gauges.checkpoint_bytes.load(Relaxed).saturating_sub(state_bytes);
+        let estimated_growth = self.unsaved_bytes + self.unsaved_bytes.min(HISTORY_BYTES);
+        files.set_reservation(|reservation| {
+            reservation.files = all_segment_bytes + snapshot_file_bytes + files.start_bytes();
+            reservation.log = log_bytes + hard_state_bytes;
+            reservation.next = snapshot_file_bytes + measured_growth.max(estimated_growth) + hard_state_bytes;
+            reservation.admitted = reservation.admitted.saturating_sub(payload_bytes);
         });
     }
 
@@ -252,7 +291,7 @@ impl<H: StorableState> Log<H> {
         let LogEnd { segment, offset, .. } = &self.end;
         let files = &self.files;
         // Each segment starts with the full hard state. Do not let a large one fill segment after segment by itself.
-        let is_filled = end >= segment.length.min(files.segment_bytes).max(2 * self.opening);
+        let is_filled = end >= segment.length.min(files.segment_bytes).max(2 * self.first_hard_state_bytes);
         if !is_filled || lock(&files.inventory).spares.is_empty() {
             return Ok(None);
         }
@@ -280,9 +319,13 @@ impl<H: StorableState> Log<H> {
         } else if names_snapshot && files.account(|account| account.is_tight()) {
             let allowance = files.account(|account| account.allowance());
             let spare = lock(&files.inventory).take_spare(segment.number, allowance);
-            match spare.map_or_else(|| files.empty_segment(), Ok) {
+            let next_segment = match spare {
+                Some(spare) => Ok(spare),
+                None => files.empty_segment(),
+            };
+            match next_segment {
                 Err(error) if is_full(&error) => return Ok(()),
-                spare => spare.context("creating", "a segment")?,
+                result => result.context("creating", "a segment")?,
             }
         } else {
             return Ok(());
@@ -290,8 +333,10 @@ impl<H: StorableState> Log<H> {
         let name = name(LOG, spare.number);
         self.file = files.dir.open(&name, false).context("opening", &name)?;
         earlier.push(Segment { length: segment.length.max(*offset), ..*segment });
-        (*segment, *offset, self.needs_maintenance) = (spare, 0, true);
-        self.opening = postcard::experimental::serialized_size(&self.hard).unwrap_or_default() as u64;
+        *segment = spare;
+        *offset = 0;
+        self.needs_maintenance = true;
+        self.first_hard_state_bytes = postcard::experimental::serialized_size(&self.hard).unwrap_or_default() as u64;
         Ok(())
     }
 
@@ -300,12 +345,14 @@ impl<H: StorableState> Log<H> {
         let Position { base, last, .. } = &mut self.end.position;
         let term_at =
             |terms: &[LogBase], index| terms.iter().rfind(|first| first.index <= index).map(|first| first.term);
-        if let Some(compact) = write.compact.filter(|compact| compact != base) {
+        if let Some(compact) = write.compact
+            && compact != *base
+        {
             if compact.index >= LogIndex::MAX {
                 return Err(LogGap { expected: LogIndex::MAX, found: compact.index });
             }
-            let inside = base.index < compact.index && compact.index <= last.index;
-            if inside && term_at(&self.terms, compact.index) == Some(compact.term) {
+            let is_inside_log = base.index < compact.index && compact.index <= last.index;
+            if is_inside_log && term_at(&self.terms, compact.index) == Some(compact.term) {
                 self.terms.drain(..self.terms.partition_point(|first| first.index <= compact.index) - 1);
             } else {
                 self.terms.clear();

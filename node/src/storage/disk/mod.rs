@@ -96,7 +96,9 @@ pub struct Identity {
 impl Identity {
     /// Describes how this identity differs from `expected`, for an error message.
     fn mismatch(&self, expected: &Self) -> String {
-        let describe = |it: &Self| format!("{} of the {} cluster {:016x}", it.node, it.protocol, it.cluster);
+        let describe = |identity: &Self| {
+            format!("{} of the {} cluster {:016x}", identity.node, identity.protocol, identity.cluster)
+        };
         match (describe(self), describe(expected)) {
             (found, expected) if found == expected => format!("{found} with another key"),
             (found, expected) => format!("{found}, not to {expected}"),
@@ -123,8 +125,13 @@ impl DiskSettings {
     /// Creates default settings: 64 MiB segments, a large-snapshot threshold of 16 MiB and the newest format.
     #[must_use]
     pub fn new(dir: impl Into<PathBuf>, identity: Identity) -> Self {
-        let (segment_bytes, large_snapshot_bytes) = (64 << 20, 16 << 20);
-        Self { dir: dir.into(), identity, segment_bytes, large_snapshot_bytes, max_format: NEWEST_FORMAT }
+        Self {
+            dir: dir.into(),
+            identity,
+            segment_bytes: 64 << 20,
+            large_snapshot_bytes: 16 << 20,
+            max_format: NEWEST_FORMAT,
+        }
     }
 
     fn newest(&self) -> u8 {
@@ -176,8 +183,10 @@ impl<H: StorableState> DiskStore<H> {
     /// A random ID that changes each time the store is formatted. Zero until the store is open.
     #[must_use]
     pub fn id(&self) -> u32 {
-        let digest = |open: &OpenLog<H>| Hash256::of(&lock(&open.log.files.slots).label.secret.to_le_bytes());
-        self.open.as_ref().and_then(|open| digest(open).0.first_chunk().copied()).map_or(0, u32::from_le_bytes)
+        let Some(open) = &self.open else { return 0 };
+        let secret = lock(&open.log.files.slots).label.secret;
+        let Hash256(digest) = Hash256::of(&secret.to_le_bytes());
+        u32::from_le_bytes([digest[0], digest[1], digest[2], digest[3]])
     }
 
     fn lock(&self) -> Result<(Lock, Vec<(String, u64)>), StoreError> {
@@ -192,8 +201,9 @@ impl<H: StorableState> DiskStore<H> {
 
     fn files(&self, slots: Slots) -> Result<Arc<Files>, StoreError> {
         let volume = self.dir.volume().context("finding", "the data directory's file system")?;
-        let (dir, gauges) = (self.dir.clone(), self.disk.0.clone());
-        Ok(volume.join(|number| Files::new(dir, (volume.clone(), number), gauges, slots, &self.settings)))
+        let dir = self.dir.clone();
+        let gauges = self.disk.0.clone();
+        Ok(volume.join(|number| Files::new(dir, volume.clone(), number, gauges, slots, &self.settings)))
     }
 
     fn format(&self, image: &DiskImage<H>, secret: u64) -> Result<(), StoreError> {
@@ -208,6 +218,7 @@ impl<H: StorableState> DiskStore<H> {
         for (name, _) in listing.iter().filter(|(name, _)| is_data(name)) {
             self.dir.remove(name).context("removing", name)?;
         }
+
         let format = self.settings.newest();
         let label = SlotData { format, count: 0, synced: 1, retired: false, secret, identity, members, shares: false };
         let files = self.files(Slots::create(&*self.dir, label)?)?;
@@ -217,15 +228,20 @@ impl<H: StorableState> DiskStore<H> {
         let end =
             LogEnd { earlier: Vec::new(), segment, offset: 0, successor: None, position: frame::Position::default() };
         Log::start(files, end, image, LogIndex::ZERO, 0)?;
-        self.dir.rename(UNFINISHED, SLOTS).and_then(|()| self.dir.sync()).context("naming", SLOTS)
+
+        // The rename commits the new store.
+        self.dir.rename(UNFINISHED, SLOTS).context("naming", SLOTS)?;
+        self.dir.sync().context("naming", SLOTS)
     }
 
     fn slots(&self, listing: &[(String, u64)]) -> Result<Slots, StoreError> {
         if listing.iter().any(|(name, _)| name == SLOTS) {
             let slots = Slots::read(&*self.dir, &self.settings)?;
             // Writing a frame without first replaying the shared log would invalidate the entries there.
-            let is_whole = self.is_shared || !slots.label.shares;
-            if is_whole { Ok(slots) } else { Err(StoreError::Foreign("a node of many groups".into())) }
+            if slots.label.shares && !self.is_shared {
+                return Err(StoreError::Foreign("a node of many groups".into()));
+            }
+            Ok(slots)
         } else if contains_store(listing) {
             Err(StoreError::Unusable(format!("the file `{SLOTS}` is missing")))
         } else {
@@ -241,22 +257,22 @@ impl<H: StorableState> DiskStore<H> {
         recover::recover(&*self.dir, &listing, &slots.label, self.settings.large_snapshot_bytes)?.image
     }
 
-    /// Recovers the store, lets `decide` modify the result, and persists it under the next incarnation.
+    /// Recovers the store, lets `amend` modify the result, and persists it under the next incarnation.
     fn start(
         &mut self,
-        decide: impl FnOnce(&mut Recovered<H>) -> Result<(), StoreError>,
+        amend: impl FnOnce(&mut Recovered<H>) -> Result<(), StoreError>,
     ) -> Result<DiskImage<H>, StoreError> {
         self.open = None;
-        let (folder_lock, listing) = self.lock()?;
+        let (dir_lock, listing) = self.lock()?;
         let mut slots = self.slots(&listing)?;
         if slots.label.retired {
             return Err(StoreError::Retired);
         }
         slots.label.shares = self.is_shared;
         let mut recovered = recover::recover(&*self.dir, &listing, &slots.label, self.settings.large_snapshot_bytes)?;
-        let last_named = recovered.end.position.snapshot.as_ref().map_or(0, |named| named.1.number);
-        decide(&mut recovered)?;
-        let Recovered { image, end, spares, repeat: (from, follows), stored } = recovered;
+        let last_referenced = recovered.end.position.snapshot_number().unwrap_or(0);
+        amend(&mut recovered)?;
+        let Recovered { image, end, spares, rewrite_from, follows, stored } = recovered;
         let mut image = image?;
         image.incarnation.0 = end.position.incarnation.0.saturating_add(1);
 
@@ -272,21 +288,26 @@ impl<H: StorableState> DiskStore<H> {
             let name = name(LOG, segment.number);
             self.dir.open(&name, false).and_then(|file| file.sync()).context(SYNCING, &name)?;
         }
-        let (files, snapshots) = (self.files(slots)?, numbered(&listing, SNAPSHOT));
+
+        let files = self.files(slots)?;
         if let Some(stored) = stored {
             stored.attach(&files);
         }
-        let named = end.position.snapshot.as_ref().map(|named| named.1.number);
+        let snapshots = numbered(&listing, SNAPSHOT);
+        let current_snapshot = end.position.snapshot_number();
         let mut inventory = lock(&files.inventory);
         inventory.last_segment = numbered(&listing, LOG).last().map_or(0, |(number, _)| *number);
-        inventory.last_snapshot = snapshots.last().map_or(0, |(number, _)| *number).max(last_named);
+        inventory.last_snapshot = snapshots.last().map_or(0, |(number, _)| *number).max(last_referenced);
         inventory.spares = spares;
-        inventory.trash =
-            snapshots.iter().filter(|file| Some(file.0) != named).map(|file| name(SNAPSHOT, file.0)).collect();
+        for &(number, _) in &snapshots {
+            if Some(number) != current_snapshot {
+                inventory.trash.push(name(SNAPSHOT, number));
+            }
+        }
         drop(inventory);
 
         files.measure().context("measuring", "free space")?;
-        let log = Log::start(files.clone(), end, &image, from, follows)?;
+        let log = Log::start(files.clone(), end, &image, rewrite_from, follows)?;
         let mut slots = lock(&files.slots);
         slots.label.synced = files.synced.load(Relaxed);
         slots.write_both()?;
@@ -294,7 +315,7 @@ impl<H: StorableState> DiskStore<H> {
         self.disk.0.abandoned.store(false, Relaxed);
         files.hold_reserve().context("holding", "the reserve")?;
         *lock(&self.disk.0.files) = Some(Arc::downgrade(&files));
-        self.open = Some(OpenLog { log, maintenance: None, _lock: folder_lock });
+        self.open = Some(OpenLog { log, maintenance: None, _lock: dir_lock });
         Ok(image)
     }
 
@@ -302,13 +323,13 @@ impl<H: StorableState> DiskStore<H> {
         let open = self.opened()?;
         let files = open.log.files.clone();
         // If the keeper fails, the next write reports the error.
-        let keep = move || {
+        let maintain = move || {
             while !files.closed.load(Relaxed) && files.maintain().is_ok() {
                 thread::park_timeout(MAINTENANCE_INTERVAL);
             }
         };
         open.maintenance =
-            Some(thread::Builder::new().name("keeper".into()).spawn(keep).context("starting", "a thread")?);
+            Some(thread::Builder::new().name("keeper".into()).spawn(maintain).context("starting", "a thread")?);
         Ok(())
     }
 
@@ -328,7 +349,7 @@ impl DiskStore<raft::HardState> {
     }
 
     fn repair_from(mut self, peer: DiskImage<raft::HardState>) -> Result<(), StoreError> {
-        self.start(|found| found.repair_from(peer)).map(drop)
+        self.start(|recovered| recovered.repair_from(peer)).map(drop)
     }
 }
 
@@ -337,7 +358,8 @@ impl Recovered<raft::HardState> {
     fn repair_from(&mut self, peer: DiskImage<raft::HardState>) -> Result<(), StoreError> {
         if let Err(StoreError::Damaged(damage)) = &self.image {
             self.image = Ok(repair(damage, peer)?);
-            (self.repeat.0, self.end.position.snapshot) = (LogIndex::ZERO, None);
+            self.rewrite_from = LogIndex::ZERO;
+            self.end.position.snapshot = None;
         }
         Ok(())
     }
@@ -346,14 +368,18 @@ impl Recovered<raft::HardState> {
 impl<H: StorableState> Store<H> for DiskStore<H> {
     fn open(&mut self) -> Result<DiskImage<H>, StoreError> {
         let image = self.start(|_| Ok(()))?;
-        self.start_maintenance().map(|()| image)
+        self.start_maintenance()?;
+        Ok(image)
     }
 
     fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
         let OpenLog { log, maintenance: keeper, .. } = self.open.as_mut().ok_or_else(closed)?;
         let files = log.files.clone();
         self.disk.write(|| files.guarded(|| log.write(batch)))?;
-        if let Some(keeper) = keeper.as_ref().filter(|_| std::mem::take(&mut log.needs_maintenance)) {
+        if let Some(keeper) = keeper
+            && log.needs_maintenance
+        {
+            log.needs_maintenance = false;
             keeper.thread().unpark();
         }
         Ok(())
@@ -362,7 +388,7 @@ impl<H: StorableState> Store<H> for DiskStore<H> {
     fn idle(&mut self) -> Result<(), StoreError> {
         let files = &self.opened()?.log.files;
         // Any admitted command that has not been written by now was rejected later on.
-        files.set_reservation(|claim| claim.admitted = 0);
+        files.set_reservation(|reservation| reservation.admitted = 0);
         files.record_synced()
     }
 
@@ -411,8 +437,10 @@ fn is_data(name: &str) -> bool {
 /// Whether the directory contains a store. Data files without slots count as a corrupt store, unless an interrupted
 /// `init` left them.
 fn contains_store(listing: &[(String, u64)]) -> bool {
-    let has = |wanted: fn(&str) -> bool| listing.iter().any(|(name, _)| wanted(name));
-    has(|name| name == SLOTS) || has(is_data) && !has(|name| name == UNFINISHED)
+    let has_slots = listing.iter().any(|(name, _)| name == SLOTS);
+    let has_data = listing.iter().any(|(name, _)| is_data(name));
+    let is_unfinished = listing.iter().any(|(name, _)| name == UNFINISHED);
+    has_slots || (has_data && !is_unfinished)
 }
 
 fn generate_secret() -> Result<u64, StoreError> {
@@ -424,9 +452,9 @@ fn closed() -> StoreError {
 }
 
 /// Classifies an I/O error. A failed sync is never `Full`, because it leaves the file's contents unknown.
-fn io_error(doing: &str, what: &str, error: &io::Error) -> StoreError {
-    let text = format!("{doing} {what}: {error}");
-    if is_full(error) && doing != SYNCING { StoreError::Full(text) } else { StoreError::Io(text) }
+fn io_error(operation: &str, target: &str, error: &io::Error) -> StoreError {
+    let text = format!("{operation} {target}: {error}");
+    if is_full(error) && operation != SYNCING { StoreError::Full(text) } else { StoreError::Io(text) }
 }
 
 fn is_full(error: &io::Error) -> bool {
@@ -435,11 +463,11 @@ fn is_full(error: &io::Error) -> bool {
 
 /// Adds the failed operation and its target to an I/O error.
 trait IoContext<T> {
-    fn context(self, doing: &str, what: &str) -> Result<T, StoreError>;
+    fn context(self, operation: &str, target: &str) -> Result<T, StoreError>;
 }
 
 impl<T> IoContext<T> for io::Result<T> {
-    fn context(self, doing: &str, what: &str) -> Result<T, StoreError> {
-        self.map_err(|error| io_error(doing, what, &error))
+    fn context(self, operation: &str, target: &str) -> Result<T, StoreError> {
+        self.map_err(|error| io_error(operation, target, &error))
     }
 }

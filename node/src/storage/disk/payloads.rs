@@ -42,16 +42,16 @@ pub(super) struct Reference {
 
 /// The large payloads in the hard state of `frame`.
 fn large_payloads<H: Hard>(frame: &Frame<H>) -> Vec<(Location, Bytes)> {
-    let mut found = Vec::new();
+    let mut payloads = Vec::new();
     for hard in frame.hard.iter().chain(&frame.changes) {
         hard.visit_payloads(&mut |payload| {
             if payload.len() >= MIN_PAYLOAD_BYTES {
-                let location = Location { frame: frame.position.number, payload: found.len() as u64 };
-                found.push((location, payload.clone()));
+                let location = Location { frame: frame.position.number, payload: payloads.len() as u64 };
+                payloads.push((location, payload.clone()));
             }
         });
     }
-    found
+    payloads
 }
 
 /// The written payloads whose entries are still to come, oldest first.

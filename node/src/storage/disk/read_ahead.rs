@@ -16,7 +16,9 @@ const CACHE_TTL: Duration = Duration::from_secs(5);
 
 /// The cached and pending parts.
 #[derive(Default)]
-pub(super) struct ReadAhead(Vec<Part>);
+pub(super) struct ReadAhead {
+    parts: Vec<Part>,
+}
 
 struct Part {
     number: usize,
@@ -27,38 +29,46 @@ struct Part {
 }
 
 impl ReadAhead {
-    /// Requests part `requested` of a file with `parts` parts. Returns `None` if it has not been read yet.
-    pub(super) fn request(&mut self, now: Instant, requested: usize, parts: usize) -> Option<Bytes> {
-        self.0.retain(|part| part.number + 1 != requested && now < part.last_needed + CACHE_TTL);
-        for number in (requested..parts).take(PREFETCH_PARTS + 1) {
-            let is_asked = number == requested;
-            let new = Part { number, bytes: None, is_requested: is_asked, last_needed: now };
+    /// Requests part `requested` of a file with `part_count` parts. Returns `None` if it has not been read yet.
+    pub(super) fn request(&mut self, now: Instant, requested: usize, part_count: usize) -> Option<Bytes> {
+        self.parts.retain(|part| {
+            let is_consumed = part.number + 1 == requested;
+            let is_expired = now >= part.last_needed + CACHE_TTL;
+            !is_consumed && !is_expired
+        });
+
+        for number in (requested..part_count).take(PREFETCH_PARTS + 1) {
+            let is_requested = number == requested;
+            let new_part = Part { number, bytes: None, is_requested, last_needed: now };
             if let Some(part) = self.find(number) {
-                (part.is_requested, part.last_needed) = (part.is_requested || is_asked, now);
-            } else if self.0.len() < MAX_CACHED {
-                self.0.push(new);
-            } else if let Some(spare) = self.0.iter_mut().rfind(|part| is_asked && !part.is_requested) {
-                *spare = new;
+                part.is_requested |= is_requested;
+                part.last_needed = now;
+            } else if self.parts.len() < MAX_CACHED {
+                self.parts.push(new_part);
+            } else if is_requested && let Some(prefetched) = self.parts.iter_mut().rfind(|part| !part.is_requested) {
+                *prefetched = new_part;
             }
         }
         self.find(requested)?.bytes.clone()
     }
 
-    /// The part to read next.
+    /// The part to read next. Requested parts come before prefetched ones.
     pub(super) fn next_unread(&self) -> Option<usize> {
-        self.0.iter().filter(|part| part.bytes.is_none()).min_by_key(|part| !part.is_requested).map(|part| part.number)
+        let unread = self.parts.iter().filter(|part| part.bytes.is_none());
+        unread.min_by_key(|part| !part.is_requested).map(|part| part.number)
     }
 
     /// Stores the result of reading a part. `bytes` is `None` if the read failed.
     pub(super) fn on_read(&mut self, number: usize, bytes: Option<Bytes>) {
-        self.0.retain(|part| part.number != number || bytes.is_some());
-        if let Some(part) = self.find(number) {
+        if bytes.is_none() {
+            self.parts.retain(|part| part.number != number);
+        } else if let Some(part) = self.find(number) {
             part.bytes = bytes;
         }
     }
 
     fn find(&mut self, number: usize) -> Option<&mut Part> {
-        self.0.iter_mut().find(|part| part.number == number)
+        self.parts.iter_mut().find(|part| part.number == number)
     }
 }
 
@@ -70,41 +80,55 @@ mod tests {
 
     /// Runs the transfers to completion. In each heartbeat, every transfer makes one request and the disk then reads
     /// all pending parts. Returns the number of heartbeats and reads.
-    fn finish(ahead: &mut ReadAhead, start: Instant, mut transfers: Vec<usize>) -> (u32, usize) {
-        let (mut beats, mut reads) = (0, 0);
-        while !transfers.is_empty() && beats < 10_000 {
-            let now = start + beats * Duration::from_millis(100);
-            transfers.iter_mut().for_each(|next| *next += usize::from(ahead.request(now, *next, PARTS).is_some()));
+    fn run_transfers(cache: &mut ReadAhead, start: Instant, mut transfers: Vec<usize>) -> (u32, usize) {
+        let mut heartbeats = 0;
+        let mut reads = 0;
+        while !transfers.is_empty() && heartbeats < 10_000 {
+            let now = start + heartbeats * Duration::from_millis(100);
+            for next in &mut transfers {
+                if cache.request(now, *next, PARTS).is_some() {
+                    *next += 1;
+                }
+            }
             transfers.retain(|next| *next < PARTS);
-            while let Some(number) = ahead.next_unread() {
-                ahead.on_read(number, Some(Bytes::new()));
+            while let Some(number) = cache.next_unread() {
+                cache.on_read(number, Some(Bytes::new()));
                 reads += 1;
             }
-            assert!(ahead.0.len() <= MAX_CACHED);
-            beats += 1;
+            assert!(cache.parts.len() <= MAX_CACHED);
+            heartbeats += 1;
         }
-        (beats, reads)
+        (heartbeats, reads)
     }
 
     /// A single transfer has one cache miss, reads each part once and leaves one part cached.
     #[test]
     fn single_transfer_reads_each_part_once() {
-        let mut ahead = ReadAhead::default();
-        assert_eq!((finish(&mut ahead, Instant::now(), vec![0]), ahead.0.len()), ((201, PARTS), 1));
+        let mut cache = ReadAhead::default();
+        assert_eq!(run_transfers(&mut cache, Instant::now(), vec![0]), (201, PARTS));
+        assert_eq!(cache.parts.len(), 1);
     }
 
     #[test]
     fn concurrent_transfers_do_not_starve() {
         for count in [6, 20, 40] {
-            let (beats, _) = finish(&mut ReadAhead::default(), Instant::now(), (0..count).map(|it| 5 * it).collect());
-            assert!(beats <= 600, "{count} transfers took {beats} heartbeats");
+            let (heartbeats, _) = run_transfers(
+                &mut ReadAhead::default(),
+                Instant::now(),
+                (0..count).map(|transfer| 5 * transfer).collect(),
+            );
+            assert!(heartbeats <= 600, "{count} transfers took {heartbeats} heartbeats");
         }
     }
 
     #[test]
     fn parts_of_abandoned_transfers_expire() {
-        let (mut ahead, start) = (ReadAhead::default(), Instant::now());
-        (0..MAX_CACHED).for_each(|it| drop(ahead.request(start, 100 + 2 * it, PARTS)));
-        assert_eq!(finish(&mut ahead, start, vec![0]).0, 50 + 201);
+        let mut cache = ReadAhead::default();
+        let start = Instant::now();
+        for transfer in 0..MAX_CACHED {
+            cache.request(start, 100 + 2 * transfer, PARTS);
+        }
+        let (heartbeats, _) = run_transfers(&mut cache, start, vec![0]);
+        assert_eq!(heartbeats, 50 + 201);
     }
 }

@@ -9,7 +9,7 @@
 //! them. Deleted segments leave such holes too.
 
 use std::collections::VecDeque;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
 use quorumscope_core::entry::{Entries, Entry};
@@ -17,7 +17,7 @@ use quorumscope_core::snapshot::{Blob, Snapshot};
 use quorumscope_core::storage::{DiskImage, StoreIdentity};
 use quorumscope_core::types::LogIndex;
 
-use super::directory::{BLOCK, Directory, aligned};
+use super::directory::{BLOCK, Directory, File, aligned};
 use super::files::{LOG, SNAPSHOT, Segment, name, numbered};
 use super::frame::{Frame, Position, Seed, SegmentFile, SnapshotFile};
 use super::log::LogEnd;
@@ -36,8 +36,10 @@ pub(super) struct Recovered<H> {
     pub(super) end: LogEnd,
     /// The segments after the last frame, except for the successor.
     pub(super) spares: VecDeque<Segment>,
-    /// For the start frame: the first index to rewrite, and the last frame that it depends on.
-    pub(super) repeat: (LogIndex, u64),
+    /// The first index that the start frame rewrites, or [`LogIndex::MAX`] if there is none.
+    pub(super) rewrite_from: LogIndex,
+    /// The last frame that the start frame depends on.
+    pub(super) follows: u64,
     /// The file that backs the image's snapshot, if the snapshot is too large to load.
     pub(super) stored: Option<Arc<StoredSnapshot>>,
 }
@@ -53,8 +55,9 @@ struct Replay<H> {
     hard: Option<H>,
     /// Consecutive entries up to `position.last`.
     log: VecDeque<Arc<Entry>>,
-    /// The last frame's `follows`, and the lowest index of its entries.
+    /// The last frame's `follows`.
     follows: u64,
+    /// The lowest index of the last frame's entries.
     lowest: Option<LogIndex>,
     /// The last frame's segment number and end offset.
     end: Option<(u64, u64)>,
@@ -71,28 +74,35 @@ pub(super) fn recover<H: StorableState>(
     label: &SlotData,
     large_bytes: u64,
 ) -> Result<Recovered<H>, StoreError> {
-    let (mut replay, mut segments, mut buffer) = (Replay::<H>::default(), Vec::new(), Vec::new());
+    let mut replay = Replay::<H>::default();
+    let mut segments = Vec::new();
+    let mut buffer = Vec::new();
     for (number, length) in numbered(listing, LOG) {
-        let highest = replay.segment(dir, label.secret, number, length, &mut buffer)?;
+        let highest = replay.replay_segment(dir, label.secret, number, length, &mut buffer)?;
         segments.push(Segment { number, length, highest });
     }
     drop(buffer);
     if let Some(error) = replay.unreadable {
         return Err(error);
     }
+
     let synced = label.synced.max(Watermark::read(dir, label.secret).unwrap_or(0));
-    let lost = StoreError::LostTail { found: replay.position.number, synced };
-    let Some((current, offset)) = replay.end.filter(|_| replay.position.number >= synced) else {
-        return Err(lost);
+    let lost_tail = StoreError::LostTail { found: replay.position.number, synced };
+    let (current, offset) = match replay.end {
+        Some(end) if replay.position.number >= synced => end,
+        _ => return Err(lost_tail),
     };
+
     let next = find_intact(&segments, replay.position.next)?;
-    let successor = (next.number != current).then_some(next);
-    let mut spares = VecDeque::from(segments.split_off(segments.partition_point(|segment| segment.number <= current)));
+    let successor = if next.number == current { None } else { Some(next) };
+    let first_spare = segments.partition_point(|segment| segment.number <= current);
+    let mut spares = VecDeque::from(segments.split_off(first_spare));
     spares.retain(|spare| spare.number != next.number);
-    let segment = segments.pop().ok_or(lost)?;
+    let segment = segments.pop().ok_or(lost_tail)?;
+
     // After a kill or a failed sync, the last frame may exist only in the page cache. Syncing again
     // may not persist it, so rewrite it.
-    let repeat = if replay.position.number > synced {
+    let (rewrite_from, follows) = if replay.position.number > synced {
         (replay.lowest.unwrap_or(LogIndex::MAX), replay.follows)
     } else {
         (LogIndex::MAX, replay.position.number)
@@ -100,23 +110,23 @@ pub(super) fn recover<H: StorableState>(
     let end = LogEnd { earlier: segments, segment, offset, successor, position: replay.position.clone() };
     let mut stored = None;
     let image = replay.finish(dir, label, large_bytes, &mut stored);
-    Ok(Recovered { image, end, spares, repeat, stored })
+    Ok(Recovered { image, end, spares, rewrite_from, follows, stored })
 }
 
 /// Returns the segment that the last frame names, unless it was deleted or truncated. The lost frames may have held
 /// votes, which no peer can restore.
-fn find_intact(segments: &[Segment], named: SegmentFile) -> Result<Segment, StoreError> {
-    let problem = match segments.iter().find(|segment| segment.number == named.number) {
-        Some(segment) if segment.length >= named.length => return Ok(*segment),
-        Some(segment) => format!("was truncated from {} to {} bytes", named.length, segment.length),
+fn find_intact(segments: &[Segment], expected: SegmentFile) -> Result<Segment, StoreError> {
+    let problem = match segments.iter().find(|segment| segment.number == expected.number) {
+        Some(segment) if segment.length >= expected.length => return Ok(*segment),
+        Some(segment) => format!("was truncated from {} to {} bytes", expected.length, segment.length),
         None => "is missing".into(),
     };
-    Err(StoreError::Unusable(format!("{} {problem}, so the end of the log may be lost", name(LOG, named.number))))
+    Err(StoreError::Unusable(format!("{} {problem}, so the end of the log may be lost", name(LOG, expected.number))))
 }
 
 impl<H: StorableState> Replay<H> {
     /// Replays one segment. Returns the highest index of its entries.
-    fn segment(
+    fn replay_segment(
         &mut self,
         dir: &dyn Directory,
         secret: u64,
@@ -124,7 +134,8 @@ impl<H: StorableState> Replay<H> {
         length: u64,
         buffer: &mut Vec<u8>,
     ) -> Result<LogIndex, StoreError> {
-        let (name, seed) = (name(LOG, number), Seed::new(secret, number));
+        let name = name(LOG, number);
+        let seed = Seed::new(secret, number);
         let file = dir.open(&name, false).context("opening", &name)?;
         let bytes = aligned(buffer, length as usize);
         let mut unreadable = None;
@@ -136,10 +147,13 @@ impl<H: StorableState> Replay<H> {
                 }
             }
         }
-        let (mut offset, mut behind_last, mut highest) = (0, 0, LogIndex::ZERO);
+
+        let mut offset = 0;
+        let mut last_frame_end = 0;
+        let mut highest = LogIndex::ZERO;
         let mut payloads = RecoveredPayloads::default();
-        while let Some(rest) = bytes.get(offset..).filter(|rest| !rest.is_empty()) {
-            let Some((body, blocks)) = seed.unseal(rest) else {
+        while offset < bytes.len() {
+            let Some((body, frame_bytes)) = seed.unseal(&bytes[offset..]) else {
                 offset += BLOCK;
                 continue;
             };
@@ -158,39 +172,49 @@ impl<H: StorableState> Replay<H> {
                 self.log.clear();
             }
             self.apply(frame);
-            offset += blocks;
-            (behind_last, self.end, self.unreadable) = (offset, Some((number, offset as u64)), None);
+            offset += frame_bytes;
+            last_frame_end = offset;
+            self.end = Some((number, offset as u64));
+            self.unreadable = None;
         }
+
         // An unreadable block before a valid frame is just a bad block. At the tail it may hide an acknowledged frame.
-        if let Some((_, error)) = unreadable.filter(|(offset, _)| *offset >= behind_last) {
+        if let Some((block_offset, error)) = unreadable
+            && block_offset >= last_frame_end
+        {
             self.unreadable = Some(error);
         }
         Ok(highest)
     }
 
     fn apply(&mut self, frame: Frame<H>) {
-        (self.follows, self.lowest) = (frame.follows, frame.entries.iter().map(|entry| entry.index).min());
+        self.follows = frame.follows;
+        self.lowest = frame.entries.iter().map(|entry| entry.index).min();
         self.position = frame.position;
-        self.hard = frame.hard.or(self.hard.take());
+        if frame.hard.is_some() {
+            self.hard = frame.hard;
+        }
         if let Some(hard) = &mut self.hard {
-            frame.changes.into_iter().for_each(|change| hard.merge(change));
+            for change in frame.changes {
+                hard.merge(change);
+            }
         }
         for entry in frame.entries.shared() {
-            self.end_at(entry.index.previous());
+            self.truncate_after(entry.index.previous());
             self.log.push_back(entry);
         }
-        self.end_at(self.position.last.index);
-        self.begin_after(self.position.base.index);
+        self.truncate_after(self.position.last.index);
+        self.compact_through(self.position.base.index);
     }
 
     /// Removes the entries after `index`. If the log does not reach `index`, a snapshot has replaced it.
-    fn end_at(&mut self, index: LogIndex) {
+    fn truncate_after(&mut self, index: LogIndex) {
         while self.log.back().is_some_and(|entry| entry.index != index) {
             self.log.pop_back();
         }
     }
 
-    fn begin_after(&mut self, index: LogIndex) {
+    fn compact_through(&mut self, index: LogIndex) {
         while self.log.front().is_some_and(|entry| entry.index <= index) {
             self.log.pop_front();
         }
@@ -203,12 +227,13 @@ impl<H: StorableState> Replay<H> {
         large_bytes: u64,
         stored: &mut Option<Arc<StoredSnapshot>>,
     ) -> Result<DiskImage<H>, StoreError> {
-        let Position { incarnation, mut base, last, snapshot: named, has_peers, .. } = self.position.clone();
-        let (cluster, node) = (label.identity.cluster, label.identity.node);
+        let Position { incarnation, mut base, last, snapshot: snapshot_file, has_peers, .. } = self.position.clone();
+        let cluster = label.identity.cluster;
+        let node = label.identity.node;
         let raft = self.hard.as_ref().and_then(as_raft).cloned();
-        let damaged = |what: String| match &raft {
+        let damaged = |detail: String| match &raft {
             Some(raft) => StoreError::Damaged(Damage {
-                detail: what,
+                detail,
                 cluster,
                 node,
                 term: raft.current_term,
@@ -217,26 +242,31 @@ impl<H: StorableState> Replay<H> {
                 last,
                 has_peers,
             }),
-            None => StoreError::Unusable(what),
+            None => StoreError::Unusable(detail),
         };
-        let snapshot = match named.as_deref() {
+
+        let snapshot = match snapshot_file.as_deref() {
             Some((meta, file)) => {
-                let data;
-                (data, *stored) = read_snapshot(dir, file, large_bytes)?.map_err(damaged)?;
+                let (data, backing_file) = read_snapshot(dir, file, large_bytes)?.map_err(damaged)?;
+                *stored = backing_file;
                 Some(Arc::new(Snapshot { meta: meta.clone(), data }))
             }
             None => None,
         };
+
         // Raft and Paxos retain some entries covered by the snapshot, for slow followers. Losing those is harmless.
-        let missing = LogIndex(last.index.0.saturating_sub(self.log.len() as u64));
-        if let Some(snapshot) = snapshot.as_ref().filter(|_| missing > base.index)
-            && (missing..=last.index).contains(&snapshot.meta.index)
+        let last_missing = LogIndex(last.index.0.saturating_sub(self.log.len() as u64));
+        if last_missing > base.index
+            && let Some(snapshot) = &snapshot
+            && (last_missing..=last.index).contains(&snapshot.meta.index)
         {
             base = snapshot.meta.base();
-            self.begin_after(base.index);
+            self.compact_through(base.index);
         }
-        let Some(hard) = self.hard.filter(|_| missing <= base.index) else {
-            return Err(damaged(self.hole.unwrap_or_else(|| "entries are missing".into())));
+
+        let hard = match self.hard {
+            Some(hard) if last_missing <= base.index => hard,
+            _ => return Err(damaged(self.hole.unwrap_or_else(|| "entries are missing".into()))),
         };
         let format = Some(Arc::new(StoreIdentity { cluster, node, members: label.members.clone() }));
         Ok(DiskImage { format, incarnation, hard, log: self.log.into(), base, snapshot })
@@ -253,33 +283,44 @@ fn decode<H: StorableState>(body: &[u8]) -> postcard::Result<(Frame<H>, Vec<Refe
 /// Loads a snapshot. The inner error describes a missing or corrupt file.
 fn read_snapshot(
     dir: &dyn Directory,
-    described: &SnapshotFile,
+    expected: &SnapshotFile,
     large_bytes: u64,
 ) -> Result<Result<SnapshotData, String>, StoreError> {
-    let name = name(SNAPSHOT, described.number);
+    let name = name(SNAPSHOT, expected.number);
     let file = match dir.open(&name, false) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Err(format!("{name} is missing"))),
         file => file.context("opening", &name)?,
     };
-    let length = described.stored as usize;
-    let read = if !described.compressed && described.stored >= large_bytes {
-        let stored = StoredSnapshot::verify(file, name.clone(), length, described.checksum);
-        stored.map(|stored| stored.map(|stored| (Blob::of(length, stored.clone()), Some(stored))))
-    } else {
-        let mut bytes = vec![0; length];
-        file.read(0, &mut bytes).map(|()| unpack(bytes, described).map(|data| (data.into(), None)))
-    };
-    Ok(match read {
-        Ok(data) => data.ok_or_else(|| format!("{name} does not match its checksum")),
+    Ok(match verify_snapshot(file, &name, expected, large_bytes) {
+        Ok(Some(data)) => Ok(data),
+        Ok(None) => Err(format!("{name} does not match its checksum")),
         Err(error) => Err(format!("{name} cannot be read ({error})")),
     })
 }
 
-/// Verifies a file's bytes, and decompresses them if necessary.
-fn unpack(bytes: Vec<u8>, described: &SnapshotFile) -> Option<Vec<u8>> {
-    match (crc32c::crc32c(&bytes) == described.checksum, described.compressed) {
-        (true, true) => lz4_flex::block::decompress(&bytes, described.length as usize).ok(),
-        (true, false) => Some(bytes),
-        (false, _) => None,
+/// Reads a snapshot file, and keeps its data in memory unless it is large. Returns `None` if the file is corrupt.
+fn verify_snapshot(
+    file: Box<dyn File>,
+    name: &str,
+    expected: &SnapshotFile,
+    large_bytes: u64,
+) -> io::Result<Option<SnapshotData>> {
+    let length = expected.stored as usize;
+    if !expected.compressed && expected.stored >= large_bytes {
+        let Some(stored) = StoredSnapshot::verify(file, name.to_owned(), length, expected.checksum)? else {
+            return Ok(None);
+        };
+        return Ok(Some((Blob::of(length, stored.clone()), Some(stored))));
     }
+    let mut bytes = vec![0; length];
+    file.read(0, &mut bytes)?;
+    Ok(unpack(bytes, expected).map(|data| (data.into(), None)))
+}
+
+/// Verifies a file's bytes, and decompresses them if necessary.
+fn unpack(bytes: Vec<u8>, expected: &SnapshotFile) -> Option<Vec<u8>> {
+    if crc32c::crc32c(&bytes) != expected.checksum {
+        return None;
+    }
+    if expected.compressed { lz4_flex::block::decompress(&bytes, expected.length as usize).ok() } else { Some(bytes) }
 }

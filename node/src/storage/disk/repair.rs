@@ -55,26 +55,40 @@ pub enum RepairRejection {
 /// # Errors
 /// Fails if the peer's image is not safe to use.
 pub fn repair(damage: &Damage, peer: DiskImage<HardState>) -> Result<DiskImage<HardState>, RepairRejection> {
-    let format = peer.format.as_deref().filter(|peer| peer.cluster == damage.cluster && peer.node != damage.node);
-    let format = StoreIdentity { node: damage.node, ..format.ok_or(RepairRejection::Foreign)?.clone() };
-    let meta = peer.snapshot.as_ref().map(|snapshot| &snapshot.meta);
-    let mut entries = peer.log.iter().zip(1..);
-    let whole = meta
-        .map_or(peer.base == LogBase::NONE, |meta| meta.subscription.is_none() && meta.index >= peer.base.index)
-        && entries.all(|(entry, n)| {
-            entry.index.0.checked_sub(n) == Some(peer.base.index.0) && entry.kind != EntryKind::Elided
-        });
-    if !whole {
+    let format = match peer.format.as_deref() {
+        Some(identity) if identity.cluster == damage.cluster && identity.node != damage.node => {
+            StoreIdentity { node: damage.node, ..identity.clone() }
+        }
+        _ => return Err(RepairRejection::Foreign),
+    };
+    if !is_complete(&peer) {
         return Err(RepairRejection::Incomplete);
     }
+
     let last = peer.log.last().map_or(peer.base, |entry| LogBase { index: entry.index, term: entry.term });
     if (last.term, last.index) < (damage.last.term, damage.last.index) {
         return Err(RepairRejection::Behind(last));
     }
+
     let current_term = damage.term.max(peer.hard.current_term);
     let voted_for = if current_term == damage.term { damage.vote } else { None };
     let hard = HardState { current_term, voted_for, promise: damage.promise };
     Ok(DiskImage { format: Some(Arc::new(format)), incarnation: Incarnation(0), hard, ..peer })
+}
+
+/// Whether the snapshot and the log of `image` hold the whole state, without a gap or an elided entry.
+fn is_complete(image: &DiskImage<HardState>) -> bool {
+    let covers_base = match &image.snapshot {
+        Some(snapshot) => snapshot.meta.subscription.is_none() && snapshot.meta.index >= image.base.index,
+        None => image.base == LogBase::NONE,
+    };
+    if !covers_base {
+        return false;
+    }
+    image.log.iter().zip(1..).all(|(entry, distance)| {
+        let is_consecutive = entry.index.0.checked_sub(distance) == Some(image.base.index.0);
+        is_consecutive && entry.kind != EntryKind::Elided
+    })
 }
 
 /// Downcasts the hard state to Raft's. Only Raft can repair a log from a single peer.

@@ -6,9 +6,7 @@
 //!
 //! On startup, live records are copied into the group's start frame. `router` decides which writes use the shared log.
 
-use std::sync::Arc;
-
-use quorumscope_core::entry::{Entries, Entry};
+use quorumscope_core::entry::Entries;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::LogBase;
@@ -79,7 +77,9 @@ impl SharedLog {
         let stores = groups.iter().cloned().map(DiskStore::new).collect();
         let (mut log, mut groups) = Self::start(log_store(groups)?, stores, super::generate_secret()?)?;
         log.store.start_maintenance()?;
-        groups.iter_mut().try_for_each(|(store, _)| store.start_maintenance())?;
+        for (store, _) in &mut groups {
+            store.start_maintenance()?;
+        }
         if let Some((first, _)) = groups.first() {
             first.disk.include_stats(&log.store.disk);
         }
@@ -102,23 +102,31 @@ impl SharedLog {
         peer: DiskImage<HardState>,
     ) -> Result<(), StoreError> {
         store.is_shared = true;
-        let secret = store.lock().and_then(|(_lock, listing)| store.slots(&listing))?.label.secret;
+        let secret = {
+            let (_lock, listing) = store.lock()?;
+            store.slots(&listing)?.label.secret
+        };
         let records = records(&log.start(|_| Ok(()))?)?;
-        let own = records.iter().filter(|record| record.after.store == secret);
-        let decide = |found: &mut Recovered<HardState>| {
-            let Err(StoreError::Damaged(damage)) = &mut found.image else { return merge_records(found, own) };
-            let frame = found.end.position.number;
-            for Record { after, entries } in own {
-                if after.frame > frame {
-                    return Err(StoreError::LostTail { found: frame, synced: after.frame });
+        let group_records = records.iter().filter(|record| record.after.store == secret);
+
+        store.start(|recovered| {
+            let Err(StoreError::Damaged(damage)) = &mut recovered.image else {
+                return merge_records(recovered, group_records);
+            };
+            let last_frame = recovered.end.position.number;
+            for Record { after, entries } in group_records {
+                if after.frame > last_frame {
+                    return Err(StoreError::LostTail { found: last_frame, synced: after.frame });
                 }
-                if let Some(last) = entries.iter().last().filter(|_| after.frame == frame) {
+                if after.frame == last_frame
+                    && let Some(last) = entries.iter().last()
+                {
                     damage.last = LogBase { index: last.index, term: last.term };
                 }
             }
-            found.repair_from(peer)
-        };
-        store.start(decide).map(drop)
+            recovered.repair_from(peer)
+        })?;
+        Ok(())
     }
 
     /// The size of one round: groups copy their entries out each time the shared log has grown by this much.
@@ -132,7 +140,8 @@ impl SharedLog {
         mut stores: Vec<DiskStore<HardState>>,
         secret: u64,
     ) -> Result<(Self, Vec<OpenedStore>), OpenError> {
-        let (mut secrets, mut is_needed) = (Vec::new(), false);
+        let mut secrets = Vec::new();
+        let mut is_needed = false;
         for store in &mut stores {
             store.is_shared = true;
             let (_lock, listing) = store.lock()?;
@@ -151,13 +160,16 @@ impl SharedLog {
             }
             image => image?,
         };
+
         let records = records(&image)?;
-        let start = |(position, (mut store, secret)): (usize, (DiskStore<HardState>, u64))| {
-            let own = records.iter().filter(|record| record.after.store == secret);
-            let image = store.start(|found| merge_records(found, own));
-            image.map(|image| (store, image)).map_err(|error| OpenError { group: Some(position), error })
-        };
-        let groups = stores.into_iter().zip(secrets).enumerate().map(start).collect::<Result<_, _>>()?;
+        let mut groups = Vec::new();
+        for (position, (mut store, secret)) in stores.into_iter().zip(secrets).enumerate() {
+            let group_records = records.iter().filter(|record| record.after.store == secret);
+            match store.start(|recovered| merge_records(recovered, group_records)) {
+                Ok(group_image) => groups.push((store, group_image)),
+                Err(error) => return Err(OpenError { group: Some(position), error }),
+            }
+        }
         Ok((Self { store: log, last: image.last_index() }, groups))
     }
 }
@@ -176,25 +188,31 @@ fn log_store(groups: &[DiskSettings]) -> Result<DiskStore<HardState>, StoreError
 }
 
 fn records(image: &DiskImage<HardState>) -> Result<Vec<Record>, StoreError> {
-    let decode = |entry: &Arc<Entry>| postcard::from_bytes::<Vec<Record>>(&entry.payload);
-    let decoded = image.log.iter().map(decode).collect::<Result<Vec<_>, _>>();
-    let unknown = |_| StoreError::Unusable(format!("the directory `{DIR}` contains a record of an unknown kind"));
-    Ok(decoded.map_err(unknown)?.into_iter().flatten().collect())
+    let mut records = Vec::new();
+    for entry in &image.log {
+        let Ok(entry_records) = postcard::from_bytes::<Vec<Record>>(&entry.payload) else {
+            return Err(StoreError::Unusable(format!("the directory `{DIR}` contains a record of an unknown kind")));
+        };
+        records.extend(entry_records);
+    }
+    Ok(records)
 }
 
 /// Appends the live records to the recovered log, so that the start frame includes their entries.
 fn merge_records<'a>(
-    found: &mut Recovered<HardState>,
+    recovered: &mut Recovered<HardState>,
     records: impl Iterator<Item = &'a Record>,
 ) -> Result<(), StoreError> {
-    let Ok(image) = &mut found.image else { return Ok(()) };
-    let last = found.end.position.number;
+    let Ok(image) = &mut recovered.image else { return Ok(()) };
+    let last_frame = recovered.end.position.number;
     for Record { after, entries } in records {
-        if after.frame > last {
-            return Err(StoreError::LostTail { found: last, synced: after.frame });
+        if after.frame > last_frame {
+            return Err(StoreError::LostTail { found: last_frame, synced: after.frame });
         }
-        if let Some(first) = entries.first().filter(|_| after.frame == last) {
-            found.repeat.0 = found.repeat.0.min(first.index);
+        if after.frame == last_frame
+            && let Some(first) = entries.first()
+        {
+            recovered.rewrite_from = recovered.rewrite_from.min(first.index);
             let write_id = WriteId { incarnation: Incarnation(0), sequence: 0 };
             storage::change_log(&mut image.base, &mut image.log, &append(write_id, entries.clone()))?;
         }

@@ -59,30 +59,35 @@ impl Slots {
     /// Reads the newer slot and checks that the store belongs to this node and has a supported format.
     pub(super) fn read(dir: &dyn Directory, settings: &DiskSettings) -> Result<Self, StoreError> {
         let file = dir.open(SLOTS, false).context("opening", SLOTS)?;
-        let (mut labels, mut unreadable) = (Vec::new(), Ok(()));
+        let mut labels = Vec::new();
+        let mut read_error = None;
         for slot in 0..2 {
             let mut block = [0; BLOCK];
             if let Err(error) = file.read((slot * BLOCK) as u64, &mut block) {
                 // A truncated file is damaged, and another attempt would not help.
                 if error.kind() != ErrorKind::UnexpectedEof {
-                    unreadable = Err(error);
+                    read_error = Some(error);
                 }
             } else if let Some((body @ [first, ..], _)) = Seed::SLOTS.unseal(&block) {
-                let (format, shares) = (first & !SHARED_FLAG, first & SHARED_FLAG != 0);
+                let format = first & !SHARED_FLAG;
+                let shares = first & SHARED_FLAG != 0;
                 if format < OLDEST_FORMAT {
                     return Err(StoreError::OlderFormat { found: format, oldest: OLDEST_FORMAT });
                 }
                 if format > settings.newest() {
                     return Err(StoreError::NewerFormat { found: format, known: settings.newest() });
                 }
-                labels.extend(
-                    postcard::from_bytes::<SlotData>(body).map(|label| (slot, SlotData { format, shares, ..label })),
-                );
+                if let Ok(label) = postcard::from_bytes::<SlotData>(body) {
+                    labels.push((slot, SlotData { format, shares, ..label }));
+                }
             }
         }
-        let both = labels.len() == 2;
+
+        let are_both_valid = labels.len() == 2;
         let Some((slot, label)) = labels.into_iter().max_by_key(|(_, label)| label.count) else {
-            unreadable.context("reading", SLOTS)?;
+            if let Some(error) = read_error {
+                return Err(error).context("reading", SLOTS);
+            }
             return Err(StoreError::Unusable("both slots are damaged".into()));
         };
         if label.identity != settings.identity {
@@ -90,13 +95,13 @@ impl Slots {
         }
         // If both slots are valid, the newer one may be only in the page cache. The older is
         // durable, so overwrite it last.
-        Ok(Self { file, label, next: if both { slot } else { 1 - slot } })
+        Ok(Self { file, label, next: if are_both_valid { slot } else { 1 - slot } })
     }
 
     /// Makes the label durable in one slot.
     pub(super) fn write(&mut self) -> Result<(), StoreError> {
         self.label.count += 1;
-        let format = self.label.format | if self.label.shares { SHARED_FLAG } else { 0 };
+        let format = if self.label.shares { self.label.format | SHARED_FLAG } else { self.label.format };
         let block = Seed::SLOTS.seal(&SlotData { format, ..self.label.clone() }, Vec::new())?;
         if block.len() > BLOCK {
             return Err(StoreError::Io(

@@ -39,7 +39,9 @@ impl Spool for Disk {
         }
         let (chunks, queue) = sync_channel(QUEUED_CHUNKS);
         let status = Arc::new(Mutex::new(SpoolStatus::Writing));
-        let (index, digest, report) = (meta.index, meta.digest, Arc::clone(&status));
+        let index = meta.index;
+        let digest = meta.digest;
+        let thread_status = Arc::clone(&status);
         let write = move || {
             let staged = if streams {
                 files.stage_stream(index, digest, total, &|out| forward(&queue, total, out))
@@ -49,10 +51,16 @@ impl Spool for Disk {
                 if data.len() as u64 != total {
                     return;
                 }
-                files.stage_when_fits(index, digest, data, &|| wait_for_space(&queue, &report))
+                files.stage_when_fits(index, digest, data, &|| wait_for_space(&queue, &thread_status))
             };
-            let staged = staged.inspect_err(|error| tracing::debug!(%error, "failed to write a received snapshot"));
-            *lock(&report) = staged.map_or(SpoolStatus::Failed, SpoolStatus::Complete);
+            let outcome = match staged {
+                Ok(data) => SpoolStatus::Complete(data),
+                Err(error) => {
+                    tracing::debug!(%error, "failed to write a received snapshot");
+                    SpoolStatus::Failed
+                }
+            };
+            *lock(&thread_status) = outcome;
         };
         std::thread::Builder::new().name("spool".into()).spawn(write).ok()?;
         Some(Arc::new(IncomingFile { chunks, status }))

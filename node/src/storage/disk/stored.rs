@@ -38,9 +38,10 @@ impl PartChecksums {
     pub(super) fn add(&mut self, mut bytes: &[u8]) {
         self.checksum = crc32c::crc32c_append(self.checksum, bytes);
         while !bytes.is_empty() {
-            let (number, used) = (self.length / PART_BYTES, self.length % PART_BYTES);
-            let piece;
-            (piece, bytes) = bytes.split_at(bytes.len().min(PART_BYTES - used));
+            let number = self.length / PART_BYTES;
+            let remaining_in_part = PART_BYTES - self.length % PART_BYTES;
+            let (piece, rest) = bytes.split_at(bytes.len().min(remaining_in_part));
+            bytes = rest;
             self.parts.resize(number + 1, 0);
             self.parts[number] = crc32c::crc32c_append(self.parts[number], piece);
             if number == 0 {
@@ -59,15 +60,21 @@ pub(super) struct StoredSnapshot {
     length: usize,
     checksums: Vec<u32>,
     first: Bytes,
-    /// The cached parts, and whether a reader thread is running.
-    cache: Mutex<(ReadAhead, bool)>,
+    cache: Mutex<PartCache>,
     /// The store to fail if a part is corrupt. Unset while the store is being recovered.
     files: OnceLock<Weak<Files>>,
 }
 
+#[derive(Default)]
+struct PartCache {
+    parts: ReadAhead,
+    /// Whether a reader thread is running.
+    is_reading: bool,
+}
+
 impl StoredSnapshot {
-    pub(super) fn open(files: &Arc<Files>, name: String, outline: PartChecksums) -> Result<Arc<Self>, StoreError> {
-        let stored = Self::new(files.dir.open(&name, false).context("opening", &name)?, name, outline);
+    pub(super) fn open(files: &Arc<Files>, name: String, checksums: PartChecksums) -> Result<Arc<Self>, StoreError> {
+        let stored = Self::new(files.dir.open(&name, false).context("opening", &name)?, name, checksums);
         stored.attach(files);
         Ok(stored)
     }
@@ -79,17 +86,21 @@ impl StoredSnapshot {
         length: usize,
         checksum: u32,
     ) -> io::Result<Option<Arc<Self>>> {
-        let (mut outline, mut buffer) = (PartChecksums::default(), vec![0; PART_BYTES.min(length)]);
-        while outline.length < length {
-            let part = &mut buffer[..PART_BYTES.min(length - outline.length)];
-            file.read(outline.length as u64, part)?;
-            outline.add(part);
+        let mut checksums = PartChecksums::default();
+        let mut buffer = vec![0; PART_BYTES.min(length)];
+        while checksums.length < length {
+            let part = &mut buffer[..PART_BYTES.min(length - checksums.length)];
+            file.read(checksums.length as u64, part)?;
+            checksums.add(part);
         }
-        Ok((outline.checksum == checksum).then(|| Self::new(file, name, outline)))
+        if checksums.checksum != checksum {
+            return Ok(None);
+        }
+        Ok(Some(Self::new(file, name, checksums)))
     }
 
-    pub(super) fn new(file: Box<dyn File>, name: String, outline: PartChecksums) -> Arc<Self> {
-        let PartChecksums { length, parts: checksums, first, .. } = outline;
+    pub(super) fn new(file: Box<dyn File>, name: String, checksums: PartChecksums) -> Arc<Self> {
+        let PartChecksums { length, parts: checksums, first, .. } = checksums;
         let file = Mutex::new(Some(file));
         let first = first.into();
         Arc::new(Self { name, file, length, checksums, first, cache: Mutex::default(), files: OnceLock::new() })
@@ -101,27 +112,34 @@ impl StoredSnapshot {
     }
 
     fn read_part(&self, number: usize) -> Option<Bytes> {
-        let (checksum, start) = (*self.checksums.get(number)?, number * PART_BYTES);
+        let checksum = *self.checksums.get(number)?;
+        let start = number * PART_BYTES;
         let mut bytes = vec![0; PART_BYTES.min(self.length - start)];
         let error = match lock(&self.file).as_ref()?.read(start as u64, &mut bytes).context("reading", &self.name) {
             Ok(()) if crc32c::crc32c(&bytes) == checksum => return Some(bytes.into()),
             Ok(()) => StoreError::Io(format!("{} does not match its checksum", self.name)),
             Err(error) => error,
         };
-        self.files.get()?.upgrade()?.guarded(|| Err(error)).ok()
+
+        // Fail the store, so that the node stops.
+        let files = self.files.get()?.upgrade()?;
+        let _ = files.guarded::<()>(|| Err(error));
+        None
     }
 
     fn read_ahead(&self) {
-        let mut read = None;
+        let mut last_read = None;
         loop {
-            let mut state = lock(&self.cache);
-            let (ahead, is_reading) = &mut *state;
-            if let Some((number, bytes)) = read {
-                ahead.on_read(number, bytes);
+            let mut cache = lock(&self.cache);
+            if let Some((number, bytes)) = last_read {
+                cache.parts.on_read(number, bytes);
             }
-            let Some(number) = ahead.next_unread() else { return *is_reading = false };
-            drop(state);
-            read = Some((number, self.read_part(number)));
+            let Some(number) = cache.parts.next_unread() else {
+                cache.is_reading = false;
+                return;
+            };
+            drop(cache);
+            last_read = Some((number, self.read_part(number)));
         }
     }
 }
@@ -143,14 +161,21 @@ impl Source for StoredSnapshot {
     }
 
     fn try_read(self: Arc<Self>, offset: usize) -> Option<Bytes> {
-        let (asked, mut state) = (offset / PART_BYTES, lock(&self.cache));
-        let (ahead, is_reading) = &mut *state;
-        let part = ahead.request(Instant::now(), asked, self.checksums.len());
-        if !*is_reading && ahead.next_unread().is_some() {
-            let (reader, thread) = (Arc::clone(&self), std::thread::Builder::new().name("reader".into()));
+        let number = offset / PART_BYTES;
+        let mut cache = lock(&self.cache);
+        let cached_part = cache.parts.request(Instant::now(), number, self.checksums.len());
+        if !cache.is_reading && cache.parts.next_unread().is_some() {
+            let reader = Arc::clone(&self);
+            let thread = std::thread::Builder::new().name("reader".into());
             // If the thread cannot be spawned, the next call retries.
-            *is_reading = thread.spawn(move || reader.read_ahead()).is_ok();
+            cache.is_reading = thread.spawn(move || reader.read_ahead()).is_ok();
         }
-        Some(part.or_else(|| (asked == 0).then(|| self.first.clone()))?.slice(offset % PART_BYTES..))
+
+        let part = match cached_part {
+            Some(part) => part,
+            None if number == 0 => self.first.clone(),
+            None => return None,
+        };
+        Some(part.slice(offset % PART_BYTES..))
     }
 }

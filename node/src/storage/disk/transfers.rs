@@ -108,13 +108,18 @@ impl Imports for StateDirs {
     }
 
     fn remove_through(&self, index: LogIndex) -> io::Result<()> {
-        let index_in = |name: &str| name.split_once('-')?.0.parse().ok().map(LogIndex);
-        self.remove(|name| index_in(name).is_some_and(|found| found <= index))
+        self.remove(|name| index_in_name(name).is_some_and(|file_index| file_index <= index))
     }
 }
 
 fn file_name(meta: &SnapshotMeta) -> String {
     format!("{}-{:08x}", meta.index.0, meta.digest.0)
+}
+
+/// The index in a name from [`file_name`].
+fn index_in_name(name: &str) -> Option<LogIndex> {
+    let (index, _digest) = name.split_once('-')?;
+    index.parse().ok().map(LogIndex)
 }
 
 /// The spool of a replica whose state is on disk.
@@ -154,10 +159,10 @@ impl Transfers {
     /// Writes `state` to a file, and returns it as a snapshot. Blocks for a time proportional to its size.
     pub(crate) fn write_export(&self, meta: SnapshotMeta, state: PinnedState) -> Result<Snapshot, ExportError> {
         let dir = RealDirectory(self.dirs.transfers.clone());
-        let named = NamedTempFile::new_in(&dir.0)?;
-        let reader = dir.open(&named.path().file_name().unwrap_or_default().to_string_lossy(), false)?;
+        let temporary = NamedTempFile::new_in(&dir.0)?;
+        let reader = dir.open(&temporary.path().file_name().unwrap_or_default().to_string_lossy(), false)?;
         let checksums = PartChecksums::default();
-        let mut out = ExportFile { file: named.into_file(), dir, disk: &self.disk, checksums, error: None };
+        let mut out = ExportFile { file: temporary.into_file(), dir, disk: &self.disk, checksums, error: None };
         let exported = state.export(&mut BufWriter::with_capacity(PIECE_BYTES, &mut out));
         if let Some(error) = out.error {
             return Err(error.into());

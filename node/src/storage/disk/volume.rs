@@ -48,7 +48,7 @@ impl Volume {
     }
 
     pub(super) fn with_space_lock<T>(&self, change: impl FnOnce() -> T) -> T {
-        let _steady = lock(&self.space_lock);
+        let _guard = lock(&self.space_lock);
         change()
     }
 
@@ -77,9 +77,9 @@ impl Files {
         self.volume.with_space_lock(|| {
             // A directory that cannot be listed counts as another program's.
             let files = stores.iter().flat_map(|store| store.dir.list().unwrap_or_default());
-            let own = files.map(|(_, length)| length).sum();
+            let store_bytes = files.map(|(_, length)| length).sum();
             let space = self.dir.space()?;
-            self.account(|account| account.on_measured(space, own));
+            self.account(|account| account.on_measured(space, store_bytes));
             Ok(())
         })
     }
@@ -91,52 +91,64 @@ impl Files {
 
     /// Resizes the reserve file to track the next snapshot's size, so that other programs cannot take that space.
     pub(super) fn hold_reserve(&self) -> io::Result<()> {
-        let placed = lock(&self.inventory).staged_bytes();
-        let (next, share, allowance, margin) =
+        let staged_bytes = lock(&self.inventory).staged_bytes();
+        let (next_snapshot, share, allowance, margin) =
             self.account(|account| (account.next(self.number), account.share(), account.allowance(), account.margin()));
-        let least = self.start_bytes();
-        let wanted = least + share.min(self.segment_bytes) + next.saturating_sub(placed);
-        let mut held = lock(&self.reserve);
-        if *held > wanted.saturating_add(allowance) {
-            return self.resize_reserve(&mut held, wanted);
+        let minimum = self.start_bytes();
+        let target = minimum + share.min(self.segment_bytes) + next_snapshot.saturating_sub(staged_bytes);
+
+        let mut reserved = lock(&self.reserve);
+        if *reserved > target.saturating_add(allowance) {
+            return self.resize_reserve(&mut reserved, target);
         }
-        if *held >= wanted {
+        if *reserved >= target {
             return Ok(());
         }
+
+        // Leave half of the margin free, except to reach the minimum.
         let free = self.dir.space()?.free;
-        let length = wanted.min(*held + free.saturating_sub(margin / 2)).max(least.min(*held + free));
+        let affordable = *reserved + free.saturating_sub(margin / 2);
+        let attainable_minimum = minimum.min(*reserved + free);
+        let length = target.min(affordable).max(attainable_minimum);
         // If the file system cannot preallocate, the reserve exists only in the accounting.
-        if length > *held && self.resize_reserve(&mut held, length).is_err() {
-            let before = *held;
-            let _ = self.resize_reserve(&mut held, before);
+        if length > *reserved && self.resize_reserve(&mut reserved, length).is_err() {
+            let old_length = *reserved;
+            let _ = self.resize_reserve(&mut reserved, old_length);
         }
         Ok(())
     }
 
-    fn resize_reserve(&self, held: &mut u64, length: u64) -> io::Result<()> {
+    fn resize_reserve(&self, reserved: &mut u64, length: u64) -> io::Result<()> {
         self.volume.with_space_lock(|| {
             let file = self.dir.open(RESERVE, true)?;
-            if length > *held { file.allocate(length) } else { file.truncate(length) }
+            if length > *reserved { file.allocate(length) } else { file.truncate(length) }
         })?;
-        *held = length;
+        *reserved = length;
         Ok(())
     }
 
     /// Frees up to `bytes` of the reserve. Returns whether it freed any.
     pub(super) fn release(&self, bytes: u64) -> io::Result<bool> {
-        let least = if self.is_started.load(Relaxed) { self.start_bytes() } else { 0 };
-        let mut held = lock(&self.reserve);
-        let length = held.saturating_sub(bytes.next_multiple_of(BLOCK as u64)).max(least);
-        if length < *held { self.resize_reserve(&mut held, length).map(|()| true) } else { Ok(false) }
+        let minimum = if self.is_started.load(Relaxed) { self.start_bytes() } else { 0 };
+        let mut reserved = lock(&self.reserve);
+        let length = reserved.saturating_sub(bytes.next_multiple_of(BLOCK as u64)).max(minimum);
+        if length >= *reserved {
+            return Ok(false);
+        }
+        self.resize_reserve(&mut reserved, length)?;
+        Ok(true)
     }
 
     /// Deletes the files that the store does not need. Returns whether there were any.
     fn delete_spares(&self) -> io::Result<bool> {
         let mut inventory = lock(&self.inventory);
-        let (mut names, obsolete) = (std::mem::take(&mut inventory.trash), std::mem::take(&mut inventory.obsolete));
+        let mut names = std::mem::take(&mut inventory.trash);
+        let obsolete = std::mem::take(&mut inventory.obsolete);
         names.extend(obsolete.into_iter().chain(inventory.spares.drain(..)).map(|segment| name(LOG, segment.number)));
         drop(inventory);
-        names.iter().try_for_each(|name| self.remove(name))?;
+        for name in &names {
+            self.remove(name)?;
+        }
         Ok(!names.is_empty())
     }
 
@@ -145,9 +157,17 @@ impl Files {
         self.measure()?;
         let mut stores = self.volume.stores();
         stores.sort_by_key(|store| store.number != self.number);
-        let freed =
-            stores.iter().map(|store| store.delete_spares()).chain(stores.iter().map(|store| store.release(bytes)));
-        freed.into_iter().find(|freed| !matches!(freed, Ok(false))).unwrap_or(Ok(false))
+        for store in &stores {
+            if store.delete_spares()? {
+                return Ok(true);
+            }
+        }
+        for store in &stores {
+            if store.release(bytes)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Writes to a file, reclaiming spare files and reserves if the disk is full.
@@ -165,15 +185,17 @@ impl Files {
 
     /// Retries `work` while the disk is full. Does not retry during startup or after the node has stopped.
     pub(super) fn retry_while_full<T>(&self, mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
-        let (stalled, mut result) = (&self.gauges.stalled, work());
-        while let Err(StoreError::Full(what)) = &result
+        let stalled = &self.gauges.stalled;
+        let mut result = work();
+        while let Err(StoreError::Full(reason)) = &result
             && self.is_started.load(Relaxed)
             && !self.gauges.abandoned.load(Relaxed)
         {
             if !stalled.swap(true, Relaxed) {
-                tracing::error!(error = what, "the disk is full; writes are not acknowledged until space is freed");
+                tracing::error!(error = reason, "the disk is full; writes are not acknowledged until space is freed");
             }
-            self.dir.pause().and_then(|()| self.measure()).context("waiting for", "room")?;
+            self.dir.pause().context("waiting for", "room")?;
+            self.measure().context("waiting for", "room")?;
             result = work();
         }
         if result.is_ok() && stalled.swap(false, Relaxed) {

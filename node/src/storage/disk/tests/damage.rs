@@ -28,43 +28,47 @@ fn open<H: Generate>(machine: SimDisk) -> Result<DiskImage<H>, StoreError> {
     store(&SimDirectory::new(machine, 0), NEWEST_FORMAT).start(|_| Ok(())).map(|image| content(&image))
 }
 
-/// Whether `found` equals `written`, except for entries that the snapshot covers.
-pub(super) fn is_complete<H: Generate>(found: &DiskImage<H>, written: &DiskImage<H>) -> bool {
+/// Whether `recovered` equals `written`, except for entries that the snapshot covers.
+pub(super) fn is_complete<H: Generate>(recovered: &DiskImage<H>, written: &DiskImage<H>) -> bool {
     let mut shortened = written.clone();
     let compact = written.snapshot.as_ref().map(|snapshot| snapshot.meta.base());
     shortened.apply(&Write { compact, ..nothing() }).unwrap();
-    found == written || *found == shortened
+    recovered == written || *recovered == shortened
 }
 
-fn check<H: Generate>(machine: SimDisk, written: &DiskImage<H>, seen: &mut OutcomeCounts) {
+fn check<H: Generate>(machine: SimDisk, written: &DiskImage<H>, counts: &mut OutcomeCounts) {
     let raft = crate::storage::disk::repair::as_raft(&written.hard);
     match open::<H>(machine) {
         Ok(image) => {
             assert!(is_complete(&image, written), "damage changes the content silently");
-            seen.started += 1;
+            counts.started += 1;
         }
         Err(StoreError::Damaged(damage)) => {
             let reported = HardState { current_term: damage.term, voted_for: damage.vote, promise: damage.promise };
             assert_eq!((Some(&reported), damage.last), (raft, last(written)));
-            seen.damaged += 1;
+            counts.damaged += 1;
         }
-        Err(StoreError::LostTail { .. }) => seen.lost_tail += 1,
-        Err(StoreError::Unusable(what)) if what.ends_with("the end of the log may be lost") => seen.lost_tail += 1,
-        Err(StoreError::Unusable(_)) if raft.is_none() => seen.unusable += 1,
-        Err(StoreError::Io(_)) => seen.unreadable += 1,
+        Err(StoreError::LostTail { .. }) => counts.lost_tail += 1,
+        Err(StoreError::Unusable(reason)) if reason.ends_with("the end of the log may be lost") => {
+            counts.lost_tail += 1
+        }
+        Err(StoreError::Unusable(_)) if raft.is_none() => counts.unusable += 1,
+        Err(StoreError::Io(_)) => counts.unreadable += 1,
         Err(error) => panic!("{error}"),
     }
 }
 
 /// Corrupts each block of each file in turn, and removes each file.
 fn damage_everywhere<H: Generate>() -> OutcomeCounts {
-    let mut seen = OutcomeCounts::default();
+    let mut counts = OutcomeCounts::default();
     for seed in 0..count(12) {
         let mut world = World::<H>::new(seed);
         world.init(&formatted(1)).unwrap();
         for _ in 0..2 {
             world.open().unwrap();
-            (0..10).for_each(|_| world.step().unwrap());
+            for _ in 0..10 {
+                world.step().unwrap();
+            }
         }
         // A read error must not shorten the log, even before the slots record its last frame.
         let unproven = world.machine();
@@ -72,24 +76,25 @@ fn damage_everywhere<H: Generate>() -> OutcomeCounts {
         let proven = world.machine();
         for (name, length) in proven.files() {
             for block in 0..length.div_ceil(BLOCK as u64) {
-                let (start, rest) = (block * BLOCK as u64, length - block * BLOCK as u64);
+                let start = block * BLOCK as u64;
+                let rest = length - start;
                 for within in [16, 100, BLOCK as u64] {
                     let bit = 8 * start + world.rng.below(8 * within.min(rest));
-                    check(proven.clone().flip(&name, bit), world.image(), &mut seen);
+                    check(proven.clone().flip(&name, bit), world.image(), &mut counts);
                 }
                 let mut machine = unproven.clone();
                 machine.unreadable = Some((name.clone(), block as usize));
-                check(machine, world.image(), &mut seen);
+                check(machine, world.image(), &mut counts);
             }
             let dir = SimDirectory::new(proven.clone(), 0);
             if name != "slots" && dir.remove(&name).is_ok() {
-                check(dir.get().machine.clone(), world.image(), &mut seen);
+                check(dir.get().machine.clone(), world.image(), &mut counts);
             }
         }
     }
-    println!("{seen:?}");
-    assert!(seen.started > 0 && seen.lost_tail > 0 && seen.unreadable > 0);
-    seen
+    println!("{counts:?}");
+    assert!(counts.started > 0 && counts.lost_tail > 0 && counts.unreadable > 0);
+    counts
 }
 
 #[test]
@@ -104,7 +109,7 @@ fn corruption_never_silently_loses_hard_state_update() {
 
 /// Crashes after a burst of writes that the slots do not record, and then tries each fault of each file.
 fn damage_after_burst<H: Generate>(loses_power: bool) {
-    let mut seen = OutcomeCounts::default();
+    let mut counts = OutcomeCounts::default();
     for seed in 0..count(12) {
         let mut world = World::<H>::new(seed);
         world.init(&formatted(1)).unwrap();
@@ -124,7 +129,7 @@ fn damage_after_burst<H: Generate>(loses_power: bool) {
         for (name, fault) in machine.faults() {
             let case = format!("seed {seed}, {name}, {fault:?}");
             match open::<H>(machine.clone().damage(&name, fault)) {
-                Ok(image) if is_complete(&image, world.image()) => seen.started += 1,
+                Ok(image) if is_complete(&image, world.image()) => counts.started += 1,
                 Ok(image) => {
                     let looks_torn = match fault {
                         FileFault::Zeroed(_) => image == before_last,
@@ -140,12 +145,12 @@ fn damage_after_burst<H: Generate>(loses_power: bool) {
                 Err(error) => {
                     assert!(error.is_loss(), "{case}: {error}");
                     assert!(name != "watermark" && name != "reserve", "{case}: {error}");
-                    seen.unusable += 1;
+                    counts.unusable += 1;
                 }
             }
         }
     }
-    assert!(seen.started > 0 && seen.unusable > 0);
+    assert!(counts.started > 0 && counts.unusable > 0);
 }
 
 #[test]
@@ -191,28 +196,33 @@ fn corrupt_slot_cannot_undo_upgrade_or_retirement() {
 
 /// Builds a store with a vote for n2 in term 4 and three entries, one block each, then corrupts the
 /// second entry's frame.
-fn with_hole(then: impl FnOnce(&mut World<HardState>)) -> World<HardState> {
+fn with_hole(before_crash: impl FnOnce(&mut World<HardState>)) -> World<HardState> {
     let mut world = World::new(0);
     world.init(&formatted(1)).unwrap();
     world.open().unwrap();
-    for n in 0..3 {
-        let hard =
-            (n == 1).then_some(HardState { current_term: Term(4), voted_for: Some(NodeId(2)), ..HardState::default() });
-        world.write(&[Write { hard, ..append(world.image(), vec![n]) }]).unwrap();
+    for number in 0..3 {
+        let mut write = append(world.image(), vec![number]);
+        if number == 1 {
+            write.hard = Some(HardState { current_term: Term(4), voted_for: Some(NodeId(2)), ..HardState::default() });
+        }
+        world.write(&[write]).unwrap();
     }
-    then(&mut world);
+    before_crash(&mut world);
     world.crash(|machine, _| machine.flip("log-0000000001", 8 * (3 * BLOCK as u64 + 20)));
     world
 }
 
 #[test]
 fn store_opens_if_snapshot_covers_hole() {
-    let at = |world: &World<HardState>, n: usize| LogBase { index: world.image().log[n].index, term: Term(1) };
-    let covered = |n| with_hole(|world| world.write(&[compact(at(world, n), LogBase::NONE, vec![1])]).unwrap());
+    let base_at =
+        |world: &World<HardState>, position: usize| LogBase { index: world.image().log[position].index, term: Term(1) };
+    let covered = |position| {
+        with_hole(|world| world.write(&[compact(base_at(world, position), LogBase::NONE, vec![1])]).unwrap())
+    };
     assert!(matches!(covered(0).open(), Err(StoreError::Damaged(_))));
 
     let mut world = covered(1).recorded();
-    let compact = Some(at(&world, 1));
+    let compact = Some(base_at(&world, 1));
     world.allowed.images[0].apply(&Write { compact, ..nothing() }).unwrap();
     world.open().unwrap();
     assert_eq!(world.image().log.len(), 1);

@@ -34,8 +34,8 @@ fn snapshot<H: Generate>(world: &mut World<H>, bytes: usize) -> Result<(), Store
     let base = LogBase { index: LogIndex(end.index.0.saturating_sub(RETAINED)), ..end };
     let base = if base.index > world.image().base.index { base } else { world.image().base };
     let write = compact(end, base, vec![7; bytes]);
-    let made = write.snapshot.clone().unwrap();
-    world.store.disk().stage_snapshot(made.meta.index, made.meta.digest, &|out| made.data.write_to(out))?;
+    let snapshot = write.snapshot.clone().unwrap();
+    world.store.disk().stage_snapshot(snapshot.meta.index, snapshot.meta.digest, &|out| snapshot.data.write_to(out))?;
     world.write(&[write])
 }
 
@@ -72,7 +72,9 @@ fn fills_and_recovers<H: Generate>(blocks: u64) {
         assert_eq!(world.dir.get().pauses, 0, "no write waits on {blocks} blocks");
         world.crash(|machine, rng| machine.power_loss(|| WriteOutcome::generate(rng)));
         assert!(world.restart());
-        (0..5).for_each(|_| write(&mut world, 10));
+        for _ in 0..5 {
+            write(&mut world, 10);
+        }
         snapshot(&mut world, 0).unwrap();
         world.maintain().unwrap();
         assert!(world.store.disk().has_free_space(), "{blocks} blocks have space after the deletes");
@@ -108,7 +110,9 @@ fn overwriting_one_value_never_fills_the_disk() {
 #[test]
 fn reserve_fits_snapshot_on_externally_filled_disk() {
     let mut world = on_disk::<HardState>(0, 200);
-    (0..6).for_each(|_| write(&mut world, VALUE));
+    for _ in 0..6 {
+        write(&mut world, VALUE);
+    }
     world.maintain().unwrap();
     world = world.recorded();
     fill(&world);
@@ -174,7 +178,8 @@ fn out_of_space_sync_failure_stops_store() {
 /// Simulates a follower that applies random writes without admission control while another program
 /// keeps filling the disk.
 fn random_run<H: Generate>(seed: u64) -> u64 {
-    let (mut world, mut pauses) = (on_disk::<H>(seed, 300), 0);
+    let mut world = on_disk::<H>(seed, 300);
+    let mut pauses = 0;
     for _ in 0..3 {
         world.dir.get().killed_after = world.rng.below(400);
         for _ in 0..60 {

@@ -18,7 +18,7 @@ fn state() -> Vec<u8> {
     (0..(14 << 10) + 1).flat_map(|number: u32| number.to_le_bytes().repeat(256)).collect()
 }
 
-fn opened(dir: &Path) -> DiskStore<HardState> {
+fn open_new_store(dir: &Path) -> DiskStore<HardState> {
     DiskStore::init(&settings(dir), &formatted::<HardState>(1)).unwrap();
     let mut store = DiskStore::new(settings(dir));
     store.open().unwrap();
@@ -34,8 +34,9 @@ fn received(index: u64, state: Vec<u8>) -> (Write<HardState>, Blob) {
 }
 
 /// Stages the state in small pieces, as a node does with its own snapshots.
-fn made(store: &DiskStore<HardState>, index: u64) -> (Write<HardState>, Blob) {
-    let ((write, _), state) = (received(index, state()), state());
+fn staged_snapshot(store: &DiskStore<HardState>, index: u64) -> (Write<HardState>, Blob) {
+    let (write, _) = received(index, state());
+    let state = state();
     let meta = write.snapshot.as_ref().unwrap().meta.clone();
     let data = store.disk().stage_snapshot(meta.index, meta.digest, &|out| state.chunks(1_000).for_each(out)).unwrap();
     (Write { snapshot: Some(Arc::new(Snapshot { meta, data: data.clone() })), ..write }, data)
@@ -56,8 +57,8 @@ fn transfer(data: &Blob, chunk_bytes: u32) -> Vec<u8> {
 #[test]
 fn replaced_snapshot_still_serves_concurrent_transfers() {
     let dir = tempfile::tempdir().unwrap();
-    let mut store = opened(dir.path());
-    let (write, data) = made(&store, 5);
+    let mut store = open_new_store(dir.path());
+    let (write, data) = staged_snapshot(&store, 5);
     assert_eq!(data.in_memory(), None);
     store.write(&[write, received(9, vec![1]).0]).unwrap();
     store.opened().unwrap().log.files.clean_up().unwrap();
@@ -72,7 +73,8 @@ fn replaced_snapshot_still_serves_concurrent_transfers() {
 #[test]
 fn received_or_recovered_snapshot_can_release_memory() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut store, (write, received)) = (opened(dir.path()), received(5, state()));
+    let mut store = open_new_store(dir.path());
+    let (write, received) = received(5, state());
     store.write(&[write]).unwrap();
     drop(store);
     let image = DiskStore::<HardState>::new(settings(dir.path())).open().unwrap();
@@ -99,7 +101,9 @@ fn snapshot_files(dir: &Path) -> Vec<String> {
 #[test]
 fn spooled_snapshot_is_written_once_and_recovered() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut store, (write, _), state) = (opened(dir.path()), received(5, state()), state());
+    let mut store = open_new_store(dir.path());
+    let (write, _) = received(5, state());
+    let state = state();
     let meta = write.snapshot.as_ref().unwrap().meta.clone();
     assert!(store.disk().create(&meta, 100).is_none(), "a small snapshot stays in memory");
     let file = store.disk().create(&meta, state.len() as u64).unwrap();
@@ -122,7 +126,8 @@ fn spooled_snapshot_is_written_once_and_recovered() {
 #[test]
 fn abandoned_spool_file_is_deleted() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut store, (write, _)) = (opened(dir.path()), received(5, vec![1]));
+    let mut store = open_new_store(dir.path());
+    let (write, _) = received(5, vec![1]);
     let file = store.disk().create(&write.snapshot.unwrap().meta, 1 << 20).unwrap();
     append(&*file, &[1; 700_000]);
     while snapshot_files(dir.path()).is_empty() {
@@ -138,7 +143,7 @@ fn abandoned_spool_file_is_deleted() {
 #[test]
 fn corrupt_part_of_recovered_snapshot_stops_store() {
     let dir = tempfile::tempdir().unwrap();
-    let mut store = opened(dir.path());
+    let mut store = open_new_store(dir.path());
     store.write(&[received(5, state()).0]).unwrap();
     let data = store.open().unwrap().snapshot.unwrap().data.clone();
     let file = std::fs::File::options().write(true).open(dir.path().join("snapshot-0000000001")).unwrap();
@@ -152,8 +157,8 @@ fn corrupt_part_of_recovered_snapshot_stops_store() {
 #[test]
 fn corrupt_snapshot_part_stops_store() {
     let dir = tempfile::tempdir().unwrap();
-    let mut store = opened(dir.path());
-    let (write, data) = made(&store, 5);
+    let mut store = open_new_store(dir.path());
+    let (write, data) = staged_snapshot(&store, 5);
     store.write(&[write]).unwrap();
     let file = std::fs::File::options().write(true).open(dir.path().join("snapshot-0000000001")).unwrap();
     file.write_all_at(&[0x80], (3 << 20) + 3).unwrap();
@@ -162,7 +167,8 @@ fn corrupt_snapshot_part_stops_store() {
     assert!(error.starts_with("snapshot-0000000001 does not match its checksum; check the disk"), "{error}");
 
     // A second store must not accept the readable prefix as the whole snapshot either.
-    let (other, (write, _)) = (tempfile::tempdir().unwrap(), received(5, state()));
+    let other = tempfile::tempdir().unwrap();
+    let (write, _) = received(5, state());
     let snapshot = Snapshot { meta: write.snapshot.as_ref().unwrap().meta.clone(), data };
-    assert!(opened(other.path()).write(&[Write { snapshot: Some(Arc::new(snapshot)), ..write }]).is_err());
+    assert!(open_new_store(other.path()).write(&[Write { snapshot: Some(Arc::new(snapshot)), ..write }]).is_err());
 }

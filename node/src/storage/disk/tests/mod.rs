@@ -65,11 +65,9 @@ trait Generate: StorableState + Debug + PartialEq {
 
 impl Generate for HardState {
     fn generate(current_term: Term, rng: &mut Rng) -> Self {
-        Self {
-            current_term,
-            voted_for: Some(NodeId(rng.below(4) as _)).filter(|node| node.0 > 0),
-            promise: TimeDelta(current_term.0),
-        }
+        let candidate = NodeId(rng.below(4) as _);
+        let voted_for = if candidate.0 > 0 { Some(candidate) } else { None };
+        Self { current_term, voted_for, promise: TimeDelta(current_term.0) }
     }
 }
 
@@ -95,9 +93,17 @@ fn nothing<H>() -> Write<H> {
 }
 
 fn entry(index: u64, term: Term, payload: Vec<u8>) -> Arc<Entry> {
-    let (index, kind, log_time, class) = (LogIndex(index), EntryKind::Command, WallTime(0), DurabilityClass::Critical);
-    let (client, number, tags) = (ClientId(1), RequestNumber(index.0), Tags::new());
-    Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload: payload.into() })
+    Arc::new(Entry {
+        index: LogIndex(index),
+        term,
+        kind: EntryKind::Command,
+        log_time: WallTime(0),
+        client: ClientId(1),
+        number: RequestNumber(index),
+        class: DurabilityClass::Critical,
+        tags: Tags::new(),
+        payload: payload.into(),
+    })
 }
 
 /// A write that appends one entry to the image's log.
@@ -108,7 +114,8 @@ fn append<H>(image: &DiskImage<H>, payload: Vec<u8>) -> Write<H> {
 
 /// A write of a snapshot at `at`, which compacts the log up to `base`.
 fn compact<H>(at: LogBase, base: LogBase, data: Vec<u8>) -> Write<H> {
-    let (membership, digest) = (Membership::of(vec![NodeId(1)]), Digest(crc32c::crc32c(&data).into()));
+    let membership = Membership::of(vec![NodeId(1)]);
+    let digest = Digest(crc32c::crc32c(&data).into());
     let meta =
         SnapshotMeta { index: at.index, term: at.term, log_time: WallTime(0), membership, digest, subscription: None };
     Write { snapshot: Some(Arc::new(Snapshot { meta, data: data.into() })), compact: Some(base), ..nothing() }
@@ -122,16 +129,17 @@ fn random_bytes(rng: &mut Rng) -> Vec<u8> {
 
 /// Generates a random write that is valid for `image`: entries, a vote, a truncation, or a local or received snapshot.
 fn random_write<H: Generate>(image: &DiskImage<H>, rng: &mut Rng) -> Write<H> {
-    let (mut write, LogBase { index, mut term }) = (nothing(), last(image));
+    let mut write: Write<H> = nothing();
+    let LogBase { index, mut term } = last(image);
     let covered = image.snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.index.0);
-    let at = |index| match image.entries(LogIndex(index), LogIndex(index)) {
+    let base_at = |index| match image.entries(LogIndex(index), LogIndex(index)) {
         [entry] => LogBase { index: entry.index, term: entry.term },
         _ => image.base,
     };
     match rng.below(12) {
         0 | 1 if index.0 > covered => {
             let snapshot = index.0 - rng.below((index.0 - covered).min(3));
-            write = compact(at(snapshot), at(snapshot.saturating_sub(rng.below(4))), random_bytes(rng));
+            write = compact(base_at(snapshot), base_at(snapshot.saturating_sub(rng.below(4))), random_bytes(rng));
         }
         2 => {
             term.0 += 1;
@@ -145,7 +153,9 @@ fn random_write<H: Generate>(image: &DiskImage<H>, rng: &mut Rng) -> Write<H> {
         }
         _ => {}
     }
-    write.hard = (rng.below(3) == 0).then(|| H::generate(term, rng));
+    if rng.below(3) == 0 {
+        write.hard = Some(H::generate(term, rng));
+    }
     let mut after = image.clone();
     after.apply(&write).unwrap();
     write.append = (1..=rng.below(4)).map(|n| entry(after.last_index().0 + n, term, random_bytes(rng))).collect();
@@ -155,10 +165,11 @@ fn random_write<H: Generate>(image: &DiskImage<H>, rng: &mut Rng) -> Write<H> {
 /// Generates one to three random writes and applies them to `image`.
 fn random_batch<H: Generate>(image: &mut DiskImage<H>, rng: &mut Rng) -> Vec<Write<H>> {
     let count = 1 + rng.below(5).saturating_sub(2);
-    let draw = |_| {
+    let mut batch = Vec::new();
+    for _ in 0..count {
         let write = random_write(image, rng);
         image.apply(&write).unwrap();
-        write
-    };
-    (0..count).map(draw).collect()
+        batch.push(write);
+    }
+    batch
 }

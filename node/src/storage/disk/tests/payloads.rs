@@ -15,7 +15,7 @@ impl Generate for HardState {
     }
 }
 
-fn opened() -> World<HardState> {
+fn open_world() -> World<HardState> {
     let mut world = World::new(1);
     world.init(&formatted(1)).unwrap();
     world.open().unwrap();
@@ -36,7 +36,7 @@ fn vote_and_commit(world: &mut World<HardState>, index: u64, bytes: usize) {
 fn payload_is_written_once_if_format_allows() {
     const BYTES: usize = 20 * BLOCK;
     for (is_upgraded, copies) in [(false, 2), (true, 1)] {
-        let mut world = opened();
+        let mut world = open_world();
         if is_upgraded {
             world.upgrade_format().unwrap();
         }
@@ -48,7 +48,7 @@ fn payload_is_written_once_if_format_allows() {
 
 #[test]
 fn references_survive_crashes_and_new_segments() {
-    let mut world = opened();
+    let mut world = open_world();
     world.upgrade_format().unwrap();
     let mut world = world.recorded();
     for (index, bytes) in (1..).zip([BLOCK / 2, BLOCK, BLOCK, BLOCK / 2]) {

@@ -35,7 +35,9 @@ fn every_prefix<H: Generate>() {
         world.init(&formatted(1)).unwrap();
         for _ in 0..2 {
             world.open().unwrap();
-            (0..20).for_each(|_| world.step().unwrap());
+            for _ in 0..20 {
+                world.step().unwrap();
+            }
             world.upgrade_format().unwrap();
         }
         world.maintain().unwrap();
@@ -58,7 +60,8 @@ fn incremental_store_recovers_from_every_crash_point() {
 
 #[test]
 fn restore_is_atomic() {
-    let (mut image, base) = (formatted::<HardState>(1), LogBase { index: LogIndex(1 << 32), term: Term(3) });
+    let mut image = formatted::<HardState>(1);
+    let base = LogBase { index: LogIndex(1 << 32), term: Term(3) };
     image.apply(&compact(base, base, vec![5; 5000])).unwrap();
     let mut world = World::new(0).recorded();
     world.init(&image).unwrap();
@@ -71,7 +74,9 @@ fn restart_after_failed_sync_survives_power_loss() {
     let mut checked = 0;
     for seed in crate::sweep::seeds(0..count(3)) {
         let mut world = started::<IncrementalState>(seed);
-        (0..seed % 4).for_each(|_| write(&mut world, vec![1]));
+        for _ in 0..seed % 4 {
+            write(&mut world, vec![1]);
+        }
         world.maintain().unwrap();
         world = world.recorded();
         world.dir.get().sync_fails_after = 0;
@@ -93,25 +98,31 @@ fn two_crashes_cannot_corrupt_both_slots() {
     world.crash_everywhere(true);
 }
 
+/// Opens the store, formatting it first if necessary, and runs random operations.
+fn run_until_fault<H: Generate>(world: &mut World<H>) -> Result<(), StoreError> {
+    match world.open() {
+        Err(error) if world.allowed.permits(&error) => {
+            world.init(&formatted(1))?;
+            world.open()?;
+        }
+        result => result?,
+    }
+    for _ in 0..40 {
+        world.step()?;
+    }
+    Ok(())
+}
+
 /// Runs a node four times. Each run ends in a kill or a failed sync, sometimes followed by a power loss.
 fn random_run<H: Generate>(seed: u64) {
     let mut world = if seed % 16 < 2 { World::<H>::new(seed) } else { started(seed) };
     for _ in 0..4 {
-        let bound = [12, 80][world.rng.below(2) as usize];
+        let bound = if world.rng.below(2) == 0 { 12 } else { 80 };
         match world.rng.below(2) {
             0 => world.dir.get().killed_after = world.rng.below(bound),
             _ => world.dir.get().sync_fails_after = world.rng.below(bound / 4),
         }
-        let mut life = || {
-            match world.open() {
-                Err(error) if world.allowed.permits(&error) => {
-                    world.init(&formatted(1)).and_then(|()| world.open())?;
-                }
-                opened => opened?,
-            }
-            (0..40).try_for_each(|_| world.step())
-        };
-        if let Err(error) = life() {
+        if let Err(error) = run_until_fault(&mut world) {
             assert!(matches!(error, StoreError::Io(_)) && world.dir.get().failed, "{error}");
         }
         world.crash(|machine, rng| match rng.below(4) {
@@ -136,7 +147,9 @@ fn random_power_loss_keeps_acknowledged_writes() {
 #[test]
 fn recovery_ignores_frame_embedded_in_value() {
     let mut other = started::<HardState>(1);
-    (0..6).for_each(|_| write(&mut other, vec![1]));
+    for _ in 0..6 {
+        write(&mut other, vec![1]);
+    }
     let mut frame = vec![0; BLOCK];
     other.dir.open("log-0000000001", false).unwrap().read(7 * BLOCK as u64, &mut frame).unwrap();
     // One of the copies is block-aligned, wherever the value starts.

@@ -18,7 +18,9 @@ fn open(settings: &DiskSettings) -> Result<DiskImage<HardState>, StoreError> {
 
 fn restarts_find_what_was_written<H: Generate>() {
     let dir = tempfile::tempdir().unwrap();
-    let (settings, mut image, mut rng) = (settings(dir.path().join("new/data")), formatted::<H>(1), Rng::new(1, 0));
+    let settings = settings(dir.path().join("new/data"));
+    let mut image = formatted::<H>(1);
+    let mut rng = Rng::new(1, 0);
     DiskStore::init(&settings, &image).unwrap();
     for start in 1..=4 {
         let mut store = DiskStore::<H>::new(settings.clone());
@@ -45,42 +47,48 @@ fn reopen_recovers_full_and_incremental_hard_state() {
 #[test]
 fn open_requires_lock_and_matching_identity() {
     let dir = tempfile::tempdir().unwrap();
-    let own = settings(dir.path());
-    assert_eq!(open(&own), Err(StoreError::NotFormatted));
+    let owner = settings(dir.path());
+    assert_eq!(open(&owner), Err(StoreError::NotFormatted));
     assert_eq!(open(&settings(dir.path().join("missing"))), Err(StoreError::NotFormatted));
-    assert!(matches!(Raft::init(&own, &formatted(2)), Err(StoreError::Foreign(_))));
+    assert!(matches!(Raft::init(&owner, &formatted(2)), Err(StoreError::Foreign(_))));
     assert_eq!(dir.path().read_dir().unwrap().count(), 0, "only a successful init writes");
-    Raft::init(&own, &formatted(1)).unwrap();
-    assert_eq!(Raft::init(&own, &formatted(1)), Err(StoreError::Formatted));
+    Raft::init(&owner, &formatted(1)).unwrap();
+    assert_eq!(Raft::init(&owner, &formatted(1)), Err(StoreError::Formatted));
 
-    let mut running = Raft::new(own.clone());
+    let mut running = Raft::new(owner.clone());
     running.open().unwrap();
-    assert_eq!((open(&own), Raft::retire(&own)), (Err(StoreError::Locked), Err(StoreError::Locked)));
+    assert_eq!((open(&owner), Raft::retire(&owner)), (Err(StoreError::Locked), Err(StoreError::Locked)));
     drop(running);
 
-    let changes: [fn(&mut crate::storage::disk::Identity); 4] =
-        [|it| it.cluster = 8, |it| it.node = NodeId(2), |it| it.key[0] = 9, |it| it.protocol = "pbft".into()];
+    let changes: [fn(&mut crate::storage::disk::Identity); 4] = [
+        |identity| identity.cluster = 8,
+        |identity| identity.node = NodeId(2),
+        |identity| identity.key[0] = 9,
+        |identity| identity.protocol = "pbft".into(),
+    ];
     for change in changes {
-        let mut other = own.clone();
+        let mut other = owner.clone();
         change(&mut other.identity);
         assert!(matches!(open(&other), Err(StoreError::Foreign(_))));
         assert!(matches!(Raft::retire(&other), Err(StoreError::Foreign(_))));
     }
 
-    let image = open(&own).unwrap();
-    assert_eq!((Raft::retire(&own), Raft::retire(&own)), (Ok(image.clone()), Ok(image)));
-    assert_eq!(open(&own), Err(StoreError::Retired));
+    let image = open(&owner).unwrap();
+    assert_eq!((Raft::retire(&owner), Raft::retire(&owner)), (Ok(image.clone()), Ok(image)));
+    assert_eq!(open(&owner), Err(StoreError::Retired));
 
     std::fs::remove_file(dir.path().join("slots")).unwrap();
-    assert!(matches!(open(&own), Err(StoreError::Unusable(_))));
-    assert_eq!(Raft::init(&own, &formatted(1)), Err(StoreError::Formatted));
+    assert!(matches!(open(&owner), Err(StoreError::Unusable(_))));
+    assert_eq!(Raft::init(&owner, &formatted(1)), Err(StoreError::Formatted));
 }
 
 #[test]
 fn open_store_retains_no_entries_or_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let mut image = formatted(1);
-    fixture_writes().iter().for_each(|write| image.apply(write).unwrap());
+    for write in fixture_writes() {
+        image.apply(&write).unwrap();
+    }
     Raft::init(&settings(dir.path()), &image).unwrap();
     let mut store = Raft::new(settings(dir.path()));
     let opened = store.open().unwrap();
@@ -106,9 +114,12 @@ fn fixture_writes() -> Vec<Write<HardState>> {
 #[test]
 fn directory_keeps_format_until_upgraded() {
     let dir = tempfile::tempdir().unwrap();
-    let (new, mut image) = (settings(dir.path()), formatted(1));
+    let new = settings(dir.path());
+    let mut image = formatted(1);
     let old = DiskSettings { max_format: OLDEST_FORMAT, ..new.clone() };
-    fixture_writes().iter().for_each(|write| image.apply(write).unwrap());
+    for write in fixture_writes() {
+        image.apply(&write).unwrap();
+    }
     Raft::init(&old, &image).unwrap();
     let too_new = StoreError::NewerFormat { found: NEWEST_FORMAT, known: OLDEST_FORMAT };
     let snapshot = |store: &mut Raft, image: &mut DiskImage<HardState>, byte| {
@@ -128,7 +139,9 @@ fn directory_keeps_format_until_upgraded() {
 
     store = Raft::new(new.clone());
     store.open().unwrap();
-    [NEWEST_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT].into_iter().for_each(|level| store.set_format(level).unwrap());
+    for level in [NEWEST_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT] {
+        store.set_format(level).unwrap();
+    }
     assert_eq!(snapshot(&mut store, &mut image, 2), (NEWEST_FORMAT, true));
     drop(store);
     assert_eq!(open(&old), Err(too_new));

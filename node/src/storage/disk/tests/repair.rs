@@ -110,8 +110,8 @@ fn id(node: usize) -> NodeId {
 }
 
 fn damage(image: &Image) -> Damage {
-    let (node, HardState { current_term, voted_for, promise }) =
-        (image.format.as_ref().unwrap().node, image.hard.clone());
+    let node = image.format.as_ref().unwrap().node;
+    let HardState { current_term, voted_for, promise } = image.hard.clone();
     Damage {
         detail: String::new(),
         cluster: CLUSTER,
@@ -130,18 +130,31 @@ fn term_at(image: &Image, index: LogIndex) -> Option<Term> {
 
 impl Run {
     fn new(size: usize, strategy: RepairStrategy, seed: u64) -> Self {
-        let (voters, mut rng): (Vec<_>, _) = ((0..size).map(id).collect(), Rng::new(seed, 0));
+        let voters: Vec<_> = (0..size).map(id).collect();
+        let mut rng = Rng::new(seed, 0);
         let mut config = Config::new(voters.clone(), AllOn);
-        (config.pre_vote, config.check_quorum) = (rng.below(2) == 0, false);
-        (config.max_entries_per_append, config.snapshots.retained_entries) = (1 + 7 * rng.below(2) as u32, 0);
+        config.pre_vote = rng.below(2) == 0;
+        config.check_quorum = false;
+        config.max_entries_per_append = 1 + 7 * rng.below(2) as u32;
+        config.snapshots.retained_entries = 0;
         let start = |node| {
             let image = DiskImage::formatted(CLUSTER, id(node), Membership::of(voters.clone()));
             let executor = Executor::recover(&config, id(node), image, Stateless, rng.bits(), Now::default());
             Node { executor, state: State::Up, hole: None }
         };
         let nodes = (0..size).map(start).collect();
-        let (network, offers, committed, leaders, now) = Default::default();
-        Self { config, nodes, network, offers, committed, leaders, strategy, repairs: 0, now, rng }
+        Self {
+            config,
+            nodes,
+            network: Vec::new(),
+            offers: Vec::new(),
+            committed: BTreeMap::new(),
+            leaders: BTreeMap::new(),
+            strategy,
+            repairs: 0,
+            now: Now::default(),
+            rng,
+        }
     }
 
     fn generate(&mut self, bound: usize) -> usize {
@@ -158,9 +171,11 @@ impl Run {
             }
         };
         executor.step(self.now, input, send).map_err(|_| "a node violated an invariant")?;
-        let (raft, image) = (executor.protocol(), executor.image());
+        let raft = executor.protocol();
+        let image = executor.image();
         for entry in image.entries(before.max(image.base.index).next(), raft.commit_index()) {
-            if self.committed.entry(entry.index).or_insert((entry.term, raft.current_term())).0 != entry.term {
+            let (committed_term, _) = *self.committed.entry(entry.index).or_insert((entry.term, raft.current_term()));
+            if committed_term != entry.term {
                 return Err(LOST);
             }
         }
@@ -168,9 +183,10 @@ impl Run {
             if *self.leaders.entry(raft.current_term()).or_insert(node) != node {
                 return Err("a term has two leaders");
             }
-            let mut due = self.committed.range(image.base.index.next()..).filter(|(_, at)| at.1 <= raft.current_term());
-            if due.any(|(index, (term, _))| term_at(&image, *index) != Some(*term)) {
-                return Err(LOST);
+            for (&index, &(term, commit_term)) in self.committed.range(image.base.index.next()..) {
+                if commit_term <= raft.current_term() && term_at(&image, index) != Some(term) {
+                    return Err(LOST);
+                }
             }
         }
         Ok(())
@@ -184,27 +200,37 @@ impl Run {
     /// Advances time and lets a random subset of nodes exchange messages. The first node's timer fires, and if it is
     /// the leader it may get a command.
     fn phase(&mut self) -> Checked {
-        let (size, wait) = (self.nodes.len(), TimeDelta::from_millis(400));
+        let size = self.nodes.len();
+        let wait = TimeDelta::from_millis(400);
         self.now = Now { mono: self.now.mono + wait, wall: self.now.wall + wait };
-        let first = self.leader().filter(|_| self.rng.below(3) > 0).unwrap_or_else(|| self.generate(size));
+        let first = match self.leader() {
+            Some(leader) if self.rng.below(3) > 0 => leader,
+            _ => self.generate(size),
+        };
         let is_leader = self.leader() == Some(first);
         let mut group = vec![first];
-        let wanted = if is_leader && self.generate(4) > 0 { 2 } else { size / 2 + 1 };
-        while group.len() < wanted {
-            group.extend(Some(self.generate(size)).filter(|node| !group.contains(node)));
+        let group_size = if is_leader && self.generate(4) > 0 { 2 } else { size / 2 + 1 };
+        while group.len() < group_size {
+            let node = self.generate(size);
+            if !group.contains(&node) {
+                group.push(node);
+            }
         }
         self.step(first, Input::DeadlineReached)?;
         if is_leader && self.generate(2) == 0 {
             self.step(first, Input::Propose(vec![Proposal::new(ClientId(1), RequestNumber(1), vec![1])]))?;
         }
-        for _ in 0..[4, 60, 60][self.generate(3)] {
-            let inside = |(_, (from, to, _)): &(usize, &(usize, usize, _))| group.contains(from) && group.contains(to);
-            let ready: Vec<_> = self.network.iter().enumerate().filter(inside).map(|(at, _)| at).collect();
+        let deliveries = if self.generate(3) == 0 { 4 } else { 60 };
+        for _ in 0..deliveries {
+            let is_inside_group =
+                |(_, (from, to, _)): &(usize, &(usize, usize, _))| group.contains(from) && group.contains(to);
+            let ready: Vec<_> =
+                self.network.iter().enumerate().filter(is_inside_group).map(|(position, _)| position).collect();
             if ready.is_empty() {
                 break;
             }
-            let at = ready[self.generate(ready.len())];
-            let (from, to, message) = self.network.swap_remove(at);
+            let position = ready[self.generate(ready.len())];
+            let (from, to, message) = self.network.swap_remove(position);
             self.step(to, Input::Receive { from: id(from), message })?;
         }
         // The network loses half of the other messages, and delivers the rest late.
@@ -221,28 +247,36 @@ impl Run {
         let Node { executor, state, hole } = &mut self.nodes[node];
         let image = executor.image();
         *state = State::Down;
-        *hole = hole.or(damaged.then(|| LogIndex(image.last_index().0.saturating_sub(back)).max(image.base.index)));
+        if damaged && hole.is_none() {
+            *hole = Some(LogIndex(image.last_index().0.saturating_sub(back)).max(image.base.index));
+        }
     }
 
     /// The image that a node with a corrupt log restarts from. `None` if it must stay down for now.
     fn repaired(&mut self, node: usize, hole: LogIndex) -> Option<Image> {
-        let mut own = self.nodes[node].executor.image();
-        let up = || self.nodes.iter().filter(|peer| peer.state == State::Up).map(|peer| peer.executor.image());
-        let lacking = up().filter(|peer| peer.base.index < hole && term_at(peer, hole) != term_at(&own, hole)).count();
-        let cuts = match self.strategy {
+        let mut local = self.nodes[node].executor.image();
+        let running_images =
+            || self.nodes.iter().filter(|peer| peer.state == State::Up).map(|peer| peer.executor.image());
+        let lacking = running_images()
+            .filter(|peer| peer.base.index < hole && term_at(peer, hole) != term_at(&local, hole))
+            .count();
+        let truncates = match self.strategy {
             RepairStrategy::FromPeer => false,
             RepairStrategy::TruncateAtHole => true,
             RepairStrategy::TruncateIfMajorityLacks => lacking > self.nodes.len() / 2,
         };
-        if cuts && hole > own.base.index {
-            own.log.retain(|entry| entry.index < hole);
-            return Some(own);
+        if truncates && hole > local.base.index {
+            local.log.retain(|entry| entry.index < hole);
+            return Some(local);
         }
-        let offers = self.offers.iter().cloned().chain(up());
-        let mut accepted: Vec<_> = offers.filter_map(|peer| repair(&damage(&own), peer).ok()).collect();
-        let image = (!accepted.is_empty()).then(|| accepted.swap_remove(self.generate(accepted.len())))?;
+        let offers = self.offers.iter().cloned().chain(running_images());
+        let mut accepted: Vec<_> = offers.filter_map(|peer| repair(&damage(&local), peer).ok()).collect();
+        if accepted.is_empty() {
+            return None;
+        }
+        let image = accepted.swap_remove(self.generate(accepted.len()));
         self.repairs += 1;
-        Some(Image { incarnation: own.incarnation, ..image })
+        Some(Image { incarnation: local.incarnation, ..image })
     }
 
     fn start_returning_nodes(&mut self) {
@@ -261,16 +295,18 @@ impl Run {
     }
 
     fn phases(&mut self, count: usize) -> Checked {
-        (0..count).try_for_each(|_| {
+        for _ in 0..count {
             self.start_returning_nodes();
-            self.phase()
-        })
+            self.phase()?;
+        }
+        Ok(())
     }
 
     /// Runs one scenario. `case` selects the order, the two nodes, and which crashes corrupt the log.
     fn explore(&mut self, case: usize) -> Checked {
         let size = self.nodes.len();
-        let (order, damaged) = (ORDERS[case % 3], [[true, true], [true, false], [false, true]][case / 3 % 3]);
+        let order = ORDERS[case % 3];
+        let damaged = [[true, true], [true, false], [false, true]][case / 3 % 3];
         let victims = [case / 9 % size, case / 9 / size % size];
         self.phases(4)?;
         for event in order {
@@ -292,11 +328,14 @@ impl Run {
 #[test]
 fn repair_from_peer_keeps_committed_entries() {
     for size in [3, 5] {
-        let (runs, mut repairs, mut commits) = (count(4) * 225, 0, 0);
+        let runs = count(4) * 225;
+        let mut repairs = 0;
+        let mut commits = 0;
         for seed in 0..runs {
             let mut run = Run::new(size, RepairStrategy::FromPeer, seed);
             assert_eq!(run.explore(seed as usize), Ok(()), "{size} nodes, run {seed}");
-            (repairs, commits) = (repairs + run.repairs, commits + run.committed.len() as u64);
+            repairs += run.repairs;
+            commits += run.committed.len() as u64;
         }
         println!("{size} nodes: {runs} runs, {repairs} repairs, {commits} committed entries");
         assert!(repairs > runs / 2 && commits > runs);
@@ -306,9 +345,10 @@ fn repair_from_peer_keeps_committed_entries() {
 #[test]
 fn truncating_at_hole_loses_committed_entries() {
     for (size, strategy) in [(3, RepairStrategy::TruncateAtHole), (5, RepairStrategy::TruncateIfMajorityLacks)] {
-        let found = (0..20_000).find(|seed| Run::new(size, strategy, *seed).explore(*seed as usize) == Err(LOST));
-        println!("{strategy:?} loses an entry in run {found:?}");
-        assert!(found.is_some(), "{strategy:?}");
+        let failing_seed =
+            (0..20_000).find(|seed| Run::new(size, strategy, *seed).explore(*seed as usize) == Err(LOST));
+        println!("{strategy:?} loses an entry in run {failing_seed:?}");
+        assert!(failing_seed.is_some(), "{strategy:?}");
     }
 }
 
@@ -321,12 +361,12 @@ fn repair_keeps_vote_only_in_same_term() {
         image.apply(&append(&image, vec![1])).unwrap();
         image
     };
-    let own = damage(&image(1, 4, Some(2)));
+    let local = damage(&image(1, 4, Some(2)));
     for (peer_term, expected) in [(3, image(1, 4, Some(2))), (4, image(1, 4, Some(2))), (5, image(1, 5, None))] {
-        assert_eq!(repair(&own, image(3, peer_term, Some(3))), Ok(expected));
+        assert_eq!(repair(&local, image(3, peer_term, Some(3))), Ok(expected));
     }
-    assert_eq!(repair(&own, image(1, 4, None)), Err(RepairRejection::Foreign));
-    assert_eq!(repair(&Damage { cluster: 8, ..own.clone() }, image(3, 4, None)), Err(RepairRejection::Foreign));
-    let without_snapshot = Image { base: own.last, ..formatted(3) };
-    assert_eq!(repair(&own, without_snapshot), Err(RepairRejection::Incomplete));
+    assert_eq!(repair(&local, image(1, 4, None)), Err(RepairRejection::Foreign));
+    assert_eq!(repair(&Damage { cluster: 8, ..local.clone() }, image(3, 4, None)), Err(RepairRejection::Foreign));
+    let without_snapshot = Image { base: local.last, ..formatted(3) };
+    assert_eq!(repair(&local, without_snapshot), Err(RepairRejection::Incomplete));
 }

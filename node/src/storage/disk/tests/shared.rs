@@ -61,58 +61,64 @@ impl Node {
     fn start(&mut self) -> Result<Process, StoreError> {
         let stores = self.dirs[..GROUPS].iter().map(|dir| store(dir, NEWEST_FORMAT)).collect();
         let (log, opened) = SharedLog::start(store(&self.dirs[SHARED], OLDEST_FORMAT), stores, self.rng.bits())
-            .map_err(|failed| failed.error)?;
+            .map_err(|failure| failure.error)?;
         for (allowed, (_, image)) in self.allowed.iter_mut().zip(&opened) {
-            let found = content(image);
-            assert!(allowed.iter().any(|(_, image)| *image == found), "a start finds all acknowledged writes");
-            *allowed = [(0, found)].into();
+            let recovered = content(image);
+            assert!(allowed.iter().any(|(_, image)| *image == recovered), "a start finds all acknowledged writes");
+            *allowed = [(0, recovered)].into();
         }
         let router = Router::new(log.last, log.round_bytes());
         let stores = opened.into_iter().map(|(store, _)| store).chain([log.store]);
-        let paths =
+        let stores =
             stores.map(|store| QueuedStore { store, queue: VecDeque::new(), through: None, syncs: 0 }).collect();
-        Ok(Process { stores: paths, lanes: (0..GROUPS).map(|_| Lane::default()).collect(), router })
+        Ok(Process { stores, lanes: (0..GROUPS).map(|_| Lane::default()).collect(), router })
     }
 
-    /// Runs one event loop iteration. `draw` may return a new write for each group.
+    /// Runs one event loop iteration. `generate_write` may return a new write for each group.
     fn turn(
         &mut self,
         process: &mut Process,
         is_tight: bool,
-        draw: impl Fn(usize, &DiskImage<HardState>, &mut Rng) -> Option<Write<HardState>>,
+        generate_write: impl Fn(usize, &DiskImage<HardState>, &mut Rng) -> Option<Write<HardState>>,
     ) {
-        let Process { stores: paths, lanes, router } = process;
+        let Process { stores, lanes, router } = process;
         for (group, (lane, allowed)) in lanes.iter_mut().zip(&mut self.allowed).enumerate() {
-            let durable = lane.on_written(paths[group].through, paths[SHARED].through);
-            while allowed.pop_front_if(|(sequence, _)| durable.is_some_and(|it| *sequence < it.sequence)).is_some() {}
-            let (sequence, mut image) = allowed.back().unwrap().clone();
-            let write_id = WriteId { incarnation: Incarnation(1), sequence: sequence + 1 };
-            let mut writes =
-                Vec::from_iter(draw(group, &image, &mut self.rng).map(|write| Write { write_id, ..write }));
-            if let Some(write) = writes.first() {
-                image.apply(write).unwrap();
-                allowed.push_back((write_id.sequence, image));
+            if let Some(durable) = lane.on_written(stores[group].through, stores[SHARED].through) {
+                allowed.retain(|(sequence, _)| *sequence >= durable.sequence);
             }
-            let mark = paths[group].store.disk().mark().filter(|_| !is_tight);
-            paths[group].queue.extend(router.route(lane, &mut writes, mark));
+
+            let (sequence, mut image) = allowed.back().unwrap().clone();
+            let mut writes = Vec::new();
+            if let Some(mut write) = generate_write(group, &image, &mut self.rng) {
+                write.write_id = WriteId { incarnation: Incarnation(1), sequence: sequence + 1 };
+                image.apply(&write).unwrap();
+                allowed.push_back((write.write_id.sequence, image));
+                writes.push(write);
+            }
+            let mark = if is_tight { None } else { stores[group].store.disk().mark() };
+            stores[group].queue.extend(router.route(lane, &mut writes, mark));
         }
-        let (needed, shared) = (lanes.iter().filter_map(Lane::needs).min(), &mut paths[SHARED]);
-        shared.queue.extend(router.end_turn(needed, shared.through, is_tight));
+
+        let needed = lanes.iter().filter_map(Lane::needs).min();
+        let shared = &mut stores[SHARED];
+        if let Some(write) = router.end_turn(needed, shared.through, is_tight) {
+            shared.queue.push_back(write);
+        }
     }
 
     /// Runs an iteration in which these groups append, then completes all writes.
     fn append(&mut self, process: &mut Process, groups: &[usize]) {
         self.turn(process, false, |group, image, _| groups.contains(&group).then(|| append(image, vec![1; 100])));
-        process.stores.iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+        finish_all(&mut process.stores);
     }
 
     /// Performs one random operation of a running node.
     fn step(&mut self, process: &mut Process) -> Result<(), StoreError> {
-        let path = &mut process.stores[self.rng.below(GROUPS as u64 + 2).min(SHARED as u64) as usize];
+        let queued = &mut process.stores[self.rng.below(GROUPS as u64 + 2).min(SHARED as u64) as usize];
         match self.rng.below(20) {
-            0..2 => return path.store.opened()?.log.files.maintain(),
-            2 => return path.store.idle(),
-            3..13 => return path.finish(1 + self.rng.below(6) as usize),
+            0..2 => return queued.store.opened()?.log.files.maintain(),
+            2 => return queued.store.idle(),
+            3..13 => return queued.finish(1 + self.rng.below(6) as usize),
             _ => {}
         }
         let is_tight = self.rng.below(40) == 0;
@@ -121,6 +127,15 @@ impl Node {
             1..6 => Some(append(image, random_bytes(rng))),
             _ => None,
         });
+        Ok(())
+    }
+
+    /// Starts a process, and runs random operations.
+    fn run_until_fault(&mut self) -> Result<(), StoreError> {
+        let mut process = self.start()?;
+        for _ in 0..120 {
+            self.step(&mut process)?;
+        }
         Ok(())
     }
 
@@ -142,14 +157,22 @@ impl QueuedStore {
         let batch: Vec<_> = self.queue.drain(..count.min(self.queue.len())).collect();
         let Some(last) = batch.last() else { return Ok(()) };
         self.store.write(&batch)?;
-        (self.through, self.syncs) = (Some(last.write_id), self.syncs + 1);
+        self.through = Some(last.write_id);
+        self.syncs += 1;
         Ok(())
+    }
+}
+
+/// Completes all queued writes of `stores`.
+fn finish_all(stores: &mut [QueuedStore]) {
+    for store in stores {
+        store.finish(usize::MAX).unwrap();
     }
 }
 
 impl Process {
     fn syncs(&self) -> Vec<u64> {
-        self.stores.iter().map(|path| path.syncs).collect()
+        self.stores.iter().map(|queued| queued.syncs).collect()
     }
 }
 
@@ -157,13 +180,13 @@ impl Process {
 fn random_run(seed: u64) {
     let mut node = Node::new(seed);
     for _ in 0..5 {
-        let (victim, bound) = (node.rng.below(GROUPS as u64 + 1) as usize, [12, 60][node.rng.below(2) as usize]);
+        let victim = node.rng.below(GROUPS as u64 + 1) as usize;
+        let bound = if node.rng.below(2) == 0 { 12 } else { 60 };
         match node.rng.below(2) {
             0 => node.dirs[victim].get().killed_after = node.rng.below(bound),
             _ => node.dirs[victim].get().sync_fails_after = node.rng.below(bound / 3),
         }
-        let life = node.start().and_then(|mut process| (0..120).try_for_each(|_| node.step(&mut process)));
-        if let Err(error) = life {
+        if let Err(error) = node.run_until_fault() {
             assert!(matches!(error, StoreError::Io(_)) && node.dirs[victim].get().failed, "{error}");
         }
         match node.rng.below(4) {
@@ -191,8 +214,8 @@ fn damage_to_any_store_is_harmless_or_detected() {
     let mut node = Node::new(0);
     let mut process = node.start().unwrap();
     for round in 0..12 {
-        for path in &mut process.stores {
-            path.store.opened().unwrap().log.files.ensure_spare().unwrap();
+        for queued in &mut process.stores {
+            queued.store.opened().unwrap().log.files.ensure_spare().unwrap();
         }
         node.append(&mut process, &[0, 1, 2]);
         let loses_power = round % 2 == 0;
@@ -217,7 +240,7 @@ fn damage_to_any_store_is_harmless_or_detected() {
                             assert!(is_complete(&content(image), &allowed.back().unwrap().1), "{case}");
                         }
                     }
-                    Err(failed) => assert!(failed.error.is_loss(), "{case}: {}", failed.error),
+                    Err(failure) => assert!(failure.error.is_loss(), "{case}: {}", failure.error),
                 }
             }
         }
@@ -238,9 +261,13 @@ fn one_sync_covers_appends_of_all_groups() {
 fn sole_writer_bypasses_shared_log() {
     let mut node = Node::new(0);
     let mut process = node.start().unwrap();
-    (0..50).for_each(|_| node.append(&mut process, &[1]));
+    for _ in 0..50 {
+        node.append(&mut process, &[1]);
+    }
     let before = process.syncs();
-    (0..10).for_each(|_| node.append(&mut process, &[1]));
+    for _ in 0..10 {
+        node.append(&mut process, &[1]);
+    }
     assert_eq!(process.syncs(), [0, before[1] + 10, 0, before[SHARED]]);
 }
 
@@ -266,7 +293,7 @@ fn hung_store_does_not_block_other_groups() {
     let mut process = node.start().unwrap();
     for _ in 0..100 {
         node.turn(&mut process, false, |_, image, _| Some(append(image, vec![1])));
-        process.stores[1..].iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+        finish_all(&mut process.stores[1..]);
     }
     assert!(process.syncs()[SHARED] <= 10 && node.allowed[1].len() <= 2, "{:?}", process.syncs());
     node.crash(|machine, _| machine.power_loss(|| WriteOutcome::Lost));
@@ -280,7 +307,7 @@ fn hung_shared_log_has_bounded_queue() {
     let mut process = node.start().unwrap();
     for _ in 0..100 {
         node.turn(&mut process, false, |_, image, _| Some(append(image, vec![1])));
-        process.stores[..GROUPS].iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+        finish_all(&mut process.stores[..GROUPS]);
     }
     node.append(&mut process, &[]);
     assert!(process.stores[SHARED].through.unwrap().sequence <= 10);
@@ -315,7 +342,7 @@ fn repair_must_cover_entries_that_are_only_in_shared_log() {
     // Three entries go to the group's own store, and a fourth to the shared log.
     for is_tight in [true, true, true, false] {
         node.turn(&mut process, is_tight, |group, image, _| (group == 0).then(|| append(image, vec![1; 100])));
-        process.stores.iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+        finish_all(&mut process.stores);
     }
     assert_eq!(process.syncs(), [3, 0, 0, 1]);
     drop(process);
@@ -348,5 +375,5 @@ fn start_rejects_missing_shared_log_or_stale_copy() {
     node.dirs[0] = SimDirectory::new(old, 0);
     assert!(matches!(node.start().err(), Some(StoreError::LostTail { .. })));
     node.dirs[SHARED] = SimDirectory::new(SimDisk::new(), 0);
-    assert!(matches!(node.start().err(), Some(StoreError::Unusable(what)) if what.contains("`shared` is missing")));
+    assert!(matches!(node.start().err(), Some(StoreError::Unusable(reason)) if reason.contains("`shared` is missing")));
 }

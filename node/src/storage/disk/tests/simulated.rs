@@ -26,7 +26,11 @@ pub(super) enum WriteOutcome {
 impl WriteOutcome {
     pub(super) fn generate(rng: &mut Rng) -> Self {
         let torn = Self::Torn(rng.below(BLOCK as u64) as usize >> rng.below(12));
-        [Self::Lost, Self::Kept, Self::Kept, torn][rng.below(4) as usize]
+        match rng.below(4) {
+            0 => Self::Lost,
+            1 | 2 => Self::Kept,
+            _ => torn,
+        }
     }
 }
 
@@ -57,17 +61,19 @@ struct Inode {
 }
 
 impl Inode {
-    fn write_back(&mut self, fate: &mut dyn FnMut() -> WriteOutcome) {
+    fn write_back(&mut self, outcome: &mut dyn FnMut() -> WriteOutcome) {
         for number in std::mem::take(&mut self.dirty) {
             let mut block = self.cached.blocks[&number].clone();
-            match fate() {
+            match outcome() {
                 WriteOutcome::Lost => continue,
                 WriteOutcome::Kept => {}
-                WriteOutcome::Torn(at) => Arc::make_mut(&mut block)[at..].copy_from_slice(&[0xA5; BLOCK][at..]),
+                WriteOutcome::Torn(offset) => {
+                    Arc::make_mut(&mut block)[offset..].copy_from_slice(&[0xA5; BLOCK][offset..])
+                }
             }
             self.durable.blocks.insert(number, block);
         }
-        if self.durable.length != self.cached.length && fate() != WriteOutcome::Lost {
+        if self.durable.length != self.cached.length && outcome() != WriteOutcome::Lost {
             self.durable.length = self.cached.length;
         }
     }
@@ -93,18 +99,23 @@ impl SimDisk {
         Self { capacity: 1 << 30, ..Self::default() }
     }
 
-    /// Simulates a power loss. `fate` decides the outcome of each unsynced change.
-    pub(super) fn power_loss(mut self, mut fate: impl FnMut() -> WriteOutcome) -> Self {
+    /// Simulates a power loss. `outcome` is called for each unsynced change.
+    pub(super) fn power_loss(mut self, mut outcome: impl FnMut() -> WriteOutcome) -> Self {
         for (old, new, inode) in std::mem::take(&mut self.renames) {
-            if fate() != WriteOutcome::Lost {
-                old.map(|old| self.durable_names.remove(&old));
-                self.durable_names.extend(new.map(|new| (new, inode)));
+            if outcome() == WriteOutcome::Lost {
+                continue;
+            }
+            if let Some(old) = old {
+                self.durable_names.remove(&old);
+            }
+            if let Some(new) = new {
+                self.durable_names.insert(new, inode);
             }
         }
         self.names = self.durable_names.clone();
         for inode in self.names.values() {
             let inode = Arc::make_mut(&mut self.inodes[*inode]);
-            inode.write_back(&mut fate);
+            inode.write_back(&mut outcome);
             let length = inode.durable.length;
             inode.durable.blocks.retain(|number, _| ((number * BLOCK) as u64) < length);
             inode.cached = inode.durable.clone();
@@ -125,7 +136,8 @@ impl SimDisk {
 
     /// Flips one bit of a synced file.
     pub(super) fn flip(mut self, name: &str, bit: u64) -> Self {
-        let (inode, byte) = (Arc::make_mut(&mut self.inodes[self.names[name]]), bit as usize / 8);
+        let inode = Arc::make_mut(&mut self.inodes[self.names[name]]);
+        let byte = bit as usize / 8;
         let block = inode.durable.blocks.entry(byte / BLOCK).or_insert_with(|| Arc::new([0; BLOCK]));
         Arc::make_mut(block)[byte % BLOCK] ^= 1 << (bit % 8);
         inode.cached = inode.durable.clone();
@@ -133,10 +145,10 @@ impl SimDisk {
     }
 
     /// Decides the outcome of one file's unsynced blocks and length, if the file exists.
-    pub(super) fn write_back(mut self, name: &str, fate: WriteOutcome) -> Self {
+    pub(super) fn write_back(mut self, name: &str, outcome: WriteOutcome) -> Self {
         if let Some(inode) = self.names.get(name) {
             let inode = Arc::make_mut(&mut self.inodes[*inode]);
-            inode.write_back(&mut || fate);
+            inode.write_back(&mut || outcome);
             inode.cached = inode.durable.clone();
         }
         self
@@ -198,19 +210,21 @@ impl SimDisk {
                 self.inodes.len() - 1
             }
         };
-        self.names.extend(new.map(|new| (new.into(), inode)));
+        if let Some(new) = new {
+            self.names.insert(new.into(), inode);
+        }
         self.renames.push((old.map(Into::into), new.map(Into::into), inode));
         Ok(())
     }
 
     /// Extends an inode to at least `length` bytes and returns it.
-    fn grown(&mut self, inode: usize, length: u64) -> io::Result<&mut Inode> {
-        let more = length.saturating_sub(self.inodes[inode].cached.length);
-        if more > self.free() {
+    fn grow(&mut self, inode: usize, length: u64) -> io::Result<&mut Inode> {
+        let growth = length.saturating_sub(self.inodes[inode].cached.length);
+        if growth > self.free() {
             return Err(ErrorKind::StorageFull.into());
         }
         let inode = Arc::make_mut(&mut self.inodes[inode]);
-        inode.cached.length += more;
+        inode.cached.length += growth;
         Ok(inode)
     }
 }
@@ -240,20 +254,18 @@ pub(super) struct SimDirectory(Arc<Mutex<SimProcess>>);
 
 impl SimDirectory {
     pub(super) fn new(machine: SimDisk, seed: u64) -> Self {
-        let (killed_after, sync_fails_after, rng) = (u64::MAX, u64::MAX, Rng::new(seed, 1));
-        let (trace, sync_lacks_space, pauses, volume, failed) = Default::default();
-        let running = SimProcess {
+        let process = SimProcess {
             machine,
-            trace,
-            killed_after,
-            sync_fails_after,
-            sync_lacks_space,
-            pauses,
-            volume,
-            failed,
-            rng,
+            trace: None,
+            killed_after: u64::MAX,
+            sync_fails_after: u64::MAX,
+            sync_lacks_space: false,
+            pauses: 0,
+            volume: Arc::default(),
+            failed: false,
+            rng: Rng::new(seed, 1),
         };
-        Self(Arc::new(Mutex::new(running)))
+        Self(Arc::new(Mutex::new(process)))
     }
 
     pub(super) fn get(&self) -> MutexGuard<'_, SimProcess> {
@@ -261,12 +273,12 @@ impl SimDirectory {
     }
 
     fn operate(&self, operation: impl FnOnce(&mut SimProcess) -> io::Result<()>) -> io::Result<()> {
-        let running = &mut *self.get();
-        running.failed |= running.killed_after == 0;
-        running.killed_after = running.killed_after.checked_sub(1).ok_or_else(|| io::Error::other("killed"))?;
-        let result = operation(running);
-        if let Some(trace) = &mut running.trace {
-            trace.push(running.machine.clone());
+        let process = &mut *self.get();
+        process.failed |= process.killed_after == 0;
+        process.killed_after = process.killed_after.checked_sub(1).ok_or_else(|| io::Error::other("killed"))?;
+        let result = operation(process);
+        if let Some(trace) = &mut process.trace {
+            trace.push(process.machine.clone());
         }
         result
     }
@@ -287,23 +299,24 @@ impl Directory for SimDirectory {
 
     fn open(&self, name: &str, create: bool) -> io::Result<Box<dyn File>> {
         if create && !self.get().machine.names.contains_key(name) {
-            self.operate(|running| running.machine.rename(None, Some(name)))?;
+            self.operate(|process| process.machine.rename(None, Some(name)))?;
         }
         let inode = *self.get().machine.names.get(name).ok_or(ErrorKind::NotFound)?;
         Ok(Box::new(SimFile { dir: self.clone(), name: name.into(), inode }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.operate(|running| running.machine.rename(Some(from), Some(to)))
+        self.operate(|process| process.machine.rename(Some(from), Some(to)))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.operate(|running| running.machine.rename(Some(name), None))
+        self.operate(|process| process.machine.rename(Some(name), None))
     }
 
     fn sync(&self) -> io::Result<()> {
         self.operate(|SimProcess { machine, .. }| {
-            (machine.durable_names, machine.renames) = (machine.names.clone(), Vec::new());
+            machine.durable_names = machine.names.clone();
+            machine.renames = Vec::new();
             Ok(())
         })
     }
@@ -318,14 +331,14 @@ impl Directory for SimDirectory {
     }
 
     fn pause(&self) -> io::Result<()> {
-        let running = &mut *self.get();
-        running.pauses += 1;
-        if running.machine.foreign == 0 {
-            running.killed_after = 0;
+        let process = &mut *self.get();
+        process.pauses += 1;
+        if process.machine.foreign == 0 {
+            process.killed_after = 0;
         }
-        running.machine.foreign = running.machine.foreign.saturating_sub(2 * BLOCK as u64);
-        running.failed |= running.killed_after == 0;
-        if running.killed_after == 0 { Err(io::Error::other("killed")) } else { Ok(()) }
+        process.machine.foreign = process.machine.foreign.saturating_sub(2 * BLOCK as u64);
+        process.failed |= process.killed_after == 0;
+        if process.killed_after == 0 { Err(io::Error::other("killed")) } else { Ok(()) }
     }
 }
 
@@ -353,25 +366,26 @@ impl File for SimFile {
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         assert_eq!(offset % BLOCK as u64, 0, "a write starts on a block");
-        bytes.chunks(BLOCK).zip(offset as usize / BLOCK..).try_for_each(|(part, number)| {
-            self.dir.operate(|running| {
-                let inode = running.machine.grown(self.inode, (number * BLOCK + part.len()) as u64)?;
+        for (part, number) in bytes.chunks(BLOCK).zip(offset as usize / BLOCK..) {
+            self.dir.operate(|process| {
+                let inode = process.machine.grow(self.inode, (number * BLOCK + part.len()) as u64)?;
                 let mut block = [0; BLOCK];
                 block[..part.len()].copy_from_slice(part);
                 inode.cached.blocks.insert(number, Arc::new(block));
                 inode.dirty.insert(number);
                 Ok(())
-            })
-        })
+            })?;
+        }
+        Ok(())
     }
 
     fn allocate(&self, length: u64) -> io::Result<()> {
-        self.dir.operate(|running| running.machine.grown(self.inode, length).map(drop))
+        self.dir.operate(|process| process.machine.grow(self.inode, length).map(drop))
     }
 
     fn truncate(&self, length: u64) -> io::Result<()> {
-        self.dir.operate(|running| {
-            let Inode { cached, .. } = Arc::make_mut(&mut running.machine.inodes[self.inode]);
+        self.dir.operate(|process| {
+            let Inode { cached, .. } = Arc::make_mut(&mut process.machine.inodes[self.inode]);
             assert!(cached.blocks.is_empty(), "only the reserve is shortened");
             cached.length = length;
             Ok(())
@@ -379,13 +393,13 @@ impl File for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.dir.operate(|running| {
-            let fails = running.sync_fails_after == 0;
-            running.sync_fails_after = running.sync_fails_after.wrapping_sub(1);
-            running.failed |= fails;
-            let mut fate = || if fails { WriteOutcome::generate(&mut running.rng) } else { WriteOutcome::Kept };
-            Arc::make_mut(&mut running.machine.inodes[self.inode]).write_back(&mut fate);
-            let kind = if running.sync_lacks_space { ErrorKind::StorageFull } else { ErrorKind::Other };
+        self.dir.operate(|process| {
+            let fails = process.sync_fails_after == 0;
+            process.sync_fails_after = process.sync_fails_after.wrapping_sub(1);
+            process.failed |= fails;
+            let mut outcome = || if fails { WriteOutcome::generate(&mut process.rng) } else { WriteOutcome::Kept };
+            Arc::make_mut(&mut process.machine.inodes[self.inode]).write_back(&mut outcome);
+            let kind = if process.sync_lacks_space { ErrorKind::StorageFull } else { ErrorKind::Other };
             if fails { Err(io::Error::new(kind, "input/output error")) } else { Ok(()) }
         })
     }

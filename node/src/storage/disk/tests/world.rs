@@ -31,7 +31,7 @@ pub(super) struct ValidOutcomes<H> {
 
 impl<H> ValidOutcomes<H> {
     pub(super) fn permits(&self, error: &StoreError) -> bool {
-        self.errors.iter().any(|is_right| is_right(error))
+        self.errors.iter().any(|is_acceptable| is_acceptable(error))
     }
 }
 
@@ -81,11 +81,13 @@ impl<H: Generate> World<H> {
     }
 
     /// Records that an operation has returned. `change` applies its guarantees to the valid results.
-    fn reported(&mut self, change: impl FnOnce(&mut ValidOutcomes<H>)) {
+    fn on_completed(&mut self, change: impl FnOnce(&mut ValidOutcomes<H>)) {
         self.mark();
         change(&mut self.allowed);
-        let running = self.dir.get();
-        self.history.extend(running.trace.is_some().then(|| (running.machine.clone(), self.allowed.clone())));
+        let process = self.dir.get();
+        if process.trace.is_some() {
+            self.history.push((process.machine.clone(), self.allowed.clone()));
+        }
     }
 
     /// Runs an operation that atomically changes the store's contents to `image`.
@@ -97,7 +99,10 @@ impl<H: Generate> World<H> {
         self.mark();
         self.allowed.images.push(image.clone());
         operation(self)?;
-        self.reported(|allowed| (allowed.images, allowed.errors) = (vec![image], Vec::new()));
+        self.on_completed(|allowed| {
+            allowed.images = vec![image];
+            allowed.errors.clear();
+        });
         Ok(())
     }
 
@@ -110,33 +115,39 @@ impl<H: Generate> World<H> {
     pub(super) fn open(&mut self) -> Result<(), StoreError> {
         self.store = store(&self.dir, NEWEST_FORMAT);
         let image = self.store.start(|_| Ok(()))?;
-        let (ValidOutcomes { images, incarnation, format, retired, .. }, found) = (&self.allowed, content(&image));
+        let recovered = content(&image);
+        let ValidOutcomes { images, incarnation, format, retired, .. } = &self.allowed;
         // If disk space is low, the store drops entries that the snapshot covers.
         let is_shortened = |image: &DiskImage<H>| {
-            let (mut image, compact) = (image.clone(), image.snapshot.as_ref().map(|snapshot| snapshot.meta.base()));
-            image.apply(&Write { compact, ..nothing() }).is_ok() && image == found
+            let compact = image.snapshot.as_ref().map(|snapshot| snapshot.meta.base());
+            let mut shortened = image.clone();
+            shortened.apply(&Write { compact, ..nothing() }).is_ok() && shortened == recovered
         };
+        let has_small_disk = self.dir.get().machine.capacity < SimDisk::new().capacity;
         assert!(
-            images.contains(&found)
-                || self.machine().capacity < SimDisk::new().capacity && images.iter().any(is_shortened),
+            images.contains(&recovered) || (has_small_disk && images.iter().any(is_shortened)),
             "found {}, not {:?}",
-            brief(&found),
+            brief(&recovered),
             images.iter().map(brief).collect::<Vec<_>>()
         );
         assert!(image.incarnation.0 > *incarnation, "each start has a higher incarnation");
         assert!(!retired, "a retired store never starts");
         let level = self.store.disk().usage().format;
         assert!(level >= *format, "the format version never decreases");
-        self.reported(|allowed| {
-            (allowed.images, allowed.errors) = (vec![found], Vec::new());
-            (allowed.incarnation, allowed.format) = (image.incarnation.0, level);
+        self.on_completed(|allowed| {
+            allowed.images = vec![recovered];
+            allowed.errors = Vec::new();
+            allowed.incarnation = image.incarnation.0;
+            allowed.format = level;
         });
         Ok(())
     }
 
     pub(super) fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
         let mut image = self.image().clone();
-        batch.iter().for_each(|write| image.apply(write).unwrap());
+        for write in batch {
+            image.apply(write).unwrap();
+        }
         self.change(image, |world| world.store.write(batch))
     }
 
@@ -147,7 +158,7 @@ impl<H: Generate> World<H> {
 
     pub(super) fn upgrade_format(&mut self) -> Result<(), StoreError> {
         self.store.set_format(NEWEST_FORMAT)?;
-        self.reported(|allowed| allowed.format = NEWEST_FORMAT);
+        self.on_completed(|allowed| allowed.format = NEWEST_FORMAT);
         Ok(())
     }
 
@@ -155,7 +166,7 @@ impl<H: Generate> World<H> {
         self.mark();
         self.allowed.errors.push(|error| *error == StoreError::Retired);
         assert_eq!(&content(&store(&self.dir, NEWEST_FORMAT).mark_retired().unwrap()), self.image());
-        self.reported(|allowed| allowed.retired = true);
+        self.on_completed(|allowed| allowed.retired = true);
     }
 
     /// Performs one random operation of a running node.
@@ -181,7 +192,8 @@ impl<H: Generate> World<H> {
     /// Ends the process. `crash` computes the machine state that the next process sees.
     pub(super) fn crash(&mut self, crash: impl FnOnce(SimDisk, &mut Rng) -> SimDisk) {
         self.mark();
-        let (machine, trace) = (self.machine(), self.dir.get().trace.take());
+        let machine = self.machine();
+        let trace = self.dir.get().trace.take();
         self.dir = SimDirectory::new(crash(machine, &mut self.rng), self.rng.bits());
         self.dir.get().trace = trace;
     }
@@ -199,15 +211,15 @@ impl<H: Generate> World<H> {
         false
     }
 
-    /// Simulates every kind of crash after each recorded operation and checks the restart. If `again` is set, also
-    /// crashes each restart that follows a kill. Returns the number of restarts checked.
-    pub(super) fn crash_everywhere(mut self, again: bool) -> usize {
+    /// Simulates every kind of crash after each recorded operation and checks the restart. If `crashes_restarts` is
+    /// set, also crashes each restart that follows a kill. Returns the number of restarts checked.
+    pub(super) fn crash_everywhere(mut self, crashes_restarts: bool) -> usize {
         self.mark();
         let mut checked = 0;
         for (machine, allowed) in std::mem::take(&mut self.history).into_iter().step_by(crate::sweep::stride()) {
-            for (way, machine) in crash_states(machine, &mut self.rng).into_iter().enumerate() {
+            for (position, machine) in crash_states(machine, &mut self.rng).into_iter().enumerate() {
                 let mut world = Self::on(machine, allowed.clone(), self.rng.bits());
-                if again && way == 0 {
+                if crashes_restarts && position == 0 {
                     world = world.recorded();
                 }
                 if world.restart() {
@@ -216,7 +228,8 @@ impl<H: Generate> World<H> {
                     if world.rng.below(2) == 0 {
                         world.write(&[write]).unwrap();
                     }
-                    let (machine, allowed) = (world.machine().power_loss(|| WriteOutcome::Lost), world.allowed.clone());
+                    let machine = world.machine().power_loss(|| WriteOutcome::Lost);
+                    let allowed = world.allowed.clone();
                     assert!(Self::on(machine, allowed, 0).restart());
                 }
                 checked += 1 + world.crash_everywhere(false);
@@ -243,7 +256,7 @@ pub(super) fn store<H: Generate>(dir: &SimDirectory, max_format: u8) -> DiskStor
 /// The machine after a kill, and after power losses that keep each subset of up to four unsynced changes, garble every
 /// block, or mix these randomly.
 fn crash_states(machine: SimDisk, rng: &mut Rng) -> Vec<SimDisk> {
-    let mut endings = vec![machine.clone()];
+    let mut states = vec![machine.clone()];
     // The watermark is always unsynced. One random outcome for it avoids doubling the number of subsets.
     let machine = machine.write_back(WATERMARK, WriteOutcome::generate(rng));
     let mut unsynced = 0;
@@ -253,18 +266,16 @@ fn crash_states(machine: SimDisk, rng: &mut Rng) -> Vec<SimDisk> {
     });
     for number in 0..1 << unsynced.min(4) {
         let mut subset = if unsynced > 4 && number > 0 { rng.bits() } else { number };
-        endings.push(machine.clone().power_loss(|| {
+        states.push(machine.clone().power_loss(|| {
             subset = subset.rotate_right(1);
             if subset >> 63 == 1 { WriteOutcome::Kept } else { WriteOutcome::Lost }
         }));
     }
     if unsynced > 0 {
-        endings.extend([
-            machine.clone().power_loss(|| WriteOutcome::Torn(0)),
-            machine.power_loss(|| WriteOutcome::generate(rng)),
-        ]);
+        states.push(machine.clone().power_loss(|| WriteOutcome::Torn(0)));
+        states.push(machine.power_loss(|| WriteOutcome::generate(rng)));
     }
-    endings
+    states
 }
 
 fn brief<H: Generate>(image: &DiskImage<H>) -> String {
