@@ -51,7 +51,10 @@ impl RelayLink {
 
     /// Handles a disconnect. The most recent frames may have been lost.
     pub fn on_down(&mut self) {
-        self.lost |= std::mem::take(&mut self.up);
+        if self.up {
+            self.lost = true;
+        }
+        self.up = false;
     }
 
     /// Returns `true` once if frames were lost and the link can send again. The owner must then record a gap and its
@@ -83,9 +86,9 @@ impl RelayLink {
     }
 
     fn push(&mut self, frame: Bytes) -> bool {
-        let sent = self.socket.send(frame);
-        self.lost |= !sent;
-        sent
+        let is_queued = self.socket.send(frame);
+        self.lost |= !is_queued;
+        is_queued
     }
 }
 

@@ -34,8 +34,9 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Read timeout. A live relay sends pings or pongs more often than this.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Minimum and maximum reconnect backoff.
-const BACKOFF: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(20), TimeDelta::from_secs(2));
+/// Bounds of the exponential reconnect backoff.
+const MIN_BACKOFF: TimeDelta = TimeDelta::from_millis(20);
+const MAX_BACKOFF: TimeDelta = TimeDelta::from_secs(2);
 
 /// A connection that lasts this long counts as accepted and resets the backoff.
 const ADMITTED_AFTER: Duration = Duration::from_millis(500);
@@ -75,26 +76,31 @@ impl<E: Send + 'static> Socket<E> {
     ) -> Self {
         let (out, mut outgoing) = mpsc::channel(QUEUE_FRAMES);
         let (incoming, events) = mpsc::channel(QUEUE_FRAMES);
-        let (failed, failure) = watch::channel(None);
+        let (failure_sender, failure) = watch::channel(None);
         let task = tokio::spawn(async move {
-            let (mut rng, mut pause) = (Rng::new(seed, 0x11), BACKOFF.0);
+            let mut rng = Rng::new(seed, 0x11);
+            let mut backoff = MIN_BACKOFF;
             while !incoming.is_closed() {
                 let connected = timeout(CONNECT_TIMEOUT, connect(&url, greeting.clone())).await;
                 match connected.unwrap_or_else(|_| Err("no response within 5 seconds".into())) {
                     Ok(mut connection) => {
-                        failed.send_replace(None);
+                        failure_sender.send_replace(None);
                         // Discard frames that were queued for a previous connection.
                         while outgoing.try_recv().is_ok() {}
-                        let began = Instant::now();
+                        let connected_at = Instant::now();
                         run_session(&mut connection, &mut outgoing, &incoming, read).await;
                         // The loop ends if the owner is gone.
                         let _ = incoming.send(closed()).await;
-                        pause = if began.elapsed() >= ADMITTED_AFTER { BACKOFF.0 } else { pause };
+                        if connected_at.elapsed() >= ADMITTED_AFTER {
+                            backoff = MIN_BACKOFF;
+                        }
                     }
-                    Err(error) => drop(failed.send_replace(Some(error.to_string()))),
+                    Err(error) => drop(failure_sender.send_replace(Some(error.to_string()))),
                 }
-                tokio::time::sleep(Duration::from_micros(rng.duration((TimeDelta(pause.0 / 2), pause)).0)).await;
-                pause = TimeDelta(pause.0.saturating_mul(2)).min(BACKOFF.1);
+
+                let delay = rng.duration((TimeDelta(backoff.0 / 2), backoff));
+                tokio::time::sleep(Duration::from_micros(delay.0)).await;
+                backoff = TimeDelta(backoff.0.saturating_mul(2)).min(MAX_BACKOFF);
             }
         });
         Self { events, failure, out, task }
@@ -113,9 +119,10 @@ impl<E: Send + 'static> Socket<E> {
 
 async fn connect(url: &str, greeting: Option<Bytes>) -> Result<Connection, Box<dyn std::error::Error + Send + Sync>> {
     let uri: Uri = url.parse()?;
-    let (host, is_encrypted) =
-        (uri.host().unwrap_or_default().trim_matches(['[', ']']), uri.scheme_str() == Some("wss"));
-    let plain = TcpStream::connect((host, uri.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 }))).await?;
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let is_encrypted = uri.scheme_str() == Some("wss");
+    let default_port = if is_encrypted { 443 } else { 80 };
+    let plain = TcpStream::connect((host, uri.port_u16().unwrap_or(default_port))).await?;
     // Disable Nagle's algorithm, which would delay small frames such as votes.
     plain.set_nodelay(true)?;
     let stream: Box<dyn Stream> = if is_encrypted {

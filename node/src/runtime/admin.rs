@@ -86,11 +86,11 @@ impl Administrator<'_> {
         let index = match index {
             Some(index) => index,
             None => {
-                let applied = timeout(QUEUED_TIMEOUT, self.poll_members(|now| is_applied(&now.members, change)));
+                let applied = timeout(QUEUED_TIMEOUT, self.poll_members(|report| is_applied(&report.members, change)));
                 applied.await.map_err(|_| AdminError::Unconfirmed)??.applied
             }
         };
-        let report = self.poll_members(|now| now.applied >= index && now.is_in_effect).await?;
+        let report = self.poll_members(|report| report.applied >= index && report.is_in_effect).await?;
         if !is_applied(&report.members, change) {
             // Either another leader overwrote the entry, or a later membership change reverted it.
             return Err(AdminError::Unconfirmed);
@@ -100,8 +100,8 @@ impl Administrator<'_> {
 
     /// Whether the replica reports that `goal` is in effect, at index `since` or later.
     pub async fn has_reached(&self, goal: &MembershipGoal, since: LogIndex) -> bool {
-        let Ok(now) = self.send(OperatorRequest::Members).await else { return false };
-        now.applied >= since && now.is_in_effect && goal.remaining(&now.members).is_none()
+        let Ok(report) = self.send(OperatorRequest::Members).await else { return false };
+        report.applied >= since && report.is_in_effect && goal.remaining(&report.members).is_none()
     }
 
     /// Checks that the protocol can transfer leadership.
@@ -130,7 +130,7 @@ impl Administrator<'_> {
                 }
             }
         }
-        self.until(|now| now.status.leader == Some(to)).await
+        self.wait_until(|observation| observation.status.leader == Some(to)).await
     }
 
     /// Waits until the local replica has a snapshot of everything that it had applied before the call.
@@ -150,18 +150,18 @@ impl Administrator<'_> {
                 return Ok(before);
             }
             self.replica.take_snapshot().await;
-            let newer = self.until(|now| now.snapshot_index > before.snapshot_index);
+            let newer = self.wait_until(|observation| observation.snapshot_index > before.snapshot_index);
             if let Ok(Err(error)) = timeout(SNAPSHOT_RETRY, newer).await {
                 return Err(error);
             }
         }
     }
 
-    async fn until(&self, is_done: impl Fn(&Observation) -> bool) -> Result<Observation, AdminError> {
+    async fn wait_until(&self, is_done: impl Fn(&Observation) -> bool) -> Result<Observation, AdminError> {
         loop {
-            let now = self.observe().await?;
-            if is_done(&now) {
-                return Ok(now);
+            let observation = self.observe().await?;
+            if is_done(&observation) {
+                return Ok(observation);
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -179,7 +179,7 @@ impl Administrator<'_> {
     }
 
     async fn observe(&self) -> Result<Observation, AdminError> {
-        self.replica.observe().await.filter(|now| now.fatal.is_none()).ok_or(AdminError::Stopped)
+        self.replica.observe().await.filter(|observation| observation.fatal.is_none()).ok_or(AdminError::Stopped)
     }
 
     async fn send(&self, request: OperatorRequest) -> Result<OperatorReport, AdminError> {

@@ -33,6 +33,9 @@ impl Callers {
     }
 
     pub(super) fn is_abandoned(&self, request: RequestId) -> bool {
-        self.slots.get(request.0 as usize).and_then(Option::as_ref).is_none_or(Caller::is_closed)
+        match self.slots.get(request.0 as usize) {
+            Some(Some(caller)) => caller.is_closed(),
+            Some(None) | None => true,
+        }
     }
 }

@@ -48,7 +48,8 @@ impl<P: NativeProtocol> Replica<P> {
     /// Starts the checkpoints and the staging that the executor has requested.
     pub(super) fn start_checkpoints(&mut self, now: MonoTime) {
         for (state, is_final) in std::mem::take(&mut self.executor.outbox().checkpoints) {
-            let (blank, disk) = (self.executor.machine().blank(), is_final.then(|| self.disk.clone()));
+            let blank = self.executor.machine().blank();
+            let disk = if is_final { Some(self.disk.clone()) } else { None };
             self.spawn_checkpoint_work(Box::new(move || build(state, blank, disk.as_ref()).map(Finished::Checkpoint)));
         }
         for snapshot in std::mem::take(&mut self.executor.outbox().staging) {
@@ -62,7 +63,8 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     fn spawn_checkpoint_work(&self, work: Box<dyn FnOnce() -> Result<Finished, StopReason> + Send>) {
-        let (sender, wakeup) = (self.work.checkpoints.sender.clone(), Arc::clone(&self.wakeup));
+        let sender = self.work.checkpoints.sender.clone();
+        let wakeup = Arc::clone(&self.wakeup);
         tokio::task::spawn_blocking(move || {
             // The node may have stopped by now.
             drop(sender.send(work()));
@@ -75,11 +77,11 @@ impl<P: NativeProtocol> Replica<P> {
         while let Ok(finished) = self.work.checkpoints.receiver.try_recv() {
             self.has_input = true;
             match finished {
-                Ok(Finished::Checkpoint(taken)) => {
-                    self.work.checkpoints.bytes = taken.data.len() as u64;
-                    self.work.checkpoints.index = taken.index;
+                Ok(Finished::Checkpoint(checkpoint)) => {
+                    self.work.checkpoints.bytes = checkpoint.data.len() as u64;
+                    self.work.checkpoints.index = checkpoint.index;
                     self.disk.set_checkpoint_bytes(self.work.checkpoints.bytes);
-                    self.executor.on_snapshot_made(taken);
+                    self.executor.on_snapshot_made(checkpoint);
                 }
                 Ok(Finished::Staged { since, snapshot, fits }) => {
                     self.work.snapshotting = false;
@@ -99,10 +101,10 @@ impl<P: NativeProtocol> Replica<P> {
 /// Hashes the state, which would otherwise block the event loop. Also stages it if `disk` is given. If it does not fit,
 /// the write that stores it waits for space.
 fn build(state: FrozenState<Machine>, blank: Machine, disk: Option<&Disk>) -> Result<TakenSnapshot, StopReason> {
-    let taken = state.make(blank)?;
-    let _ = taken.data.tree()?.root();
+    let checkpoint = state.make(blank)?;
+    let _ = checkpoint.data.tree()?.root();
     if let Some(disk) = disk {
-        stage_checkpoint(taken.index, taken.digest, &taken.data, disk)?;
+        stage_checkpoint(checkpoint.index, checkpoint.digest, &checkpoint.data, disk)?;
     }
-    Ok(taken)
+    Ok(checkpoint)
 }

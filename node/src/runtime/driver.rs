@@ -72,8 +72,10 @@ impl<P: NativeProtocol> Host for NodeHost<'_, P> {
     }
 
     fn disputed_checkpoint(&self) -> Option<LogIndex> {
-        let disputed_check = || self.work.verification.as_ref()?.borrow().agreement.disputed();
-        self.executor.protocol().disputed_checkpoint().or_else(disputed_check)
+        if let Some(index) = self.executor.protocol().disputed_checkpoint() {
+            return Some(index);
+        }
+        self.work.verification.as_ref()?.borrow().agreement.disputed()
     }
 
     fn is_abandoned(&self, request: RequestId) -> bool {
@@ -136,16 +138,16 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn deliver_responses(&mut self, now: MonoTime, events: &mut Vec<Event>) {
         let mut responses = std::mem::take(&mut self.executor.outbox().responses);
         for response in responses.drain(..) {
-            let name = (response.client, response.number);
-            if self.peers.is_none() && !self.driver.has_caller(name) {
+            let request_key = (response.client, response.number);
+            if self.peers.is_none() && !self.driver.has_caller(request_key) {
                 self.respond_by_relay(response);
                 continue;
             }
             self.executor.on_response_delivered(response.id);
-            if self.group.is_some() && !self.driver.has_caller(name) {
+            if self.group.is_some() && !self.driver.has_caller(request_key) {
                 events.push(Event::Response(response.client, response.number, response.outcome.clone()));
             }
-            self.drive(now, |driver, cx| driver.on_response(cx, name, response.outcome));
+            self.drive(now, |driver, cx| driver.on_response(cx, request_key, response.outcome));
         }
         self.executor.outbox().responses = responses;
     }
@@ -207,5 +209,6 @@ fn log_loss(loss: LogLoss, group: Option<u32>) {
 
 /// Returns the currently connected peers.
 pub(super) fn connected(peers: Option<&Peers>) -> Vec<NodeId> {
-    peers.into_iter().flat_map(Peers::list).filter(|peer| peer.connected).map(|peer| peer.node).collect()
+    let Some(peers) = peers else { return Vec::new() };
+    peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).collect()
 }

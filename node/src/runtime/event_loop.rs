@@ -85,7 +85,8 @@ impl<P: NativeProtocol> EventLoop<P> {
     /// Runs until the node is stopped or dropped. After a fatal error the loop keeps serving status requests.
     pub(super) async fn run(mut self, mut requests: mpsc::Receiver<LoopRequest>, mut packets: Option<Inbox>) {
         let timer = tokio::time::sleep(Duration::ZERO);
-        let (mut timer, mut armed) = (std::pin::pin!(timer), MonoTime(0));
+        let mut timer = std::pin::pin!(timer);
+        let mut timer_deadline = MonoTime(0);
         let work = self.replicas.work.clone();
         loop {
             self.finish_turn();
@@ -93,26 +94,28 @@ impl<P: NativeProtocol> EventLoop<P> {
                 return;
             }
             // Deadlines usually move later. One early wakeup is cheaper than resetting the timer in every turn.
-            let own = self.extension.as_ref().and_then(|extension| extension.next_deadline());
-            let deadline = own.into_iter().fold(self.replicas.next_deadline(), MonoTime::min);
-            if deadline < armed {
-                armed = deadline;
+            let deadline = self.next_deadline();
+            if deadline < timer_deadline {
+                timer_deadline = deadline;
                 timer.as_mut().reset(Instant::now() + self.replicas.clock.until(deadline));
             }
-            let (runs, has_input) = (!self.replicas.is_paused(), self.replicas.has_input());
+
+            let is_running = !self.replicas.is_paused();
+            let has_input = self.replicas.has_input();
             let (relay, tabs) = self.replicas.side_channels();
             let wakeup = tokio::select! {
-                Some((from, packet)) = recv(packets.as_mut()), if runs => Wakeup::Packet(from, packet),
-                () = work.notified(), if runs => Wakeup::Work,
+                Some((from, packet)) = recv(packets.as_mut()), if is_running => Wakeup::Packet(from, packet),
+                () = work.notified(), if is_running => Wakeup::Work,
                 request = requests.recv() => match request {
                     Some(request) => Wakeup::Request(request),
                     None => return,
                 },
                 Some(event) = recv(relay) => Wakeup::Relay(event),
                 Some(frame) = recv(tabs) => Wakeup::TabFrame(frame),
-                () = &mut timer, if runs => Wakeup::Timer,
+                () = &mut timer, if is_running => Wakeup::Timer,
                 () = tokio::task::yield_now(), if has_input => Wakeup::Work,
             };
+
             // Tokio runs a woken task next. An application's tasks would therefore get one turn each, and no batch.
             let expects_requests = matches!(wakeup, Wakeup::Request(_)) && self.replicas.has_machine_thread();
             match wakeup {
@@ -120,25 +123,44 @@ impl<P: NativeProtocol> EventLoop<P> {
                 Wakeup::Request(request) => self.on_request(request),
                 Wakeup::Relay(event) => self.replicas.with_watched(|replica| replica.on_link(event)),
                 Wakeup::TabFrame(frame) => self.replicas.with_watched(|replica| replica.on_tab_frame(frame)),
-                Wakeup::Timer => armed = MonoTime(u64::MAX),
+                Wakeup::Timer => timer_deadline = MonoTime(u64::MAX),
                 Wakeup::Work => {}
             }
             // A turn costs more with many groups, so let the links and clients add to this one.
             if expects_requests || self.replicas.has_groups() {
                 tokio::task::yield_now().await;
             }
+
             if !self.replicas.is_paused() {
-                let mut handled = 0;
-                while handled < EVENTS_PER_TURN
-                    && let Some((from, payload)) = packets.as_mut().and_then(|packets| packets.try_recv().ok())
-                {
-                    handled += self.replicas.on_payload(from, &payload, self.extension.as_deref()).max(1);
+                if let Some(packets) = &mut packets {
+                    self.handle_ready_packets(packets);
                 }
                 // Timers run after packets, so that a starved node sees queued heartbeats before it times out.
                 self.replicas.poll();
             }
-            let ready = std::iter::from_fn(|| requests.try_recv().ok());
-            ready.take(EVENTS_PER_TURN).for_each(|request| self.on_request(request));
+            for _ in 0..EVENTS_PER_TURN {
+                let Ok(request) = requests.try_recv() else { break };
+                self.on_request(request);
+            }
+        }
+    }
+
+    /// The earliest deadline of the replicas and the extension.
+    fn next_deadline(&self) -> MonoTime {
+        let extension_deadline = self.extension.as_ref().and_then(|extension| extension.next_deadline());
+        let replica_deadline = self.replicas.next_deadline();
+        match extension_deadline {
+            Some(deadline) => deadline.min(replica_deadline),
+            None => replica_deadline,
+        }
+    }
+
+    fn handle_ready_packets(&mut self, packets: &mut Inbox) {
+        let mut packet_count = 0;
+        while packet_count < EVENTS_PER_TURN
+            && let Ok((from, payload)) = packets.try_recv()
+        {
+            packet_count += self.replicas.on_payload(from, &payload, self.extension.as_deref()).max(1);
         }
     }
 
@@ -154,7 +176,9 @@ impl<P: NativeProtocol> EventLoop<P> {
     fn finish_turn(&mut self) {
         self.replicas.handle_outputs();
         let mut events = std::mem::take(&mut self.replicas.events);
-        self.extension.take_if(|_| self.replicas.has_failed());
+        if self.extension.is_some() && self.replicas.has_failed() {
+            self.extension = None;
+        }
         if let Some(extension) = &mut self.extension {
             extension.on_turn(&mut self.replicas, &mut events);
         }
@@ -192,7 +216,7 @@ impl RunningNode {
     /// the stores are released.
     pub async fn kill(mut self) {
         self.task.abort();
-        self.ended().await;
+        self.wait_for_exit().await;
     }
 
     /// Shuts the node down gracefully. A leader first transfers leadership, waiting at most the maximum election
@@ -200,13 +224,13 @@ impl RunningNode {
     pub async fn stop(mut self) {
         // The event loop may have exited already.
         let _ = self.handle.requests.send(LoopRequest::Stop).await;
-        self.ended().await;
+        self.wait_for_exit().await;
     }
 
-    async fn ended(&mut self) {
+    async fn wait_for_exit(&mut self) {
         let _ = (&mut self.task).await;
-        for written in &mut self.writers {
-            while written.changed().await.is_ok() {}
+        for progress in &mut self.writers {
+            while progress.changed().await.is_ok() {}
         }
     }
 }

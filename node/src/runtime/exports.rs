@@ -106,11 +106,14 @@ impl<P: NativeProtocol> Replica<P> {
             },
             Stage::Confirming { export, deadline } => {
                 // A diverged state that spread to a peer could outvote the correct one.
-                let may_send = self.work.verification.as_ref().is_none_or(|verification| {
-                    let agreement = &verification.borrow().agreement;
-                    let is_overdue = now >= *deadline && agreement.disputed().is_none();
-                    is_overdue || agreement.is_confirmed(Scope::State, export.meta.index)
-                });
+                let may_send = match &self.work.verification {
+                    Some(verification) => {
+                        let agreement = &verification.borrow().agreement;
+                        let is_overdue = now >= *deadline && agreement.disputed().is_none();
+                        is_overdue || agreement.is_confirmed(Scope::State, export.meta.index)
+                    }
+                    None => true,
+                };
                 if may_send {
                     lock(&exports.transfers.offer).export = Some(Arc::clone(export));
                     exports.last_used = now;

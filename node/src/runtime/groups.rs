@@ -70,12 +70,15 @@ pub fn disk_settings(config: &ReplicaConfig, name: &str) -> DiskSettings {
 
 /// Opens the stores of all groups. If a group's log is corrupt, waits until it has been repaired from a voter.
 pub async fn open(config: &ReplicaConfig, groups: Vec<GroupSpec>) -> Result<OpenedGroups, NodeError> {
-    groups.iter().try_for_each(|group| group.raft.validate()).map_err(StartError::from)?;
+    for group in &groups {
+        group.raft.validate().map_err(StartError::from)?;
+    }
+
     let disks: Vec<_> = groups.iter().map(|group| group.disk.clone()).collect();
     let (log, stores) = loop {
         let (position, damage) = match SharedLog::open(&disks) {
             Err(OpenError { group: Some(position), error: StoreError::Damaged(damage) }) => (position, damage),
-            opened => break opened.map_err(|failed| failed.error)?,
+            result => break result.map_err(|failure| failure.error)?,
         };
         let voters = other_voters(config.node.id, disks.clone())?;
         if voters.is_empty() || groups[position].is_local {
@@ -84,24 +87,24 @@ pub async fn open(config: &ReplicaConfig, groups: Vec<GroupSpec>) -> Result<Open
         let source = repair::Source { group: Some(groups[position].id), trusted: Some(voters) };
         repair::from_peer(config, None, &damage, source, |image| SharedLog::repair(&disks, position, image)).await?;
     };
-    let (incarnation, store_id) =
-        stores.first().map(|(store, image)| (image.incarnation, store.id())).unwrap_or_default();
+
+    let (incarnation, store_id) = match stores.first() {
+        Some((store, image)) => (image.incarnation, store.id()),
+        None => (Incarnation::default(), 0),
+    };
     Ok(OpenedGroups { incarnation, store_id, log, groups: groups.into_iter().zip(stores).collect() })
 }
 
 /// The other voters according to the first intact store. A federation does not trust its other members.
-fn other_voters(own: NodeId, mut disks: Vec<DiskSettings>) -> Result<Vec<NodeId>, StoreError> {
+fn other_voters(local_node: NodeId, mut disks: Vec<DiskSettings>) -> Result<Vec<NodeId>, StoreError> {
     while !disks.is_empty() {
         match SharedLog::open(&disks) {
             Err(OpenError { group: Some(position), error: StoreError::Damaged(_) }) => drop(disks.remove(position)),
-            Err(failed) => return Err(failed.error),
+            Err(failure) => return Err(failure.error),
             Ok((_, stores)) => {
-                let members = stores.first().and_then(|(_, image)| quorumscope_core::recovery::last_members(image));
-                return Ok(members
-                    .into_iter()
-                    .flat_map(|members| members.voters)
-                    .filter(|node| *node != own)
-                    .collect());
+                let Some((_, image)) = stores.first() else { return Ok(Vec::new()) };
+                let Some(members) = quorumscope_core::recovery::last_members(image) else { return Ok(Vec::new()) };
+                return Ok(members.voters.into_iter().filter(|node| *node != local_node).collect());
             }
         }
     }
@@ -111,7 +114,9 @@ fn other_voters(own: NodeId, mut disks: Vec<DiskSettings>) -> Result<Vec<NodeId>
 impl OpenedGroups {
     /// Recovers the replicas. They do nothing until [`Groups::run`].
     pub fn recover(self, config: &ReplicaConfig, transport: (Peers, Inbox)) -> Result<Groups, NodeError> {
-        let (node, cluster, clock) = (config.node.id, config.cluster.id, Clock::since_epoch(0));
+        let node = config.node.id;
+        let cluster = config.cluster.id;
+        let clock = Clock::since_epoch(0);
         let mut groups = Groups::new(node, clock, Some(transport));
         groups.shared_log = Some(SharedWriter::start(self.log, Arc::clone(&groups.work))?);
         for (GroupSpec { id, raft, options, .. }, (store, image)) in self.groups {
@@ -154,8 +159,8 @@ impl Groups {
     /// Whether this node and a quorum of a group have the disk space for a command that adds `bytes`.
     #[must_use]
     pub fn admits(&self, id: GroupId, bytes: usize) -> bool {
-        self.get(id)
-            .is_none_or(|replica| replica.query_driver(|driver, cx| driver.has_space(cx, &self.pressure, bytes)))
+        let Some(replica) = self.get(id) else { return true };
+        replica.query_driver(|driver, cx| driver.has_space(cx, &self.pressure, bytes))
     }
 
     /// How long the oldest unfinished write of any group has waited.
@@ -178,7 +183,8 @@ impl Groups {
     /// Proposals and reads are answered with an [`Event::Response`]. A membership change may be rejected without
     /// notice, so repeat it until it takes effect.
     pub fn submit(&mut self, id: GroupId, input: Input<raft::Message>) {
-        let Some(replica) = self.position(id).map(|position| &mut self.all[position]) else { return };
+        let Some(position) = self.position(id) else { return };
+        let replica = &mut self.all[position];
         let now = replica.clock.now().mono;
         replica.has_input = true;
         match input {

@@ -134,9 +134,9 @@ impl Handle {
     ///
     /// # Errors
     /// As for [`Self::execute`].
-    pub async fn propose(&self, proposal: Proposal, within: Duration) -> Result<ProposeResponse, ProposeError> {
+    pub async fn propose(&self, proposal: Proposal, timeout: Duration) -> Result<ProposeResponse, ProposeError> {
         let pending = self.request(Request::Propose(proposal));
-        tokio::time::timeout(within, pending).await.map_err(|_| ProposeError::TimedOut)?.and_then(propose_response)
+        tokio::time::timeout(timeout, pending).await.map_err(|_| ProposeError::TimedOut)?.and_then(propose_response)
     }
 
     /// Proposes a command once, for a state machine that has no session layer.
@@ -182,7 +182,9 @@ impl Handle {
     ) -> Option<T> {
         let (response, result) = oneshot::channel();
         let call = move |extension: &mut dyn Any, groups: &mut dyn Any| {
-            if let Some((extension, groups)) = extension.downcast_mut().zip(groups.downcast_mut()) {
+            if let Some(extension) = extension.downcast_mut()
+                && let Some(groups) = groups.downcast_mut()
+            {
                 drop(response.send(call(extension, groups)));
             }
         };
@@ -265,7 +267,10 @@ impl Handle {
     /// Why the node no longer accepts requests, or `None` if it is running.
     #[must_use]
     pub fn stop_reason(&self) -> Option<String> {
-        self.fatal.borrow().clone().or_else(|| self.requests.is_closed().then(|| SHUT_DOWN.into()))
+        if let Some(reason) = self.fatal.borrow().clone() {
+            return Some(reason);
+        }
+        if self.requests.is_closed() { Some(SHUT_DOWN.into()) } else { None }
     }
 
     async fn send(&self, control: Control) -> bool {
@@ -281,8 +286,10 @@ impl Handle {
     pub(super) async fn unavailable_voter(&self, change: &MembershipChange) -> Option<NodeId> {
         let mut voter = None;
         for _ in 0..AVAILABILITY_CHECKS {
-            let checked = self.call(|response| Control::CheckChange(change.clone(), response)).await?;
-            voter = Some(checked.err()?);
+            match self.call(|response| Control::CheckChange(change.clone(), response)).await? {
+                Ok(()) => return None,
+                Err(unavailable) => voter = Some(unavailable),
+            }
             tokio::time::sleep(AVAILABILITY_INTERVAL).await;
         }
         voter

@@ -28,7 +28,7 @@ use crate::storage::disk::{Disk, DiskFaults, DiskSettings, DiskStore, StorableSt
 use crate::storage::store::{MemoryStore, Store, StoreError};
 
 /// An injected write delay of at least this length hangs the disk.
-const HANGS_FROM: Duration = Duration::from_secs(3_600);
+const HANG_THRESHOLD: Duration = Duration::from_secs(3_600);
 
 /// A protocol with its cluster-wide settings.
 #[derive(Clone, Debug)]
@@ -88,7 +88,10 @@ impl HostedStore {
 
     /// Formats the data directory, if there is one. Fails if it already contains a store.
     pub fn format(&self) -> Result<(), StoreError> {
-        self.dir.as_ref().map_or(Ok(()), |dir| self.memory.copy_to(dir))
+        match &self.dir {
+            Some(dir) => self.memory.copy_to(dir),
+            None => Ok(()),
+        }
     }
 
     /// The persistent state, as the record of a node that is down.
@@ -106,7 +109,7 @@ impl HostedStore {
     /// Injects a delay into each write; the setting survives node restarts. A delay of an hour or more hangs the disk.
     pub fn set_delay(&mut self, delay: Duration) {
         self.delay = delay;
-        let hangs = delay >= HANGS_FROM;
+        let hangs = delay >= HANG_THRESHOLD;
         self.disk.set_faults(DiskFaults { delay: if hangs { Duration::ZERO } else { delay }, hangs, full: false });
     }
 
@@ -250,16 +253,24 @@ impl<H: StorableState> Store<H> for OpenStore<H> {
     }
 
     fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
-        self.disk.as_mut().map_or(Ok(()), |disk| disk.write(batch))?;
+        if let Some(disk) = &mut self.disk {
+            disk.write(batch)?;
+        }
         self.memory.write(batch)
     }
 
     fn idle(&mut self) -> Result<(), StoreError> {
-        self.disk.as_mut().map_or(Ok(()), Store::idle)
+        match &mut self.disk {
+            Some(disk) => disk.idle(),
+            None => Ok(()),
+        }
     }
 
     fn disk(&self) -> Disk {
-        self.disk.as_ref().map_or_else(|| self.memory.disk(), Store::disk)
+        match &self.disk {
+            Some(disk) => disk.disk(),
+            None => self.memory.disk(),
+        }
     }
 }
 
@@ -269,6 +280,6 @@ struct OneSigner(Arc<dyn Signer>);
 
 impl Signers for OneSigner {
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
-        (self.0.identity() == Identity::Node(node)).then(|| Arc::clone(&self.0))
+        if self.0.identity() == Identity::Node(node) { Some(Arc::clone(&self.0)) } else { None }
     }
 }

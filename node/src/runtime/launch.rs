@@ -136,44 +136,55 @@ pub(crate) fn open_on<'a>(
                     }
                     store => store,
                 };
-                Ok(opened::<Raft>(config, (raft, None), store?))
+                let (store, image) = store?;
+                Ok(opened_node::<Raft>(config, raft, None, store, image))
             }
             ProtocolKind::Paxos => {
-                Ok(opened::<paxos::Paxos<AllOn>>(config, (settings::paxos(config)?, None), load_store(config).await?))
+                let paxos = settings::paxos(config)?;
+                let (store, image) = load_store(config).await?;
+                Ok(opened_node::<paxos::Paxos<AllOn>>(config, paxos, None, store, image))
             }
             ProtocolKind::Pbft => {
                 let (pbft, keys) = settings::pbft(config)?;
-                Ok(opened::<Epochs<pbft::Pbft<AllOn>>>(config, (pbft, Some(keys)), load_store(config).await?))
+                let (store, image) = load_store(config).await?;
+                Ok(opened_node::<Epochs<pbft::Pbft<AllOn>>>(config, pbft, Some(keys), store, image))
             }
             ProtocolKind::HotStuff => {
                 let (hotstuff, keys) = settings::hotstuff(config)?;
-                Ok(opened::<Epochs<hotstuff::HotStuff<AllOn>>>(
-                    config,
-                    (hotstuff, Some(keys)),
-                    load_store(config).await?,
-                ))
+                let (store, image) = load_store(config).await?;
+                Ok(opened_node::<Epochs<hotstuff::HotStuff<AllOn>>>(config, hotstuff, Some(keys), store, image))
             }
             ProtocolKind::Hybrid => {
                 let (hybrid, keys) = settings::hybrid(config)?;
-                Ok(opened::<Epochs<hybrid::Hybrid<AllOn>>>(config, (hybrid, Some(keys)), load_store(config).await?))
+                let (store, image) = load_store(config).await?;
+                Ok(opened_node::<Epochs<hybrid::Hybrid<AllOn>>>(config, hybrid, Some(keys), store, image))
             }
         }
     })
 }
 
-fn opened<P: NativeProtocol>(
+fn opened_node<P: NativeProtocol>(
     config: &ReplicaConfig,
-    (protocol, keys): (P::Config, Option<Keys>),
-    (store, image): (DiskStore<P::Hard>, DiskImage<P::Hard>),
+    protocol: P::Config,
+    keys: Option<Keys>,
+    store: DiskStore<P::Hard>,
+    image: DiskImage<P::Hard>,
 ) -> OpenedNode
 where
     P::Hard: StorableState,
 {
-    let (incarnation, last_index, disk, config) = (image.incarnation, image.last_index(), store.disk(), config.clone());
+    let incarnation = image.incarnation;
+    let last_index = image.last_index();
     let snapshot = image.snapshot.clone();
+    let disk = store.disk();
+    let config = config.clone();
+
     let start = move |(peers, packets), options| {
-        let (node, cluster, clock) = (config.node.id, config.cluster.id, Clock::since_epoch(0));
-        let (relay, seed) = (settings::relay(&config)?, random_seed()?);
+        let node = config.node.id;
+        let cluster = config.cluster.id;
+        let clock = Clock::since_epoch(0);
+        let relay = settings::relay(&config)?;
+        let seed = random_seed()?;
         let settings = ReplicaSettings {
             node: NodeSettings { node, cluster, config: protocol, relay, seed, clock },
             group: None,

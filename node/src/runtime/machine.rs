@@ -50,7 +50,11 @@ impl Machine {
     #[must_use]
     pub fn get<M: Any>(&self) -> Option<&M> {
         let state: &dyn Any = &*self.state;
-        state.downcast_ref().or_else(|| (state.downcast_ref::<DiskMachine>()?.sessions() as &dyn Any).downcast_ref())
+        if let Some(machine) = state.downcast_ref::<M>() {
+            return Some(machine);
+        }
+        let sessions = state.downcast_ref::<DiskMachine>()?.sessions() as &dyn Any;
+        sessions.downcast_ref()
     }
 
     /// Wraps another state, which stands for the same state machine.
@@ -178,7 +182,7 @@ impl StateCopy {
     /// fails, or cannot decode its own last snapshot.
     #[must_use]
     pub fn build_snapshot(self) -> Option<Snapshot> {
-        let made = self.state.make(self.blank).ok()?;
-        Some(Snapshot { meta: SnapshotMeta { digest: made.digest, ..self.meta }, data: made.data })
+        let snapshot = self.state.make(self.blank).ok()?;
+        Some(Snapshot { meta: SnapshotMeta { digest: snapshot.digest, ..self.meta }, data: snapshot.data })
     }
 }

@@ -14,7 +14,6 @@ use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, 
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
 use quorumscope_core::protocol::Role;
-use quorumscope_core::record::Detail;
 
 use crate::net::peers::{ClockReport, Peers};
 use crate::os::lock;
@@ -52,8 +51,18 @@ pub enum Value {
 /// A metric's name, unit, help and value.
 pub type Row = (&'static str, &'static str, &'static str, Value);
 
-/// The two most recent timestamped samples of a replica's counters, older first.
-type Samples = [(Instant, Counters); 2];
+/// A replica's counters at one point in time.
+#[derive(Clone)]
+struct Sample {
+    time: Instant,
+    counters: Counters,
+}
+
+/// The two most recent samples of a replica. The window starts at the older one.
+struct Samples {
+    older: Sample,
+    newer: Sample,
+}
 
 /// Collects metrics. Keeps two earlier counter samples per group to compute the sliding-window gauges.
 pub struct Meter {
@@ -85,46 +94,71 @@ impl Meter {
 
     /// Returns the metrics common to all kinds of node.
     pub fn replicas(&self, peers: &Peers, readings: &[ReplicaReading]) -> Vec<Metric> {
-        let clocks = Metric::all(None, clocks(&peers.clock_report()));
-        let peers = peers.list().into_iter().map(|peer| (peer.node.to_string(), f64::from(peer.connected)));
-        let links =
-            ("consensus.peer.connected", "", "1 if the peer is connected.", Value::Gauges("peer", peers.collect()));
-        let rows = |reading: &ReplicaReading| {
+        let clock_rows = clocks(&peers.clock_report());
+        let connections = peers.list().into_iter().map(|peer| (peer.node.to_string(), f64::from(peer.connected)));
+        let connections = Value::Gauges("peer", connections.collect());
+
+        let mut metrics = Vec::new();
+        for reading in readings {
             let recent = self.recent(Instant::now(), reading.group.clone(), &reading.now.counters);
-            Metric::all(reading.group.as_deref(), replica(reading, &recent))
-        };
-        readings.iter().flat_map(rows).chain(Metric::all(None, [links])).chain(clocks).collect()
+            metrics.extend(Metric::all(reading.group.as_deref(), replica(reading, &recent)));
+        }
+        let connection_row = ("consensus.peer.connected", "", "1 if the peer is connected.", connections);
+        metrics.extend(Metric::all(None, [connection_row]));
+        metrics.extend(Metric::all(None, clock_rows));
+        metrics
     }
 
-    fn recent(&self, at: Instant, group: Option<String>, now: &Counters) -> RecentStats {
+    fn recent(&self, now: Instant, group: Option<String>, counters: &Counters) -> RecentStats {
         let mut groups = lock(&self.samples);
-        let earlier = groups.entry(group).or_insert_with(|| [(); 2].map(|()| (self.started, Counters::default())));
-        if at.duration_since(earlier[1].0) >= WINDOW {
-            earlier[0] = std::mem::replace(&mut earlier[1], (at, now.clone()));
+        let samples = groups.entry(group).or_insert_with(|| {
+            let initial = Sample { time: self.started, counters: Counters::default() };
+            Samples { older: initial.clone(), newer: initial }
+        });
+        if now.duration_since(samples.newer.time) >= WINDOW {
+            samples.older = std::mem::replace(&mut samples.newer, Sample { time: now, counters: counters.clone() });
         }
-        let (since, then) = &earlier[0];
-        let counts = now.latency.iter().zip(then.latency).map(|(now, then)| now.saturating_sub(then));
-        let total: u64 = counts.clone().sum();
+
+        let baseline = &samples.older.counters;
+        let counts: Vec<u64> =
+            counters.latency.iter().zip(baseline.latency).map(|(new, old)| new.saturating_sub(old)).collect();
+        let total: u64 = counts.iter().sum();
         if total == 0 {
             return RecentStats { mean_s: 0.0, p99_s: 0.0, per_second: 0.0 };
         }
-        let mut seen = 0;
-        let bucket = counts.take_while(|count| {
-            seen += count;
-            seen * 100 < total * 99
-        });
+        let window_s = now.duration_since(samples.older.time).as_secs_f64().max(0.001);
         RecentStats {
-            mean_s: seconds(now.latency_us.saturating_sub(then.latency_us)) / total as f64,
-            p99_s: seconds(LATENCY_BOUNDS_US[bucket.count().min(LATENCY_BOUNDS_US.len() - 1)]),
-            per_second: total as f64 / at.duration_since(*since).as_secs_f64().max(0.001),
+            mean_s: seconds(counters.latency_us.saturating_sub(baseline.latency_us)) / total as f64,
+            p99_s: seconds(p99_bound_us(&counts, total)),
+            per_second: total as f64 / window_s,
         }
     }
 }
 
+/// The lowest bucket bound that covers 99 % of the `total` latencies in `counts`, or else the highest bound.
+fn p99_bound_us(counts: &[u64], total: u64) -> u64 {
+    let mut covered = 0;
+    for (count, bound_us) in counts.iter().zip(LATENCY_BOUNDS_US) {
+        covered += *count;
+        if covered * 100 >= total * 99 {
+            return bound_us;
+        }
+    }
+    LATENCY_BOUNDS_US[LATENCY_BOUNDS_US.len() - 1]
+}
+
 #[rustfmt::skip]
 fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentStats) -> Vec<Row> {
-    let (is_full, is_stalled) = (!disk.has_free_space(), disk.is_stalled());
-    let (status, totals, disk) = (&now.status, &now.counters, disk.usage());
+    let fullness = if disk.is_stalled() {
+        2
+    } else if disk.has_free_space() {
+        0
+    } else {
+        1
+    };
+    let status = &now.status;
+    let totals = &now.counters;
+    let disk = disk.usage();
     let roles = ROLES.map(|role| (role.name().to_owned(), f64::from(role == status.role)));
     let lags = status.progress.iter().map(|peer| (peer.node.to_string(), status.commit.0.saturating_sub(peer.matched.0) as f64));
     vec![
@@ -156,7 +190,7 @@ fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentSta
         ("consensus.disk.wait", "s", "The age of the oldest unfinished write.", Value::Gauge(now.disk_wait.as_secs_f64())),
         ("consensus.disk.free", "By", "Free space in the data directory's file system.", gauge(disk.free_bytes)),
         ("consensus.disk.room", "By", "Disk space that the node can still use before it rejects new data.", gauge(disk.available_bytes)),
-        ("consensus.disk.full", "", "1 if the node rejects writes that add data, and 2 if a write is blocked on a full disk.", gauge(u64::from(is_full) + u64::from(is_stalled))),
+        ("consensus.disk.full", "", "1 if the node rejects writes that add data, and 2 if a write is blocked on a full disk.", gauge(fullness)),
         ("consensus.disk.log", "By", "The size of the log's files.", gauge(disk.log_bytes)),
         ("consensus.disk.snapshot", "By", "The size of the snapshot files.", gauge(disk.snapshot_bytes)),
         ("consensus.disk.format", "", "The disk format in use.", gauge(disk.format.into())),
@@ -165,17 +199,18 @@ fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentSta
 
 #[rustfmt::skip]
 fn clocks(ClockReport { survey, jumps, .. }: &ClockReport) -> Vec<Row> {
-    let skews = survey.iter().flat_map(|it| &it.skews_us).map(|(node, skew_us)| (node.to_string(), *skew_us as f64 / 1e6));
+    let skews = survey.iter().flat_map(|survey| &survey.skews_us).map(|(node, skew_us)| (node.to_string(), *skew_us as f64 / 1e6));
     vec![
         ("consensus.clock.skew", "s", "How far a node's wall clock is ahead of the majority's.", Value::Gauges("peer", skews.collect())),
         ("consensus.clock.jumps", "", "Jumps of this node's wall clock by more than a second.", counter(*jumps)),
-        ("consensus.clock.lead", "s", "How far log time is ahead of the majority's wall clocks.", Value::Gauge(seconds(survey.as_ref().map_or(0, |it| it.lead.0)))),
+        ("consensus.clock.lead", "s", "How far log time is ahead of the majority's wall clocks.", Value::Gauge(seconds(survey.as_ref().map_or(0, |survey| survey.lead.0)))),
     ]
 }
 
 #[rustfmt::skip]
 fn byzantine(now: &Observation) -> Vec<Row> {
-    let (totals, convicted) = (&now.counters, now.status.detail.as_deref().map_or(&[][..], Detail::convictions).len() as u64);
+    let totals = &now.counters;
+    let convicted = now.status.detail.as_deref().map_or(0, |detail| detail.convictions().len() as u64);
     vec![
         ("consensus.epoch", "", "Rises whenever the views of a Byzantine protocol restart from 0.", gauge(now.status.term.instance())),
         ("consensus.byzantine.failures", "", "Messages dropped for a bad signature.", counter(totals.forged)),
@@ -245,10 +280,11 @@ impl Metric {
         match &self.value {
             Value::Counter(value) | Value::Gauge(value) => self.encode_sample(encoder.encode_family(&group)?, *value),
             Value::Counters(label, values) | Value::Gauges(label, values) => {
-                values.iter().try_for_each(|(key, value)| {
+                for (key, value) in values {
                     let labels = (group.as_slice(), [(*label, key.as_str())]);
-                    self.encode_sample(encoder.encode_family(&labels)?, *value)
-                })
+                    self.encode_sample(encoder.encode_family(&labels)?, *value)?;
+                }
+                Ok(())
             }
             Value::Latency(counts, sum) => {
                 // The OpenMetrics encoder does not add the `+Inf` bucket by itself.
@@ -331,9 +367,12 @@ a_seconds_count{group="g1"} 3
         let meter = Meter::default();
         let recent = |windows: u32, counters: &Counters| meter.recent(meter.started + windows * WINDOW, None, counters);
         let mut counters = Counters { latency_us: 1_000_000, ..Counters::default() };
-        (counters.latency[0], counters.latency[3], counters.latency[12]) = (98, 1, 1);
+        counters.latency[0] = 98;
+        counters.latency[3] = 1;
+        counters.latency[12] = 1;
         assert_eq!(recent(1, &counters), RecentStats { mean_s: 0.01, p99_s: 0.001, per_second: 10.0 });
-        (counters.latency[14], counters.latency_us) = (1, 9_000_000);
+        counters.latency[14] = 1;
+        counters.latency_us = 9_000_000;
         assert_eq!(recent(2, &counters), RecentStats { mean_s: 8.0, p99_s: 5.0, per_second: 0.1 });
         assert_eq!(recent(3, &counters), RecentStats { mean_s: 0.0, p99_s: 0.0, per_second: 0.0 });
     }

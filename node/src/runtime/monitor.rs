@@ -31,7 +31,7 @@ pub struct Monitor {
     /// `None` on a node with one group. Only such a node logs role changes and snapshots.
     group: Option<GroupId>,
     /// When the current election campaign began, and the `tracing` span that lasts until it ends.
-    campaigns_since: Option<(MonoTime, tracing::Span)>,
+    campaign: Option<(MonoTime, tracing::Span)>,
     /// The last known leader, with its term.
     last_leader: Option<(NodeId, Term)>,
 }
@@ -53,54 +53,60 @@ impl Monitor {
             rng: Rng::new(seed, 0x5a),
             is_byzantine: false,
             group,
-            campaigns_since: None,
+            campaign: None,
             last_leader: None,
         }
     }
 
     /// Compares `status` with the previous status and reports the changes.
     pub fn observe(&mut self, now: MonoTime, status: NodeStatus) {
-        let before = std::mem::replace(&mut self.status, status);
+        let previous = std::mem::replace(&mut self.status, status);
         let NodeStatus { role, term, leader, commit, applied, .. } = self.status;
         self.is_byzantine = matches!(self.detail(), Some(Detail::Pbft(_) | Detail::HotStuff(_) | Detail::Hybrid(_)));
         // HotStuff rotates its leader with every block, which is not worth logging.
-        let rotates = matches!(self.detail(), Some(Detail::HotStuff(_)));
-        let is_news = !rotates && self.group.is_none();
-        if (before.role, before.term) != (role, term) {
+        let rotates_leader = matches!(self.detail(), Some(Detail::HotStuff(_)));
+        let should_log = !rotates_leader && self.group.is_none();
+        if (previous.role, previous.term) != (role, term) {
             self.hooks.on_state(role, term.within_instance());
-            if is_news {
-                if (before.role, before.term) == (Role::Leader, term) {
+            if should_log {
+                if (previous.role, previous.term) == (Role::Leader, term) {
                     tracing::warn!(term = term.0, "stepped down");
                 }
-                tracing::info!(term = term.0, was = before.role.name(), "became {}", role.name());
+                tracing::info!(term = term.0, was = previous.role.name(), "became {}", role.name());
             }
-            if !rotates {
+            if !rotates_leader {
                 self.on_role(now, role, term);
             }
         }
-        if before.leader != leader {
+        if previous.leader != leader {
             self.hooks.on_leader(leader, term.within_instance());
-            if let (None, Some(lost), true) = (leader, before.leader, is_news) {
-                tracing::warn!(leader = %lost, term = term.0, "lost the leader");
+            if should_log
+                && leader.is_none()
+                && let Some(old_leader) = previous.leader
+            {
+                tracing::warn!(leader = %old_leader, term = term.0, "lost the leader");
             }
         }
-        self.counters.elections += u64::from(began_election(&before, &self.status));
+
+        if began_election(&previous, &self.status) {
+            self.counters.elections += 1;
+        }
         if let Some(leader) = leader
             && self.last_leader != Some((leader, term))
         {
             self.last_leader = Some((leader, term));
             self.counters.leader_changes += 1;
-            if is_news {
+            if should_log {
                 tracing::info!(%leader, term = term.0, "following a new leader");
             }
         }
-        if before.commit < commit {
-            self.hooks.on_commit(before.commit, commit);
+        if previous.commit < commit {
+            self.hooks.on_commit(previous.commit, commit);
         }
-        if before.applied < applied {
-            self.hooks.on_apply(before.applied, applied);
+        if previous.applied < applied {
+            self.hooks.on_apply(previous.applied, applied);
         }
-        self.observe_threat(now, before.detail.as_deref());
+        self.observe_threat(now, previous.detail.as_deref());
     }
 
     fn detail(&self) -> Option<&Detail> {
@@ -109,66 +115,81 @@ impl Monitor {
 
     fn on_role(&mut self, now: MonoTime, role: Role, term: Term) {
         if matches!(role, Role::PreCandidate | Role::Candidate) {
-            self.campaigns_since.get_or_insert_with(|| (now, tracing::info_span!("consensus.raft.election")));
-        } else if let Some((since, _span)) = self.campaigns_since.take() {
-            self.root("consensus.raft.election", (since, now), role == Role::Leader, &[("consensus.term", term.0)]);
+            self.campaign.get_or_insert_with(|| (now, tracing::info_span!("consensus.raft.election")));
+        } else if let Some((since, _span)) = self.campaign.take() {
+            self.emit_root_span(
+                "consensus.raft.election",
+                (since, now),
+                role == Role::Leader,
+                &[("consensus.term", term.0)],
+            );
         }
     }
 
     fn observe_threat(&mut self, now: MonoTime, before: Option<&Detail>) {
-        let (Some(Detail::Hybrid(before)), Some(Detail::Hybrid(after))) = (before, self.detail()) else { return };
-        let (phase, threat, changed) = (after.phase, after.threat, before.threat != after.threat);
+        let Some(Detail::Hybrid(before)) = before else { return };
+        let Some(Detail::Hybrid(after)) = self.detail() else { return };
+        let phase = after.phase;
+        let threat = after.threat;
+        let has_threat_changed = before.threat != threat;
+
         if before.phase != phase && matches!(phase, Phase::Rounds | Phase::Bft) {
             self.counters.switches += 1;
             tracing::warn!(?phase, "switched protocol");
         }
-        if changed {
+        if has_threat_changed {
             tracing::warn!(?threat, "the threat level changed");
             let level = [("consensus.threat_level", threat as u64)];
-            self.root("consensus.hybrid.threat_detection", (now, now), true, &level);
+            self.emit_root_span("consensus.hybrid.threat_detection", (now, now), true, &level);
         }
     }
 
     /// Records a completed request. `applying` is when the state machine started and finished applying its batch.
-    pub fn on_finished(&mut self, now: MonoTime, finished: Completion, applying: (MonoTime, MonoTime)) {
-        let (since, index) = match finished {
-            Completion::Committed { since, index } => (since, index),
-            Completion::Read => return self.counters.reads += 1,
-            Completion::Rejected => return self.counters.rejected += 1,
-            Completion::Other => return,
-        };
-        self.counters.on_committed((now - since).0);
-        if self.tracing.as_ref().is_some_and(|(_, one_in)| (self.counters.committed - 1).is_multiple_of(*one_in)) {
-            let attributes = [("consensus.term", self.status.term.0), ("consensus.index", index.0)];
-            let trace = self.root("consensus.propose", (since, now), true, &attributes);
-            let ordering = if self.is_byzantine { "consensus.bft.consensus" } else { "consensus.raft.replicate" };
-            // A forwarded command can complete before the local replica has applied it.
-            let is_applied_here = index <= self.status.applied && applying.0 >= since;
-            self.span(
-                ordering,
-                (trace, false),
-                (since, if is_applied_here { applying.0 } else { now }),
-                true,
-                &attributes,
-            );
-            if is_applied_here {
-                self.span("consensus.replication.apply", (trace, false), applying, true, &attributes);
+    pub fn on_finished(&mut self, now: MonoTime, completion: Completion, applying: (MonoTime, MonoTime)) {
+        match completion {
+            Completion::Committed { since, index } => {
+                self.counters.on_committed((now - since).0);
+                if let Some((_, sampling_interval)) = &self.tracing
+                    && (self.counters.committed - 1).is_multiple_of(*sampling_interval)
+                {
+                    self.trace_command(since, now, index, applying);
+                }
             }
+            Completion::Read => self.counters.reads += 1,
+            Completion::Rejected => self.counters.rejected += 1,
+            Completion::Other => {}
         }
     }
 
-    /// Records a snapshot that the node created (`made`) or restored.
-    pub fn on_snapshot(&mut self, made: bool, time: (MonoTime, MonoTime), index: LogIndex, bytes: u64) {
+    /// Emits the spans of a command that committed at `index`.
+    fn trace_command(&mut self, start: MonoTime, end: MonoTime, index: LogIndex, applying: (MonoTime, MonoTime)) {
+        let attributes = [("consensus.term", self.status.term.0), ("consensus.index", index.0)];
+        let trace = self.emit_root_span("consensus.propose", (start, end), true, &attributes);
+
+        // A forwarded command can complete before the local replica has applied it.
+        let (apply_start, _) = applying;
+        let is_applied_here = index <= self.status.applied && apply_start >= start;
+        let ordering_end = if is_applied_here { apply_start } else { end };
+        let ordering = if self.is_byzantine { "consensus.bft.consensus" } else { "consensus.raft.replicate" };
+        self.emit_span(ordering, trace, false, (start, ordering_end), true, &attributes);
+        if is_applied_here {
+            self.emit_span("consensus.replication.apply", trace, false, applying, true, &attributes);
+        }
+    }
+
+    /// Records a snapshot that the node created or restored. `time` holds the start and the end of that work.
+    pub fn on_snapshot(&mut self, is_created: bool, time: (MonoTime, MonoTime), index: LogIndex, bytes: u64) {
         self.counters.snapshots += 1;
-        let (name, action) =
-            if made { ("consensus.raft.snapshot", "created") } else { ("consensus.replication.snapshot", "restored") };
+        let name = if is_created { "consensus.raft.snapshot" } else { "consensus.replication.snapshot" };
         if self.group.is_none() {
-            tracing::info!(index = index.0, bytes, took_ms = (time.1 - time.0).0 / 1_000, "{action} a snapshot");
+            let action = if is_created { "created" } else { "restored" };
+            let (start, end) = time;
+            tracing::info!(index = index.0, bytes, took_ms = (end - start).0 / 1_000, "{action} a snapshot");
         }
-        self.root(name, time, true, &[("consensus.index", index.0), ("consensus.snapshot.bytes", bytes)]);
+        self.emit_root_span(name, time, true, &[("consensus.index", index.0), ("consensus.snapshot.bytes", bytes)]);
     }
 
-    fn root(
+    fn emit_root_span(
         &mut self,
         name: &'static str,
         time: (MonoTime, MonoTime),
@@ -176,22 +197,25 @@ impl Monitor {
         attributes: &[(&'static str, u64)],
     ) -> u64 {
         let trace = self.rng.bits().max(1);
-        self.span(name, (trace, true), time, ok, attributes);
+        self.emit_span(name, trace, true, time, ok, attributes);
         trace
     }
 
-    fn span(
+    fn emit_span(
         &self,
         name: &'static str,
-        (trace, is_root): (u64, bool),
+        trace: u64,
+        is_root: bool,
         (start, end): (MonoTime, MonoTime),
         ok: bool,
         attributes: &[(&'static str, u64)],
     ) {
         let Some((spans, _)) = &self.tracing else { return };
         let unix_us = (self.clock.unix_us(start), self.clock.unix_us(end));
-        let group = self.group.map(|group| ("consensus.group", group.0.into()));
-        let attributes = attributes.iter().copied().chain(group).collect();
+        let mut attributes = attributes.to_vec();
+        if let Some(group) = self.group {
+            attributes.push(("consensus.group", group.0.into()));
+        }
         drop(spans.try_send(TraceSpan { name, trace, is_root, unix_us, ok, attributes }));
     }
 }

@@ -52,7 +52,14 @@ pub enum OperatorPacket {
 #[derive(Debug, Default)]
 pub(super) struct ForwardedRequests {
     last_id: u64,
-    pending: Vec<(NodeId, u64, oneshot::Sender<OperatorReport>)>,
+    pending: Vec<PendingRequest>,
+}
+
+#[derive(Debug)]
+struct PendingRequest {
+    peer: NodeId,
+    id: u64,
+    caller: oneshot::Sender<OperatorReport>,
 }
 
 impl Handle {
@@ -94,8 +101,8 @@ impl<P: NativeProtocol> Replica<P> {
         // IDs follow the clock, so that a report for an earlier incarnation matches no request.
         let id = (forwarded.last_id + 1).max(crate::os::clock::unix_now_us());
         forwarded.last_id = id;
-        forwarded.pending.retain(|(.., caller)| !caller.is_closed());
-        forwarded.pending.push((peer, id, caller));
+        forwarded.pending.retain(|pending| !pending.caller.is_closed());
+        forwarded.pending.push(PendingRequest { peer, id, caller });
         self.send_operator_packet(peer, OperatorPacket::Request(id, request));
     }
 
@@ -119,9 +126,9 @@ impl<P: NativeProtocol> Replica<P> {
             }
             OperatorPacket::Report(id, report) => {
                 let pending = &mut self.work.forwarded.pending;
-                if let Some(position) = pending.iter().position(|(peer, sent, _)| *peer == from && *sent == id) {
-                    let (.., caller) = pending.swap_remove(position);
-                    drop(caller.send(*report));
+                if let Some(position) = pending.iter().position(|request| request.peer == from && request.id == id) {
+                    let request = pending.swap_remove(position);
+                    drop(request.caller.send(*report));
                 }
             }
         }

@@ -29,6 +29,9 @@ const BATCH_BYTES: usize = 256 << 10;
 /// The maximum number of packets in a payload. A receiver drops the rest, which bounds the work per payload.
 pub(super) const BATCH_PACKETS: usize = 256;
 
+/// The maximum size of an encoded [`GroupId`], which is a variable-length `u32`.
+const MAX_GROUP_ID_BYTES: usize = 5;
+
 /// The ID of a consensus group, identical on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct GroupId(pub u32);
@@ -74,7 +77,7 @@ impl<M: Serialize> Packet<M> {
 
     /// An upper bound on the encoded size, including a group ID.
     fn max_size(&self) -> usize {
-        5 + postcard::experimental::serialized_size(self).unwrap_or_default()
+        MAX_GROUP_ID_BYTES + postcard::experimental::serialized_size(self).unwrap_or_default()
     }
 
     fn append_to(&self, payload: Vec<u8>, group: Option<GroupId>) -> Vec<u8> {
@@ -97,7 +100,9 @@ pub fn take_packet<M: DeserializeOwned>(payload: &mut &[u8], has_groups: bool) -
 /// The packets of one turn, joined into one payload for each peer. Many small payloads would cost more to frame, queue
 /// and receive than to process.
 #[derive(Debug, Default)]
-pub(super) struct Outbound(Vec<(NodeId, Batch)>);
+pub(super) struct Outbound {
+    batches: Vec<(NodeId, Batch)>,
+}
 
 #[derive(Debug, Default)]
 struct Batch {
@@ -115,22 +120,33 @@ impl Outbound {
         packet: &Packet<M>,
     ) -> bool {
         let size = packet.max_size();
-        let mut batch = match self.0.iter().position(|(peer, _)| *peer == to) {
-            Some(position) => self.0.swap_remove(position).1,
+        let mut batch = match self.batches.iter().position(|(peer, _)| *peer == to) {
+            Some(position) => {
+                let (_, batch) = self.batches.swap_remove(position);
+                batch
+            }
             None if peers.is_linked(to) => Batch::default(),
             // The transport counts the failure.
             None => return peers.send(to, packet.encode_for(group)),
         };
-        if batch.packets == BATCH_PACKETS || batch.packets > 0 && batch.payload.len() + size > BATCH_BYTES {
-            peers.send(to, std::mem::take(&mut batch).payload.into());
+
+        let exceeds_size = batch.packets > 0 && batch.payload.len() + size > BATCH_BYTES;
+        if batch.packets == BATCH_PACKETS || exceeds_size {
+            let full_batch = std::mem::take(&mut batch);
+            peers.send(to, full_batch.payload.into());
         }
+
         batch.payload.reserve(size);
-        self.0.push((to, Batch { payload: packet.append_to(batch.payload, group), packets: batch.packets + 1 }));
+        batch.payload = packet.append_to(batch.payload, group);
+        batch.packets += 1;
+        self.batches.push((to, batch));
         true
     }
 
     pub(super) fn flush(&mut self, peers: &Peers) {
-        self.0.drain(..).for_each(|(to, batch)| _ = peers.send(to, batch.payload.into()));
+        for (to, batch) in self.batches.drain(..) {
+            peers.send(to, batch.payload.into());
+        }
     }
 }
 
@@ -170,16 +186,14 @@ impl<P: NativeProtocol> Replica<P> {
         let mut messages = std::mem::take(&mut self.executor.outbox().messages);
         for outgoing in messages.drain(..) {
             let Outgoing { id, to, .. } = outgoing;
-            let sent = match (&self.peers, outgoing) {
-                (Some(peers), Outgoing { to, message, .. }) if self.group.is_some() => {
-                    outbound.push(peers, to, self.group, &Packet::Message(id.sequence, message))
+            let is_sent = match &self.peers {
+                Some(peers) if self.group.is_some() => {
+                    outbound.push(peers, to, self.group, &Packet::Message(id.sequence, outgoing.message))
                 }
-                (Some(peers), Outgoing { to, message, .. }) => {
-                    peers.send(to, Packet::Message(id.sequence, message).encode())
-                }
-                (None, outgoing) => self.send_by_relay(outgoing),
+                Some(peers) => peers.send(to, Packet::Message(id.sequence, outgoing.message).encode()),
+                None => self.send_by_relay(outgoing),
             };
-            if !sent {
+            if !is_sent {
                 self.monitor.counters.messages_lost += 1;
                 let is_cut = self.peers.as_ref().is_some_and(|peers| peers.is_cut(to));
                 self.executor.on_undelivered(id, if is_cut { DropReason::Cut } else { DropReason::ReceiverDown });
@@ -199,9 +213,14 @@ impl<P: NativeProtocol> Replica<P> {
     /// Sends a chunk of the disk image. Only Raft repairs logs this way, as it can trust its peers. The image is
     /// encoded on another thread, because blocking the loop that long could trigger an election.
     fn send_chunk(&mut self, to: NodeId, offset: u64) {
-        let (Some(peers), None, group) = (self.peers.clone(), &self.signer, self.group) else { return };
+        if self.signer.is_some() {
+            return;
+        }
+        let Some(peers) = self.peers.clone() else { return };
+        let group = self.group;
         let (made, encoded) = self.work.image.get_or_insert_with(|| (self.clock.now().mono, Arc::default())).clone();
-        let image = encoded.get().is_none().then(|| self.executor.image());
+        let image = if encoded.get().is_none() { Some(self.executor.image()) } else { None };
+
         tokio::task::spawn_blocking(move || {
             let encode = || image.and_then(|image| postcard::to_allocvec(&image).ok()).unwrap_or_default().into();
             let image = encoded.get_or_init(encode);

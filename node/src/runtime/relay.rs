@@ -21,7 +21,8 @@ impl<P: NativeProtocol> Replica<P> {
             // A node with direct connections starts recording only once it knows the relay's epoch.
             LinkEvent::Up if self.peers.is_some() => {}
             LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
-                (relay.up, relay.lost) = (true, false);
+                relay.up = true;
+                relay.lost = false;
                 self.executor.recorder().records.clear();
                 // The replica's clock must change too: `sync_clock` copies it to the executor in every turn.
                 self.clock.set_epoch(cluster.epoch_unix_us);
@@ -40,9 +41,9 @@ impl<P: NativeProtocol> Replica<P> {
             LinkEvent::Frame(Frame::Resync { round }) => {
                 self.publish();
                 self.executor.record_state(false, self.work.paused);
-                let (at, records) =
-                    (self.executor.global_time(), std::mem::take(&mut self.executor.recorder().records));
-                self.push(&Frame::Records(Records { round: Some(round), at, records }));
+                let at = self.executor.global_time();
+                let records = std::mem::take(&mut self.executor.recorder().records);
+                self.send_frame(&Frame::Records(Records { round: Some(round), at, records }));
             }
             // A node with direct connections ignores messages and requests from the relay.
             LinkEvent::Frame(_) if self.peers.is_some() => {}
@@ -59,7 +60,8 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     pub(super) fn set_paused(&mut self, paused: bool) {
-        if std::mem::replace(&mut self.work.paused, paused) != paused {
+        if self.work.paused != paused {
+            self.work.paused = paused;
             self.executor.record(if paused { Body::Paused } else { Body::Resumed });
         }
         while !paused && let Some(frame) = self.work.stalled.pop_front() {
@@ -68,8 +70,10 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     fn on_frame(&mut self, frame: Frame) {
+        if self.executor.stop_reason().is_some() {
+            return;
+        }
         match frame {
-            _ if self.executor.stop_reason().is_some() => {}
             Frame::Peer(envelope) => match decode_message(&envelope.message).ok().and_then(P::unwrap_message) {
                 Some(message) => self.executor.on_message(envelope.from, envelope.id, message),
                 // The sender runs another version or protocol. Treat the message as lost.
@@ -77,7 +81,7 @@ impl<P: NativeProtocol> Replica<P> {
             },
             Frame::Request(request) => self.executor.on_request(request.id, request.proposal),
             Frame::Signed(request) => self.executor.on_signed_request(request.id, request.bundle),
-            Frame::Read(question) => self.executor.on_client_read(question.id, question.request),
+            Frame::Read(read) => self.executor.on_client_read(read.id, read.request),
             Frame::Returned { message, reason } => self.executor.on_undelivered(message, reason),
             Frame::Hello(_)
             | Frame::Welcome(_)
@@ -96,14 +100,14 @@ impl<P: NativeProtocol> Replica<P> {
 
     pub(super) fn send_by_relay(&mut self, Outgoing { to, id, cause, message, .. }: Outgoing<P::Message>) -> bool {
         let message = encode_message(&message.into());
-        self.push(&Frame::Peer(Envelope { from: self.node, to, id, cause: Some(cause), message }))
+        self.send_frame(&Frame::Peer(Envelope { from: self.node, to, id, cause: Some(cause), message }))
     }
 
     pub(super) fn respond_by_relay(&mut self, response: ClientResponse) {
         let id = response.id;
         self.executor.on_response_sent(id);
         self.publish();
-        if !self.push(&Frame::Answer(response)) {
+        if !self.send_frame(&Frame::Answer(response)) {
             self.executor.on_undelivered(id, DropReason::ReceiverDown);
         }
     }
@@ -125,7 +129,7 @@ impl<P: NativeProtocol> Replica<P> {
         }
     }
 
-    fn push(&mut self, frame: &Frame) -> bool {
+    fn send_frame(&mut self, frame: &Frame) -> bool {
         self.relay.as_mut().is_some_and(|relay| relay.send(frame))
     }
 }

@@ -19,7 +19,8 @@ use crate::storage::store::StoreError;
 
 /// Initial and maximum delay between rounds of requests to all peers. The delay doubles each round, because producing
 /// an image is expensive for a peer.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+const MIN_BACKOFF: Duration = Duration::from_millis(500);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -46,12 +47,17 @@ pub(super) async fn from_peer(
         Some(listener) => Peers::on(listener, config, Incarnation(0))?,
         None => Peers::start(config, Incarnation(0)).await?,
     };
-    let mut pause = BACKOFF.0;
+    let mut backoff = MIN_BACKOFF;
     loop {
-        tokio::time::sleep(pause).await;
-        pause = BACKOFF.1.min(2 * pause);
+        tokio::time::sleep(backoff).await;
+        backoff = MAX_BACKOFF.min(2 * backoff);
         let connected = peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node);
-        for peer in connected.filter(|peer| trusted.as_ref().is_none_or(|trusted| trusted.contains(peer))) {
+        for peer in connected {
+            if let Some(trusted) = &trusted
+                && !trusted.contains(&peer)
+            {
+                continue;
+            }
             let Some(image) = fetch(&peers, &mut packets, peer, group).await else { continue };
             match install(image) {
                 Ok(()) => {
@@ -74,24 +80,27 @@ async fn fetch(
     peer: NodeId,
     group: Option<GroupId>,
 ) -> Option<DiskImage<raft::HardState>> {
-    let (mut image, mut first) = (Vec::new(), None);
+    let mut image = Vec::new();
+    let mut first_made = None;
     loop {
-        let wanted = image.len() as u64;
-        peers.send(peer, Packet::<raft::Message>::Fetch(wanted).encode_for(group));
+        let next_offset = image.len() as u64;
+        peers.send(peer, Packet::<raft::Message>::Fetch(next_offset).encode_for(group));
         let part = async {
             loop {
                 let (from, packet) = packets.recv().await?;
                 // A chunk is always alone in its payload.
                 if let Some((id, Packet::<raft::Message>::Part { made, offset, total, data })) =
                     take_packet(&mut &*packet, group.is_some())
-                    && (from, id, offset) == (peer, group.unwrap_or(GroupId::FIRST), wanted)
+                    && (from, id, offset) == (peer, group.unwrap_or(GroupId::FIRST), next_offset)
                 {
                     return Some((made, total, data));
                 }
             }
         };
         let (made, total, data) = tokio::time::timeout(CHUNK_TIMEOUT, part).await.ok()??;
-        if *first.get_or_insert(made) != made || data.is_empty() {
+        // A different creation time means that the peer has replaced its image during the transfer.
+        let is_same_image = *first_made.get_or_insert(made) == made;
+        if !is_same_image || data.is_empty() {
             return None;
         }
         image.extend_from_slice(&data);

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::crypto::Signer;
+use quorumscope_core::crypto::{Signer, Verifier};
 use quorumscope_core::driver::{self, Driver, ProposeError};
 use quorumscope_core::executor::{RecordingExecutor, StopReason};
 use quorumscope_core::protocol::OperatorResponse;
@@ -64,8 +64,9 @@ pub(super) struct ReplicaSettings<C> {
 
 impl ReplicaSettings<raft::Config> {
     pub(super) fn raft(node: NodeSettings, group: Option<GroupId>) -> Self {
-        let election_timeout = Duration::from_micros(node.config.election_timeout.1.0);
-        let leader_zones = group.is_some().then(|| node.config.leader_zones.clone());
+        let (_, max_timeout) = node.config.election_timeout;
+        let election_timeout = Duration::from_micros(max_timeout.0);
+        let leader_zones = if group.is_some() { Some(node.config.leader_zones.clone()) } else { None };
         Self {
             voters: node.config.voters.clone(),
             node,
@@ -107,7 +108,8 @@ pub struct Replica<P: NativeProtocol> {
     pub(super) election_timeout: Duration,
     pub(super) work: ReplicaState,
     /// Bounded in practice, because a protocol requests one snapshot at a time.
-    snapshots: (mpsc::UnboundedSender<SnapshotResult>, mpsc::UnboundedReceiver<SnapshotResult>),
+    snapshot_sender: mpsc::UnboundedSender<SnapshotResult>,
+    snapshot_receiver: mpsc::UnboundedReceiver<SnapshotResult>,
     /// Wakes the event loop.
     pub(super) wakeup: Arc<Notify>,
 }
@@ -138,8 +140,10 @@ pub(super) struct ReplicaState {
     pub(super) exports: Option<Exports>,
     pub(super) callers: Callers,
     pub(super) forwarded: ForwardedRequests,
-    /// The last durable write to the replica's own store, and the last that the executor knows to be durable.
-    durable: (Option<WriteId>, Option<WriteId>),
+    /// The last durable write to the replica's own store.
+    durable_in_store: Option<WriteId>,
+    /// The last write that the executor knows to be durable.
+    reported_durable: Option<WriteId>,
 }
 
 impl<P: NativeProtocol> Replica<P> {
@@ -154,8 +158,11 @@ impl<P: NativeProtocol> Replica<P> {
         let ReplicaSettings { node, group, leader_zones, voters, election_timeout, log_limit, byzantine } = settings;
         let NodeSettings { node, cluster, config, relay, seed, clock } = node;
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
-        let (byzantine, keys) = byzantine.unzip();
-        let (signer, verifier) = keys.map(|keys| ((cluster, keys.own), keys.members as _)).unzip();
+
+        let (byzantine, signer, verifier) = match byzantine {
+            Some((state, keys)) => (state, Some((cluster, keys.own)), Some(keys.members as Arc<dyn Verifier>)),
+            None => (None, None, None),
+        };
         let is_recording = relay.is_some() && peers.is_none();
         let mut executor =
             RecordingExecutor::start(&config, node, (image, machine), seed, clock, verifier, is_recording);
@@ -181,6 +188,8 @@ impl<P: NativeProtocol> Replica<P> {
             log_limit_bytes: log_limit,
             leader_zones,
         };
+
+        let (snapshot_sender, snapshot_receiver) = mpsc::unbounded_channel();
         let mut replica = Self {
             node,
             group,
@@ -192,7 +201,7 @@ impl<P: NativeProtocol> Replica<P> {
             machine_thread,
             has_input: true,
             signer,
-            byzantine: byzantine.flatten(),
+            byzantine,
             relay: relay.map(|address| RelayLink::spawn(address, seed)),
             peers,
             tabs,
@@ -202,7 +211,8 @@ impl<P: NativeProtocol> Replica<P> {
             disk,
             election_timeout,
             work: ReplicaState { verification, ..ReplicaState::default() },
-            snapshots: mpsc::unbounded_channel(),
+            snapshot_sender,
+            snapshot_receiver,
             wakeup,
         };
         if let Some(options) = on_disk {
@@ -269,21 +279,28 @@ impl<P: NativeProtocol> Replica<P> {
     /// are finished or blocked by a full disk.
     pub(super) fn may_stop(&self) -> bool {
         let is_stuck = self.work.paused || self.executor.stop_reason().is_some();
-        self.work.stop_deadline.is_some() && is_stuck
-            || self.is_draining() && (self.writer.is_idle() || self.disk.is_stalled())
+        if is_stuck && self.work.stop_deadline.is_some() {
+            return true;
+        }
+        self.is_draining() && (self.writer.is_idle() || self.disk.is_stalled())
     }
 
     /// Whether shutdown is only waiting for the disk. The replica then accepts no new work, or a busy node would never
     /// stop.
     pub(super) fn is_draining(&self) -> bool {
-        self.work.stop_deadline.is_some_and(|until| !self.is_leader() || Instant::now() >= until)
+        self.work.stop_deadline.is_some_and(|deadline| !self.is_leader() || Instant::now() >= deadline)
     }
 
     /// Begins shutdown. A leader first transfers leadership if it has a successor.
     pub(super) fn begin_shutdown(&mut self) {
-        let successor = self.executor.successor().filter(|_| !self.work.paused);
-        let waits = successor.and_then(|successor| self.transfer_leadership(successor)).is_some();
-        self.work.stop_deadline = Some(Instant::now() + if waits { self.election_timeout } else { Duration::ZERO });
+        let mut grace_period = Duration::ZERO;
+        if !self.work.paused
+            && let Some(successor) = self.executor.successor()
+            && self.transfer_leadership(successor).is_some()
+        {
+            grace_period = self.election_timeout;
+        }
+        self.work.stop_deadline = Some(Instant::now() + grace_period);
         self.has_input = true;
     }
 
@@ -302,10 +319,10 @@ impl<P: NativeProtocol> Replica<P> {
         self.poll_writes(shared);
         self.poll_machine(now);
         if self.work.snapshotting
-            && let Ok(made) = self.snapshots.1.try_recv()
+            && let Ok(result) = self.snapshot_receiver.try_recv()
         {
             self.has_input = true;
-            self.on_snapshot_built(made);
+            self.on_snapshot_built(result);
         }
         self.adopt_snapshot();
         if P::FAMILY.is_byzantine() {
@@ -318,18 +335,25 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     fn poll_writes(&mut self, shared: Option<&WriteProgress>) {
-        let (changed, mut failed) = (self.written.has_changed(), shared.and_then(|shared| shared.failed.clone()));
+        let changed = self.written.has_changed();
+        let mut failure = shared.and_then(|shared| shared.failed.clone());
         if !matches!(changed, Ok(false)) {
-            let own = self.written.borrow_and_update().clone();
-            (self.work.durable.0, failed) = (own.through, own.failed.or(failed));
+            let progress = self.written.borrow_and_update().clone();
+            self.work.durable_in_store = progress.through;
+            failure = progress.failed.or(failure);
         }
-        let through = self.lane.on_written(self.work.durable.0, shared.and_then(|shared| shared.through));
-        if let Some(write_id) = through.filter(|_| through > self.work.durable.1) {
-            (self.work.durable.1, self.has_input) = (through, true);
+
+        let durable = self.lane.on_written(self.work.durable_in_store, shared.and_then(|shared| shared.through));
+        if durable > self.work.reported_durable
+            && let Some(write_id) = durable
+        {
+            self.work.reported_durable = durable;
+            self.has_input = true;
             self.writer.on_written(write_id);
             self.executor.on_written(write_id);
         }
-        if let Some(error) = failed {
+
+        if let Some(error) = failure {
             self.halt(StopReason::Storage(error.to_string()));
             self.work.failed = Some(error);
         } else if changed.is_err() {
@@ -337,14 +361,19 @@ impl<P: NativeProtocol> Replica<P> {
         }
     }
 
-    fn on_snapshot_built(&mut self, made: SnapshotResult) {
+    fn on_snapshot_built(&mut self, result: SnapshotResult) {
         self.work.snapshotting = false;
         self.work.snapshot_finished = Some(self.clock.now().mono);
-        match made {
+        match result {
             Ok(None) => self.executor.retry_snapshot(),
-            Ok(Some((since, made))) => {
-                self.monitor.on_snapshot(true, (since, self.clock.now().mono), made.index, made.data.len() as u64);
-                self.work.unconfirmed = Some(made);
+            Ok(Some((since, snapshot))) => {
+                self.monitor.on_snapshot(
+                    true,
+                    (since, self.clock.now().mono),
+                    snapshot.index,
+                    snapshot.data.len() as u64,
+                );
+                self.work.unconfirmed = Some(snapshot);
             }
             Err(reason) => self.halt(reason),
         }
@@ -358,7 +387,9 @@ impl<P: NativeProtocol> Replica<P> {
         }
         let writes = &mut self.executor.outbox().writes;
         self.writer.track(now, writes);
-        if let Some((shared, writes)) = shared.zip(P::raft_writes(writes)) {
+        if let Some(shared) = shared
+            && let Some(writes) = P::raft_writes(writes)
+        {
             *writes = shared.route(&mut self.lane, writes, &self.disk);
         }
         self.writer.queue(writes);
@@ -389,40 +420,55 @@ impl<P: NativeProtocol> Replica<P> {
     fn start_snapshots(&mut self, now: MonoTime) {
         for state in std::mem::take(&mut self.executor.outbox().snapshots) {
             self.work.snapshotting = true;
-            let (made, wakeup, disk) = (self.snapshots.0.clone(), Arc::clone(&self.wakeup), self.disk.clone());
+            let sender = self.snapshot_sender.clone();
+            let wakeup = Arc::clone(&self.wakeup);
+            let disk = self.disk.clone();
             let blank = self.executor.machine().blank();
             tokio::task::spawn_blocking(move || {
-                let taken = make_snapshot(state, blank, &disk);
+                let result = match make_snapshot(state, blank, &disk) {
+                    Ok(Some(snapshot)) => Ok(Some((now, snapshot))),
+                    Ok(None) => Ok(None),
+                    Err(reason) => Err(reason),
+                };
                 // The node may have stopped by now.
-                drop(made.send(taken.map(|taken| taken.map(|taken| (now, taken)))));
+                drop(sender.send(result));
                 wakeup.notify_one();
             });
         }
     }
 
     fn report_progress(&mut self, events: &mut Vec<Event>) {
-        if let (Some(time), Some(snapshot)) = (self.executor.recorder().restoring.take(), self.executor.snapshot()) {
+        if let Some(time) = self.executor.recorder().restoring.take()
+            && let Some(snapshot) = self.executor.snapshot()
+        {
             self.monitor.on_snapshot(false, time, snapshot.meta.index, snapshot.data.len() as u64);
         }
         let applied = self.executor.applied();
-        if self.applied.send_if_modified(|known| std::mem::replace(known, applied) != applied) {
-            events.extend(self.group.map(Event::Applied));
+        let has_advanced = self.applied.send_if_modified(|published| std::mem::replace(published, applied) != applied);
+        if has_advanced && let Some(group) = self.group {
+            events.push(Event::Applied(group));
         }
         if self.executor.stop_reason().is_some() {
-            let storage_error = self.work.failed.as_ref().map(ToString::to_string);
-            self.driver.stop(storage_error.map_or(ProposeError::Stopped, ProposeError::Storage));
+            let error = match &self.work.failed {
+                Some(error) => ProposeError::Storage(error.to_string()),
+                None => ProposeError::Stopped,
+            };
+            self.driver.stop(error);
         }
     }
 }
 
 /// Returns a warning if the configured voters differ from those that the store was formatted with.
-fn voters_mismatch<H>(image: &DiskImage<H>, named: &[NodeId]) -> Option<String> {
-    let first = image.initial_members().filter(|first| first.voters != named)?;
+fn voters_mismatch<H>(image: &DiskImage<H>, configured: &[NodeId]) -> Option<String> {
+    let stored = image.initial_members()?;
+    if stored.voters == configured {
+        return None;
+    }
     let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     Some(format!(
         "the settings list the voters {}, but the store was created with {}: using the stored voters; to change the \
          membership, send a request to the leader",
-        list(named),
-        list(&first.voters)
+        list(configured),
+        list(&stored.voters)
     ))
 }

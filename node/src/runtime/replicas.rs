@@ -61,7 +61,8 @@ pub struct Replicas<P: NativeProtocol> {
 
 impl<P: NativeProtocol> Replicas<P> {
     pub(super) fn new(node: NodeId, clock: Clock, transport: Option<(Peers, Inbox)>) -> Self {
-        let ((peers, packets), (sender, receiver)) = (transport.unzip(), mpsc::channel(REQUEST_QUEUE));
+        let (peers, packets) = transport.unzip();
+        let (sender, receiver) = mpsc::channel(REQUEST_QUEUE);
         Self {
             node,
             clock,
@@ -96,17 +97,21 @@ impl<P: NativeProtocol> Replicas<P> {
     #[must_use]
     pub fn handle(&self, id: GroupId) -> Option<Handle> {
         let position = self.position(id)?;
-        let (applied, fatal) = (self.all[position].applied.subscribe(), self.fatal.subscribe());
+        let applied = self.all[position].applied.subscribe();
+        let fatal = self.fatal.subscribe();
         Some(Handle { requests: self.requests.upgrade()?, position, applied, fatal })
     }
 
     /// Starts the event loop.
     pub(super) fn spawn(mut self, extension: Option<Box<dyn Extension<P>>>) -> RunningNode {
-        let first = self.all.first().map(Replica::id).and_then(|id| self.handle(id));
-        let (handle, (_, requests, packets)) =
-            first.zip(self.inboxes.take()).expect("a node has a replica and is spawned once");
-        let writers = self.all.iter().map(|replica| replica.written.clone());
-        let writers = writers.chain(self.shared_log.as_ref().map(SharedWriter::reports)).collect();
+        let first_group = self.all.first().map(Replica::id);
+        let handle = first_group.and_then(|id| self.handle(id)).expect("a node has a replica");
+        let (_, requests, packets) = self.inboxes.take().expect("a node is spawned once");
+
+        let mut writers: Vec<_> = self.all.iter().map(|replica| replica.written.clone()).collect();
+        if let Some(shared_log) = &self.shared_log {
+            writers.push(shared_log.reports());
+        }
         if let Some(peers) = &self.peers {
             let log_times = self.all.iter().map(|replica| replica.executor.last_log_time());
             peers.resume_clock(log_times.max().unwrap_or_default());
@@ -188,7 +193,9 @@ impl<P: NativeProtocol> Replicas<P> {
 
     pub(super) fn begin_shutdown(&mut self) {
         tracing::info!("stopping");
-        self.all.iter_mut().for_each(Replica::begin_shutdown);
+        for replica in &mut self.all {
+            replica.begin_shutdown();
+        }
     }
 
     /// Handles the packets in one payload from a peer, and returns their number.
@@ -203,19 +210,25 @@ impl<P: NativeProtocol> Replicas<P> {
         let mut packets = 0;
         while !payload.is_empty() {
             packets += 1;
-            let Some((id, packet)) = take_packet(&mut payload, self.has_groups()).filter(|_| packets <= BATCH_PACKETS)
-            else {
-                self.all.iter_mut().take(1).for_each(|first| first.monitor.counters.messages_lost += 1);
+            let decoded = if packets <= BATCH_PACKETS { take_packet(&mut payload, self.has_groups()) } else { None };
+            let Some((id, packet)) = decoded else {
+                if let Some(first) = self.all.first_mut() {
+                    first.monitor.counters.messages_lost += 1;
+                }
                 break;
             };
-            match (packet, self.position(id).filter(|_| is_admitted)) {
-                (Packet::DiskSpace(has_space), _) => {
+
+            match packet {
+                Packet::DiskSpace(has_space) => {
                     self.pressure.on_notice(now, from, has_space, connected(self.peers.as_ref()));
                 }
-                (Packet::Extension(message), _) => self.events.push(Event::Message(from, message)),
-                (packet, Some(position)) => {
+                Packet::Extension(message) => self.events.push(Event::Message(from, message)),
+                _ if !is_admitted => {}
+                packet => {
+                    let Some(position) = self.position(id) else { continue };
                     let replica = &mut self.all[position];
-                    if let (Packet::Message(_, message), Some(extension)) = (&packet, extension)
+                    if let Packet::Message(_, message) = &packet
+                        && let Some(extension) = extension
                         && !extension.admits(from, replica.executor.protocol(), message)
                     {
                         continue;
@@ -223,7 +236,6 @@ impl<P: NativeProtocol> Replicas<P> {
                     replica.has_input = true;
                     replica.on_packet(now, from, packet, &self.pressure);
                 }
-                (_, None) => {}
             }
         }
         packets
@@ -231,16 +243,25 @@ impl<P: NativeProtocol> Replicas<P> {
 
     /// Handles finished writes and snapshots, timers and periodic maintenance.
     pub(super) fn poll(&mut self) {
-        let (now, shared) = (self.clock.now().mono, self.shared_log.as_mut().map(SharedWriter::begin_turn));
-        self.all.iter_mut().for_each(|replica| replica.poll(now, shared));
-        if now < self.next_sweep {
-            return;
+        let now = self.clock.now().mono;
+        let shared = self.shared_log.as_mut().map(SharedWriter::begin_turn);
+        for replica in &mut self.all {
+            replica.poll(now, shared);
         }
-        let late = now - self.next_sweep;
-        if late > SWEEP_INTERVAL && self.next_sweep > MonoTime(0) && self.all.iter().any(Replica::is_leader) {
-            tracing::warn!(took = ?Duration::from_micros(late.0), "the leader stalled");
+        if now >= self.next_sweep {
+            self.sweep(now);
+        }
+    }
+
+    /// Periodic maintenance.
+    fn sweep(&mut self, now: MonoTime) {
+        let delay = now - self.next_sweep;
+        let is_late = delay > SWEEP_INTERVAL && self.next_sweep > MonoTime(0);
+        if is_late && self.all.iter().any(Replica::is_leader) {
+            tracing::warn!(took = ?Duration::from_micros(delay.0), "the leader stalled");
         }
         self.next_sweep = now + SWEEP_INTERVAL;
+
         // The groups share a disk, so one notice covers all of them.
         let has_space = self.all.iter().all(|replica| replica.disk.has_free_space());
         let was_full = self.pressure.is_full(self.node);
@@ -249,10 +270,14 @@ impl<P: NativeProtocol> Replicas<P> {
         } else if !was_full && !has_space {
             tracing::warn!("the disk is nearly full; the node rejects writes that add data");
         }
-        let (peers, group) = (self.peers.as_ref(), self.has_groups().then_some(GroupId::FIRST));
+        let peers = self.peers.as_ref();
+        let group = if self.has_groups() { Some(GroupId::FIRST) } else { None };
         for peer in self.pressure.poll(now, has_space, || connected(peers)) {
-            peers.map(|peers| peers.send(*peer, Packet::<P::Message>::DiskSpace(has_space).encode_for(group)));
+            if let Some(peers) = peers {
+                peers.send(*peer, Packet::<P::Message>::DiskSpace(has_space).encode_for(group));
+            }
         }
+
         for replica in &mut self.all {
             // The agreed time may have jumped.
             replica.has_input |= replica.executor.on_wake();
@@ -297,15 +322,17 @@ impl<P: NativeProtocol> Replicas<P> {
     /// Synchronizes log time with the admitted nodes, or else with the first group's voters. A node connected only to
     /// the relay uses its own wall clock.
     fn sync_clock(&mut self) {
-        let (Some(peers), Some(first)) = (&self.peers, self.all.first()) else { return };
+        let Some(peers) = &self.peers else { return };
+        let Some(first) = self.all.first() else { return };
         let voters = self.admitted.as_deref().unwrap_or(first.executor.protocol().latest_voters());
         // The log of a local group may be ahead of all others, and says nothing about their time.
-        let alone = [self.node];
-        let has_other_voters = self.has_groups() && voters != alone;
-        let is_local = |replica: &Replica<P>| has_other_voters && replica.executor.protocol().latest_voters() == alone;
-        let shared = || self.all.iter().filter(|replica| !is_local(replica));
-        let applied = shared().map(|replica| replica.executor.applied_log_time()).max().unwrap_or_default();
-        let logged = || shared().map(|replica| replica.executor.last_log_time()).max().unwrap_or_default();
+        let only_this_node = [self.node];
+        let has_other_voters = self.has_groups() && voters != only_this_node;
+        let is_local =
+            |replica: &Replica<P>| has_other_voters && replica.executor.protocol().latest_voters() == only_this_node;
+        let replicated_groups = || self.all.iter().filter(|replica| !is_local(replica));
+        let applied = replicated_groups().map(|replica| replica.executor.applied_log_time()).max().unwrap_or_default();
+        let logged = || replicated_groups().map(|replica| replica.executor.last_log_time()).max().unwrap_or_default();
         peers.sync_clock(&mut self.clock, voters, applied, logged);
         for replica in &mut self.all {
             let time = if is_local(replica) { peers.local_time() } else { self.clock.agreed() };

@@ -65,7 +65,11 @@ impl<P: NativeProtocol> Replica<P> {
         self.share_keys(now);
         self.expire_receipts();
         self.poll_exports(now);
-        self.work.image.take_if(|(made, image)| *made + image_lifetime(image.get()) < now);
+        if let Some((created_at, image)) = &self.work.image
+            && *created_at + image_lifetime(image.get()) < now
+        {
+            self.work.image = None;
+        }
         self.drive(now, |driver, cx| driver.sweep(cx, pressure));
     }
 
@@ -109,7 +113,12 @@ impl<P: NativeProtocol> Replica<P> {
     }
 }
 
-/// How long an encoded image is cached: two seconds plus the time to transfer it at 10 MB/s.
+/// How long an encoded image is cached: two seconds plus the time to transfer it at 10 MB/s. An image that is still
+/// being encoded gets a minute.
 fn image_lifetime(encoded: Option<&Bytes>) -> TimeDelta {
-    encoded.map_or(TimeDelta::from_secs(60), |encoded| TimeDelta(2_000_000 + encoded.len() as u64 / 10))
+    const BYTES_PER_MICROSECOND: u64 = 10;
+
+    let Some(encoded) = encoded else { return TimeDelta::from_secs(60) };
+    let transfer_us = encoded.len() as u64 / BYTES_PER_MICROSECOND;
+    TimeDelta(TimeDelta::from_secs(2).0 + transfer_us)
 }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorumscope_core::crypto::{Ed25519Signer, Identity as Signs};
+use quorumscope_core::crypto::{Ed25519Signer, Identity as SignerIdentity};
 use quorumscope_core::driver::STATE_QUOTA_BYTES;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{self, AllOn, SnapshotConfig};
@@ -21,7 +21,8 @@ use crate::setup::config::{ProtocolKind, ReplicaConfig, Role};
 use crate::storage::disk::{DiskSettings, Identity};
 
 /// Default snapshot thresholds: log entries and log bytes. Either one triggers a snapshot.
-const SNAPSHOT_AFTER: (u64, u64) = (100_000, 64 << 20);
+const SNAPSHOT_AFTER_ENTRIES: u64 = 100_000;
+const SNAPSHOT_AFTER_BYTES: u64 = 64 << 20;
 
 /// Entries retained in the log before the snapshot index, regardless of size (at most 32 MiB). Followers can also catch
 /// up while the snapshot is being built.
@@ -56,7 +57,7 @@ pub(super) fn time_delta(duration: Duration) -> TimeDelta {
     TimeDelta(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }
 
-fn bounded(number: u64) -> u32 {
+fn saturating_u32(number: u64) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
@@ -67,45 +68,55 @@ pub fn timed(config: &ReplicaConfig) -> raft::Config<AllOn> {
         raft.election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
         raft.heartbeat = TimeDelta(shortest.0 / 3);
     }
-    raft.heartbeat = config.consensus.heartbeat.map_or(raft.heartbeat, time_delta);
+    if let Some(heartbeat) = config.consensus.heartbeat {
+        raft.heartbeat = time_delta(heartbeat);
+    }
     raft
 }
 
 pub fn max_election_timeout(config: &ReplicaConfig) -> Duration {
-    Duration::from_micros(timed(config).election_timeout.1.0)
+    let (_, longest) = timed(config).election_timeout;
+    Duration::from_micros(longest.0)
 }
 
 /// The log size in bytes at which the event loop requests a snapshot. Only for Paxos, which counts only entries.
 pub fn log_limit(config: &ReplicaConfig) -> Option<u64> {
-    let bytes = snapshots(config).threshold_bytes.into();
-    (config.cluster.protocol == ProtocolKind::Paxos && bytes > 0).then_some(bytes)
+    let bytes = u64::from(snapshots(config).threshold_bytes);
+    if config.cluster.protocol == ProtocolKind::Paxos && bytes > 0 { Some(bytes) } else { None }
 }
 
 fn snapshots(config: &ReplicaConfig) -> SnapshotConfig {
-    let threshold = bounded(config.consensus.snapshot_threshold.unwrap_or(SNAPSHOT_AFTER.0));
-    let bytes = config.consensus.snapshot_bytes.unwrap_or(SNAPSHOT_AFTER.1);
+    let threshold = saturating_u32(config.consensus.snapshot_threshold.unwrap_or(SNAPSHOT_AFTER_ENTRIES));
+    let bytes = config.consensus.snapshot_bytes.unwrap_or(SNAPSHOT_AFTER_BYTES);
     // The protocols add the size of the stored snapshot, which is empty for a state on disk.
     let catch_up_factor = if config.is_on_disk { 8 } else { 2 };
     let retained_entries = if config.is_on_disk { RETAINED_ENTRIES_ON_DISK } else { RETAINED_ENTRIES };
     SnapshotConfig {
         threshold,
-        threshold_bytes: bounded(bytes),
+        threshold_bytes: saturating_u32(bytes),
         interval: TimeDelta(0),
         retained_entries: retained_entries.min(threshold / 4),
         chunk_bytes: CHUNK_BYTES,
         chunks_in_flight: CHUNKS_IN_FLIGHT,
         // A snapshot may be one threshold old when its transfer starts. The second covers the time to restore it.
-        catch_up_bytes: bounded(bytes.max(SNAPSHOT_AFTER.1).saturating_mul(catch_up_factor)),
+        catch_up_bytes: saturating_u32(bytes.max(SNAPSHOT_AFTER_BYTES).saturating_mul(catch_up_factor)),
         max_bytes: 2 * STATE_QUOTA_BYTES,
     }
 }
 
 pub fn raft(config: &ReplicaConfig) -> Result<raft::Config<AllOn>, NodeError> {
+    // A zone's number is the position of its first member.
     let members = &config.cluster.members;
-    let zone = |name: &str| members.iter().position(|member| member.zone.as_deref() == Some(name));
-    let zones = members.iter().filter_map(|member| Some((member.id, bounded(zone(member.zone.as_deref()?)? as u64))));
-    let mut zones: Vec<_> = zones.collect();
+    let mut zones = Vec::new();
+    for member in members {
+        if member.zone.is_some()
+            && let Some(position) = members.iter().position(|other| other.zone == member.zone)
+        {
+            zones.push((member.id, saturating_u32(position as u64)));
+        }
+    }
     zones.sort_unstable();
+
     let raft = raft::Config {
         snapshots: snapshots(config),
         zones,
@@ -118,7 +129,8 @@ pub fn raft(config: &ReplicaConfig) -> Result<raft::Config<AllOn>, NodeError> {
 }
 
 pub fn paxos(config: &ReplicaConfig) -> Result<paxos::Config<AllOn>, NodeError> {
-    let (raft::Config { voters, election_timeout, heartbeat, .. }, snapshots) = (timed(config), snapshots(config));
+    let raft::Config { voters, election_timeout, heartbeat, .. } = timed(config);
+    let snapshots = snapshots(config);
     let settings = paxos::Settings {
         election_timeout,
         heartbeat,
@@ -170,18 +182,18 @@ fn pbft_settings(config: &ReplicaConfig) -> pbft::Settings {
 }
 
 pub fn pbft(config: &ReplicaConfig) -> Result<(pbft::Config<AllOn>, Keys), NodeError> {
-    let (own, keys) = keys(config)?;
-    Ok((pbft::Config::new(pbft_settings(config), AllOn, own).map_err(NodeError::input)?, keys))
+    let (own_key, keys) = keys(config)?;
+    Ok((pbft::Config::new(pbft_settings(config), AllOn, own_key).map_err(NodeError::input)?, keys))
 }
 
 pub fn hybrid(config: &ReplicaConfig) -> Result<(hybrid::Config<AllOn>, Keys), NodeError> {
-    let (own, keys) = keys(config)?;
+    let (own_key, keys) = keys(config)?;
     let settings = hybrid::Settings { bft: pbft_settings(config), threat: Default::default() };
-    Ok((hybrid::Config::new(settings, AllOn, own).map_err(NodeError::input)?, keys))
+    Ok((hybrid::Config::new(settings, AllOn, own_key).map_err(NodeError::input)?, keys))
 }
 
 pub fn hotstuff(config: &ReplicaConfig) -> Result<(hotstuff::Config<AllOn>, Keys), NodeError> {
-    let (own, keys) = keys(config)?;
+    let (own_key, keys) = keys(config)?;
     let raft::Config { voters, election_timeout: (shortest, longest), .. } = timed(config);
     let settings = hotstuff::Settings {
         view_timeout: longest,
@@ -198,7 +210,7 @@ pub fn hotstuff(config: &ReplicaConfig) -> Result<(hotstuff::Config<AllOn>, Keys
         pool: limits(),
         ..hotstuff::Settings::default()
     };
-    let hotstuff = hotstuff::Config { settings, ..hotstuff::Config::new(config.cluster.id, voters, own, AllOn) };
+    let hotstuff = hotstuff::Config { settings, ..hotstuff::Config::new(config.cluster.id, voters, own_key, AllOn) };
     hotstuff.validate().map_err(NodeError::input)?;
     Ok((hotstuff, keys))
 }
@@ -210,19 +222,21 @@ pub fn initial_members(config: &ReplicaConfig) -> Membership {
 }
 
 pub fn disk(config: &ReplicaConfig) -> DiskSettings {
-    let (cluster, node) = (config.cluster.id, config.node.id);
-    let key = Ed25519Signer::new(Signs::Node(node), config.key().bytes()).public_key().0;
+    let cluster = config.cluster.id;
+    let node = config.node.id;
+    let key = Ed25519Signer::new(SignerIdentity::Node(node), config.key().bytes()).public_key().0;
     let identity = Identity { cluster, node, key, protocol: config.service_name() };
-    let usual = DiskSettings::new(&config.node.data, identity);
+    let defaults = DiskSettings::new(&config.node.data, identity);
     DiskSettings {
-        segment_bytes: config.node.segment_bytes.unwrap_or(usual.segment_bytes),
-        max_format: config.node.max_format.unwrap_or(usual.max_format),
-        ..usual
+        segment_bytes: config.node.segment_bytes.unwrap_or(defaults.segment_bytes),
+        max_format: config.node.max_format.unwrap_or(defaults.max_format),
+        ..defaults
     }
 }
 
 pub fn relay(config: &ReplicaConfig) -> Result<Option<RelayAddress>, NodeError> {
-    let (Some(url), Some(file)) = (&config.relay.url, &config.relay.token_file) else { return Ok(None) };
+    let Some(url) = &config.relay.url else { return Ok(None) };
+    let Some(file) = &config.relay.token_file else { return Ok(None) };
     let unreadable = |error| NodeError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
     let token = std::fs::read_to_string(file).map_err(unreadable)?.trim().into();
     let hello =

@@ -28,7 +28,8 @@ pub(super) struct SharedWriter {
 
 impl SharedWriter {
     pub(super) fn start(log: SharedLog, work: Arc<Notify>) -> Result<Self, StartError> {
-        let (router, disk) = (Router::new(log.last, log.round_bytes()), log.store.disk());
+        let router = Router::new(log.last, log.round_bytes());
+        let disk = log.store.disk();
         let (writer, reports) = Writer::start(log.store, work).map_err(|error| StartError::Thread(error.kind()))?;
         Ok(Self { router, written: WriteProgress::default(), is_tight: false, writer, reports, disk })
     }
@@ -40,7 +41,9 @@ impl SharedWriter {
     /// Returns the writer's progress, which stays fixed for this turn.
     pub(super) fn begin_turn(&mut self) -> &WriteProgress {
         self.written = self.reports.borrow().clone();
-        self.written.through.into_iter().for_each(|write_id| self.writer.on_written(write_id));
+        if let Some(write_id) = self.written.through {
+            self.writer.on_written(write_id);
+        }
         self.is_tight = self.disk.is_tight() || self.disk.is_stalled();
         &self.written
     }
@@ -52,11 +55,14 @@ impl SharedWriter {
         writes: &mut Vec<Write<HardState>>,
         disk: &Disk,
     ) -> Vec<Write<HardState>> {
-        self.router.route(lane, writes, disk.mark().filter(|_| !self.is_tight))
+        let mark = if self.is_tight { None } else { disk.mark() };
+        self.router.route(lane, writes, mark)
     }
 
     /// Starts one write for all groups. `needed` is the first entry that any of them needs.
     pub(super) fn end_turn(&mut self, now: MonoTime, needed: Option<LogIndex>) {
-        self.writer.write(now, &mut Vec::from_iter(self.router.end_turn(needed, self.written.through, self.is_tight)));
+        if let Some(write) = self.router.end_turn(needed, self.written.through, self.is_tight) {
+            self.writer.write(now, &mut vec![write]);
+        }
     }
 }

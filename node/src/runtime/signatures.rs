@@ -27,7 +27,8 @@ pub fn time_spent() -> Duration {
 }
 
 fn timed<T>(work: impl FnOnce() -> T) -> T {
-    let (start, result) = (thread_time(), work());
+    let start = thread_time();
+    let result = work();
     SPENT_NS.fetch_add(thread_time().saturating_sub(start).as_nanos() as u64, Ordering::Relaxed);
     result
 }
@@ -68,7 +69,10 @@ impl Signer for OwnKey {
 
 impl Signers for OwnKey {
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
-        (self.identity() == Identity::Node(node)).then(|| Arc::new(self.clone()) as _)
+        if self.identity() != Identity::Node(node) {
+            return None;
+        }
+        Some(Arc::new(self.clone()))
     }
 }
 
@@ -82,7 +86,9 @@ pub struct Keys {
 impl Keys {
     pub fn new(node: NodeId, secret: [u8; 32], keys: &[(NodeId, PublicKey)]) -> Result<Self, KeyError> {
         let members = Arc::new(MemberKeys::default());
-        keys.iter().try_for_each(|(node, key)| members.register(Identity::Node(*node), *key))?;
+        for (member, key) in keys {
+            members.register(Identity::Node(*member), *key)?;
+        }
         Ok(Self { own: Arc::new(TimedSigner(Ed25519Signer::new(Identity::Node(node), secret))), members })
     }
 }
@@ -109,26 +115,48 @@ impl Verifier for MemberKeys {
     /// Client requests are usually signed by the node that opened the session, but a retry may be signed by any node.
     /// That does not apply to a node's internal session.
     fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
-        let home_of = |claim: &SignatureCheck| match claim.by {
-            Identity::Client(client) => gateway_of(client),
-            Identity::Node(_) => None,
-        };
-        let by = |node: NodeId, claim: &SignatureCheck| SignatureCheck { by: Identity::Node(node), ..claim.clone() };
-        let usual = |claim: &SignatureCheck| home_of(claim).map_or_else(|| claim.clone(), |node| by(node, claim));
         let (ring, nodes) = &*lock(&self.0);
-        let verify = |claims: &[SignatureCheck]| timed(|| ring.verify(claims));
-        if verify(&claims.iter().map(usual).collect::<Vec<_>>()).is_ok() {
+
+        // Usually one batch verification suffices.
+        let mut expected_claims = Vec::with_capacity(claims.len());
+        for claim in claims {
+            expected_claims.push(match gateway_of_claim(claim) {
+                Some(gateway) => attributed_to(gateway, claim),
+                None => claim.clone(),
+            });
+        }
+        if timed(|| ring.verify(&expected_claims)).is_ok() {
             return Ok(());
         }
-        let holds = |claim: &&SignatureCheck| match home_of(claim) {
-            Some(home) if matches!(claim.by, Identity::Client(client) if is_internal(client)) => {
-                verify(&[by(home, claim)]).is_ok()
+
+        let verifies = |claim: &SignatureCheck| timed(|| ring.verify(std::slice::from_ref(claim))).is_ok();
+        for claim in claims {
+            let is_valid = match gateway_of_claim(claim) {
+                Some(gateway) if matches!(claim.by, Identity::Client(client) if is_internal(client)) => {
+                    verifies(&attributed_to(gateway, claim))
+                }
+                Some(_) => nodes.iter().any(|node| verifies(&attributed_to(*node, claim))),
+                None => verifies(claim),
+            };
+            if !is_valid {
+                return Err(InvalidSignature { by: claim.by });
             }
-            Some(_) => nodes.iter().any(|node| verify(&[by(*node, claim)]).is_ok()),
-            None => verify(std::slice::from_ref(claim)).is_ok(),
-        };
-        claims.iter().find(|claim| !holds(claim)).map_or(Ok(()), |claim| Err(InvalidSignature { by: claim.by }))
+        }
+        Ok(())
     }
+}
+
+/// The node that opened the session, if `claim` is that of a session's client.
+fn gateway_of_claim(claim: &SignatureCheck) -> Option<NodeId> {
+    match claim.by {
+        Identity::Client(client) => gateway_of(client),
+        Identity::Node(_) => None,
+    }
+}
+
+/// A copy of `claim` that names `node` as the signer.
+fn attributed_to(node: NodeId, claim: &SignatureCheck) -> SignatureCheck {
+    SignatureCheck { by: Identity::Node(node), ..claim.clone() }
 }
 
 #[cfg(test)]
@@ -143,10 +171,10 @@ mod tests {
     #[test]
     fn own_key_signs_requests_but_not_replies() {
         let signer = Arc::new(Ed25519Signer::new(Identity::Node(NodeId(1)), [1; 32]));
-        let own = OwnKey(signer.clone()).signer(NodeId(1)).unwrap();
-        assert!(!own.signs_replies());
+        let own_key = OwnKey(signer.clone()).signer(NodeId(1)).unwrap();
+        assert!(!own_key.signs_replies());
         let request = || [Proposal::open_session(ClientId(1), RequestNumber(1))].into_iter().collect();
-        assert_eq!(Bundle::signed(9, request(), &*own), Bundle::signed(9, request(), &*signer));
+        assert_eq!(Bundle::signed(9, request(), &*own_key), Bundle::signed(9, request(), &*signer));
     }
 
     #[test]
@@ -158,7 +186,7 @@ mod tests {
         let internal = ClientId(session.0 | 1 << 60);
         assert!(is_internal(internal));
         let n1 = ClientId(ClientId::NODES | 1);
-        for (client, by, holds) in [
+        for (client, by, is_valid) in [
             (session, 1, true),
             (session, 2, true),
             (session, 3, false),
@@ -169,7 +197,7 @@ mod tests {
         ] {
             let proposals = [Proposal::open_session(client, RequestNumber(1))].into_iter().collect();
             let bundle = Bundle::signed(9, proposals, &signer(by));
-            assert_eq!(keys.members.verify(&[bundle.claim(9)]).is_ok(), holds, "{client} by n{by}");
+            assert_eq!(keys.members.verify(&[bundle.claim(9)]).is_ok(), is_valid, "{client} by n{by}");
         }
     }
 }

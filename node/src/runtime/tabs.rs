@@ -41,9 +41,13 @@ pub trait TabRoom: Send {
 impl<P: NativeProtocol> Replica<P> {
     /// Drops the frame if the node is not processing packets from its peers either.
     pub(super) fn on_tab_frame(&mut self, frame: Option<Bytes>) {
-        let is_deaf = self.work.paused || !self.query_driver(Driver::accepts_input);
+        let accepts_input = !self.work.paused && self.query_driver(Driver::accepts_input);
+        let is_disconnect = frame.is_none();
+        if !accepts_input && !is_disconnect {
+            return;
+        }
         let now = self.clock.now().mono;
-        if let Some((tabs, executor)) = self.with_tabs().filter(|_| frame.is_none() || !is_deaf) {
+        if let Some((tabs, executor)) = self.with_tabs() {
             tabs.on_frame(now, frame.as_deref(), executor);
         }
     }

@@ -56,9 +56,22 @@ struct ClockMonitor {
     clocks: Clocks,
     /// The log time of the last entry as of the last review. A restarted node has not applied that entry yet.
     last_logged: WallTime,
-    /// When each finding began, and whether it has been logged.
-    open: BTreeMap<ClockFinding, (MonoTime, bool)>,
+    open: BTreeMap<ClockFinding, OpenFinding>,
     report: ClockReport,
+}
+
+/// A finding that has not been resolved yet.
+struct OpenFinding {
+    since: MonoTime,
+    is_logged: bool,
+}
+
+/// The current magnitude of a possible finding.
+struct Measurement {
+    finding: ClockFinding,
+    size_us: u64,
+    /// Only set if the magnitude is above half the tolerance.
+    description: Option<String>,
 }
 
 impl Peers {
@@ -71,19 +84,19 @@ impl Peers {
     ///
     /// `applied` is the log time of the last applied entry, and `logged` returns that of the last entry in the log.
     pub fn sync_clock(&self, clock: &mut Clock, voters: &[NodeId], applied: WallTime, logged: impl Fn() -> WallTime) {
-        let mut watch = lock(&self.shared.time.monitor);
+        let mut monitor = lock(&self.shared.time.monitor);
         let now = local_now();
-        watch.clocks.on_commit(now.mono, applied);
-        if !watch.clocks.is_due(now) {
+        monitor.clocks.on_commit(now.mono, applied);
+        if !monitor.clocks.is_due(now) {
             return;
         }
-        watch.last_logged = logged();
-        let has_jumped = watch.review(now, voters);
-        clock.follow(watch.clocks.agreed());
-        if let Some(survey) = &watch.report.survey {
+        monitor.last_logged = logged();
+        let has_jumped = monitor.review(now, voters);
+        clock.follow(monitor.clocks.agreed());
+        if let Some(survey) = &monitor.report.survey {
             self.shared.time.majority_us.store(survey.wall.0.wrapping_sub(now.mono.0), Relaxed);
         }
-        drop(watch);
+        drop(monitor);
         if has_jumped {
             self.shared.table().ping_all();
         }
@@ -92,7 +105,8 @@ impl Peers {
     /// The Unix time from the local wall clock, or from the majority if the two differ by more than the tolerance.
     #[must_use]
     pub fn wall(&self) -> WallTime {
-        let (now, offset) = (local_now(), self.shared.time.majority_us.load(Relaxed));
+        let now = local_now();
+        let offset = self.shared.time.majority_us.load(Relaxed);
         let majority = now.mono.0.wrapping_add(offset);
         if offset != 0 && majority.abs_diff(now.wall.0) > TOLERANCE.0 { WallTime(majority) } else { now.wall }
     }
@@ -141,10 +155,9 @@ impl SharedClock {
 
 impl ClockMonitor {
     fn new(node: NodeId, protocol: ProtocolKind, now: Now) -> Self {
-        let (open, report) = Default::default();
         // A node with peers runs each Byzantine protocol with its default tolerance.
         let clocks = Clocks::new(node, protocol.is_byzantine().then_some(TOLERANCE), &AllOn, now);
-        Self { node, clocks, last_logged: WallTime(0), open, report }
+        Self { node, clocks, last_logged: WallTime(0), open: BTreeMap::new(), report: ClockReport::default() }
     }
 
     /// Compares the clocks and updates the report. Returns whether the local wall clock has jumped.
@@ -153,74 +166,88 @@ impl ClockMonitor {
         let has_jumped = jump_us.unsigned_abs() > TOLERANCE.0;
         if has_jumped {
             self.report.jumps += 1;
-            let way = if jump_us < 0 { "back" } else { "ahead" };
-            tracing::warn!("the wall clock of {} jumped {} {way}", self.node, seconds(jump_us.unsigned_abs()));
+            let direction = if jump_us < 0 { "back" } else { "ahead" };
+            tracing::warn!("the wall clock of {} jumped {} {direction}", self.node, seconds(jump_us.unsigned_abs()));
         }
         self.clocks.review(now, voters);
         self.report.survey = self.clocks.survey(now, voters);
         self.report.findings.clear();
-        for (finding, size_us, text) in self.report.survey.as_ref().map(measure).unwrap_or_default() {
-            self.track(now.mono, finding, size_us, text);
+        let measurements = self.report.survey.as_ref().map(measure).unwrap_or_default();
+        for measurement in measurements {
+            self.track(now.mono, measurement);
         }
         has_jumped
     }
 
     /// A finding opens above the tolerance and closes below half of it, so a borderline clock is logged only once.
-    fn track(&mut self, now: MonoTime, finding: ClockFinding, size_us: u64, text: Option<String>) {
-        let is_logged = self.open.get(&finding).is_some_and(|(_, is_logged)| *is_logged);
-        let Some(text) = text.filter(|_| is_logged || size_us > TOLERANCE.0) else {
-            self.open.remove(&finding);
-            return match finding {
-                _ if !is_logged => {}
-                ClockFinding::Opposed => tracing::info!("a quorum agrees with the clock of {} again", self.node),
-                ClockFinding::Lead => tracing::info!("the wall clocks have caught up with log time"),
-                ClockFinding::Skew(node) => tracing::info!("the wall clock of {node} is back in sync"),
-            };
-        };
-        let (since, is_logged) = self.open.entry(finding).or_insert((now, false));
-        if now - *since >= REPORT_AFTER {
-            if !std::mem::replace(is_logged, true) {
-                tracing::warn!("{text}");
+    fn track(&mut self, now: MonoTime, Measurement { finding, size_us, description }: Measurement) {
+        let is_logged = self.open.get(&finding).is_some_and(|open| open.is_logged);
+        let description = match description {
+            Some(description) if is_logged || size_us > TOLERANCE.0 => description,
+            _ => {
+                self.open.remove(&finding);
+                if is_logged {
+                    self.log_resolution(finding);
+                }
+                return;
             }
-            self.report.findings.push((finding, text));
+        };
+
+        let open = self.open.entry(finding).or_insert(OpenFinding { since: now, is_logged: false });
+        if now - open.since >= REPORT_AFTER {
+            if !open.is_logged {
+                open.is_logged = true;
+                tracing::warn!("{description}");
+            }
+            self.report.findings.push((finding, description));
+        }
+    }
+
+    fn log_resolution(&self, finding: ClockFinding) {
+        match finding {
+            ClockFinding::Opposed => tracing::info!("a quorum agrees with the clock of {} again", self.node),
+            ClockFinding::Lead => tracing::info!("the wall clocks have caught up with log time"),
+            ClockFinding::Skew(node) => tracing::info!("the wall clock of {node} is back in sync"),
         }
     }
 }
 
-/// Returns each possible finding with its magnitude in microseconds and, above half the tolerance, its description.
-fn measure(survey: &ClockSurvey) -> Vec<(ClockFinding, u64, Option<String>)> {
+impl Measurement {
+    fn new(finding: ClockFinding, size_us: u64, describe: impl FnOnce() -> String) -> Self {
+        let description = if size_us > TOLERANCE.0 / 2 { Some(describe()) } else { None };
+        Self { finding, size_us, description }
+    }
+}
+
+/// Measures each possible finding, most severe first.
+fn measure(survey: &ClockSurvey) -> Vec<Measurement> {
     let opposed_us = if survey.opposed_by.is_empty() { 0 } else { u64::MAX };
-    // If no majority agrees, the survey's time lies between the clocks. Treat the nearest clock as correct.
-    let right = survey.skews_us.iter().map(|(_, skew_us)| *skew_us).min_by_key(|skew_us| skew_us.unsigned_abs());
-    let right = right.unwrap_or_default();
-    let skews = survey
-        .skews_us
-        .iter()
-        .map(|(node, skew_us)| (ClockFinding::Skew(*node), skew_us.abs_diff(right), *skew_us < right));
-    let all = [(ClockFinding::Opposed, opposed_us, false), (ClockFinding::Lead, survey.lead.0, false)]
-        .into_iter()
-        .chain(skews);
-    let sentence = |finding, size_us, is_behind| match finding {
-        ClockFinding::Opposed => {
-            let names: Vec<_> = survey.opposed_by.iter().map(NodeId::to_string).collect();
-            format!(
-                "{} report a later time, so no quorum accepts this node's timestamps; synchronize all wall clocks",
-                names.join(", ")
-            )
-        }
-        ClockFinding::Lead => format!(
+    let opposition = Measurement::new(ClockFinding::Opposed, opposed_us, || {
+        let names: Vec<_> = survey.opposed_by.iter().map(NodeId::to_string).collect();
+        format!(
+            "{} report a later time, so no quorum accepts this node's timestamps; synchronize all wall clocks",
+            names.join(", ")
+        )
+    });
+    let lead = Measurement::new(ClockFinding::Lead, survey.lead.0, || {
+        format!(
             "log time is {} ahead of the majority's wall clocks; it runs 10% slower until they catch up",
-            seconds(size_us)
-        ),
-        ClockFinding::Skew(node) => {
-            let way = if is_behind { "behind" } else { "ahead of" };
-            format!("the wall clock of {node} is {} {way} the majority's; synchronize it", seconds(size_us))
-        }
-    };
-    all.map(|(finding, size_us, is_behind)| {
-        (finding, size_us, (size_us > TOLERANCE.0 / 2).then(|| sentence(finding, size_us, is_behind)))
-    })
-    .collect()
+            seconds(survey.lead.0)
+        )
+    });
+    let mut measurements = vec![opposition, lead];
+
+    // If no majority agrees, the survey's time lies between the clocks. Treat the nearest clock as correct.
+    let skews_us = survey.skews_us.iter().map(|(_, skew_us)| *skew_us);
+    let reference_us = skews_us.min_by_key(|skew_us| skew_us.unsigned_abs()).unwrap_or_default();
+    for &(node, skew_us) in &survey.skews_us {
+        let size_us = skew_us.abs_diff(reference_us);
+        let direction = if skew_us < reference_us { "behind" } else { "ahead of" };
+        measurements.push(Measurement::new(ClockFinding::Skew(node), size_us, || {
+            format!("the wall clock of {node} is {} {direction} the majority's; synchronize it", seconds(size_us))
+        }));
+    }
+    measurements
 }
 
 fn seconds(micros: u64) -> String {
@@ -235,17 +262,18 @@ mod tests {
     const DAY: u64 = 86_400;
 
     /// Simulates second `at` on n1, with each clock ahead by the given number of seconds. Returns the findings.
-    fn second(watch: &mut ClockMonitor, at: u64, ahead: [u64; 3]) -> Vec<String> {
+    fn simulate_second(monitor: &mut ClockMonitor, at: u64, ahead: [u64; 3]) -> Vec<String> {
         let wall = |node: usize| WallTime(0) + TimeDelta::from_secs(DAY + at + ahead[node]);
         let now = Now { mono: MonoTime(0) + TimeDelta::from_secs(at), wall: wall(0) };
-        let floor = watch.clocks.reading(now).floor;
-        (1..3)
-            .for_each(|node| watch.clocks.on_reading(now.mono, VOTERS[node], ClockReading { wall: wall(node), floor }));
-        watch.review(now, &VOTERS);
-        watch.report.findings.iter().map(|(_, text)| text.clone()).collect()
+        let floor = monitor.clocks.reading(now).floor;
+        for (node, voter) in VOTERS.into_iter().enumerate().skip(1) {
+            monitor.clocks.on_reading(now.mono, voter, ClockReading { wall: wall(node), floor });
+        }
+        monitor.review(now, &VOTERS);
+        monitor.report.findings.iter().map(|(_, text)| text.clone()).collect()
     }
 
-    fn watch() -> ClockMonitor {
+    fn monitor() -> ClockMonitor {
         ClockMonitor::new(
             VOTERS[0],
             ProtocolKind::Raft,
@@ -255,29 +283,35 @@ mod tests {
 
     #[test]
     fn persistent_skew_is_reported_until_corrected() {
-        let mut watch = watch();
-        assert!((0..2).all(|at| second(&mut watch, at, [0, 0, 3]).is_empty()), "one late ping is not reported");
-        let named = "the wall clock of n3 is 3.0 s ahead of the majority's; synchronize it";
-        assert_eq!(second(&mut watch, 2, [0, 0, 3]), [named]);
-        assert_eq!((second(&mut watch, 3, [0; 3]).len(), watch.open.len(), watch.report.jumps), (0, 0, 0));
+        let mut monitor = monitor();
+        assert!(
+            (0..2).all(|at| simulate_second(&mut monitor, at, [0, 0, 3]).is_empty()),
+            "one late ping is not reported"
+        );
+        let expected = "the wall clock of n3 is 3.0 s ahead of the majority's; synchronize it";
+        assert_eq!(simulate_second(&mut monitor, 2, [0, 0, 3]), [expected]);
+        assert_eq!(
+            (simulate_second(&mut monitor, 3, [0; 3]).len(), monitor.open.len(), monitor.report.jumps),
+            (0, 0, 0)
+        );
     }
 
     #[test]
     fn reverted_clock_jump_reports_log_time_ahead() {
-        let mut watch = watch();
+        let mut monitor = monitor();
         for (at, ahead) in [0, 3_600, 0, 0].into_iter().enumerate() {
-            assert!(second(&mut watch, at as u64, [ahead; 3]).is_empty());
+            assert!(simulate_second(&mut monitor, at as u64, [ahead; 3]).is_empty());
         }
-        assert!(second(&mut watch, 4, [0; 3])[0].starts_with("log time is 3599.7 s ahead"));
-        assert_eq!(watch.report.jumps, 2);
+        assert!(simulate_second(&mut monitor, 4, [0; 3])[0].starts_with("log time is 3599.7 s ahead"));
+        assert_eq!(monitor.report.jumps, 2);
     }
 
     /// One voter is down and another is behind. Only the clock that is behind is reported.
     #[test]
     fn correct_clock_is_not_blamed_without_majority() {
         let skews_us = vec![(VOTERS[0], 2_200_000), (VOTERS[1], -3_597_800_000)];
-        let named: Vec<_> =
-            measure(&ClockSurvey { skews_us, ..ClockSurvey::default() }).into_iter().filter_map(|it| it.2).collect();
-        assert_eq!(named, ["the wall clock of n2 is 3600.0 s behind the majority's; synchronize it"]);
+        let measurements = measure(&ClockSurvey { skews_us, ..ClockSurvey::default() });
+        let descriptions: Vec<_> = measurements.into_iter().filter_map(|measurement| measurement.description).collect();
+        assert_eq!(descriptions, ["the wall clock of n2 is 3600.0 s behind the majority's; synchronize it"]);
     }
 }

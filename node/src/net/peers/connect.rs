@@ -46,7 +46,10 @@ pub(super) enum HandshakeError {
 
 impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
-        error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()).map_or(Self::Lost, Self::tls)
+        match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+            Some(tls_error) => Self::tls(tls_error),
+            None => Self::Lost,
+        }
     }
 }
 
@@ -64,7 +67,8 @@ impl HandshakeError {
 }
 
 pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
-    let (mut handshakes, mut links) = (JoinSet::new(), JoinSet::new());
+    let mut handshakes = JoinSet::new();
+    let mut links = JoinSet::new();
     let mut oldest_first = VecDeque::<AbortHandle>::new();
     loop {
         tokio::select! {
@@ -82,8 +86,8 @@ pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
                     continue;
                 };
                 oldest_first.retain(|task| !task.is_finished());
-                if oldest_first.len() >= MAX_HANDSHAKES {
-                    oldest_first.pop_front().inspect(AbortHandle::abort);
+                if oldest_first.len() >= MAX_HANDSHAKES && let Some(oldest) = oldest_first.pop_front() {
+                    oldest.abort();
                 }
                 let shared = Arc::clone(&shared);
                 oldest_first.push_back(handshakes.spawn(async move {
@@ -99,7 +103,7 @@ pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
 pub(super) async fn dial(shared: Arc<Shared>, node: NodeId, address: String) {
     let redial = shared.table().redial(node);
     let name = tls::node_name(node, shared.hello.cluster);
-    let mut pause = MIN_BACKOFF;
+    let mut backoff = MIN_BACKOFF;
     loop {
         let attempt = async {
             let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await.ok()?.ok()?;
@@ -107,15 +111,15 @@ pub(super) async fn dial(shared: Arc<Shared>, node: NodeId, address: String) {
         };
         // An attempt can hang on a host that was down. Meanwhile, traffic uses the link that the peer dials.
         if let Some((socket, hello)) = attempt.await {
-            let opened = Instant::now();
+            let opened_at = Instant::now();
             serve(Arc::clone(&shared), socket, hello, true).await;
-            if opened.elapsed() > MAX_BACKOFF {
-                pause = MIN_BACKOFF;
+            if opened_at.elapsed() > MAX_BACKOFF {
+                backoff = MIN_BACKOFF;
             }
         }
         let thousandths = 500 + crate::os::entropy::random_seed().map_or(0, |seed| (seed % 500) as u32);
-        let _ = timeout(pause * thousandths / 1000, redial.notified()).await;
-        pause = (pause * 2).min(MAX_BACKOFF);
+        let _ = timeout(backoff * thousandths / 1000, redial.notified()).await;
+        backoff = (backoff * 2).min(MAX_BACKOFF);
     }
 }
 
@@ -151,13 +155,13 @@ async fn handshake(
     dialled: Option<NodeId>,
     address: &str,
 ) -> Option<(Socket, Hello)> {
-    let whole = async {
+    let attempt = async {
         let (mut socket, session) = open.await?;
         let hello = exchange_hellos(shared, &mut socket, &session, dialled).await?;
         Ok((socket, hello))
     };
-    match timeout(HANDSHAKE_TIMEOUT, whole).await.ok()? {
-        Ok(greeted) => return Some(greeted),
+    match timeout(HANDSHAKE_TIMEOUT, attempt).await.ok()? {
+        Ok(connection) => return Some(connection),
         Err(HandshakeError::Rejected(node, reason)) => shared.table().on_rejected(dialled.or(node), address, reason),
         Err(HandshakeError::Lost) => {}
     }
@@ -170,21 +174,21 @@ async fn exchange_hellos(
     session: &TlsSession,
     dialled: Option<NodeId>,
 ) -> Result<Hello, HandshakeError> {
-    let own = &Hello { clock: Some(shared.time.reading()), ..shared.hello.clone() };
-    let theirs = exchange(socket, own.seal(shared.config.key(), &session.nonce)).await?;
-    let opened = Hello::open(&theirs, session, own.cluster);
+    let local_hello = &Hello { clock: Some(shared.time.reading()), ..shared.hello.clone() };
+    let sealed_hello = exchange(socket, local_hello.seal(shared.config.key(), &session.nonce)).await?;
+    let opened = Hello::open(&sealed_hello, session, local_hello.cluster);
     let node = opened.as_ref().ok().map(|(hello, _)| hello.node);
-    let judged = opened.and_then(|(hello, key)| check_hello(shared, &hello, key, dialled).map(|()| hello));
+    let checked_hello = opened.and_then(|(hello, key)| check_hello(shared, &hello, key, dialled).map(|()| hello));
     // Both sides read before closing. Closing with unread data resets the connection, which would lose the verdict.
-    let verdict = serde_json::to_vec(&judged.as_ref().err()).expect("numbers and text always serialize");
+    let verdict = serde_json::to_vec(&checked_hello.as_ref().err()).expect("numbers and text always serialize");
     let response = exchange(socket, verdict).await;
-    let hello = judged.map_err(|rejection| {
+    let hello = checked_hello.map_err(|rejection| {
         let other = node.or(dialled).map_or("the other end".into(), |node| node.to_string());
-        HandshakeError::Rejected(node, format!("{} rejects {other}: {rejection}", own.node))
+        HandshakeError::Rejected(node, format!("{} rejects {other}: {rejection}", local_hello.node))
     })?;
     match serde_json::from_slice::<Option<HelloRejection>>(&response?).unwrap_or(Some(HelloRejection::Unknown)) {
         Some(rejection) => {
-            Err(HandshakeError::Rejected(node, format!("{} rejects {}: {rejection}", hello.node, own.node)))
+            Err(HandshakeError::Rejected(node, format!("{} rejects {}: {rejection}", hello.node, local_hello.node)))
         }
         None => {
             shared.table().certificates.insert(hello.node, Bytes::copy_from_slice(&session.certificate));
@@ -197,28 +201,36 @@ fn check_hello(shared: &Shared, hello: &Hello, key: PublicKey, dialled: Option<N
     if dialled.is_some_and(|node| node != hello.node) {
         return Err(HelloRejection::OtherNode);
     }
-    if shared
-        .config
-        .all_members()
-        .any(|member| member.id == hello.node && member.key.is_some_and(|listed| listed != key))
-    {
+    let is_other_key = |listed: PublicKey| listed != key;
+    if shared.config.all_members().any(|member| member.id == hello.node && member.key.is_some_and(is_other_key)) {
         return Err(HelloRejection::OtherKey);
     }
     let version = shared.hello.negotiate(hello)?;
     shared.table().admit(hello, version)
 }
 
-pub(super) async fn exchange(socket: &mut Socket, own: Vec<u8>) -> Result<Bytes, HandshakeError> {
-    socket.send(Message::binary(own)).await?;
+pub(super) async fn exchange(socket: &mut Socket, message: Vec<u8>) -> Result<Bytes, HandshakeError> {
+    socket.send(Message::binary(message)).await?;
     Ok(socket.next().await.ok_or(HandshakeError::Lost)??.into_data())
 }
 
+/// Whether the peer is in another region or, without regions, in another zone.
+fn is_remote(shared: &Shared, peer: &Hello) -> bool {
+    let regions = &shared.config.regions;
+    if let Some(local_gateway) = regions.gateway_of(shared.hello.node)
+        && let Some(peer_gateway) = regions.gateway_of(peer.node)
+    {
+        return local_gateway != peer_gateway;
+    }
+    match (&shared.hello.zone, &peer.zone) {
+        (Some(local_zone), Some(peer_zone)) => local_zone != peer_zone,
+        _ => false,
+    }
+}
+
 async fn serve(shared: Arc<Shared>, socket: Socket, hello: Hello, dialled: bool) {
-    let far = match [shared.hello.node, hello.node].map(|node| shared.config.regions.gateway_of(node)) {
-        [Some(own), Some(theirs)] => own != theirs,
-        _ => shared.hello.zone.as_ref().zip(hello.zone.as_ref()).is_some_and(|(own, theirs)| own != theirs),
-    };
-    let link = Arc::new(PeerLink::new(shared.config.emulated_latency.filter(|_| far)));
+    let delay = if is_remote(&shared, &hello) { shared.config.emulated_latency } else { None };
+    let link = Arc::new(PeerLink::new(delay));
     if let Some(reading) = hello.clock {
         shared.time.on_reading(hello.node, reading);
     }

@@ -104,7 +104,7 @@ impl Hello {
         if let Some(restored_us) = config.cluster.restored_us {
             digest.update(b"restored").number(restored_us);
         }
-        let own = config.cluster.member(config.node.id);
+        let member = config.cluster.member(config.node.id);
         Ok(Self {
             node: config.node.id,
             cluster: config.cluster.id,
@@ -114,25 +114,29 @@ impl Hello {
             process: crate::os::entropy::random_seed()?,
             max_format: config.offered_format(),
             api: config.api_urls.get(&config.node.id).cloned(),
-            zone: own.and_then(|own| own.zone.clone()),
+            zone: member.and_then(|member| member.zone.clone()),
             clock: None,
         })
     }
 
     pub(super) fn seal(&self, key: &SecretKey, nonce: &[u8; 32]) -> Vec<u8> {
         let body = serde_json::to_vec(self).expect("numbers and text always serialize");
-        [key.sign(&statement(&key.public(), nonce, &body)).0.as_slice(), &body].concat()
+        let signature = key.sign(&statement(&key.public(), nonce, &body));
+        [signature.0.as_slice(), &body].concat()
     }
 
     /// Decodes a hello and verifies that its sender is the node that it claims to be, in this cluster.
     pub(super) fn open(bytes: &[u8], session: &TlsSession, cluster: u64) -> Result<(Self, PublicKey), HelloRejection> {
-        let parts = bytes.split_first_chunk().filter(|_| bytes.len() <= MAX_HELLO_BYTES);
-        let (signature, body) = parts.ok_or(HelloRejection::Malformed)?;
+        if bytes.len() > MAX_HELLO_BYTES {
+            return Err(HelloRejection::Malformed);
+        }
+        let (signature, body) = bytes.split_first_chunk().ok_or(HelloRejection::Malformed)?;
         let hello: Self = serde_json::from_slice(body).map_err(|_| HelloRejection::Malformed)?;
+
         // Validate both fields, because the API address is used in redirects and the zone in status pages.
-        if hello.api.as_ref().is_some_and(|api| config::base_url(api).as_ref() != Ok(api))
-            || hello.zone.as_ref().is_some_and(|zone| zone.len() > config::MAX_ZONE_BYTES)
-        {
+        let has_invalid_api = hello.api.as_ref().is_some_and(|api| config::base_url(api).as_ref() != Ok(api));
+        let has_invalid_zone = hello.zone.as_ref().is_some_and(|zone| zone.len() > config::MAX_ZONE_BYTES);
+        if has_invalid_api || has_invalid_zone {
             return Err(HelloRejection::Malformed);
         }
         if hello.cluster != cluster {
@@ -147,10 +151,12 @@ impl Hello {
 
     /// Checks that `other` is compatible and returns the negotiated wire version.
     pub(super) fn negotiate(&self, other: &Self) -> Result<u8, HelloRejection> {
-        let version = self.versions.1.min(other.versions.1);
+        let (local_oldest, local_newest) = self.versions;
+        let (other_oldest, other_newest) = other.versions;
+        let version = local_newest.min(other_newest);
         if other.node == self.node {
             Err(HelloRejection::OtherNode)
-        } else if version < self.versions.0.max(other.versions.0) {
+        } else if version < local_oldest.max(other_oldest) {
             Err(HelloRejection::Version { has: other.versions, needs: self.versions })
         } else if other.configuration != self.configuration {
             Err(HelloRejection::OtherConfiguration)

@@ -49,10 +49,11 @@ const SOCKET_BUFFER_BYTES: usize = 64 << 10;
 pub(super) type Socket = WebSocketStream<TlsStream<Transport>>;
 type Transport = Join<BufReader<ActivityReader>, OwnedWriteHalf>;
 
-/// A reader that sets `heard` whenever bytes arrive. On a slow network, one large message can outlast the idle timeout.
+/// A reader that sets `has_activity` whenever bytes arrive. On a slow network, one large message can outlast the
+/// idle timeout.
 pub(super) struct ActivityReader {
     half: OwnedReadHalf,
-    heard: Arc<AtomicBool>,
+    has_activity: Arc<AtomicBool>,
 }
 
 /// The send queue and control signals of a connection.
@@ -79,7 +80,7 @@ struct Queue {
 pub(super) fn transport(stream: TcpStream) -> io::Result<Transport> {
     stream.set_nodelay(true)?;
     let (half, writer) = stream.into_split();
-    let reader = BufReader::with_capacity(SOCKET_BUFFER_BYTES, ActivityReader { half, heard: Arc::default() });
+    let reader = BufReader::with_capacity(SOCKET_BUFFER_BYTES, ActivityReader { half, has_activity: Arc::default() });
     Ok(tokio::io::join(reader, writer))
 }
 
@@ -91,7 +92,7 @@ impl AsyncRead for ActivityReader {
     ) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.half).poll_read(context, buffer);
         if read.is_ready() {
-            self.heard.store(true, Relaxed);
+            self.has_activity.store(true, Relaxed);
         }
         read
     }
@@ -145,14 +146,14 @@ impl PeerLink {
         time: &SharedClock,
     ) -> String {
         let (transport, _) = socket.get_ref().get_ref();
-        let heard = Arc::clone(&transport.reader().get_ref().heard);
+        let has_activity = Arc::clone(&transport.reader().get_ref().has_activity);
         let (sink, stream) = socket.split();
         tokio::select! {
             biased;
             () = self.closed.notified() => "a newer connection replaced it".into(),
             Err(error) = self.write(sink, time) => error.to_string(),
             reason = self.read(stream, from, inbox, time) => reason,
-            () = self.watch(&heard) => "it does not respond to pings".into(),
+            () = self.keep_alive(&has_activity) => "it does not respond to pings".into(),
         }
     }
 
@@ -212,11 +213,15 @@ impl PeerLink {
         "it closed the connection".into()
     }
 
-    async fn watch(&self, heard: &AtomicBool) {
-        let mut silent = 0;
-        while silent < SILENT_INTERVALS {
+    async fn keep_alive(&self, has_activity: &AtomicBool) {
+        let mut silent_intervals = 0;
+        while silent_intervals < SILENT_INTERVALS {
             sleep(PING_INTERVAL).await;
-            silent = if heard.swap(false, Relaxed) || self.stalled.load(Relaxed) { 0 } else { silent + 1 };
+            if has_activity.swap(false, Relaxed) || self.stalled.load(Relaxed) {
+                silent_intervals = 0;
+            } else {
+                silent_intervals += 1;
+            }
             self.ping();
         }
     }
@@ -226,10 +231,11 @@ impl PeerLink {
 /// payload may take queue position k only if it is at most 1/k of the maximum size. The total over 1,024 positions
 /// stays below 61 MiB, and payloads of up to 8 KiB need only one free slot.
 pub(super) async fn deliver(inbox: &mpsc::Sender<(NodeId, Bytes)>, from: NodeId, payload: Bytes) {
-    let last_place = (MAX_PAYLOAD_BYTES / payload.len().max(1)).clamp(1, INBOX_PAYLOADS);
+    let last_position = (MAX_PAYLOAD_BYTES / payload.len().max(1)).clamp(1, INBOX_PAYLOADS);
+    let required_slots = INBOX_PAYLOADS + 1 - last_position;
     // Discard the payload if the owner has dropped the receiver.
-    if let Some(permit) = inbox.reserve_many(INBOX_PAYLOADS + 1 - last_place).await.ok().and_then(|mut all| all.next())
-    {
+    let Ok(mut permits) = inbox.reserve_many(required_slots).await else { return };
+    if let Some(permit) = permits.next() {
         permit.send((from, payload));
     }
 }

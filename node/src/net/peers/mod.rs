@@ -124,10 +124,11 @@ impl Peers {
     /// Fails if the port is in use or a certificate is invalid.
     pub async fn start(config: &ReplicaConfig, incarnation: Incarnation) -> Result<(Self, Inbox), PeerError> {
         let address = config.node.listen_peer;
-        let mut retries = 0..BIND_RETRIES;
+        let mut retries = 0;
         let listener = loop {
             match TcpListener::bind(address).await {
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse && retries.next().is_some() => {
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse && retries < BIND_RETRIES => {
+                    retries += 1;
                     tokio::time::sleep(BIND_RETRY_DELAY).await;
                 }
                 bound => break bound.map_err(|error| PeerError::Listen(address, error))?,
@@ -206,8 +207,8 @@ impl Peers {
     /// The base URL of the REST API of `node`, which may be this node.
     #[must_use]
     pub fn api_of(&self, node: NodeId) -> Option<String> {
-        let own = &self.shared.hello;
-        if node == own.node { own.api.clone() } else { self.shared.table().api_of(node) }
+        let hello = &self.shared.hello;
+        if node == hello.node { hello.api.clone() } else { self.shared.table().api_of(node) }
     }
 }
 

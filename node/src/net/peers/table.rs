@@ -22,7 +22,7 @@ const LOG_LINES: u32 = 12;
 const LOG_WINDOW: Duration = Duration::from_secs(60);
 
 pub(super) struct PeerTable {
-    own: NodeId,
+    local_node: NodeId,
     peers: BTreeMap<NodeId, Peer>,
     anonymous_log: LogBudget,
     pub cut: Vec<NodeId>,
@@ -50,14 +50,14 @@ struct LogBudget {
 
 impl PeerTable {
     pub(super) fn new(config: &ReplicaConfig) -> Self {
-        let own = config.node.id;
-        let peers = config.cluster.members.iter().filter(|member| member.id != own).map(|member| {
+        let local_node = config.node.id;
+        let peers = config.cluster.members.iter().filter(|member| member.id != local_node).map(|member| {
             let api = config.api_urls.get(&member.id).cloned();
             let info = PeerInfo { api, zone: member.zone.clone(), ..PeerInfo::default() };
             (member.id, Peer { info, ..Peer::default() })
         });
         Self {
-            own,
+            local_node,
             peers: peers.collect(),
             anonymous_log: LogBudget::default(),
             cut: Vec::new(),
@@ -66,10 +66,18 @@ impl PeerTable {
     }
 
     pub(super) fn send(&mut self, to: NodeId, payload: Bytes) -> bool {
-        let Some(peer) = self.peers.get_mut(&to).filter(|_| !self.cut.contains(&to)) else { return false };
-        let queued = peer.link().is_some_and(|link| link.push(payload));
-        peer.info.send_failures += u64::from(!queued);
-        queued
+        if self.cut.contains(&to) {
+            return false;
+        }
+        let Some(peer) = self.peers.get_mut(&to) else { return false };
+        let is_queued = match peer.link() {
+            Some(link) => link.push(payload),
+            None => false,
+        };
+        if !is_queued {
+            peer.info.send_failures += 1;
+        }
+        is_queued
     }
 
     pub(super) fn is_linked(&self, node: NodeId) -> bool {
@@ -77,7 +85,9 @@ impl PeerTable {
     }
 
     pub(super) fn ping_all(&self) {
-        self.peers.values().filter_map(Peer::link).for_each(|link| link.ping());
+        for link in self.peers.values().filter_map(Peer::link) {
+            link.ping();
+        }
     }
 
     pub(super) fn list(&self) -> Vec<PeerInfo> {
@@ -101,25 +111,20 @@ impl PeerTable {
     /// Checks and records the incarnation in one step, so that two processes cannot both pass.
     pub(super) fn admit(&mut self, hello: &Hello, version: u8) -> Result<(), HelloRejection> {
         let peer = self.peers.entry(hello.node).or_default();
-        let has = hello.incarnation;
-        let rejection = match peer.highest {
-            _ if has == Incarnation(0) => None,
-            Some((seen, _)) if has < seen => Some(HelloRejection::OldIncarnation { has, seen }),
-            Some((seen, process)) if has == seen && process != hello.process => Some(HelloRejection::ClaimedTwice(has)),
-            Some(_) | None => {
-                peer.highest = Some((has, hello.process));
-                None
-            }
-        };
-        peer.info.is_old_copy = rejection.is_some();
-        rejection.map_or(Ok(()), Err)?;
+        let result = peer.record_incarnation(hello);
+        peer.info.is_old_copy = result.is_err();
+        result?;
+
         if peer.process != hello.process {
             peer.process = hello.process;
-            peer.links.iter_mut().filter_map(Option::take).for_each(|link| link.close());
+            for link in std::mem::take(&mut peer.links).into_iter().flatten() {
+                link.close();
+            }
         }
-        let info = &mut peer.info;
-        (info.api, info.zone) = (hello.api.clone(), hello.zone.clone());
-        (info.max_format, info.wire_version) = (Some(hello.max_format), Some(version));
+        peer.info.api = hello.api.clone();
+        peer.info.zone = hello.zone.clone();
+        peer.info.max_format = Some(hello.max_format);
+        peer.info.wire_version = Some(version);
         Ok(())
     }
 
@@ -131,7 +136,8 @@ impl PeerTable {
         if peer.link().is_none() && peer.log.spend() {
             tracing::info!(peer = %hello.node, incarnation = hello.incarnation.0, "peer connected");
         }
-        let slot = usize::from(dialled != (self.own < hello.node));
+        let is_dialled_by_lower_id = dialled == (self.local_node < hello.node);
+        let slot = if is_dialled_by_lower_id { 0 } else { 1 };
         if let Some(old) = peer.links[slot].replace(Arc::clone(link)) {
             old.close();
         }
@@ -144,15 +150,17 @@ impl PeerTable {
 
     pub(super) fn detach(&mut self, node: NodeId, link: &Arc<PeerLink>, reason: &str) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
-        let used = peer.links.iter_mut().any(|slot| slot.take_if(|open| Arc::ptr_eq(open, link)).is_some());
-        if used && peer.link().is_none() && peer.log.spend() {
+        let holds_link = |slot: &Option<Arc<PeerLink>>| slot.as_ref().is_some_and(|open| Arc::ptr_eq(open, link));
+        let Some(slot) = peer.links.iter().position(holds_link) else { return };
+        peer.links[slot] = None;
+        if peer.link().is_none() && peer.log.spend() {
             tracing::warn!(peer = %node, reason, "peer disconnected");
         }
     }
 
     /// Records a rejected handshake. `node` is `None` if the other side was not authenticated.
     pub(super) fn on_rejected(&mut self, node: Option<NodeId>, address: &str, reason: String) {
-        let Some(node) = node.filter(|node| *node != self.own) else {
+        let Some(node) = node.filter(|node| *node != self.local_node) else {
             if self.anonymous_log.spend() {
                 tracing::warn!(address, reason, "peer connection refused");
             }
@@ -179,6 +187,25 @@ impl PeerTable {
 impl Peer {
     fn link(&self) -> Option<&Arc<PeerLink>> {
         self.links.iter().flatten().next()
+    }
+
+    /// Records the incarnation in `hello`, unless it is stale or another process has claimed it.
+    fn record_incarnation(&mut self, hello: &Hello) -> Result<(), HelloRejection> {
+        let incarnation = hello.incarnation;
+        // Incarnation 0 denotes a store under repair.
+        if incarnation == Incarnation(0) {
+            return Ok(());
+        }
+        if let Some((highest, process)) = self.highest {
+            if incarnation < highest {
+                return Err(HelloRejection::OldIncarnation { has: incarnation, seen: highest });
+            }
+            if incarnation == highest && process != hello.process {
+                return Err(HelloRejection::ClaimedTwice(incarnation));
+            }
+        }
+        self.highest = Some((incarnation, hello.process));
+        Ok(())
     }
 }
 

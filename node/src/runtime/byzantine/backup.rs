@@ -36,8 +36,9 @@ use crate::setup::config::ProtocolKind;
 /// Maximum number of attempts. A round fails only if a checkpoint, an epoch change or a disconnect interrupts it.
 const MAX_ROUNDS: u32 = 8;
 
-/// A round's timeout: this base duration, plus this multiple of the time the replica took to build its own copy.
-const ROUND_TIMEOUT: (Duration, u32) = (Duration::from_secs(10), 4);
+/// A round's timeout is the base, plus the factor times the time that the replica took to build its own copy.
+const ROUND_BASE_TIMEOUT: Duration = Duration::from_secs(10);
+const ROUND_TIMEOUT_FACTOR: u32 = 4;
 
 /// Identifies the state that a backup contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,12 +50,29 @@ pub struct BackupTarget {
 /// Pending signature requests, both incoming and outgoing.
 #[derive(Debug, Default)]
 pub(super) struct SigningState {
-    /// Requests from peers. The `Job` is set once this replica has applied the requested index.
-    requested: VecDeque<(NodeId, BackupTarget, Option<Job>)>,
+    /// Requests from peers, in arrival order.
+    incoming: VecDeque<IncomingRequest>,
     /// Cloned by the thread that is rebuilding a state for a peer, so the reference count shows whether one is running.
     busy: Arc<()>,
-    /// This replica's own request, the voters that have not responded, and the channel for their responses.
-    own: Option<(BackupTarget, Vec<NodeId>, SignatureSender)>,
+    outgoing: Option<OutgoingRequest>,
+}
+
+/// A peer's request for this replica's signature.
+#[derive(Debug)]
+struct IncomingRequest {
+    from: NodeId,
+    target: BackupTarget,
+    /// Set once this replica has applied the requested index.
+    job: Option<Job>,
+}
+
+/// This replica's request for the voters' signatures.
+#[derive(Debug)]
+struct OutgoingRequest {
+    target: BackupTarget,
+    /// The voters that have not responded.
+    pending_voters: Vec<NodeId>,
+    responses: SignatureSender,
 }
 
 /// Carries each voter's signature, or `None` if the voter declines.
@@ -77,23 +95,25 @@ pub struct Round {
     epoch: Epoch,
     job: Job,
     members: Arc<MemberKeys>,
-    /// The number of voters that the request was sent to.
-    requested: usize,
+    /// The number of voters that were sent the request and have not responded.
+    pending_count: usize,
     responses: mpsc::Receiver<(NodeId, Option<Signature>)>,
 }
 
 impl SigningState {
-    pub(super) fn on_sign_request(&mut self, from: NodeId, state: BackupTarget) {
-        self.requested.retain(|(caller, ..)| *caller != from);
-        self.requested.push_back((from, state, None));
+    pub(super) fn on_sign_request(&mut self, from: NodeId, target: BackupTarget) {
+        self.incoming.retain(|request| request.from != from);
+        self.incoming.push_back(IncomingRequest { from, target, job: None });
     }
 
     /// Only a voter's first response is forwarded, so the channel cannot overflow.
-    pub(super) fn on_signed(&mut self, from: NodeId, state: BackupTarget, signature: Option<Signature>) {
-        if let Some((_, silent, responses)) = self.own.as_mut().filter(|(own, ..)| *own == state)
-            && let Some(index) = silent.iter().position(|voter| *voter == from)
+    pub(super) fn on_signed(&mut self, from: NodeId, target: BackupTarget, signature: Option<Signature>) {
+        if let Some(request) = &mut self.outgoing
+            && request.target == target
+            && let Some(position) = request.pending_voters.iter().position(|voter| *voter == from)
         {
-            _ = responses.try_send((silent.swap_remove(index), signature));
+            request.pending_voters.swap_remove(position);
+            let _ = request.responses.try_send((from, signature));
         }
     }
 }
@@ -114,8 +134,12 @@ impl<P: NativeProtocol> Replica<P> {
             return None;
         }
         let (proofs, members) = self.executor.protocol().epochs()?;
-        let (cluster, signer) = self.signer.clone().filter(|_| members.is_voter(self.node))?;
-        let (meta, state) = self.executor.freeze_at(index).filter(|_| proofs.len() as u64 == epoch)?;
+        if !members.is_voter(self.node) || proofs.len() as u64 != epoch {
+            return None;
+        }
+
+        let (cluster, signer) = self.signer.clone()?;
+        let (meta, state) = self.executor.freeze_at(index)?;
         let meta = SnapshotMeta { membership: Membership::of(members.voters.clone()), ..meta };
         let state = StateCopy { meta, state, blank: self.executor.machine().blank() };
         Some(Job { protocol: self.byzantine.as_ref()?.protocol, cluster, epoch, state, signer })
@@ -124,58 +148,63 @@ impl<P: NativeProtocol> Replica<P> {
     /// Asks the voters to sign the applied state.
     pub(super) fn begin_round(&mut self) -> Option<Round> {
         let epoch = self.epoch()?;
-        let state = BackupTarget { epoch: epoch.number(), index: self.executor.applied() };
-        let (job, peers, question) = (self.job(state)?, self.peers.as_ref()?, Notice::Sign(state).packet());
-        let others = epoch.members.voters.iter().copied().filter(|voter| *voter != self.node);
-        let silent: Vec<_> = others.filter(|voter| peers.send(*voter, question.clone())).collect();
-        let (replica, requested) = (self.byzantine.as_mut()?, silent.len());
-        let (sender, responses) = mpsc::channel(requested.max(1));
-        replica.signing.own = Some((state, silent, sender));
-        Some(Round {
-            node: self.node,
-            epoch,
-            job,
-            members: Arc::clone(replica.keyring.members()),
-            requested,
-            responses,
-        })
+        let target = BackupTarget { epoch: epoch.number(), index: self.executor.applied() };
+        let job = self.job(target)?;
+
+        let peers = self.peers.as_ref()?;
+        let request = Notice::Sign(target).packet();
+        let mut pending_voters = Vec::new();
+        for &voter in &epoch.members.voters {
+            if voter != self.node && peers.send(voter, request.clone()) {
+                pending_voters.push(voter);
+            }
+        }
+
+        let replica = self.byzantine.as_mut()?;
+        let pending_count = pending_voters.len();
+        let (sender, responses) = mpsc::channel(pending_count.max(1));
+        replica.signing.outgoing = Some(OutgoingRequest { target, pending_voters, responses: sender });
+        let members = Arc::clone(replica.keyring.members());
+        Some(Round { node: self.node, epoch, job, members, pending_count, responses })
     }
 
     /// Serves signature requests from peers. Each state is frozen as early as possible, before a
     /// checkpoint replaces it.
     pub(in crate::runtime) fn sign_for_peers(&mut self) {
-        let Some(replica) = self.byzantine.as_mut().filter(|replica| !replica.signing.requested.is_empty()) else {
+        let Some(replica) = &mut self.byzantine else { return };
+        if replica.signing.incoming.is_empty() {
             return;
-        };
-        let (mut requested, mut idle) = (std::mem::take(&mut replica.signing.requested), None);
-        if Arc::strong_count(&replica.signing.busy) == 1 {
-            idle = Some(Arc::clone(&replica.signing.busy));
         }
+        let requests = std::mem::take(&mut replica.signing.incoming);
+        let is_idle = Arc::strong_count(&replica.signing.busy) == 1;
+        let mut permit = if is_idle { Some(Arc::clone(&replica.signing.busy)) } else { None };
+        let Some(peers) = &self.peers else { return };
         let epoch = self.executor.protocol().epochs().map_or(0, |(proofs, _)| proofs.len() as u64);
-        requested.retain_mut(|(from, state, job)| {
-            let Some(peers) = &self.peers else { return false };
-            if job.is_none() {
-                if (state.epoch, state.index) > (epoch, self.executor.applied()) {
-                    return true;
-                }
-                *job = self.job(*state);
+
+        let mut waiting = VecDeque::new();
+        for IncomingRequest { from, target, job } in requests {
+            let is_ahead = (target.epoch, target.index) > (epoch, self.executor.applied());
+            if job.is_none() && is_ahead {
+                waiting.push_back(IncomingRequest { from, target, job: None });
+                continue;
             }
-            if job.is_some() && idle.is_none() {
-                return true;
-            }
-            let (from, state, job, peers) = (*from, *state, job.take(), peers.clone());
-            let response = move |signature| _ = peers.send(from, Notice::Signed(state, signature).packet());
-            match job.and_then(|job| Some((job, idle.take()?))) {
-                Some((job, busy)) => drop(tokio::task::spawn_blocking(move || {
-                    response(job.run().map(|(.., signature)| signature));
-                    drop(busy);
-                })),
-                None => response(None),
-            }
-            false
-        });
+            let Some(job) = job.or_else(|| self.job(target)) else {
+                peers.send(from, Notice::Signed(target, None).packet());
+                continue;
+            };
+            let Some(busy) = permit.take() else {
+                waiting.push_back(IncomingRequest { from, target, job: Some(job) });
+                continue;
+            };
+            let peers = peers.clone();
+            tokio::task::spawn_blocking(move || {
+                let signature = job.run().map(|(.., signature)| signature);
+                peers.send(from, Notice::Signed(target, signature).packet());
+                drop(busy);
+            });
+        }
         if let Some(replica) = &mut self.byzantine {
-            replica.signing.requested = requested;
+            replica.signing.incoming = waiting;
         }
     }
 }
@@ -183,24 +212,24 @@ impl<P: NativeProtocol> Replica<P> {
 impl Round {
     /// Returns the backup file, or `None` if no quorum signs in time.
     async fn finish(self) -> Option<Bytes> {
-        let Self { node, epoch, job, members, mut requested, mut responses } = self;
-        let (protocol, cluster, began) = (job.protocol, job.cluster, Instant::now());
+        let Self { node, epoch, job, members, mut pending_count, mut responses } = self;
+        let protocol = job.protocol;
+        let cluster = job.cluster;
+        let start = Instant::now();
         let quorum = ByzantineQuorum::of(&epoch.members.voters, false);
-        let (snapshot, statement, own) = tokio::task::spawn_blocking(move || job.run()).await.ok()??;
-        let (mut signatures, deadline) =
-            (vec![(node, own)], Instant::now() + ROUND_TIMEOUT.0 + ROUND_TIMEOUT.1 * began.elapsed());
+        let (snapshot, statement, own_signature) = tokio::task::spawn_blocking(move || job.run()).await.ok()??;
+        let deadline = Instant::now() + ROUND_BASE_TIMEOUT + ROUND_TIMEOUT_FACTOR * start.elapsed();
+
+        let mut signatures = vec![(node, own_signature)];
         while !quorum.is_quorum(signatures.iter().map(|(voter, _)| *voter)) {
-            if signatures.len() + requested < quorum.needed() as usize {
+            if signatures.len() + pending_count < quorum.needed() as usize {
                 return None;
             }
             let (voter, signature) = tokio::time::timeout_at(deadline, responses.recv()).await.ok()??;
-            requested -= 1;
+            pending_count -= 1;
             let Some(signature) = signature else { continue };
-            match members.verify(&[SignatureCheck {
-                by: Identity::Node(voter),
-                statement: statement.clone(),
-                signature,
-            }]) {
+            let check = SignatureCheck { by: Identity::Node(voter), statement: statement.clone(), signature };
+            match members.verify(&[check]) {
                 Ok(()) => signatures.push((voter, signature)),
                 Err(_) => tracing::warn!(peer = %voter, "a replica signed a different state for a backup"),
             }

@@ -25,8 +25,11 @@ use crate::runtime::replica::Replica;
 use crate::setup::config::{ReplicaConfig, Role};
 use crate::setup::keys::SecretKey;
 
-/// Polling interval while waiting for a membership change, and the number of polls between resubmissions.
-const POLL: (Duration, u32) = (Duration::from_millis(10), 50);
+/// Polling interval while waiting for a membership change.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The number of polls after which a change is submitted again.
+const POLLS_PER_SUBMISSION: u32 = 50;
 
 /// A membership change for PBFT, `HotStuff` or the hybrid protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,45 +93,46 @@ impl Handle {
         config: &ReplicaConfig,
         peers: &Peers,
     ) -> Result<Membership, AdminError> {
-        let (epoch, mut now) = (change.epoch, self.epoch().await.ok_or(AdminError::Stopped)?);
-        if !now.members.is_voter(config.node.id) {
+        let epoch = change.epoch;
+        let mut current = self.epoch().await.ok_or(AdminError::Stopped)?;
+        if !current.members.is_voter(config.node.id) {
             return Err(AdminError::NotAVoter);
         }
-        if now.number() < epoch {
+        if current.number() < epoch {
             return Err(AdminError::NotYet("this replica has not reached that epoch; try again".into()));
         }
-        let first = Membership::of(config.cluster.with_role(Role::Voter));
-        // The membership of each epoch, oldest first.
-        let history = |now: &Epoch| -> Vec<Membership> {
-            [&first].into_iter().chain(now.proofs.iter().map(|proof| &proof.members)).cloned().collect()
-        };
-        let earlier = history(&now).into_iter().take(epoch as usize + 1).collect::<Vec<_>>();
-        let next = epoch::change::validate(&change.request(), epoch, earlier.last().unwrap_or(&first));
+
+        let initial = Membership::of(config.cluster.with_role(Role::Voter));
+        let mut history = membership_history(&initial, &current);
+        history.truncate(epoch as usize + 1);
+        let next = epoch::change::validate(&change.request(), epoch, history.last().unwrap_or(&initial));
         let next = next.map_err(|invalid| match invalid {
             epoch::change::InvalidChange::IsNoVoter(node) => AdminError::Rejected(format!("{node} is not a member")),
             invalid => AdminError::Rejected(invalid.to_string()),
         })?;
-        if now.number() == epoch {
-            check_new_voters(change, &earlier, &peers.list())?;
+        if current.number() == epoch {
+            check_new_voters(change, &history, &peers.list())?;
             if let Some(node) = self.unavailable_voter(&change.request().change).await {
                 return Err(AdminError::NotYet(format!(
                     "the new voter set could not tolerate {node} being down or behind; repair or replace it first"
                 )));
             }
         }
+
         let bundle = change.bundle(config.cluster.id, signature);
-        for poll in (0..POLL.1).cycle() {
-            if now.number() > epoch {
+        for poll in (0..POLLS_PER_SUBMISSION).cycle() {
+            if current.number() > epoch {
                 break;
             }
             if poll == 0 && !self.submit_change(bundle.clone()).await.ok_or(AdminError::Stopped)? {
                 return Err(AdminError::InvalidSignature);
             }
-            tokio::time::sleep(POLL.0).await;
-            now = self.epoch().await.ok_or(AdminError::Stopped)?;
+            tokio::time::sleep(POLL_INTERVAL).await;
+            current = self.epoch().await.ok_or(AdminError::Stopped)?;
         }
+
         // This check also passes for a retry of a change that has already completed.
-        if history(&now).get(epoch as usize + 1) != Some(&next) {
+        if membership_history(&initial, &current).get(epoch as usize + 1) != Some(&next) {
             return Err(AdminError::Rejected(format!(
                 "another membership change has ended epoch {epoch}; check the voters and try again"
             )));
@@ -147,23 +151,31 @@ impl<P: NativeProtocol> Replica<P> {
     /// Verifies the bundle first: the executor trusts local bundles, and peers would blame this
     /// node for an invalid one.
     pub(super) fn submit_change(&mut self, bundle: Arc<Bundle>) -> bool {
-        let (Some(replica), Some((cluster, _))) = (&self.byzantine, &self.signer) else { return false };
-        let holds = replica.keyring.members().verify(&[bundle.claim(*cluster)]).is_ok();
-        if holds {
+        let Some(replica) = &self.byzantine else { return false };
+        let Some((cluster, _)) = &self.signer else { return false };
+        let is_valid = replica.keyring.members().verify(&[bundle.claim(*cluster)]).is_ok();
+        if is_valid {
             self.send_to_voters(&bundle);
             self.executor.on_bundle(self.node, bundle);
         }
-        holds
+        is_valid
     }
 }
 
-/// Rejects a new voter that reuses a removed ID or is not connected. `earlier` holds the membership of each epoch so far.
-fn check_new_voters(change: &VoterChange, earlier: &[Membership], peers: &[PeerInfo]) -> Result<(), AdminError> {
-    let runs = |node: &NodeId| peers.iter().any(|peer| peer.node == *node && peer.connected);
-    if let Some(node) = change.add.iter().find(|node| earlier.iter().any(|members| members.is_voter(**node))) {
+/// The membership of each epoch up to `current`, oldest first.
+fn membership_history(initial: &Membership, current: &Epoch) -> Vec<Membership> {
+    let mut history = vec![initial.clone()];
+    history.extend(current.proofs.iter().map(|proof| proof.members.clone()));
+    history
+}
+
+/// Rejects a new voter that reuses a removed ID or is not connected. `history` holds each epoch's membership.
+fn check_new_voters(change: &VoterChange, history: &[Membership], peers: &[PeerInfo]) -> Result<(), AdminError> {
+    let is_connected = |node: &NodeId| peers.iter().any(|peer| peer.node == *node && peer.connected);
+    if let Some(node) = change.add.iter().find(|node| history.iter().any(|members| members.is_voter(**node))) {
         return Err(AdminError::Rejected(format!("{node} was permanently removed; create a node with a new id")));
     }
-    if let Some(node) = change.add.iter().find(|node| !runs(node)) {
+    if let Some(node) = change.add.iter().find(|node| !is_connected(node)) {
         return Err(AdminError::NotYet(format!("{node} is not connected; create it, start it, and try again")));
     }
     Ok(())

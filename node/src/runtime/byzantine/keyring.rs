@@ -51,8 +51,11 @@ impl Keyring {
     /// Loads the stored certificates. A corrupt file is ignored, because peers resend its contents.
     pub(super) fn load(config: &ReplicaConfig, members: Arc<MemberKeys>) -> Self {
         let issuer = config.credentials.issuer(config.cluster.id).ok();
-        let operator = issuer.as_ref().and_then(Issuer::key);
-        if operator.is_none_or(|key| members.register(Identity::Client(ClientId::OPERATOR), key).is_err()) {
+        let is_registered = match issuer.as_ref().and_then(Issuer::key) {
+            Some(key) => members.register(Identity::Client(ClientId::OPERATOR), key).is_ok(),
+            None => false,
+        };
+        if !is_registered {
             tracing::warn!("the authority has no Ed25519 key of its own, so this replica rejects membership changes");
         }
         let founders = config.cluster.members.iter().filter(|member| member.role != Role::Joining);
@@ -87,8 +90,9 @@ impl Keyring {
             if self.founders.contains(&node) || self.certificates.contains_key(&node) {
                 continue;
             }
-            let key = self.issuer.as_ref().and_then(|issuer| issuer.certifies(&certificate, node));
-            if key.is_none_or(|key| self.members.register(Identity::Node(node), key).is_err()) {
+            let Some(issuer) = &self.issuer else { return };
+            let Some(key) = issuer.certifies(&certificate, node) else { return };
+            if self.members.register(Identity::Node(node), key).is_err() {
                 return;
             }
             tracing::info!(peer = %node, "learned the key of a replica");
@@ -106,36 +110,42 @@ impl Keyring {
         if self.certificates.is_empty() {
             return None;
         }
-        let all = self.certificates();
+        let certificates = self.certificates();
         if now >= self.next_resend {
             self.next_resend = now + RESEND_INTERVAL;
             self.sent_to.clear();
-            self.save(&all);
+            self.save(&certificates);
         }
-        let sent_to = std::mem::replace(&mut self.sent_to, connected());
-        Some((self.sent_to.iter().copied().filter(|peer| !sent_to.contains(peer)).collect(), all))
+        let already_sent = std::mem::replace(&mut self.sent_to, connected());
+        let recipients = self.sent_to.iter().copied().filter(|peer| !already_sent.contains(peer)).collect();
+        Some((recipients, certificates))
     }
 
     /// Saves the certificates in the background. A failed write is retried at the next resend.
-    fn save(&self, all: &[(NodeId, Bytes)]) {
-        if Arc::strong_count(&self.saved) > 1 || self.saved.load(Ordering::Relaxed) == all.len() {
+    fn save(&self, certificates: &[(NodeId, Bytes)]) {
+        if Arc::strong_count(&self.saved) > 1 || self.saved.load(Ordering::Relaxed) == certificates.len() {
             return;
         }
-        let (file, saved, all) = (self.file.clone(), Arc::clone(&self.saved), all.to_vec());
-        tokio::task::spawn_blocking(move || match write(&file, &all) {
-            Ok(()) => saved.store(all.len(), Ordering::Relaxed),
+        let file = self.file.clone();
+        let saved = Arc::clone(&self.saved);
+        let certificates = certificates.to_vec();
+        tokio::task::spawn_blocking(move || match write_atomic(&file, &certificates) {
+            Ok(()) => saved.store(certificates.len(), Ordering::Relaxed),
             Err(error) => tracing::warn!(%error, file = %file.display(), "cannot store the keys of new replicas"),
         });
     }
 }
 
-fn write(file: &Path, all: &[(NodeId, Bytes)]) -> io::Result<()> {
-    let unfinished = file.with_extension("tmp");
-    let mut out = std::fs::File::create(&unfinished)?;
-    out.write_all(&postcard::to_allocvec(all).map_err(io::Error::other)?)?;
+fn write_atomic(file: &Path, certificates: &[(NodeId, Bytes)]) -> io::Result<()> {
+    let temporary = file.with_extension("tmp");
+    let mut out = std::fs::File::create(&temporary)?;
+    out.write_all(&postcard::to_allocvec(certificates).map_err(io::Error::other)?)?;
     out.sync_all()?;
-    std::fs::rename(&unfinished, file)?;
-    file.parent().map_or(Ok(()), |dir| std::fs::File::open(dir)?.sync_all())
+    std::fs::rename(&temporary, file)?;
+    if let Some(dir) = file.parent() {
+        std::fs::File::open(dir)?.sync_all()?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -162,7 +172,8 @@ mod tests {
     }
 
     fn verifies(keyring: &Keyring, node: NodeId, signer: &ReplicaConfig) -> bool {
-        let (by, statement) = (Identity::Node(node), Statement::new(&session(1), 1));
+        let by = Identity::Node(node);
+        let statement = Statement::new(&session(1), 1);
         let signature = Ed25519Signer::new(by, signer.key().bytes()).sign(&statement);
         keyring.members.verify(&[SignatureCheck { by, statement, signature }]).is_ok()
     }
@@ -170,16 +181,20 @@ mod tests {
     #[tokio::test]
     async fn keyring_accepts_and_persists_only_certified_keys() {
         let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let ([old, new], [_, foreign]) = (pair(dirs[0].path()), pair(dirs[1].path()));
+        let [old, new] = pair(dirs[0].path());
+        let [_, foreign] = pair(dirs[1].path());
         std::fs::create_dir(&old.node.data).unwrap();
         let load = || Keyring::load(&old, settings::pbft(&old).unwrap().1.members);
-        let (mut keyring, n2, n3) = (load(), NodeId(2), NodeId(3));
-        let mut self_made = certificate(&new).to_vec();
-        let (real, other) = (new.key().public().0, foreign.key().public().0);
-        let at = self_made.windows(32).position(|window| window == real).unwrap();
-        self_made[at..at + 32].copy_from_slice(&other);
-        for lie in [(n2, certificate(&foreign)), (n2, self_made.into()), (n3, certificate(&new)), (n2, Bytes::new())] {
-            keyring.learn(vec![lie]);
+        let mut keyring = load();
+        let n2 = NodeId(2);
+        let n3 = NodeId(3);
+
+        let mut forged = certificate(&new).to_vec();
+        let real_key = new.key().public().0;
+        let key_offset = forged.windows(32).position(|window| window == real_key).unwrap();
+        forged[key_offset..key_offset + 32].copy_from_slice(&foreign.key().public().0);
+        for invalid in [(n2, certificate(&foreign)), (n2, forged.into()), (n3, certificate(&new)), (n2, Bytes::new())] {
+            keyring.learn(vec![invalid]);
         }
         assert!(keyring.certificates.is_empty() && !verifies(&keyring, n2, &foreign) && !verifies(&keyring, n3, &new));
 

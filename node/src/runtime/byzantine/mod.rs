@@ -76,7 +76,8 @@ pub enum Notice {
 impl ByzantineState {
     /// Also adds the keys stored in the data directory to `members`.
     pub fn new(config: &ReplicaConfig, members: Arc<MemberKeys>) -> Self {
-        let (protocol, keyring) = (config.cluster.protocol, Keyring::load(config, members));
+        let protocol = config.cluster.protocol;
+        let keyring = Keyring::load(config, members);
         Self { protocol, keyring, signing: backup::SigningState::default(), receipts: Default::default() }
     }
 }
@@ -97,7 +98,10 @@ impl Handle {
 impl<P: NativeProtocol> Replica<P> {
     /// The membership of the current epoch or, for protocols without epochs, as of the applied index.
     pub(super) fn members(&self) -> &Membership {
-        self.executor.protocol().epochs().map_or_else(|| self.executor.members(), |(_, members)| members)
+        match self.executor.protocol().epochs() {
+            Some((_, members)) => members,
+            None => self.executor.members(),
+        }
     }
 
     /// Whether the protocol is Byzantine and `node` is not a voter: it has not joined yet or was removed.
@@ -134,22 +138,28 @@ impl<P: NativeProtocol> Replica<P> {
         let Some(replica) = &mut self.byzantine else { return };
         match notice {
             Notice::Certificates(certificates) => replica.keyring.learn(certificates),
-            Notice::Sign(state) if is_voter => replica.signing.on_sign_request(from, state),
+            Notice::Sign(target) if is_voter => replica.signing.on_sign_request(from, target),
             Notice::SignReceipt(indexes) if is_voter => replica.receipts.on_sign_request(from, indexes),
             Notice::ReceiptSigned(digest, signature) if is_voter => self.on_receipt_signature(from, digest, signature),
             Notice::Sign(_) | Notice::SignReceipt(_) | Notice::ReceiptSigned(..) => {}
-            Notice::Signed(state, signature) => replica.signing.on_signed(from, state, signature),
+            Notice::Signed(target, signature) => replica.signing.on_signed(from, target, signature),
         }
     }
 
     /// Learns the keys of connected nodes and forwards their certificates.
     pub(super) fn share_keys(&mut self, now: MonoTime) {
-        let (Some(ByzantineState { keyring, .. }), Some(peers)) = (&mut self.byzantine, &self.peers) else { return };
-        peers.certificates().into_iter().for_each(|shown| keyring.learn(vec![shown]));
+        let Some(ByzantineState { keyring, .. }) = &mut self.byzantine else { return };
+        let Some(peers) = &self.peers else { return };
+        for certificate in peers.certificates() {
+            keyring.learn(vec![certificate]);
+        }
+
         let connected = || peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).collect();
-        if let Some((to, certificates)) = keyring.due(now, connected) {
+        if let Some((recipients, certificates)) = keyring.due(now, connected) {
             let packet = Notice::Certificates(certificates).packet();
-            to.into_iter().for_each(|peer| _ = peers.send(peer, packet.clone()));
+            for peer in recipients {
+                peers.send(peer, packet.clone());
+            }
         }
     }
 }

@@ -73,7 +73,8 @@ impl Handle {
 impl<P: NativeProtocol> Replica<P> {
     pub(super) fn begin_receipt(&mut self, indexes: Vec<LogIndex>, response: oneshot::Sender<Receipt>) {
         let Some((digest, signature)) = self.sign_executions(&indexes) else { return };
-        let (Some(peers), Some((cluster, _))) = (&self.peers, &self.signer) else { return };
+        let Some(peers) = &self.peers else { return };
+        let Some((cluster, _)) = &self.signer else { return };
         let packet = Notice::SignReceipt(indexes).packet();
         for voter in self.members().voters.iter().filter(|voter| **voter != self.node) {
             peers.send(*voter, packet.clone());
@@ -102,7 +103,9 @@ impl<P: NativeProtocol> Replica<P> {
             }
         }
         for (peer, indexes) in ready {
-            if let (Some(peers), Some((digest, signature))) = (&self.peers, self.sign_executions(&indexes)) {
+            if let Some((digest, signature)) = self.sign_executions(&indexes)
+                && let Some(peers) = &self.peers
+            {
                 peers.send(peer, Notice::ReceiptSigned(digest, signature).packet());
             }
         }

@@ -25,33 +25,41 @@ use crate::storage::disk::{DiskFaults, DiskStore};
 
 const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(7)];
 
-/// A state machine that concatenates all commands. The other fields are its last result and the number of results that
-/// were still referenced when the next command was applied.
+/// A state machine that concatenates all commands.
 #[derive(Clone, Debug, Default)]
-struct Tape(Vec<u8>, Option<Bytes>, usize);
+struct Tape {
+    bytes: Vec<u8>,
+    last_result: Option<Bytes>,
+    /// The number of results that were still referenced when the next command was applied.
+    retained_results: usize,
+}
 
 impl LogApplier for Tape {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        (entry.kind == EntryKind::Command).then(|| {
-            self.0.extend(entry.payload);
-            self.2 += usize::from(self.1.as_ref().is_some_and(|last| !last.is_unique()));
-            let result = self.1.insert(vec![0].into()).clone();
-            ApplyResult { index: entry.index, client: entry.client, number: entry.number, result }
-        })
+        if entry.kind != EntryKind::Command {
+            return None;
+        }
+        self.bytes.extend(entry.payload);
+        if self.last_result.as_ref().is_some_and(|last| !last.is_unique()) {
+            self.retained_results += 1;
+        }
+        let result = Bytes::from(vec![0]);
+        self.last_result = Some(result.clone());
+        Some(ApplyResult { index: entry.index, client: entry.client, number: entry.number, result })
     }
 
     fn read(&self, _: &[u8]) -> Bytes {
-        self.0.clone().into()
+        self.bytes.clone().into()
     }
 
     fn snapshot(&self, _: Option<&[u64]>) -> (Digest, Bytes) {
         let mut hasher = DefaultHasher::new();
-        hasher.write(&self.0);
+        hasher.write(&self.bytes);
         (Digest(hasher.finish()), self.read(&[]))
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
-        self.0 = snapshot.data.load()?.to_vec();
+        self.bytes = snapshot.data.load()?.to_vec();
         Ok(())
     }
 }
@@ -62,11 +70,17 @@ impl Extension<Raft> for NoExtension {
     fn on_turn(&mut self, _: &mut Groups, _: &mut Vec<Event>) {}
 }
 
+struct TestNode {
+    running: RunningNode,
+    handles: BTreeMap<GroupId, Handle>,
+}
+
 struct Fixture {
-    nodes: BTreeMap<usize, (RunningNode, BTreeMap<GroupId, Handle>)>,
+    nodes: BTreeMap<usize, TestNode>,
     configs: Vec<ReplicaConfig>,
     listeners: Vec<TcpListener>,
-    spans: (mpsc::Sender<TraceSpan>, mpsc::Receiver<TraceSpan>),
+    span_sender: mpsc::Sender<TraceSpan>,
+    spans: mpsc::Receiver<TraceSpan>,
     _dir: tempfile::TempDir,
 }
 
@@ -81,44 +95,50 @@ impl Fixture {
                 member.peer = listener.local_addr().unwrap().to_string();
             }
             config.node.listen_peer.set_port(0);
-            (config.node.segment_bytes, config.consensus.snapshot_threshold) = (Some(64 << 10), Some(8));
+            config.node.segment_bytes = Some(64 << 10);
+            config.consensus.snapshot_threshold = Some(8);
             let members = Membership::of(settings::raft(config).unwrap().voters);
             let image = DiskImage::<raft::HardState>::formatted(config.cluster.id, config.node.id, members);
-            GROUPS.iter().for_each(|id| DiskStore::init(&disk_settings(config, &id.0.to_string()), &image).unwrap());
+            for id in GROUPS {
+                DiskStore::init(&disk_settings(config, &id.0.to_string()), &image).unwrap();
+            }
         }
-        Self { nodes: BTreeMap::new(), configs, listeners, spans: mpsc::channel(1_024), _dir: dir }
+        let (span_sender, spans) = mpsc::channel(1_024);
+        Self { nodes: BTreeMap::new(), configs, listeners, span_sender, spans, _dir: dir }
     }
 
     async fn start(&mut self, nodes: impl IntoIterator<Item = usize>) {
         for node in nodes {
             let config = &self.configs[node];
             let spec = |id: GroupId| {
-                let tracing = Some((self.spans.0.clone(), 1));
+                let tracing = Some((self.span_sender.clone(), 1));
                 let options = Options { forwards: true, tracing, ..Options::new(Machine::cloning(Tape::default())) };
-                let (disk, raft) = (disk_settings(config, &id.0.to_string()), settings::raft(config).unwrap());
+                let disk = disk_settings(config, &id.0.to_string());
+                let raft = settings::raft(config).unwrap();
                 GroupSpec { id, disk, raft, is_local: false, options }
             };
             let opened = open(config, GROUPS.map(spec).into()).await.unwrap();
             let transport = Peers::on(&self.listeners[node], config, opened.incarnation).unwrap();
             let groups = opened.recover(config, transport).unwrap();
             let handles = GROUPS.map(|id| (id, groups.handle(id).unwrap())).into();
-            self.nodes.insert(node, (groups.run(Box::new(NoExtension)), handles));
+            self.nodes.insert(node, TestNode { running: groups.run(Box::new(NoExtension)), handles });
         }
     }
 
     async fn kill_all(&mut self) {
-        for (node, _) in std::mem::take(&mut self.nodes).into_values() {
-            node.kill().await;
+        for node in std::mem::take(&mut self.nodes).into_values() {
+            node.running.kill().await;
         }
     }
 
     async fn read<T: Send + 'static>(&self, node: usize, id: GroupId, read: fn(&Replica<Raft>) -> T) -> T {
-        let read = self.nodes[&node].0.with_extension(move |_: &mut NoExtension, groups| read(groups.get(id).unwrap()));
+        let read =
+            self.nodes[&node].running.with_extension(move |_: &mut NoExtension, groups| read(groups.get(id).unwrap()));
         read.await.expect("the node is running")
     }
 
     async fn leader(&self, id: GroupId) -> usize {
-        until(async || {
+        wait_until(async || {
             for node in self.nodes.keys() {
                 if self.read(*node, id, |replica| replica.protocol().role()).await == Role::Leader {
                     return Some(*node);
@@ -131,30 +151,34 @@ impl Fixture {
 
     /// Retries a command on node 0 until it is applied. A leader change may cause it to be applied twice.
     async fn write(&self, id: GroupId, byte: u8) {
-        until(async || self.nodes[&0].1[&id].submit(Command::new(vec![byte].into())).await.ok()).await;
+        wait_until(async || self.nodes[&0].handles[&id].submit(Command::new(vec![byte].into())).await.ok()).await;
     }
 
     async fn tape(&self, node: usize, id: GroupId) -> Tape {
         self.read(node, id, |replica| replica.machine::<Tape>().unwrap().clone()).await
     }
 
-    async fn holds(&self, node: usize, id: GroupId, bytes: &[u8]) {
-        until(async || {
-            let mut tape = self.tape(node, id).await.0;
+    async fn wait_for_tape(&self, node: usize, id: GroupId, bytes: &[u8]) {
+        wait_until(async || {
+            let mut tape = self.tape(node, id).await.bytes;
             tape.dedup();
-            (tape == bytes).then_some(())
+            if tape == bytes { Some(()) } else { None }
         })
         .await;
     }
 
-    async fn is_compacted(&self, node: usize, id: GroupId) -> Option<()> {
-        (self.read(node, id, |replica| replica.protocol().log().base().index).await > LogIndex(1)).then_some(())
+    async fn wait_for_compaction(&self, node: usize, id: GroupId) {
+        wait_until(async || {
+            let base = self.read(node, id, |replica| replica.protocol().log().base().index).await;
+            if base > LogIndex(1) { Some(()) } else { None }
+        })
+        .await;
     }
 }
 
-async fn until<T>(found: impl AsyncFn() -> Option<T>) -> T {
+async fn wait_until<T>(probe: impl AsyncFn() -> Option<T>) -> T {
     for _ in 0..12_000 {
-        if let Some(value) = found().await {
+        if let Some(value) = probe().await {
             return value;
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -164,78 +188,86 @@ async fn until<T>(found: impl AsyncFn() -> Option<T>) -> T {
 
 #[tokio::test]
 async fn group_states_survive_snapshots_and_restarts() {
-    let mut site = Fixture::new();
-    site.start(0..2).await;
+    let mut fixture = Fixture::new();
+    fixture.start(0..2).await;
     let tapes: [Vec<u8>; 2] = [(0..30).collect(), (100..120).collect()];
     for (id, tape) in GROUPS.into_iter().zip(&tapes) {
         for byte in tape {
-            site.write(id, *byte).await;
+            fixture.write(id, *byte).await;
         }
-        until(async || site.is_compacted(0, id).await.and(site.is_compacted(1, id).await)).await;
+        for node in 0..2 {
+            fixture.wait_for_compaction(node, id).await;
+        }
     }
     // The logs are compacted, so the third node needs a snapshot of each group.
-    site.start([2]).await;
+    fixture.start([2]).await;
     for restarted in [0..3, 0..0] {
         for (id, tape) in GROUPS.into_iter().zip(&tapes) {
             for node in 0..3 {
-                site.holds(node, id, tape).await;
+                fixture.wait_for_tape(node, id, tape).await;
             }
         }
-        site.kill_all().await;
-        site.start(restarted).await;
+        fixture.kill_all().await;
+        fixture.start(restarted).await;
     }
 }
 
 #[tokio::test]
 async fn restart_retains_no_results_of_replayed_entries() {
-    let (mut site, id) = (Fixture::new(), GROUPS[0]);
-    site.configs.iter_mut().for_each(|config| config.consensus.snapshot_threshold = None);
-    site.start(0..2).await;
-    for byte in 1..=3 {
-        site.write(id, byte).await;
+    let mut fixture = Fixture::new();
+    let id = GROUPS[0];
+    for config in &mut fixture.configs {
+        config.consensus.snapshot_threshold = None;
     }
-    site.kill_all().await;
-    site.start(0..2).await;
+    fixture.start(0..2).await;
+    for byte in 1..=3 {
+        fixture.write(id, byte).await;
+    }
+    fixture.kill_all().await;
+    fixture.start(0..2).await;
     for node in 0..2 {
-        site.holds(node, id, &[1, 2, 3]).await;
-        assert_eq!(site.tape(node, id).await.2, 0);
+        fixture.wait_for_tape(node, id, &[1, 2, 3]).await;
+        assert_eq!(fixture.tape(node, id).await.retained_results, 0);
     }
 }
 
 #[tokio::test]
 async fn follower_acknowledges_only_durable_entries() {
-    let (mut site, [slow, other]) = (Fixture::new(), GROUPS);
-    site.start(0..2).await;
-    site.write(slow, 1).await;
-    let leader = site.leader(slow).await;
-    let disk = site.read(1 - leader, slow, |replica| replica.disk().clone()).await;
+    let mut fixture = Fixture::new();
+    let [slow, other] = GROUPS;
+    fixture.start(0..2).await;
+    fixture.write(slow, 1).await;
+    let leader = fixture.leader(slow).await;
+    let disk = fixture.read(1 - leader, slow, |replica| replica.disk().clone()).await;
     disk.set_faults(DiskFaults { hangs: true, ..DiskFaults::default() });
-    let handle = site.nodes[&leader].1[&slow].clone();
+    let handle = fixture.nodes[&leader].handles[&slow].clone();
     tokio::spawn(async move { handle.submit(Command::new(vec![2].into())).await });
-    let follower = &site.nodes[&(1 - leader)].1[&slow];
-    until(async || follower.observe().await.filter(|now| now.disk_wait > Duration::from_millis(50))).await;
+    let follower = &fixture.nodes[&(1 - leader)].handles[&slow];
+    wait_until(async || follower.observe().await.filter(|now| now.disk_wait > Duration::from_millis(50))).await;
     // The other group shares the links and still makes progress.
-    site.write(other, 9).await;
-    assert!(!site.tape(leader, slow).await.0.contains(&2));
+    fixture.write(other, 9).await;
+    assert!(!fixture.tape(leader, slow).await.bytes.contains(&2));
     disk.set_faults(DiskFaults::default());
 }
 
 #[tokio::test]
 async fn shutdown_transfers_leadership_of_every_group() {
-    let mut site = Fixture::new();
+    let mut fixture = Fixture::new();
     // No follower times out while the leader stops, so only a transfer can raise the term.
-    site.configs[1..].iter_mut().for_each(|config| config.consensus.election_timeout = Some(Duration::from_secs(600)));
-    site.configs[0].consensus.election_timeout = Some(Duration::from_secs(1));
-    site.start(0..3).await;
+    for config in &mut fixture.configs[1..] {
+        config.consensus.election_timeout = Some(Duration::from_secs(600));
+    }
+    fixture.configs[0].consensus.election_timeout = Some(Duration::from_secs(1));
+    fixture.start(0..3).await;
     for id in GROUPS {
-        site.write(id, 1).await;
+        fixture.write(id, 1).await;
         for node in 0..3 {
-            site.holds(node, id, &[1]).await;
+            fixture.wait_for_tape(node, id, &[1]).await;
         }
     }
-    site.nodes.remove(&0).unwrap().0.stop().await;
+    fixture.nodes.remove(&0).unwrap().running.stop().await;
     for id in GROUPS {
-        assert_ne!(site.leader(id).await, 0);
+        assert_ne!(fixture.leader(id).await, 0);
     }
 }
 
@@ -249,27 +281,29 @@ async fn packets_beyond_batch_limit_are_dropped() {
 
 #[tokio::test]
 async fn spans_name_their_group() {
-    let (mut site, id) = (Fixture::new(), GROUPS[1]);
-    site.start(0..2).await;
-    site.write(id, 1).await;
-    let mut spans = std::iter::from_fn(|| site.spans.1.try_recv().ok());
+    let mut fixture = Fixture::new();
+    let id = GROUPS[1];
+    fixture.start(0..2).await;
+    fixture.write(id, 1).await;
+    let mut spans = std::iter::from_fn(|| fixture.spans.try_recv().ok());
     let proposal = spans.find(|span| span.name == "consensus.propose").expect("every command is sampled");
     assert!(proposal.attributes.contains(&("consensus.group", id.0.into())), "{proposal:?}");
 }
 
 #[tokio::test]
 async fn corrupt_group_is_repaired_from_peer() {
-    let (mut site, [corrupt, intact]) = (Fixture::new(), GROUPS);
-    site.start(0..3).await;
+    let mut fixture = Fixture::new();
+    let [corrupt, intact] = GROUPS;
+    fixture.start(0..3).await;
     let tape: Vec<u8> = (0..20).collect();
     for byte in &tape {
-        site.write(corrupt, *byte).await;
+        fixture.write(corrupt, *byte).await;
     }
-    site.write(intact, 9).await;
-    until(async || site.is_compacted(2, corrupt).await).await;
-    site.nodes.remove(&2).unwrap().0.stop().await;
+    fixture.write(intact, 9).await;
+    fixture.wait_for_compaction(2, corrupt).await;
+    fixture.nodes.remove(&2).unwrap().running.stop().await;
 
-    let disks = GROUPS.map(|id| disk_settings(&site.configs[2], &id.0.to_string()));
+    let disks = GROUPS.map(|id| disk_settings(&fixture.configs[2], &id.0.to_string()));
     for file in std::fs::read_dir(&disks[0].dir).unwrap().map(|file| file.unwrap().path()) {
         if file.file_name().unwrap().to_string_lossy().starts_with("snapshot") {
             std::fs::write(file, "overwritten").unwrap();
@@ -277,7 +311,7 @@ async fn corrupt_group_is_repaired_from_peer() {
     }
     let damaged = SharedLog::open(&disks).map(drop).unwrap_err();
     assert!(matches!(damaged, OpenError { group: Some(0), error: StoreError::Damaged(_) }), "{damaged:?}");
-    site.start([2]).await;
-    site.holds(2, corrupt, &tape).await;
-    site.holds(2, intact, &[9]).await;
+    fixture.start([2]).await;
+    fixture.wait_for_tape(2, corrupt, &tape).await;
+    fixture.wait_for_tape(2, intact, &[9]).await;
 }

@@ -24,26 +24,35 @@ pub fn findings(
     CheckContext { config, peers }: &CheckContext<'_>,
     ReplicaReading { now, .. }: &ReplicaReading,
 ) -> Vec<LossFinding> {
-    let leads = now.status.role == Role::Leader && !config.cluster.protocol.is_byzantine();
-    let rejected = peers.list().into_iter().filter(|peer| peer.is_old_copy && !peer.connected);
-    let rejected =
-        rejected.map(|peer| (peer.node, "has started from an old or copied data directory".to_owned(), true));
-    let lost = now.losses.iter().map(|&LogLoss { node, acknowledged, held, is_missing: lacks }| {
-        (node, format!("has lost entries: it acknowledged index {acknowledged}, and later held at most {held}"), lacks)
-    });
-    let finding = |(node, fact, lacks)| {
-        let detail = format!("{node} {fact}; {}", config.remedy(node));
-        LossFinding { node, detail, stalls: leads && lacks }
+    let is_crash_tolerant_leader = now.status.role == Role::Leader && !config.cluster.protocol.is_byzantine();
+    let finding = |node: NodeId, problem: &str, lacks_entries: bool| LossFinding {
+        node,
+        detail: format!("{node} {problem}; {}", config.remedy(node)),
+        stalls: is_crash_tolerant_leader && lacks_entries,
     };
-    rejected.chain(lost).filter(|(node, ..)| now.members.contains(*node)).map(finding).collect()
+
+    let mut findings = Vec::new();
+    for peer in peers.list() {
+        if peer.is_old_copy && !peer.connected && now.members.contains(peer.node) {
+            findings.push(finding(peer.node, "has started from an old or copied data directory", true));
+        }
+    }
+    for &LogLoss { node, acknowledged, held, is_missing } in &now.losses {
+        if now.members.contains(node) {
+            let problem =
+                format!("has lost entries: it acknowledged index {acknowledged}, and later held at most {held}");
+            findings.push(finding(node, &problem, is_missing));
+        }
+    }
+    findings
 }
 
 pub(super) fn check(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
     let findings = findings(node, reading);
-    let detail = Vec::from_iter(findings.iter().map(|finding| finding.detail.as_str())).join(". ");
-    match findings.iter().map(|finding| finding.stalls).max() {
-        None => Health::Healthy.because("no member has lost entries"),
-        Some(false) => Health::Warning.because(detail),
-        Some(true) => Health::Critical.because(detail),
+    if findings.is_empty() {
+        return Health::Healthy.because("no member has lost entries");
     }
+    let health = if findings.iter().any(|finding| finding.stalls) { Health::Critical } else { Health::Warning };
+    let details: Vec<_> = findings.iter().map(|finding| finding.detail.as_str()).collect();
+    health.because(details.join(". "))
 }

@@ -17,7 +17,7 @@ use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
 
-use crate::net::peers::Peers;
+use crate::net::peers::{PeerInfo, Peers};
 use crate::runtime::observed::{Observation, ReplicaReading};
 use crate::setup::config::ReplicaConfig;
 
@@ -94,13 +94,16 @@ impl Check {
 impl Checks {
     /// Runs all checks on each replica's reading.
     pub fn of(config: &ReplicaConfig, peers: &Peers, readings: &[ReplicaReading]) -> Self {
-        let (mut checks, node) = (Self::default(), CheckContext { config, peers });
-        for (row, reading) in CHECKS.iter().flat_map(|row| readings.iter().map(move |reading| (row, reading))) {
-            let mut check = (row.check)(&node, reading);
-            if let Some(group) = &reading.group {
-                check.detail = format!("{group}: {}", check.detail);
+        let node = CheckContext { config, peers };
+        let mut checks = Self::default();
+        for spec in CHECKS {
+            for reading in readings {
+                let mut check = (spec.check)(&node, reading);
+                if let Some(group) = &reading.group {
+                    check.detail = format!("{group}: {}", check.detail);
+                }
+                checks.add(spec.name, check);
             }
-            checks.add(row.name, check);
         }
         checks
     }
@@ -110,24 +113,32 @@ impl Checks {
         if let Some(stall) = check.stall {
             self.not_ready.get_or_insert_with(|| (stall, check.detail.clone()));
         }
-        if self.named.get(name).is_none_or(|known| check.status > known.status) {
+        if self.named.get(name).is_none_or(|previous| check.status > previous.status) {
             self.named.insert(name, check);
         }
     }
 
     /// The names of all checks.
     pub fn names() -> BTreeSet<&'static str> {
-        CHECKS.iter().map(|row| row.name).collect()
+        CHECKS.iter().map(|spec| spec.name).collect()
     }
 }
 
-fn consensus(own: NodeId, now: &Observation) -> Check {
-    let stall = now.stall.filter(|stall| matches!(stall, Stall::NoQuorum | Stall::Ordering | Stall::Diverged { .. }));
+fn consensus(node: NodeId, now: &Observation) -> Check {
+    if now.fatal.is_some() {
+        return Health::Critical.stalled(Stall::Stopped);
+    }
+    if !now.members.contains(node) {
+        return Health::Critical.stalled(Stall::NotAMember);
+    }
+    if now.status.leader.is_none() && !now.peers_have_leader {
+        return Health::Critical.stalled(Stall::NoLeader);
+    }
+    if let Some(stall @ (Stall::NoQuorum | Stall::Ordering | Stall::Diverged { .. })) = now.stall {
+        return Health::Critical.stalled(stall);
+    }
+
     match now.status.leader {
-        _ if now.fatal.is_some() => Health::Critical.stalled(Stall::Stopped),
-        _ if !now.members.contains(own) => Health::Critical.stalled(Stall::NotAMember),
-        None if !now.peers_have_leader => Health::Critical.stalled(Stall::NoLeader),
-        _ if let Some(stall) = stall => Health::Critical.stalled(stall),
         None => Health::Warning.because(
             "only this node has left the view; it still executes commands, and will vote again after the \
                 next view change",
@@ -141,33 +152,41 @@ fn consensus(own: NodeId, now: &Observation) -> Check {
 
 /// Checks for a quorum of usable voters. A connected follower that rejects all entries does not count.
 fn reaches_quorum(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
-    let (members, findings) = (&reading.now.members, losses::findings(node, reading));
+    let members = &reading.now.members;
+    let findings = losses::findings(node, reading);
     let check = connectivity(node.config, node.peers, members);
-    let Some(first) = findings.iter().find(|it| it.stalls).filter(|_| check.status < Health::Critical) else {
+    if check.status == Health::Critical {
         return check;
-    };
-    let peers = node.peers.list();
-    let helps = |voter: &&NodeId| {
-        let is_connected = **voter == node.config.node.id || peers.iter().any(|it| it.node == **voter && it.connected);
-        is_connected && !findings.iter().any(|it| it.stalls && it.node == **voter)
-    };
-    match members.voters.iter().filter(helps).count() as u32 >= quorum::majority(members.voters.len() as u32) {
-        true => check,
-        false => {
-            Health::Critical.because(format!("the node cannot reach a quorum that accepts entries: {}", first.detail))
-        }
     }
+    let Some(first_stall) = findings.iter().find(|finding| finding.stalls) else { return check };
+
+    let peers = node.peers.list();
+    let is_usable = |voter: NodeId| {
+        let is_reachable = voter == node.config.node.id || is_connected(&peers, voter);
+        let rejects_entries = findings.iter().any(|finding| finding.stalls && finding.node == voter);
+        is_reachable && !rejects_entries
+    };
+    let usable_count = members.voters.iter().filter(|voter| is_usable(**voter)).count() as u32;
+    if usable_count >= quorum::majority(members.voters.len() as u32) {
+        return check;
+    }
+    Health::Critical.because(format!("the node cannot reach a quorum that accepts entries: {}", first_stall.detail))
+}
+
+fn is_connected(peers: &[PeerInfo], node: NodeId) -> bool {
+    peers.iter().any(|peer| peer.node == node && peer.connected)
 }
 
 pub fn connectivity(config: &ReplicaConfig, peers: &Peers, members: &Membership) -> Check {
     let peers = peers.list();
-    let reaches =
-        |node: &NodeId| *node == config.node.id || peers.iter().any(|peer| peer.node == *node && peer.connected);
-    let needed = if config.cluster.protocol.is_byzantine() { quorum::byzantine_quorum } else { quorum::majority };
+    let is_reachable = |node: NodeId| node == config.node.id || is_connected(&peers, node);
+    let quorum_size = if config.cluster.protocol.is_byzantine() { quorum::byzantine_quorum } else { quorum::majority };
     let has_quorum = |voters: &[NodeId]| {
-        voters.is_empty() || voters.iter().filter(|node| reaches(node)).count() as u32 >= needed(voters.len() as u32)
+        let reachable_count = voters.iter().filter(|node| is_reachable(**node)).count() as u32;
+        voters.is_empty() || reachable_count >= quorum_size(voters.len() as u32)
     };
-    let missing: Vec<_> = members.members().filter(|node| !reaches(node)).collect();
+
+    let missing: Vec<_> = members.members().filter(|node| !is_reachable(*node)).collect();
     let missing = names(&missing);
     if !has_quorum(&members.voters) || !has_quorum(&members.outgoing) {
         Health::Critical.because(format!("the node cannot reach a quorum; not connected: {missing}"))
@@ -179,10 +198,12 @@ pub fn connectivity(config: &ReplicaConfig, peers: &Peers, members: &Membership)
 }
 
 fn disk_wait(wait: Duration) -> Check {
-    let health = match wait {
-        _ if wait >= STALL_TIMEOUT => Health::Critical,
-        _ if wait >= SLOW_DISK => Health::Warning,
-        _ => Health::Healthy,
+    let health = if wait >= STALL_TIMEOUT {
+        Health::Critical
+    } else if wait >= SLOW_DISK {
+        Health::Warning
+    } else {
+        Health::Healthy
     };
     health.because(format!("a write has been pending for {} ms", wait.as_millis()))
 }
@@ -210,7 +231,9 @@ fn replication(now: &Observation) -> Check {
             .blocking(Stall::CatchingUp)
     } else if now.stall == Some(Stall::Behind) {
         Health::Warning.stalled(Stall::Behind)
-    } else if let Some((lag, node)) = lags.max().filter(|(lag, _)| *lag > MAX_LAG) {
+    } else if let Some((lag, node)) = lags.max()
+        && lag > MAX_LAG
+    {
         Health::Warning.because(format!("{node} is {lag} entries behind"))
     } else {
         Health::Healthy.because(format!("applied through index {}", status.applied))
@@ -220,7 +243,7 @@ fn replication(now: &Observation) -> Check {
 /// Names the connected voters that have been behind for too long. `connectivity` names the disconnected ones.
 fn lagging_voters(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
     let mut lagging = reading.now.lagging_voters.clone();
-    lagging.retain(|voter| node.peers.list().iter().any(|peer| peer.node == *voter && peer.connected));
+    lagging.retain(|voter| is_connected(&node.peers.list(), *voter));
     if lagging.is_empty() {
         return Health::Healthy.because("no voter is behind");
     }

@@ -22,10 +22,10 @@ pub struct MachineLock(File);
 impl MachineLock {
     /// Waits at most `timeout` until the previous state machine of the data directory `dir` has been dropped.
     pub async fn acquire(dir: &Path, timeout: Duration) -> Result<Self, NodeError> {
-        let began = Instant::now();
+        let start = Instant::now();
         loop {
             match Self::try_acquire(dir) {
-                Err(NodeError::StillRunning(_)) if began.elapsed() < timeout => sleep(POLL_INTERVAL).await,
+                Err(NodeError::StillRunning(_)) if start.elapsed() < timeout => sleep(POLL_INTERVAL).await,
                 result => return result,
             }
         }
@@ -34,12 +34,12 @@ impl MachineLock {
     /// Like [`Self::acquire`], without waiting.
     pub fn try_acquire(dir: &Path) -> Result<Self, NodeError> {
         let path = dir.join(FILE_NAME);
-        let failed = |error| StoreError::Io(format!("locking {}: {error}", path.display()));
-        let file = File::options().create(true).append(true).open(&path).map_err(failed)?;
+        let lock_error = |error| StoreError::Io(format!("locking {}: {error}", path.display()));
+        let file = File::options().create(true).append(true).open(&path).map_err(lock_error)?;
         match file.try_lock() {
             Ok(()) => Ok(Self(file)),
             Err(TryLockError::WouldBlock) => Err(NodeError::StillRunning(dir.into())),
-            Err(TryLockError::Error(error)) => Err(failed(error).into()),
+            Err(TryLockError::Error(error)) => Err(lock_error(error).into()),
         }
     }
 }

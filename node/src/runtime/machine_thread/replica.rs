@@ -144,11 +144,11 @@ impl<P: NativeProtocol> Replica<P> {
                 let summary = self.executor.machine().with_state(summary);
                 self.executor.set_summary(summary);
             }
-            Report::Batch(batch, took) => {
+            Report::Batch(batch, duration) => {
                 if let Some(attached) = &mut self.machine_thread {
-                    attached.entry_timer.record(batch.entries, time_delta(took));
+                    attached.entry_timer.record(batch.entries, time_delta(duration));
                 }
-                self.executor.on_batch_finished(batch, time_delta(took));
+                self.executor.on_batch_finished(batch, time_delta(duration));
             }
             Report::Returned(continuation) => {
                 if self.executor.stop_reason().is_none()

@@ -28,7 +28,10 @@ impl MachineSummary {
         Self {
             next_expiry: machine.next_expiry(),
             convicted: machine.convicted().to_vec(),
-            failure: machine.failure().map_or_else(OnceCell::new, |failure| failure.to_owned().into()),
+            failure: match machine.failure() {
+                Some(failure) => OnceCell::from(failure.to_owned()),
+                None => OnceCell::new(),
+            },
             format: machine.format(),
         }
     }

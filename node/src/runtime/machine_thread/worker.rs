@@ -143,10 +143,10 @@ pub(super) fn run(shared: &Shared, build: impl FnOnce() -> Machine) {
         batch_time: Duration::ZERO,
         call_time: Duration::ZERO,
     };
-    while let Some((work, began)) = worker.next_work() {
+    while let Some((work, start)) = worker.next_work() {
         match work {
-            Work::Batch => worker.run_batch(began),
-            Work::Call(call) => worker.run_call(call, began),
+            Work::Batch => worker.run_batch(start),
+            Work::Call(call) => worker.run_call(call, start),
         }
     }
 }
@@ -175,29 +175,31 @@ impl Worker<'_> {
                 queues = self.shared.changed.wait(queues).unwrap_or_else(PoisonError::into_inner);
                 continue;
             };
-            return Some((work, *queues.busy_since.insert(Instant::now())));
+            let start = Instant::now();
+            queues.busy_since = Some(start);
+            return Some((work, start));
         }
     }
 
-    fn run_batch(&mut self, began: Instant) {
+    fn run_batch(&mut self, start: Instant) {
         let Some(link) = self.shared.event_loop.get() else { return self.shared.close() };
         let mut applier = link.applier;
-        let end = began + TIME_SLICE;
+        let end = start + TIME_SLICE;
         let batch = self.tasks.run_batch(&mut self.machine, &mut applier, || Instant::now() >= end);
-        let took = began.elapsed();
+        let duration = start.elapsed();
         let has_failed = batch.has_failed;
-        self.batch_time += took;
+        self.batch_time += duration;
         self.applied = batch.applied.or(self.applied);
-        self.report(Some(Report::Batch(batch, took)));
+        self.report(Some(Report::Batch(batch, duration)));
         if has_failed {
             self.shared.close();
         }
     }
 
-    fn run_call(&mut self, call: Call, began: Instant) {
+    fn run_call(&mut self, call: Call, start: Instant) {
         let at_startup = self.shared.event_loop.get().map_or(LogIndex::ZERO, |link| link.applied);
         let returned = call(&mut self.machine, self.applied.unwrap_or(at_startup));
-        self.call_time += began.elapsed();
+        self.call_time += start.elapsed();
         self.report(returned.map(Report::Returned));
     }
 
@@ -205,8 +207,8 @@ impl Worker<'_> {
         if self.shared.event_loop.get().is_none() {
             return;
         }
-        let summary = Some(MachineSummary::of(&self.machine));
-        let has_changed = summary != self.summary;
+        let summary = MachineSummary::of(&self.machine);
+        let has_changed = self.summary.as_ref() != Some(&summary);
         if !has_changed && report.is_none() {
             return;
         }
@@ -215,10 +217,12 @@ impl Worker<'_> {
             return;
         }
         if has_changed {
-            self.summary.clone_from(&summary);
-            queues.reports.extend(summary.map(Report::Summary));
+            self.summary = Some(summary.clone());
+            queues.reports.push(Report::Summary(summary));
         }
-        queues.reports.extend(report);
+        if let Some(report) = report {
+            queues.reports.push(report);
+        }
         drop(queues);
         self.shared.wake_event_loop();
     }

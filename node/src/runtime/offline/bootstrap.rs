@@ -23,29 +23,51 @@ use crate::storage::disk::{DiskStore, StorableState};
 /// Formats the data directory of a node in a restored cluster. `state` is `None` for a node that joins later.
 pub(super) fn format(config: &ReplicaConfig, state: Option<Snapshot>) -> Result<(), NodeError> {
     match config.cluster.protocol {
-        ProtocolKind::Pbft => format_as::<pbft::Pbft<AllOn>>(config, &settings::pbft(config)?.0, state),
-        ProtocolKind::HotStuff => format_as::<hotstuff::HotStuff<AllOn>>(config, &settings::hotstuff(config)?.0, state),
-        ProtocolKind::Hybrid => format_as::<hybrid::Hybrid<AllOn>>(config, &settings::hybrid(config)?.0, state),
+        ProtocolKind::Pbft => {
+            let (protocol_config, _) = settings::pbft(config)?;
+            format_as::<pbft::Pbft<AllOn>>(config, &protocol_config, state)
+        }
+        ProtocolKind::HotStuff => {
+            let (protocol_config, _) = settings::hotstuff(config)?;
+            format_as::<hotstuff::HotStuff<AllOn>>(config, &protocol_config, state)
+        }
+        ProtocolKind::Hybrid => {
+            let (protocol_config, _) = settings::hybrid(config)?;
+            format_as::<hybrid::Hybrid<AllOn>>(config, &protocol_config, state)
+        }
         ProtocolKind::Raft | ProtocolKind::Paxos => Err(NodeError::input("this protocol has no epochs")),
     }
 }
 
 fn format_as<P: Instance<Hard: StorableState>>(
     config: &ReplicaConfig,
-    first: &P::Config,
+    protocol_config: &P::Config,
     state: Option<Snapshot>,
 ) -> Result<(), NodeError> {
-    let (node, members, state) = (config.node.id, settings::initial_members(config), state.map(Arc::new));
-    let (index, term, log_time, digest) = (LogIndex(1), Term(0), WallTime(0), Digest(0));
-    let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription: None };
-    let checkpoint =
-        Checkpoint::of(Sequence(1), state.as_deref().unwrap_or(&Snapshot { meta, data: Default::default() }));
+    let node = config.node.id;
+    let members = settings::initial_members(config);
+    let state = state.map(Arc::new);
+
+    let empty_meta = SnapshotMeta {
+        index: LogIndex(1),
+        term: Term(0),
+        log_time: WallTime(0),
+        membership: members.clone(),
+        digest: Digest(0),
+        subscription: None,
+    };
+    let empty_state = Snapshot { meta: empty_meta, data: Default::default() };
+    let checkpoint = Checkpoint::of(Sequence(1), state.as_deref().unwrap_or(&empty_state));
     let proof = EpochProof { epoch: 1, checkpoint, members: members.clone(), certificate: Certificate::default() };
 
     let blank = DiskImage::formatted(config.cluster.id, node, members);
-    let before = P::recover(&P::in_epoch(first, 0, &proof.members.voters, None), node, &blank, 0, now());
-    let (root, voters) = (proof.root(), &proof.members.voters);
-    let mut image = P::begin(&P::in_epoch(first, 1, voters, Some(Arc::clone(&root))), &root, state.as_ref(), &before);
+    let voters = &proof.members.voters;
+    let epoch_0_config = P::in_epoch(protocol_config, 0, voters, None);
+    let epoch_0_replica = P::recover(&epoch_0_config, node, &blank, 0, now());
+
+    let root = proof.root();
+    let epoch_1_config = P::in_epoch(protocol_config, 1, voters, Some(Arc::clone(&root)));
+    let mut image = P::begin(&epoch_1_config, &root, state.as_ref(), &epoch_0_replica);
     *image.hard.epoch_mut() = HardState { number: 1, proofs: vec![Arc::new(proof)], ended: None };
     Ok(DiskStore::init(&settings::disk(config), &DiskImage { format: blank.format, ..image })?)
 }

@@ -82,10 +82,10 @@ fn retire_as<H: StorableState>(
         Err(error) => return Err(error.into()),
     }
     let image = DiskStore::retire(&settings::disk(config))?;
-    let own = salvage(&image, &[]);
-    let survivors = check(&own)?;
-    let (senders, others): (Vec<_>, Vec<_>) = votes::decode(config, own.rank, votes)?.into_iter().unzip();
-    let votes = votes::encode(config, own.rank, &image.hard)?;
+    let local = salvage(&image, &[]);
+    let survivors = check(&local)?;
+    let (senders, other_states): (Vec<_>, Vec<_>) = votes::decode(config, local.rank, votes)?.into_iter().unzip();
+    let votes = votes::encode(config, local.rank, &image.hard)?;
     // A database cannot undo a value that another survivor's vote overrides, so it gets all votes at once or none.
     if config.is_on_disk
         && config.cluster.protocol == ProtocolKind::Paxos
@@ -95,10 +95,10 @@ fn retire_as<H: StorableState>(
             return Err(NodeError::Input(format!("the votes of {missing} are missing; add them, or name it as lost")));
         }
         let mut chosen = salvage(&DiskImage { hard: H::default(), ..image }, &[]);
-        chosen.rank = own.rank;
+        chosen.rank = local.rank;
         return Ok(RetiredStore { salvage: chosen, survivors, votes });
     }
-    Ok(RetiredStore { salvage: salvage(&image, &others), survivors, votes })
+    Ok(RetiredStore { salvage: salvage(&image, &other_states), survivors, votes })
 }
 
 /// Brings a new state machine to the end of a salvaged history. Returns the state's metadata, except for the digest.
@@ -130,5 +130,8 @@ pub(crate) fn install(machine: &mut dyn LogApplier, snapshot: &Snapshot) -> Resu
 }
 
 pub(crate) fn check_failure(machine: &dyn LogApplier) -> Result<(), NodeError> {
-    machine.failure().map_or(Ok(()), |reason| Err(NodeError::StateMachine(reason.into())))
+    match machine.failure() {
+        Some(reason) => Err(NodeError::StateMachine(reason.into())),
+        None => Ok(()),
+    }
 }

@@ -7,9 +7,9 @@ use super::*;
 use crate::setup::config::{ProtocolKind, Role};
 use crate::setup::keys::{Authority, SecretKey};
 
-/// Issues a certificate for the key in `config` under another node or cluster ID, using the site's CA key.
-fn certify(site: &Fixture, config: &mut ReplicaConfig, node: NodeId) {
-    let authority = Authority::new(config.cluster.id, SecretKey::read(&site.path().join("ca.key")).unwrap());
+/// Issues a certificate for the key in `config` under another node or cluster ID, using the fixture's CA key.
+fn certify(fixture: &Fixture, config: &mut ReplicaConfig, node: NodeId) {
+    let authority = Authority::new(config.cluster.id, SecretKey::read(&fixture.path().join("ca.key")).unwrap());
     let trusted = config.credentials.ca_pem() + &authority.certificate().unwrap();
     let certificate = authority.certify(node, None, config.key()).unwrap();
     config.credentials = tls::Credentials::from_pem(trusted, certificate, config.credentials.key_pem()).unwrap();
@@ -18,16 +18,18 @@ fn certify(site: &Fixture, config: &mut ReplicaConfig, node: NodeId) {
 
 #[tokio::test]
 async fn tls_rejects_missing_or_foreign_certificate() {
-    let (site, other) = (Fixture::new(), Fixture::new());
-    let _n1 = site.start(N1, 1);
-    let (ca, stranger) = (site.path().join("ca.crt"), other.config(N2));
-    let chain = stranger.credentials.chain.clone();
+    let fixture = Fixture::new();
+    let other = Fixture::new();
+    let _n1 = fixture.start(N1, 1);
+    let ca = fixture.path().join("ca.crt");
+    let non_member = other.config(N2);
+    let chain = non_member.credentials.chain.clone();
     let foreign = tls::client().with_root_certificates(tls::roots(&ca).unwrap());
-    let foreign = Arc::new(foreign.with_client_auth_cert(chain, stranger.key().pkcs8().into()).unwrap());
+    let foreign = Arc::new(foreign.with_client_auth_cert(chain, non_member.key().pkcs8().into()).unwrap());
     for (connector, alert) in [(tls::connector(&ca).unwrap(), "CertificateRequired"), (foreign.into(), "UnknownCA")] {
         // The client only reads, because a write could hit a closed socket and lose the alert.
-        let name = tls::node_name(N1, site.config(N1).cluster.id).try_into().unwrap();
-        let mut stream = connector.connect(name, TcpStream::connect(site.address(N1)).await.unwrap()).await.unwrap();
+        let name = tls::node_name(N1, fixture.config(N1).cluster.id).try_into().unwrap();
+        let mut stream = connector.connect(name, TcpStream::connect(fixture.address(N1)).await.unwrap()).await.unwrap();
         let error = stream.read_u8().await.unwrap_err();
         assert!(error.to_string().contains(alert), "{error}");
     }
@@ -35,12 +37,13 @@ async fn tls_rejects_missing_or_foreign_certificate() {
 
 #[tokio::test]
 async fn dialler_rejects_wrong_ca_or_wrong_node() {
-    let (site, other) = (Fixture::new(), Fixture::new());
-    let mut config = site.config(N1);
+    let fixture = Fixture::new();
+    let other = Fixture::new();
+    let mut config = fixture.config(N1);
     config.cluster.members[1].peer = other.address(N2).to_string();
-    config.cluster.members[2].peer = site.address(N2).to_string();
-    let _listening =
-        (other.start(N2, 1), run(site.listeners[1].try_clone().unwrap(), &site.config(N2), hello(&site.config(N2), 1)));
+    config.cluster.members[2].peer = fixture.address(N2).to_string();
+    let _foreign_n2 = other.start(N2, 1);
+    let _real_n2 = run(fixture.listeners[1].try_clone().unwrap(), &fixture.config(N2), hello(&fixture.config(N2), 1));
     // Listen on another port, so that the real n2 does not connect to n1.
     let n1 = run(listener(), &config, hello(&config, 1));
     n1.rejection(N2, "UnknownIssuer").await;
@@ -50,100 +53,113 @@ async fn dialler_rejects_wrong_ca_or_wrong_node() {
 
 #[tokio::test]
 async fn certificate_is_bound_to_node_and_cluster() {
-    let site = Fixture::new();
-    let mut config = site.config(N2);
+    let fixture = Fixture::new();
+    let mut config = fixture.config(N2);
     let honest = hello(&config, 1);
     config.cluster.id ^= 1;
-    certify(&site, &mut config, N2);
+    certify(&fixture, &mut config, N2);
     // n1 trusts the CAs of both clusters, so only the name check can reject this certificate.
-    let mut trusting = site.config(N1);
+    let mut trusting = fixture.config(N1);
     trusting.credentials.ca.clone_from(&config.credentials.ca);
-    let n1 = site.start_with(&trusting, hello(&trusting, 1));
-    assert_eq!(site.verdict(&config, &hello(&config, 1)).await, Some(HelloRejection::OtherCluster));
-    assert_eq!(site.verdict(&config, &honest).await, Some(HelloRejection::Certificate));
-    assert_eq!(site.verdict(&site.config(NodeId(3)), &honest).await, Some(HelloRejection::Certificate));
-    assert_eq!(site.verdict(&trusting, &hello(&trusting, 1)).await, Some(HelloRejection::OtherNode));
+    let n1 = fixture.start_with(&trusting, hello(&trusting, 1));
+    assert_eq!(fixture.verdict(&config, &hello(&config, 1)).await, Some(HelloRejection::OtherCluster));
+    assert_eq!(fixture.verdict(&config, &honest).await, Some(HelloRejection::Certificate));
+    assert_eq!(fixture.verdict(&fixture.config(NodeId(3)), &honest).await, Some(HelloRejection::Certificate));
+    assert_eq!(fixture.verdict(&trusting, &hello(&trusting, 1)).await, Some(HelloRejection::OtherNode));
     assert!(n1.peers.list().iter().all(|info| !info.connected && info.rejection.is_none()));
 }
 
 #[tokio::test]
 async fn certified_key_must_match_configured_key() {
-    let site = Fixture::new();
-    let _n1 = site.start(N1, 1);
-    let mut config = site.config(NodeId(3));
-    certify(&site, &mut config, N2);
-    assert_eq!(site.verdict(&config, &hello(&config, 1)).await, Some(HelloRejection::OtherKey));
+    let fixture = Fixture::new();
+    let _n1 = fixture.start(N1, 1);
+    let mut config = fixture.config(NodeId(3));
+    certify(&fixture, &mut config, N2);
+    assert_eq!(fixture.verdict(&config, &hello(&config, 1)).await, Some(HelloRejection::OtherKey));
 }
 
 #[tokio::test]
 async fn replayed_hello_is_rejected() {
-    let site = Fixture::new();
-    let (_n1, config) = (site.start(N1, 1), site.config(N2));
+    let fixture = Fixture::new();
+    let _n1 = fixture.start(N1, 1);
+    let config = fixture.config(N2);
     let mut recorded = Vec::new();
     let record = |nonce: &[u8; 32]| {
         recorded = hello(&config, 1).seal(config.key(), nonce);
         recorded.clone()
     };
-    assert_eq!(site.greet(&config, record).await.1, None);
-    assert_eq!(site.greet(&config, |_| recorded).await.1, Some(HelloRejection::Signature));
+    let (_, verdict) = fixture.greet(&config, record).await;
+    assert_eq!(verdict, None);
+    let (_, verdict) = fixture.greet(&config, |_| recorded).await;
+    assert_eq!(verdict, Some(HelloRejection::Signature));
 }
 
 #[tokio::test]
 async fn malformed_hello_is_rejected() {
-    let site = Fixture::new();
-    let (_n1, config) = (site.start(N1, 1), site.config(N2));
+    let fixture = Fixture::new();
+    let _n1 = fixture.start(N1, 1);
+    let config = fixture.config(N2);
     for length in [0, 64, 100, 5_000] {
-        assert_eq!(site.greet(&config, |_| vec![b'{'; length]).await.1, Some(HelloRejection::Malformed));
+        let (_, verdict) = fixture.greet(&config, |_| vec![b'{'; length]).await;
+        assert_eq!(verdict, Some(HelloRejection::Malformed));
     }
     let header = Hello { api: Some("http://a:1\r\nSet-Cookie:1".into()), ..hello(&config, 1) };
-    assert_eq!(site.verdict(&config, &header).await, Some(HelloRejection::Malformed));
+    assert_eq!(fixture.verdict(&config, &header).await, Some(HelloRejection::Malformed));
 }
 
 #[tokio::test]
 async fn handshake_rejects_different_protocol_or_initial_voters() {
-    let site = Fixture::new();
-    let _n1 = site.start(N1, 1);
-    let (mut protocol, mut voters) = (site.config(N2), site.config(N2));
+    let fixture = Fixture::new();
+    let _n1 = fixture.start(N1, 1);
+    let mut protocol = fixture.config(N2);
+    let mut voters = fixture.config(N2);
     protocol.cluster.protocol = ProtocolKind::Paxos;
     voters.cluster.members[2].role = Role::Observer;
     for config in [protocol, voters] {
-        assert_eq!(site.verdict(&config, &hello(&config, 1)).await, Some(HelloRejection::OtherConfiguration));
+        assert_eq!(fixture.verdict(&config, &hello(&config, 1)).await, Some(HelloRejection::OtherConfiguration));
     }
 }
 
 #[tokio::test]
 async fn handshake_rejects_different_restored_state() {
-    let site = Fixture::new();
-    let _n1 = site.start(N1, 1);
-    let mut backup = site.config(N2);
+    let fixture = Fixture::new();
+    let _n1 = fixture.start(N1, 1);
+    let mut backup = fixture.config(N2);
     backup.cluster.backup = Some("other".into());
-    let mut time = site.config(N2);
+    let mut time = fixture.config(N2);
     time.cluster.restored_us = Some(1);
     for config in [backup, time] {
-        assert_eq!(site.verdict(&config, &hello(&config, 1)).await, Some(HelloRejection::OtherConfiguration));
+        assert_eq!(fixture.verdict(&config, &hello(&config, 1)).await, Some(HelloRejection::OtherConfiguration));
     }
 }
 
 #[tokio::test]
 async fn handshake_requires_overlapping_wire_versions() {
-    let site = Fixture::new();
-    let (own, config) = (site.config(N1), site.config(N2));
-    let n1 = site.start_with(&own, Hello { versions: (4, 5), ..hello(&own, 1) });
+    let fixture = Fixture::new();
+    let n1_config = fixture.config(N1);
+    let config = fixture.config(N2);
+    let n1 = fixture.start_with(&n1_config, Hello { versions: (4, 5), ..hello(&n1_config, 1) });
     let base = hello(&config, 1);
     for (release, agreed) in [(3, None), (4, Some(4)), (5, Some(5)), (6, Some(5)), (7, None)] {
         let versions = (release - 1, release);
-        let verdict = site.verdict(&config, &Hello { versions, ..base.clone() }).await;
-        assert_eq!(verdict, agreed.is_none().then_some(HelloRejection::Version { has: versions, needs: (4, 5) }));
-        assert!(agreed.is_none() || n1.info(N2).wire_version == agreed);
+        let verdict = fixture.verdict(&config, &Hello { versions, ..base.clone() }).await;
+        if agreed.is_some() {
+            assert_eq!(verdict, None);
+            assert_eq!(n1.info(N2).wire_version, agreed);
+        } else {
+            assert_eq!(verdict, Some(HelloRejection::Version { has: versions, needs: (4, 5) }));
+        }
     }
 }
 
 /// A repair, which uses incarnation 0, does not reset the highest incarnation seen.
 #[tokio::test]
 async fn handshake_rejects_stale_or_duplicate_incarnation() {
-    let site = Fixture::new();
-    let (_n1, config) = (site.start(N1, 1), site.config(N2));
-    let (fifth, seen) = (hello(&config, 5), Incarnation(5));
+    let fixture = Fixture::new();
+    let _n1 = fixture.start(N1, 1);
+    let config = fixture.config(N2);
+    let fifth = hello(&config, 5);
+    let seen = Incarnation(5);
     for (hello, verdict) in [
         (fifth.clone(), None),
         (fifth, None),
@@ -152,15 +168,17 @@ async fn handshake_rejects_stale_or_duplicate_incarnation() {
         (hello(&config, 4), Some(HelloRejection::OldIncarnation { has: Incarnation(4), seen })),
         (hello(&config, 6), None),
     ] {
-        assert_eq!(site.verdict(&config, &hello).await, verdict);
+        assert_eq!(fixture.verdict(&config, &hello).await, verdict);
     }
 }
 
 #[tokio::test]
 async fn stale_copy_is_rejected_without_disturbing_original() {
-    let site = Fixture::new();
-    let (mut n1, n2, config) = (site.start(N1, 1), site.start(N2, 5), site.config(N2));
-    linked(&n1, &n2).await;
+    let fixture = Fixture::new();
+    let mut n1 = fixture.start(N1, 1);
+    let n2 = fixture.start(N2, 5);
+    let config = fixture.config(N2);
+    wait_for_links(&n1, &n2).await;
     let copy = run(listener(), &config, hello(&config, 4));
     copy.rejection(N1, "n1 rejects n2: its incarnation i4 is below i5").await;
     assert!(!copy.peers.send(N1, "copy".into()) && n2.peers.send(N1, "node".into()));
@@ -169,20 +187,21 @@ async fn stale_copy_is_rejected_without_disturbing_original() {
 
 #[tokio::test]
 async fn idle_connections_cannot_lock_out_peers() {
-    let site = Fixture::new();
-    let (n1, config) = (site.start(N1, 1), site.config(N2));
+    let fixture = Fixture::new();
+    let n1 = fixture.start(N1, 1);
+    let config = fixture.config(N2);
     let mut silent = Vec::new();
     for _ in 0..connect::MAX_HANDSHAKES + 8 {
-        silent.push(TcpStream::connect(site.address(N1)).await.unwrap());
+        silent.push(TcpStream::connect(fixture.address(N1)).await.unwrap());
     }
-    assert_eq!(site.verdict(&config, &hello(&config, 1)).await, None);
+    assert_eq!(fixture.verdict(&config, &hello(&config, 1)).await, None);
     tokio::task::yield_now().await;
     assert!(silent[0].read_u8().now_or_never().is_some(), "the oldest connection was closed");
     for stream in &mut silent {
-        closed(stream).await;
+        wait_for_close(stream).await;
     }
-    let mut plain = TcpStream::connect(site.address(N1)).await.unwrap();
+    let mut plain = TcpStream::connect(fixture.address(N1)).await.unwrap();
     plain.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
-    closed(&mut plain).await;
+    wait_for_close(&mut plain).await;
     assert_eq!(n1.peers.list().len(), 2);
 }

@@ -48,7 +48,9 @@ impl Fixture {
     fn config(&self, node: NodeId) -> ReplicaConfig {
         let mut config =
             NodeConfig::load_with(self.dir.path().join(format!("{node}/node.toml")), []).unwrap().replica();
-        config.cluster.members.iter_mut().for_each(|member| member.peer = self.address(member.id).to_string());
+        for member in &mut config.cluster.members {
+            member.peer = self.address(member.id).to_string();
+        }
         config
     }
 
@@ -73,15 +75,16 @@ impl Fixture {
         config: &ReplicaConfig,
         seal: impl FnOnce(&[u8; 32]) -> Vec<u8>,
     ) -> (Socket, Option<HelloRejection>) {
-        let (mut socket, session) =
-            self.call(&config.credentials.peer_tls(config.cluster.id).unwrap().1).await.unwrap();
+        let (_, connector) = config.credentials.peer_tls(config.cluster.id).unwrap();
+        let (mut socket, session) = self.call(&connector).await.unwrap();
         connect::exchange(&mut socket, seal(&session.nonce)).await.unwrap();
         let verdict = connect::exchange(&mut socket, b"null".into()).await.unwrap();
         (socket, serde_json::from_slice(&verdict).unwrap())
     }
 
     async fn verdict(&self, config: &ReplicaConfig, hello: &Hello) -> Option<HelloRejection> {
-        self.greet(config, |nonce| hello.seal(config.key(), nonce)).await.1
+        let (_, verdict) = self.greet(config, |nonce| hello.seal(config.key(), nonce)).await;
+        verdict
     }
 
     /// Opens a raw link to n1 as n2. Nothing is sent or read except by the test.
@@ -89,7 +92,7 @@ impl Fixture {
         let config = self.config(N2);
         let (socket, verdict) = self.greet(&config, |nonce| hello(&config, 1).seal(config.key(), nonce)).await;
         assert_eq!(verdict, None);
-        until(|| n1.info(N2).connected).await;
+        wait_until(|| n1.info(N2).connected).await;
         socket
     }
 
@@ -107,8 +110,8 @@ impl TestNode {
         tokio::time::timeout(TIMEOUT, self.inbox.recv()).await.unwrap().unwrap()
     }
 
-    async fn rejection(&self, node: NodeId, says: &str) {
-        until(|| self.info(node).rejection.is_some_and(|rejection| rejection.contains(says))).await;
+    async fn rejection(&self, node: NodeId, expected: &str) {
+        wait_until(|| self.info(node).rejection.is_some_and(|rejection| rejection.contains(expected))).await;
     }
 }
 
@@ -126,9 +129,9 @@ fn run(listener: std::net::TcpListener, config: &ReplicaConfig, hello: Hello) ->
     TestNode { peers, inbox }
 }
 
-async fn until(holds: impl Fn() -> bool) {
+async fn wait_until(condition: impl Fn() -> bool) {
     let wait = async {
-        while !holds() {
+        while !condition() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
@@ -136,11 +139,11 @@ async fn until(holds: impl Fn() -> bool) {
 }
 
 /// Waits until both links are open at both ends, after which payloads stay in order.
-async fn linked(one: &TestNode, other: &TestNode) {
+async fn wait_for_links(node: &TestNode, other: &TestNode) {
     let links = |from: &TestNode, to: &TestNode| from.peers.shared.table().links(to.peers.shared.hello.node);
-    until(|| links(one, other) == 2 && links(other, one) == 2).await;
+    wait_until(|| links(node, other) == 2 && links(other, node) == 2).await;
 }
 
-async fn closed(stream: &mut TcpStream) {
+async fn wait_for_close(stream: &mut TcpStream) {
     let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut Vec::new())).await.expect("the connection closes");
 }

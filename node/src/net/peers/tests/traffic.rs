@@ -9,12 +9,16 @@ use crate::net::peers::link::{QUEUE_BYTES, deliver};
 
 #[tokio::test]
 async fn bidirectional_payloads_arrive_intact_and_in_order() {
-    let site = Fixture::new();
-    let (mut n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
-    linked(&n1, &n2).await;
+    let fixture = Fixture::new();
+    let mut n1 = fixture.start(N1, 1);
+    let mut n2 = fixture.start(N2, 1);
+    wait_for_links(&n1, &n2).await;
     let mut payloads: Vec<Bytes> = (0..3_000).map(|number| format!("{number}").into()).collect();
     payloads.splice(7..7, [Bytes::new(), vec![7; MAX_PAYLOAD_BYTES].into()]);
-    assert!(payloads.iter().all(|payload| n1.peers.send(N2, payload.clone()) && n2.peers.send(N1, payload.clone())));
+    for payload in &payloads {
+        assert!(n1.peers.send(N2, payload.clone()));
+        assert!(n2.peers.send(N1, payload.clone()));
+    }
     for payload in payloads {
         assert!(n1.next().await == (N2, payload.clone()) && n2.next().await == (N1, payload));
     }
@@ -23,9 +27,10 @@ async fn bidirectional_payloads_arrive_intact_and_in_order() {
 
 #[tokio::test]
 async fn partition_drops_one_direction_until_healed() {
-    let site = Fixture::new();
-    let (mut n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
-    linked(&n1, &n2).await;
+    let fixture = Fixture::new();
+    let mut n1 = fixture.start(N1, 1);
+    let mut n2 = fixture.start(N2, 1);
+    wait_for_links(&n1, &n2).await;
     n1.peers.set_cut(&[N2]);
     assert!(!n1.peers.send(N2, "lost".into()) && n2.peers.send(N1, "back".into()));
     assert_eq!(n1.next().await.1, "back");
@@ -36,13 +41,14 @@ async fn partition_drops_one_direction_until_healed() {
 
 #[tokio::test]
 async fn joining_node_connects_without_reconfiguring_peers() {
-    let (site, n4) = (Fixture::new(), NodeId(4));
-    let mut n1 = site.start(N1, 1);
-    keys::add(site.path(), None, Some("c"), None).unwrap();
-    let mut config = site.config(n4);
+    let fixture = Fixture::new();
+    let n4 = NodeId(4);
+    let mut n1 = fixture.start(N1, 1);
+    keys::add(fixture.path(), None, Some("c"), None).unwrap();
+    let mut config = fixture.config(n4);
     config.node.max_format = Some(16);
-    let mut joining = site.start_with(&config, hello(&config, 1));
-    until(|| n1.info(n4).connected && joining.info(N1).connected).await;
+    let mut joining = fixture.start_with(&config, hello(&config, 1));
+    wait_until(|| n1.info(n4).connected && joining.info(N1).connected).await;
     assert!(n1.peers.send(n4, "log".into()) && joining.peers.send(N1, "ack".into()));
     assert_eq!((joining.next().await, n1.next().await), ((N1, "log".into()), (n4, "ack".into())));
     assert_eq!(n1.peers.api_of(n4).unwrap(), "http://127.0.0.1:7104");
@@ -51,28 +57,35 @@ async fn joining_node_connects_without_reconfiguring_peers() {
 
 #[tokio::test]
 async fn links_close_on_drop_and_reconnect_after_restart() {
-    let site = Fixture::new();
-    let (n1, n2) = (site.start(N1, 1), site.start(N2, 1));
-    linked(&n1, &n2).await;
+    let fixture = Fixture::new();
+    let n1 = fixture.start(N1, 1);
+    let n2 = fixture.start(N2, 1);
+    wait_for_links(&n1, &n2).await;
     let TestNode { peers, mut inbox } = n2;
     drop(peers);
     assert_eq!(tokio::time::timeout(TIMEOUT, inbox.recv()).await, Ok(None), "every task has ended");
-    until(|| !n1.info(N2).connected).await;
+    wait_until(|| !n1.info(N2).connected).await;
     assert!(!n1.peers.send(N2, "lost".into()) && n1.info(N2).send_failures == 1);
-    let mut n2 = site.start(N2, 2);
-    linked(&n1, &n2).await;
+    let mut n2 = fixture.start(N2, 2);
+    wait_for_links(&n1, &n2).await;
     assert!(n1.peers.send(N2, "again".into()));
     assert_eq!(n2.next().await, (N1, "again".into()));
 }
 
 #[tokio::test]
 async fn full_send_queue_drops_and_counts_payloads() {
-    let site = Fixture::new();
-    let (n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
-    linked(&n1, &n2).await;
+    let fixture = Fixture::new();
+    let n1 = fixture.start(N1, 1);
+    let mut n2 = fixture.start(N2, 1);
+    wait_for_links(&n1, &n2).await;
     let payload = Bytes::from(vec![0; 1 << 20]);
     // This thread does not yield, so nothing leaves the queue.
-    let queued = (0..100).filter(|_| n1.peers.send(N2, payload.clone())).count();
+    let mut queued = 0;
+    for _ in 0..100 {
+        if n1.peers.send(N2, payload.clone()) {
+            queued += 1;
+        }
+    }
     assert_eq!((queued, n1.info(N2).send_failures), (QUEUE_BYTES / payload.len() - 1, 100 - queued as u64));
     n2.next().await;
     assert!(n1.peers.send(N2, payload));
@@ -80,19 +93,20 @@ async fn full_send_queue_drops_and_counts_payloads() {
 
 #[tokio::test]
 async fn inbox_bounds_payload_count_and_bytes() {
-    for (length, fits) in [(100, INBOX_PAYLOADS), (1 << 20, 8), (MAX_PAYLOAD_BYTES, 1)] {
-        let ((inbox, _receiver), payload) = (mpsc::channel(INBOX_PAYLOADS), Bytes::from(vec![0; length]));
-        let enters =
+    for (length, capacity) in [(100, INBOX_PAYLOADS), (1 << 20, 8), (MAX_PAYLOAD_BYTES, 1)] {
+        let (inbox, _receiver) = mpsc::channel(INBOX_PAYLOADS);
+        let payload = Bytes::from(vec![0; length]);
+        let is_delivered =
             |_: &usize| tokio::task::unconstrained(deliver(&inbox, N1, payload.clone())).now_or_never().is_some();
-        assert_eq!((0..2 * INBOX_PAYLOADS).take_while(enters).count(), fits);
+        assert_eq!((0..2 * INBOX_PAYLOADS).take_while(is_delivered).count(), capacity);
     }
 }
 
 #[tokio::test]
 async fn oversized_frame_closes_link() {
-    let site = Fixture::new();
-    let mut n1 = site.start(N1, 1);
-    let mut socket = site.bare_link(&n1).await;
+    let fixture = Fixture::new();
+    let mut n1 = fixture.start(N1, 1);
+    let mut socket = fixture.bare_link(&n1).await;
     let _ = socket.send(Message::binary(vec![0; MAX_PAYLOAD_BYTES + 1])).await;
     // Reading responds to pings, so only the oversized frame can close this link.
     let ended = async { while let Some(Ok(_)) = socket.next().await {} };
@@ -102,20 +116,22 @@ async fn oversized_frame_closes_link() {
 
 #[tokio::test]
 async fn keepalive_closes_dead_link_but_not_idle_link() {
-    let (site, n3) = (Fixture::new(), NodeId(3));
-    let (n1, idle) = (site.start(N1, 1), site.start(n3, 1));
-    linked(&n1, &idle).await;
+    let fixture = Fixture::new();
+    let n3 = NodeId(3);
+    let n1 = fixture.start(N1, 1);
+    let idle = fixture.start(n3, 1);
+    wait_for_links(&n1, &idle).await;
     let before = n1.peers.shared.table().link_to(n3).unwrap();
-    let _dead = site.bare_link(&n1).await;
-    until(|| !n1.info(N2).connected).await;
+    let _dead = fixture.bare_link(&n1).await;
+    wait_until(|| !n1.info(N2).connected).await;
     assert!(Arc::ptr_eq(&before, &n1.peers.shared.table().link_to(n3).unwrap()));
 }
 
 #[tokio::test]
 async fn slow_message_does_not_trigger_idle_timeout() {
-    let site = Fixture::new();
-    let mut n1 = site.start(N1, 1);
-    let mut socket = site.bare_link(&n1).await;
+    let fixture = Fixture::new();
+    let mut n1 = fixture.start(N1, 1);
+    let mut socket = fixture.bare_link(&n1).await;
     // One binary frame with a mask of zeros, over seven seconds.
     for byte in b"\x82\x88\0\0\0\0trickled" {
         socket.get_mut().write_u8(*byte).await.unwrap();
@@ -128,30 +144,31 @@ async fn slow_message_does_not_trigger_idle_timeout() {
 /// Delayed payloads stay in order.
 #[tokio::test]
 async fn emulated_latency_applies_only_across_zones() {
-    let site = Fixture::new();
-    let mut config = site.config(N1);
+    let fixture = Fixture::new();
+    let mut config = fixture.config(N1);
     let latency = Duration::from_millis(100);
     config.emulated_latency = Some(latency);
-    let (n1, mut far, near) =
-        (site.start_with(&config, hello(&config, 1)), site.start(N2, 1), site.start(NodeId(3), 1));
-    linked(&n1, &far).await;
-    linked(&n1, &near).await;
+    let n1 = fixture.start_with(&config, hello(&config, 1));
+    let mut far = fixture.start(N2, 1);
+    let near = fixture.start(NodeId(3), 1);
+    wait_for_links(&n1, &far).await;
+    wait_for_links(&n1, &near).await;
     assert_eq!(n1.peers.shared.table().link_to(NodeId(3)).unwrap().delay, None);
-    let sent = std::time::Instant::now();
+    let sent_at = std::time::Instant::now();
     assert!(n1.peers.send(N2, "first".into()) && n1.peers.send(N2, "second".into()));
     assert_eq!(far.next().await.1, "first");
     // Check only the lower bound, which holds on any machine.
-    assert!(sent.elapsed() >= latency);
+    assert!(sent_at.elapsed() >= latency);
     assert_eq!(far.next().await.1, "second");
 }
 
 #[tokio::test]
 async fn bind_error_names_the_address() {
-    let site = Fixture::new();
-    let mut config = site.config(N1);
-    config.node.listen_peer = site.address(N1);
+    let fixture = Fixture::new();
+    let mut config = fixture.config(N1);
+    config.node.listen_peer = fixture.address(N1);
     let error = Peers::start(&config, Incarnation(1)).await.unwrap_err();
-    assert!(error.to_string().contains(&format!("cannot listen for peers on {}", site.address(N1))), "{error}");
+    assert!(error.to_string().contains(&format!("cannot listen for peers on {}", fixture.address(N1))), "{error}");
 }
 
 /// n2 and n3 form a majority. The time follows n2's ping only because n3's hello also carried a reading.
@@ -162,18 +179,20 @@ async fn hellos_and_pings_carry_clock_readings() {
     use quorumscope_core::types::WallTime;
     use tokio_tungstenite::tungstenite::Message;
 
-    let (site, n3) = (Fixture::new(), NodeId(3));
-    let (n1, future) = (site.start(N1, 1), ClockReading { wall: WallTime(1 << 60), floor: WallTime(0) });
+    let fixture = Fixture::new();
+    let n3 = NodeId(3);
+    let n1 = fixture.start(N1, 1);
+    let future = ClockReading { wall: WallTime(1 << 60), floor: WallTime(0) };
     let mut sockets = Vec::new();
     for (node, reading) in [(n3, future), (N2, ClockReading::default())] {
-        let config = site.config(node);
+        let config = fixture.config(node);
         let hello = Hello { clock: Some(reading), ..hello(&config, 1) };
-        sockets.push(site.greet(&config, |nonce| hello.seal(config.key(), nonce)).await.0);
+        sockets.push(fixture.greet(&config, |nonce| hello.seal(config.key(), nonce)).await.0);
     }
     sockets[1].send(Message::Ping(postcard::to_allocvec(&future).unwrap().into())).await.unwrap();
     // The first review accepts readings of any age, so wait until both have arrived.
     while !matches!(futures_util::StreamExt::next(&mut sockets[1]).await.unwrap().unwrap(), Message::Pong(_)) {}
-    until(|| n1.info(n3).connected).await;
+    wait_until(|| n1.info(n3).connected).await;
     let mut clock = crate::os::clock::Clock::since_epoch(0);
     n1.peers.sync_clock(&mut clock, &[N1, N2, n3], WallTime(0), WallTime::default);
     assert!(clock.now().wall >= future.wall);
