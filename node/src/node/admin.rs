@@ -170,7 +170,7 @@ impl<S: StateMachine> Handle<S> {
         let administrator = self.connection.administrator(None);
         let snapshot = administrator.snapshot().instrument(info_span!("consensus.take_snapshot", node = %self.id()));
         match timeout_at(self.deadline(), snapshot).await.map_err(|_| TIMED_OUT)? {
-            Ok(now) => Ok(now.snapshot_index),
+            Ok(observation) => Ok(observation.snapshot_index),
             Err(AdminError::Stopped) => Err(self.connection.stopped_meanwhile().await),
             Err(error) => Err(unsupported(&error).into()),
         }
@@ -200,12 +200,12 @@ impl Operation<'_> {
 impl Connection {
     async fn administer(&self, operation: Operation<'_>, deadline: Instant) -> Result<(), RequestError> {
         // A stale view could make the operation look complete.
-        let now = self.observe_after_barrier(deadline).await?;
-        let Some(goal) = operation.forwarded_goal() else { return self.retry(&operation, now, deadline).await };
+        let observation = self.observe_after_barrier(deadline).await?;
+        let Some(goal) = operation.forwarded_goal() else { return self.retry(&operation, observation, deadline).await };
         tokio::select! {
             biased;
-            result = self.retry(&operation, now.clone(), deadline) => result,
-            () = self.confirm_by_peers(&goal, &now) => Ok(()),
+            result = self.retry(&operation, observation.clone(), deadline) => result,
+            () = self.confirm_by_peers(&goal, &observation) => Ok(()),
         }
     }
 
@@ -225,14 +225,14 @@ impl Connection {
     async fn retry(
         &self,
         operation: &Operation<'_>,
-        mut now: Observation,
+        mut observation: Observation,
         deadline: Instant,
     ) -> Result<(), RequestError> {
         // Whether an earlier attempt may still take effect.
         let mut is_in_doubt = false;
         let mut last_rejection = Rejection::Unavailable;
         let rejection = loop {
-            let attempt = timeout_at(deadline + GRACE_PERIOD, self.attempt(operation, now));
+            let attempt = timeout_at(deadline + GRACE_PERIOD, self.attempt(operation, observation));
             let Err(error) = attempt.await.map_err(|_| TIMED_OUT)? else { return Ok(()) };
             match error {
                 AdminError::Unconfirmed => is_in_doubt = true,
@@ -249,8 +249,8 @@ impl Connection {
             if Instant::now() >= deadline {
                 break last_rejection;
             }
-            now = match self.observe_after_barrier(deadline).await {
-                Ok(now) => now,
+            observation = match self.observe_after_barrier(deadline).await {
+                Ok(observation) => observation,
                 Err(Rejection::Unavailable) => break last_rejection,
                 Err(rejection) => break rejection,
             };
@@ -262,27 +262,27 @@ impl Connection {
         Err(RequestError::OutcomeUnknown(cause))
     }
 
-    async fn attempt(&self, operation: &Operation<'_>, now: Observation) -> Result<(), AdminError> {
+    async fn attempt(&self, operation: &Operation<'_>, observation: Observation) -> Result<(), AdminError> {
         match operation {
-            Operation::ChangeMembers(goal) => self.change_members(goal, now).await,
-            Operation::ChangeEpoch(goal, authority) => self.change_epoch(goal, authority, now).await,
-            Operation::RemoveObserver(node) if now.members.is_full_member(*node) => {
+            Operation::ChangeMembers(goal) => self.change_members(goal, observation).await,
+            Operation::ChangeEpoch(goal, authority) => self.change_epoch(goal, authority, observation).await,
+            Operation::RemoveObserver(node) if observation.members.is_full_member(*node) => {
                 Err(AdminError::Rejected(format!("{node} is not an observer; remove it with `change_voters`")))
             }
-            Operation::RemoveObserver(node) => self.change_members(&removal_of(*node), now).await,
-            Operation::Transfer(to) => self.transfer(*to, now).await,
+            Operation::RemoveObserver(node) => self.change_members(&removal_of(*node), observation).await,
+            Operation::Transfer(to) => self.transfer(*to, observation).await,
         }
     }
 
-    async fn change_members(&self, goal: &MembershipGoal, now: Observation) -> Result<(), AdminError> {
-        let administrator = self.administrator(now.status.leader);
-        let mut members = now.members;
+    async fn change_members(&self, goal: &MembershipGoal, observation: Observation) -> Result<(), AdminError> {
+        let administrator = self.administrator(observation.status.leader);
+        let mut members = observation.members;
         if members.is_joint() {
             return Err(AdminError::NotYet("another membership change is in progress; try again".into()));
         }
         while let Some(change) = goal.next_change(&members) {
             let index = administrator.begin_change(&change).await?;
-            members = administrator.complete_change(&change, index).await?.1;
+            (_, members) = administrator.complete_change(&change, index).await?;
             self.learn_of(&change).await;
         }
         Ok(())
@@ -294,7 +294,10 @@ impl Connection {
             return;
         }
         let deadline = Instant::now() + GRACE_PERIOD;
-        while Instant::now() < deadline && self.observe().await.is_ok_and(|now| !is_applied(&now.members, change)) {
+        while Instant::now() < deadline
+            && let Ok(observation) = self.observe().await
+            && !is_applied(&observation.members, change)
+        {
             sleep(RETRY_DELAY).await;
         }
     }
@@ -303,22 +306,25 @@ impl Connection {
         &self,
         goal: &MembershipGoal,
         authority: &SecretKey,
-        now: Observation,
+        observation: Observation,
     ) -> Result<(), AdminError> {
-        let Some(MembershipChange { promote, remove, .. }) = goal.remaining(&now.members) else { return Ok(()) };
-        let change = VoterChange { add: promote, remove, epoch: now.epoch.unwrap_or_default(), number: unix_now_us() };
+        let Some(MembershipChange { promote, remove, .. }) = goal.remaining(&observation.members) else {
+            return Ok(());
+        };
+        let change =
+            VoterChange { add: promote, remove, epoch: observation.epoch.unwrap_or_default(), number: unix_now_us() };
         let signature = change.sign(self.config.cluster.id, authority);
         let peers = self.peers.upgrade().ok_or(AdminError::Stopped)?;
         self.replica.change_voters(&change, signature, &self.config, &peers).await.map(drop)
     }
 
-    async fn transfer(&self, to: NodeId, now: Observation) -> Result<(), AdminError> {
+    async fn transfer(&self, to: NodeId, observation: Observation) -> Result<(), AdminError> {
         let is_connected = to == self.config.node.id || self.peers.upgrade().is_some_and(|peers| peers.is_linked(to));
-        if now.members.is_voter(to) && !is_connected {
+        if observation.members.is_voter(to) && !is_connected {
             return Err(AdminError::NotYet(format!("{to} is not connected; start it, or choose another voter")));
         }
         let limit = TRANSFER_TIMEOUTS * settings::max_election_timeout(&self.config);
-        let administrator = self.administrator(now.status.leader);
+        let administrator = self.administrator(observation.status.leader);
         timeout(limit, administrator.transfer(to)).await.map_err(|_| AdminError::Unconfirmed)?.map(drop)
     }
 

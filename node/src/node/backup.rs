@@ -167,9 +167,9 @@ impl<S: StateMachine> Node<S> {
         path: impl AsRef<Path>,
     ) -> Result<Retired, NodeError> {
         let path = path.as_ref();
-        let failed = |error| NodeError::Input(describe(path, &error));
+        let file_error = |error| NodeError::Input(describe(path, &error));
         let config = for_machine::<S>(config.clone())?;
-        let file = BackupWriter::create(path).map_err(failed)?;
+        let file = BackupWriter::create(path).map_err(file_error)?;
         let offline::RetiredStore { salvage, survivors, votes } = offline::retire(&config, lost, votes)?;
 
         let _lock = MachineLock::try_acquire(&config.node.data)?;
@@ -177,7 +177,7 @@ impl<S: StateMachine> Node<S> {
             let mut machine = UserMachine::in_cluster(initial(), replica_info(&config));
             NodeSupervisor::open(&config, S::VERSION)?.attach(&mut machine, salvage.last.index);
             let write =
-                |state| on_disk::write_backup(file, stored_name::<S>(), config.cluster.id, state).map_err(failed);
+                |state| on_disk::write_backup(file, stored_name::<S>(), config.cluster.id, state).map_err(file_error);
             let backup = on_disk::retire(&config, machine, &salvage, write)?;
             return Ok(Retired { backup, rank: salvage.rank, survivors, votes });
         }
@@ -185,9 +185,9 @@ impl<S: StateMachine> Node<S> {
         let (digest, state) = machine.stream();
         let meta = SnapshotMeta { digest, ..meta };
         let header = Header { machine: S::name().into(), cluster: config.cluster.id, meta };
-        let backup = file.write(&header, &state).map_err(failed)?;
+        let backup = file.write(&header, &state).map_err(file_error)?;
         offline::check_failure(&machine)?;
-        file.commit().map_err(failed)?;
+        file.commit().map_err(file_error)?;
         Ok(Retired { backup, rank: salvage.rank, survivors, votes })
     }
 }

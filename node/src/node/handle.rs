@@ -311,7 +311,10 @@ impl<S> fmt::Debug for Handle<S> {
 
 impl Connection {
     pub(super) fn check_running(&self) -> Result<(), Rejection> {
-        self.replica.stop_reason().map_or(Ok(()), |reason| Err(Rejection::Stopped(reason)))
+        match self.replica.stop_reason() {
+            Some(reason) => Err(Rejection::Stopped(reason)),
+            None => Ok(()),
+        }
     }
 
     pub(super) async fn observe(&self) -> Result<Observation, Rejection> {
@@ -351,7 +354,11 @@ impl Connection {
                 }
             }
         };
-        timeout_at(deadline, attempts).await.unwrap_or_else(|_| self.check_running().and(Err(Rejection::Unavailable)))
+        if let Ok(result) = timeout_at(deadline, attempts).await {
+            return result;
+        }
+        self.check_running()?;
+        Err(Rejection::Unavailable)
     }
 
     async fn explain(&self, error: ProposeError) -> RequestError {

@@ -94,7 +94,10 @@ pub(super) fn retire(
     machine.recover(marker, salvage.last.index);
     offline::replay(&mut machine, salvage)?;
     machine.end_batch();
-    write(machine.pin().ok_or_else(|| NodeError::StateMachine(machine.failure().unwrap_or_default().into()))?)
+    let Some(state) = machine.pin() else {
+        return Err(NodeError::StateMachine(machine.failure().unwrap_or_default().into()));
+    };
+    write(state)
 }
 
 /// Streams a state into a backup file, and commits the file.

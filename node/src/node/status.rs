@@ -199,7 +199,7 @@ impl Connection {
             is_lagging: now.lagging_voters.contains(&id),
         });
         let verification = self.verification.borrow();
-        let unverified = (!verification.has_started).then_some(Stall::Unverified);
+        let unverified = if verification.has_started { None } else { Some(Stall::Unverified) };
         Ok(Status {
             id: self.config.node.id,
             role: now.status.role,

@@ -102,9 +102,14 @@ impl RawUpdate {
     }
 }
 
-/// Each subscriber's queue, with the size of its unread updates.
 #[derive(Default)]
-pub(super) struct Subscribers(Mutex<Vec<(mpsc::UnboundedSender<RawUpdate>, Arc<AtomicUsize>)>>);
+pub(super) struct Subscribers(Mutex<Vec<Subscriber>>);
+
+struct Subscriber {
+    queue: mpsc::UnboundedSender<RawUpdate>,
+    /// The size of the updates in `queue`.
+    unread_bytes: Arc<AtomicUsize>,
+}
 
 impl Subscribers {
     /// Returns an empty list and the observer that owns it. Subscriptions end when the observer is dropped.
@@ -118,10 +123,13 @@ impl Subscribers {
         let report_stalls = async {
             loop {
                 sleep(STALL_CHECK_INTERVAL).await;
-                if this.upgrade().is_some_and(|it| !lock(&it.0).is_empty())
-                    && let Some(stall) = replica.observe().await.and_then(|now| now.stall)
+                let has_subscribers = this.upgrade().is_some_and(|subscribers| !lock(&subscribers.0).is_empty());
+                if has_subscribers
+                    && let Some(stall) = replica.observe().await.and_then(|observation| observation.stall)
                 {
-                    this.upgrade().inspect(|it| it.send(|| RawUpdate::Stalled(stall)));
+                    if let Some(subscribers) = this.upgrade() {
+                        subscribers.send(|| RawUpdate::Stalled(stall));
+                    }
                     sleep(STALL_TIMEOUT).await;
                 }
             }
@@ -152,20 +160,25 @@ impl Subscribers {
             return;
         }
         let update = update();
-        subscribers.retain(|(queue, unread_bytes)| {
-            let lags = unread_bytes.fetch_add(update.bytes(), Relaxed) > MAX_UNREAD_BYTES;
-            queue.send(if lags { RawUpdate::Lagged } else { update.clone() }).is_ok() && !lags
+        subscribers.retain(|subscriber| {
+            let unread_bytes = subscriber.unread_bytes.fetch_add(update.bytes(), Relaxed);
+            if unread_bytes > MAX_UNREAD_BYTES {
+                let _ = subscriber.queue.send(RawUpdate::Lagged);
+                return false;
+            }
+            subscriber.queue.send(update.clone()).is_ok()
         });
     }
 }
 
 impl<S: StateMachine> Subscription<S> {
     pub(super) fn new(subscribers: &Weak<Subscribers>) -> Self {
-        let ((queue, updates), unread_bytes) = (mpsc::unbounded_channel(), Arc::default());
+        let (queue, updates) = mpsc::unbounded_channel();
+        let unread_bytes = Arc::new(AtomicUsize::new(0));
         if let Some(subscribers) = subscribers.upgrade() {
             let mut subscribers = lock(&subscribers.0);
-            subscribers.retain(|(queue, _)| !queue.is_closed());
-            subscribers.push((queue, Arc::clone(&unread_bytes)));
+            subscribers.retain(|subscriber| !subscriber.queue.is_closed());
+            subscribers.push(Subscriber { queue, unread_bytes: Arc::clone(&unread_bytes) });
         }
         Self { updates, unread_bytes, machine: PhantomData }
     }

@@ -154,7 +154,8 @@ impl<S: StateMachine> TestCluster<S> {
     /// Panics if the node does not exist.
     pub async fn restart(&mut self, index: usize) -> Result<(), NodeError> {
         self.kill(index).await;
-        let (listener, config) = (&self.files.listeners[index], self.files.configs[index].clone());
+        let listener = &self.files.listeners[index];
+        let config = self.files.configs[index].clone();
         self.nodes[index] = Some(Node::start_on(Some(listener), config, &self.initial, Box::new(NoHooks)).await?);
         Ok(())
     }
@@ -216,7 +217,8 @@ impl<S: StateMachine> TestCluster<S> {
         let index = self.nodes.len();
         Node::<S>::init(self.config(index))?;
         self.nodes.push(None);
-        self.restart(index).await.map(|()| index)
+        self.restart(index).await?;
+        Ok(index)
     }
 }
 
@@ -228,7 +230,8 @@ impl<S> fmt::Debug for TestCluster<S> {
 
 impl Files {
     fn new(protocol: ProtocolKind, nodes: u16) -> Result<Self, NodeError> {
-        let dir = TempDir::with_prefix("quorumscope-").map_err(|error| failed(&std::env::temp_dir(), &error))?;
+        let dir =
+            TempDir::with_prefix("quorumscope-").map_err(|error| directory_error(&std::env::temp_dir(), &error))?;
         check_size(nodes, 0).map_err(NodeError::input)?;
         let authority = Authority::generate().map_err(NodeError::input)?;
         let mut files =
@@ -261,14 +264,15 @@ impl Files {
             config.node.segment_bytes = Some(SEGMENT_BYTES);
             config.consensus.election_timeout = Some(ELECTION_TIMEOUT);
             config.consensus.request_timeout = Some(TIMEOUT);
-            config.consensus.snapshot_threshold =
-                (!config.cluster.protocol.is_byzantine()).then_some(SNAPSHOT_THRESHOLD);
+            if !config.cluster.protocol.is_byzantine() {
+                config.consensus.snapshot_threshold = Some(SNAPSHOT_THRESHOLD);
+            }
             self.configs.push(config);
         }
         Ok(())
     }
 }
 
-fn failed(path: &Path, error: &io::Error) -> NodeError {
+fn directory_error(path: &Path, error: &io::Error) -> NodeError {
     NodeError::Input(format!("cannot create a directory in {}: {error}", path.display()))
 }

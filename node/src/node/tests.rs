@@ -83,13 +83,13 @@ async fn started<S: StateMachine>(
 }
 
 async fn status_when<S: StateMachine>(node: &Node<S>, condition: impl Fn(&crate::Status) -> bool) -> crate::Status {
-    let began = std::time::Instant::now();
+    let start = std::time::Instant::now();
     loop {
         let status = node.status().await.unwrap();
         if condition(&status) {
             return status;
         }
-        assert!(began.elapsed() < Duration::from_secs(120), "{status:?}");
+        assert!(start.elapsed() < Duration::from_secs(120), "{status:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -116,12 +116,13 @@ use machine;
 
 /// The index of a node other than `node`.
 fn other_than(node: usize) -> usize {
-    usize::from(node == 0)
+    if node == 0 { 1 } else { 0 }
 }
 
 /// Each deposit of 1 returns the new balance, so the outputs are 1, 2, 3, ... exactly if each is applied once.
 async fn counts_exactly(protocol: ProtocolKind) {
-    let (mut cluster, mut balances) = (banks(protocol).await, Vec::new());
+    let mut cluster = banks(protocol).await;
+    let mut balances = Vec::new();
     for _ in 0..2 {
         let leader = cluster.leader().await.unwrap();
         let client = cluster.node(other_than(leader)).handle();
@@ -162,7 +163,8 @@ async fn counts_exactly(protocol: ProtocolKind) {
 async fn replaces_voter(protocol: ProtocolKind) {
     let mut cluster = banks(protocol).await;
     cluster.node(0).propose(deposit(7)).await.unwrap();
-    let (new, old) = (cluster.start_new_node().await.unwrap(), other_than(cluster.leader().await.unwrap()));
+    let new = cluster.start_new_node().await.unwrap();
+    let old = other_than(cluster.leader().await.unwrap());
     cluster.change_voters(&[new], &[old]).await.unwrap();
     cluster.kill(old).await;
     while !cluster.node(new).status().await.unwrap().voters.contains(&cluster.node(new).id()) {

@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn advice_matches_cluster_kind() {
         for kind in ClusterKind::ALL {
-            let (plan, has): (_, &[&str]) = match kind {
+            let (plan, expected): (_, &[&str]) = match kind {
                 ClusterKind::Keys(protocol) => (
                     ClusterPlan { protocol, ..ClusterPlan::default() },
                     match protocol {
@@ -117,9 +117,9 @@ mod tests {
                 }
             };
             let text = remedy(&cluster(&plan), NodeId(2)) + &admission(kind, NodeId(9)).join(" ");
-            let all = ["--init", "admin add", "admin promote", "admin remove n2", "--replaces n2", "--retire"];
-            let all = all.into_iter().chain(["federation join", "demote n2", "repair"]);
-            assert_eq!(all.filter(|words| text.contains(words)).collect::<Vec<_>>(), has, "{kind}: {text}");
+            let phrases = ["--init", "admin add", "admin promote", "admin remove n2", "--replaces n2", "--retire"];
+            let phrases = phrases.into_iter().chain(["federation join", "demote n2", "repair"]);
+            assert_eq!(phrases.filter(|phrase| text.contains(phrase)).collect::<Vec<_>>(), expected, "{kind}: {text}");
             assert!(
                 text.contains("config add-node") && text.contains("restore a backup") && text.ends_with("n9"),
                 "{text}"
@@ -137,15 +137,14 @@ mod tests {
 
     #[test]
     fn store_errors_contain_no_recovery_advice() {
-        let (term, last) = Default::default();
         let damage = Damage {
             detail: "a hole".into(),
             cluster: 1,
             node: NodeId(1),
-            term,
+            term: Default::default(),
             vote: None,
             promise: Default::default(),
-            last,
+            last: Default::default(),
             has_peers: true,
         };
         let tail = StoreError::LostTail { found: 1, synced: 2 };
@@ -153,7 +152,10 @@ mod tests {
             [StoreError::NotFormatted, tail, StoreError::Damaged(damage), StoreError::Unusable("a hole".into())]
         {
             let text = error.to_string();
-            assert!(error.is_loss() && !["replace", "peer", "--init"].iter().any(|it| text.contains(it)), "{text}");
+            assert!(
+                error.is_loss() && !["replace", "peer", "--init"].iter().any(|phrase| text.contains(phrase)),
+                "{text}"
+            );
         }
     }
 }

@@ -163,8 +163,9 @@ fn layout_of(kind: ClusterKind) -> Layout {
 /// As for [`unseal`], or if the cluster kinds are incompatible.
 pub fn check_kind(bytes: &[u8], cluster: ClusterKind) -> Result<(), BackupError> {
     let backup = kind(bytes)?;
-    let fits = backup == cluster || layout_of(backup) == layout_of(cluster) && layout_of(backup) != Layout::Groups;
-    if fits { Ok(()) } else { Err(BackupError::OtherKind { backup, cluster }) }
+    let layout = layout_of(backup);
+    let is_interchangeable = layout == layout_of(cluster) && layout != Layout::Groups;
+    if backup == cluster || is_interchangeable { Ok(()) } else { Err(BackupError::OtherKind { backup, cluster }) }
 }
 
 /// Verifies a backup before generating a cluster from it. Returns `None` if this kind of cluster does not sign backups.
@@ -173,14 +174,16 @@ pub fn check_kind(bytes: &[u8], cluster: ClusterKind) -> Result<(), BackupError>
 /// As for [`unseal`]. Also fails if a signed backup lacks `trust` or a quorum of valid signatures, or if `trust` is
 /// given for an unsigned backup.
 pub fn verify(bytes: &[u8], trust: Option<&TrustAnchor>) -> Result<Option<VerifiedBackup>, BackupError> {
-    match (open(bytes)?, trust) {
-        ((ClusterKind::Keys(protocol), rest), trust) if protocol.is_byzantine() => {
+    let (kind, rest) = open(bytes)?;
+    match kind {
+        ClusterKind::Keys(protocol) if protocol.is_byzantine() => {
             let (snapshot, signatures): (Snapshot, Signatures) =
                 postcard::from_bytes(rest).map_err(|_| BackupError::Corrupt)?;
-            signatures.verify(protocol, &snapshot, trust.ok_or(BackupError::Unverified)?).map(Some)
+            let trust = trust.ok_or(BackupError::Unverified)?;
+            signatures.verify(protocol, &snapshot, trust).map(Some)
         }
-        ((kind, _), Some(_)) => Err(BackupError::Unsigned(kind)),
-        (_, None) => Ok(None),
+        _ if trust.is_some() => Err(BackupError::Unsigned(kind)),
+        _ => Ok(None),
     }
 }
 

@@ -497,6 +497,7 @@ impl ClientConfig {
     /// # Errors
     /// Fails if the file is unreadable.
     pub fn token(&self) -> Result<Option<String>, ConfigError> {
-        self.token_file.as_deref().map(|path| Ok(read::text(path)?.trim().to_owned())).transpose()
+        let Some(path) = &self.token_file else { return Ok(None) };
+        Ok(Some(read::text(path)?.trim().to_owned()))
     }
 }

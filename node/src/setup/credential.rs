@@ -50,9 +50,14 @@ impl ClientCertificate {
     /// Decodes a certificate if `authority` has signed it. Checks neither its cluster nor its expiry.
     #[must_use]
     pub fn verify(encoded: &[u8], authority: &PublicKey) -> Option<Self> {
-        let (content, signature) = encoded.split_last_chunk().filter(|_| encoded.len() <= MAX_CERTIFICATE_BYTES)?;
-        let is_signed = secret::verify(authority, &[SIGNED_PREFIX, content].concat(), &Signature(*signature));
-        is_signed.then(|| postcard::from_bytes(content).ok())?
+        if encoded.len() > MAX_CERTIFICATE_BYTES {
+            return None;
+        }
+        let (content, signature) = encoded.split_last_chunk()?;
+        if !secret::verify(authority, &[SIGNED_PREFIX, content].concat(), &Signature(*signature)) {
+            return None;
+        }
+        postcard::from_bytes(content).ok()
     }
 }
 
@@ -97,7 +102,9 @@ impl Credential {
         let (secret, certificate) = bytes.split_first_chunk()?;
         let (content, _): (ClientCertificate, Signature) = postcard::from_bytes(certificate).ok()?;
         let key = SecretKey::from_bytes(*secret);
-        let certificate = Bytes::copy_from_slice(certificate);
-        (key.public() == content.key).then_some(Self { key, certificate, capability: content.capability })
+        if key.public() != content.key {
+            return None;
+        }
+        Some(Self { key, certificate: Bytes::copy_from_slice(certificate), capability: content.capability })
     }
 }

@@ -107,14 +107,13 @@ impl KeysError {
 impl Default for ClusterPlan {
     /// Three Raft voters on the loopback address, from port 7100.
     fn default() -> Self {
-        let (protocol, hosts) = (ProtocolKind::Raft, vec!["127.0.0.1".into()]);
         Self {
             nodes: 3,
             observers: 0,
             zones: Vec::new(),
-            protocol,
+            protocol: ProtocolKind::Raft,
             port: 7100,
-            hosts,
+            hosts: vec!["127.0.0.1".into()],
             latency: None,
             backup: None,
             agents: None,
@@ -128,11 +127,20 @@ impl Default for ClusterPlan {
 impl ClusterPlan {
     /// The zone and role of each node, in ID order. A gateway's zone is its region.
     fn placements(&self) -> Vec<(Option<String>, Role)> {
-        let (regions, mut zones) = (&self.regions.0, self.zones.iter().cycle());
-        let roles = std::iter::repeat_n(Role::Voter, self.nodes.into());
-        let roles = roles.chain(std::iter::repeat_n(Role::Observer, self.observers.into()));
-        let nodes = roles.flat_map(|role| vec![(zones.next().cloned(), role); regions.len().max(1)]);
-        regions.iter().map(|region| (Some(region.clone()), Role::Voter)).chain(nodes).collect()
+        let regions = &self.regions.0;
+        let mut placements: Vec<_> = regions.iter().map(|region| (Some(region.clone()), Role::Voter)).collect();
+
+        let voters = std::iter::repeat_n(Role::Voter, self.nodes.into());
+        let observers = std::iter::repeat_n(Role::Observer, self.observers.into());
+        let mut zones = self.zones.iter().cycle();
+        for role in voters.chain(observers) {
+            // Each region gets one node with this zone and role.
+            let zone = zones.next();
+            for _ in 0..regions.len().max(1) {
+                placements.push((zone.cloned(), role));
+            }
+        }
+        placements
     }
 
     /// The ports on which the nodes listen.
@@ -146,26 +154,30 @@ impl ClusterPlan {
     /// Returns a warning if the cluster tolerates no faults. A single Raft or Paxos node is assumed to be intentional.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
-        let (Self { nodes, protocol, .. }, least) = (self, if self.protocol.is_byzantine() { 4 } else { 3 });
-        let is_meant = *nodes == 1 && !protocol.is_byzantine();
-        let text =
-            format!("{protocol} with --nodes {nodes} tolerates no fault; it needs --nodes {least} to tolerate one");
-        (*nodes < least && !is_meant).then_some(text)
+        let Self { nodes, protocol, .. } = self;
+        let minimum = if protocol.is_byzantine() { 4 } else { 3 };
+        let is_intentional = *nodes == 1 && !protocol.is_byzantine();
+        if *nodes >= minimum || is_intentional {
+            return None;
+        }
+        Some(format!("{protocol} with --nodes {nodes} tolerates no fault; it needs --nodes {minimum} to tolerate one"))
     }
 
     fn check(&self) -> Result<(), KeysError> {
         let is_plain = self.agents.is_none() && self.observers == 0;
         crate::setup::config::check_shards(self.shards, self.protocol, is_plain).map_err(KeysError::Input)?;
         self.regions.check(self.agents.is_some()).map_err(KeysError::Input)?;
-        let (total, regions) = (self.placements().len(), self.regions.0.len());
-        let name = |zone: &String| {
+
+        let total = self.placements().len();
+        let regions = self.regions.0.len();
+        let is_valid_zone = |zone: &String| {
             (1..=MAX_ZONE_BYTES).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_graphic())
         };
         let problem = if self.nodes == 0 || total >= usize::from(PEER_PORT_OFFSET) {
             "a cluster needs at least 1 voter and can have at most 99 nodes; change --nodes or --observers".into()
         } else if ![1, regions.max(1), total].contains(&self.hosts.len()) {
             format!("got {} hosts for {total} nodes; specify one host for all nodes, or one per node", self.hosts.len())
-        } else if !self.zones.iter().all(name) {
+        } else if !self.zones.iter().all(is_valid_zone) {
             format!("a zone name must be 1 to {MAX_ZONE_BYTES} ASCII characters without spaces, as in --zones a,b,c")
         } else if self.agents.is_some() && self.protocol != ProtocolKind::Raft {
             "a federation requires raft; omit --protocol".into()
@@ -204,17 +216,19 @@ pub fn generate_with(
     plan.check()?;
     let authority = Authority::from_key(next_key()?);
     let id = authority.cluster_id();
-    let name =
-        dir.file_name().map_or("quorumscope".into(), |name| name.to_string_lossy().replace(char::is_control, ""));
+    let name = match dir.file_name() {
+        Some(name) => name.to_string_lossy().replace(char::is_control, ""),
+        None => "quorumscope".into(),
+    };
     let ca_key = authority.key();
     let mut cluster = Cluster {
         id,
         name,
         protocol: plan.protocol,
-        client_authority: plan.protocol.is_byzantine().then(|| ca_key.public()),
+        client_authority: if plan.protocol.is_byzantine() { Some(ca_key.public()) } else { None },
         signed_writes_only: plan.signed_writes_only,
         backup: plan.backup.clone(),
-        restored_us: plan.backup.is_some().then(crate::os::clock::unix_now_us),
+        restored_us: if plan.backup.is_some() { Some(crate::os::clock::unix_now_us()) } else { None },
         agents: plan.agents,
         shards: plan.shards,
         regions: plan.regions.clone(),
@@ -242,12 +256,21 @@ pub fn generate_with(
         let credential = Credential::issue(next_key()?, admin, ca_key);
         files.secret(dir.join("admin.credential"), credential.to_text() + "\n");
     }
-    let firsts = cluster.members.iter().take((2 * plan.regions.0.len()).max(1));
-    let clients: BTreeMap<_, _> = firsts.map(|first| (client_file(dir, &plan.regions, first.id), first.id)).collect();
-    clients.into_iter().for_each(|(path, node)| files.public(path, files::client(&cluster.seen_by(node))));
+
+    // The gateways and the first node of each region cover all federations.
+    let mut clients = BTreeMap::new();
+    for member in cluster.members.iter().take((2 * plan.regions.0.len()).max(1)) {
+        clients.insert(client_file(dir, &plan.regions, member.id), member.id);
+    }
+    for (path, node) in clients {
+        files.public(path, files::client(&cluster.seen_by(node)));
+    }
+
     let shared = Shared { dir, cluster: &cluster, authority, ca, token_key: token_key.public(), latency: plan.latency };
-    let dirs = cluster.members.iter().zip(&keys).map(|(member, key)| shared.add_node_dir(member, key, &mut files));
-    let paths = dirs.collect::<Result<_, _>>()?;
+    let mut paths = Vec::new();
+    for (member, key) in cluster.members.iter().zip(&keys) {
+        paths.push(shared.add_node_dir(member, key, &mut files)?);
+    }
     files.public(dir.join("cluster.toml"), files::cluster(&cluster));
     files.create()?;
     Ok(paths)
@@ -261,31 +284,26 @@ pub fn generate_with(
 /// # Errors
 /// Fails if `dir` was not created by [`generate`], the host or region is invalid, or a file cannot be written.
 pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&str>) -> Result<PathBuf, KeysError> {
-    let record = dir.join("cluster.toml");
-    let mut cluster = Cluster::load(&record)?;
+    let cluster_file = dir.join("cluster.toml");
+    let mut cluster = Cluster::load(&cluster_file)?;
     ClusterPlan { zones: zone.iter().map(|zone| (*zone).to_owned()).collect(), ..ClusterPlan::default() }.check()?;
-    let next = cluster.members.iter().max_by_key(|member| member.id).and_then(|last| {
-        let (host, port) = split_address(last.api.rsplit('/').next()?)?;
-        let base = port.checked_sub(last.id.0.try_into().ok()?)?;
-        Some((NodeId(last.id.0 + 1), host, base, last.api.starts_with("https:")))
-    });
-    let unusable = || {
-        KeysError::Input(format!("cannot determine the base port because {} was edited; restore it", record.display()))
+
+    let Some(last) = LastMember::of(&cluster) else {
+        return Err(KeysError::Input(format!(
+            "cannot determine the base port because {} was edited; restore it",
+            cluster_file.display()
+        )));
     };
-    let (id, last_host, base, tls) = next.ok_or_else(unusable)?;
-    let mut ids = (id.0..).map(NodeId).take(cluster.regions.0.len().max(1));
-    let id = ids.find(|id| cluster.regions.name_of(*id) == region).ok_or_else(|| match &cluster.regions.0[..] {
-        [] => KeysError::Input("this cluster has no regions; omit --region".into()),
-        names => KeysError::Input(format!("specify the node's region with --region: one of {}", names.join(", "))),
-    })?;
-    let shares = |member: &Member| split_address(&member.peer).is_some_and(|(host, _)| host == last_host);
-    if host.is_none() && !cluster.members.iter().all(shares) {
+    let id = next_id_in_region(&cluster.regions, last.id, region)?;
+    let shares_host = |member: &Member| split_address(&member.peer).is_some_and(|(host, _)| host == last.host);
+    if host.is_none() && !cluster.members.iter().all(shares_host) {
         return Err(KeysError::Input(
             "the members have different hosts; specify the new node's host with --host".into(),
         ));
     }
-    let (host, key) = (host.unwrap_or(last_host), SecretKey::generate()?);
-    let member = member(id, host, base, tls || !is_loopback(host), key.public())?;
+    let host = host.unwrap_or(last.host);
+    let key = SecretKey::generate()?;
+    let member = member(id, host, last.base_port, last.uses_tls || !is_loopback(host), key.public())?;
     let member = Member { role: Role::Joining, zone: zone.map(str::to_owned), ..member };
     cluster.members.push(member.clone());
 
@@ -297,7 +315,8 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
     let shared = Shared { dir, cluster: &cluster, authority, ca, token_key, latency: None };
     let path = shared.add_node_dir(&member, &key, &mut files)?;
     files.create()?;
-    files::replace(&record, &files::cluster(&cluster))?;
+    files::replace(&cluster_file, &files::cluster(&cluster))?;
+
     // The operator may have edited or removed this file, so only add the new node to its lists.
     let client = client_file(dir, &cluster.regions, id);
     if let Ok(text) = std::fs::read_to_string(&client) {
@@ -310,11 +329,42 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
     Ok(path)
 }
 
+/// The member with the highest ID, from which a new node's address is derived.
+struct LastMember<'a> {
+    id: NodeId,
+    host: &'a str,
+    base_port: u16,
+    uses_tls: bool,
+}
+
+impl<'a> LastMember<'a> {
+    /// Returns `None` if the member's API URL is not one that [`generate`] or [`add`] would write.
+    fn of(cluster: &'a Cluster) -> Option<Self> {
+        let member = cluster.members.iter().max_by_key(|member| member.id)?;
+        let (host, port) = split_address(member.api.rsplit('/').next()?)?;
+        let base_port = port.checked_sub(u16::try_from(member.id.0).ok()?)?;
+        Some(Self { id: member.id, host, base_port, uses_tls: member.api.starts_with("https:") })
+    }
+}
+
+/// The first ID after `last` that belongs to `region`, which must be `None` for a cluster without regions.
+fn next_id_in_region(regions: &Regions, last: NodeId, region: Option<&str>) -> Result<NodeId, KeysError> {
+    let names = &regions.0;
+    let mut candidates = (last.0 + 1..).map(NodeId).take(names.len().max(1));
+    match candidates.find(|id| regions.name_of(*id) == region) {
+        Some(id) => Ok(id),
+        None if names.is_empty() => Err(KeysError::Input("this cluster has no regions; omit --region".into())),
+        None => Err(KeysError::Input(format!("specify the node's region with --region: one of {}", names.join(", ")))),
+    }
+}
+
 /// The client configuration in `dir` for this node's federation: `client.toml`, or `client-REGION.toml` for a region.
 #[must_use]
 pub fn client_file(dir: &Path, regions: &Regions, node: NodeId) -> PathBuf {
-    let region = regions.name_of(node).filter(|_| !regions.is_gateway(node));
-    dir.join(region.map_or("client.toml".into(), |region| format!("client-{region}.toml")))
+    match regions.name_of(node) {
+        Some(region) if !regions.is_gateway(node) => dir.join(format!("client-{region}.toml")),
+        _ => dir.join("client.toml"),
+    }
 }
 
 /// Issues a token signed with the token key in `dir`. An empty `prefixes` grants access to all keys.
@@ -374,19 +424,14 @@ fn checked_capability(
     prefixes: &[String],
     lifetime: Duration,
 ) -> Result<Capability, KeysError> {
-    let all = [String::new()];
+    let all_keys = [String::new()];
     let problem = if subject.is_empty() || subject.contains(char::is_control) {
         "the subject is empty or contains a control character; specify a name, as in --subject alice"
     } else if lifetime < Duration::from_secs(1) {
         "the permissions would expire immediately; use at least --expires 1s"
     } else {
-        return Ok(capability(
-            cluster,
-            subject,
-            operations,
-            if prefixes.is_empty() { &all } else { prefixes },
-            lifetime,
-        ));
+        let prefixes = if prefixes.is_empty() { &all_keys[..] } else { prefixes };
+        return Ok(capability(cluster, subject, operations, prefixes, lifetime));
     };
     Err(KeysError::Input(problem.into()))
 }
@@ -397,7 +442,8 @@ fn checked_capability(
 /// Fails if `dir` was not created by [`generate`].
 pub fn node_files(dir: &Path) -> Result<Vec<PathBuf>, KeysError> {
     let members = Cluster::load(&dir.join("cluster.toml"))?.members;
-    Ok(members.iter().map(|member| dir.join(member.id.to_string()).join("node.toml")).filter(|p| p.exists()).collect())
+    let paths = members.iter().map(|member| dir.join(member.id.to_string()).join("node.toml"));
+    Ok(paths.filter(|path| path.exists()).collect())
 }
 
 /// Inputs common to all node directories.

@@ -166,8 +166,8 @@ pub(crate) fn parse_certificates(pem: &[u8], place: &str) -> Result<Vec<Certific
 
 fn decode_certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
     // Discard the parser's error: it may quote the input, which could be a key.
-    let found: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().ok()?;
-    if found.is_empty() { None } else { Some(found) }
+    let certificates: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().ok()?;
+    if certificates.is_empty() { None } else { Some(certificates) }
 }
 
 pub(crate) fn roots(path: &Path) -> Result<Arc<RootCertStore>, TlsError> {

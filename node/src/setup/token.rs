@@ -129,8 +129,10 @@ impl Capability {
         if self.allows(Operation::Get, prefix) {
             return vec![prefix];
         }
-        let within = |own: &&str| own.starts_with(prefix) && self.allows(Operation::Get, own) && !own.starts_with('\0');
-        let mut parts: Vec<_> = self.prefixes.iter().map(String::as_str).filter(within).collect();
+        let is_readable = |granted: &&str| {
+            granted.starts_with(prefix) && self.allows(Operation::Get, granted) && !granted.starts_with('\0')
+        };
+        let mut parts: Vec<_> = self.prefixes.iter().map(String::as_str).filter(is_readable).collect();
         parts.sort_unstable();
         parts.dedup_by(|longer, shorter| longer.starts_with(*shorter));
         parts
@@ -167,12 +169,15 @@ fn seal(header: &str, claims: &str, key: &SecretKey) -> String {
 }
 
 fn split(token: &str) -> Option<(&str, Claims, Signature)> {
-    let (signed, signature) = token.rsplit_once('.').filter(|_| token.len() <= MAX_TOKEN_BYTES)?;
+    if token.len() > MAX_TOKEN_BYTES {
+        return None;
+    }
+    let (signed, signature) = token.rsplit_once('.')?;
     let (header, claims) = signed.split_once('.')?;
     let header: Header = serde_json::from_slice(&BASE64.decode(header).ok()?).ok()?;
     let claims = serde_json::from_slice(&BASE64.decode(claims).ok()?).ok()?;
     let signature = Signature(BASE64.decode(signature).ok()?.try_into().ok()?);
-    (header.alg == "EdDSA").then_some((signed, claims, signature))
+    if header.alg == "EdDSA" { Some((signed, claims, signature)) } else { None }
 }
 
 #[cfg(test)]
@@ -184,7 +189,8 @@ mod tests {
     }
 
     fn alice() -> Capability {
-        let (operations, prefixes) = (vec![Operation::Get, Operation::Set], vec!["app/".into(), "web/".into()]);
+        let operations = vec![Operation::Get, Operation::Set];
+        let prefixes = vec!["app/".into(), "web/".into()];
         Capability { subject: "alice".into(), operations, prefixes, expires_s: 100, cluster: 9 }
     }
 
@@ -205,7 +211,9 @@ mod tests {
         assert_eq!(verify(&alice().sign(&SecretKey::from_bytes([8; 32]))), Err(TokenError::Forged));
         let wider = Capability { operations: Operation::ALL.into(), ..alice() }.sign(&key());
         let honest = alice().sign(&key());
-        let spliced = format!("{}.{}", wider.rsplit_once('.').unwrap().0, honest.rsplit_once('.').unwrap().1);
+        let (wider_claims, _) = wider.rsplit_once('.').unwrap();
+        let (_, honest_signature) = honest.rsplit_once('.').unwrap();
+        let spliced = format!("{wider_claims}.{honest_signature}");
         assert_eq!(verify(&spliced), Err(TokenError::Forged));
     }
 
@@ -220,7 +228,9 @@ mod tests {
         let long = Capability { subject: "a".repeat(MAX_TOKEN_BYTES), ..alice() };
         assert_eq!(verify(&long.sign(&key())), Err(TokenError::Malformed));
         let token = alice().sign(&key());
-        (0..token.len()).for_each(|length| assert_eq!(verify(&token[..length]), Err(TokenError::Malformed)));
+        for length in 0..token.len() {
+            assert_eq!(verify(&token[..length]), Err(TokenError::Malformed));
+        }
     }
 
     #[test]

@@ -114,8 +114,9 @@ impl NodeSupervisor {
     /// A full disk must not stop the node.
     fn report(&mut self, written: io::Result<()>) {
         if let Err(error) = written
-            && !std::mem::replace(&mut self.is_failure_reported, true)
+            && !self.is_failure_reported
         {
+            self.is_failure_reported = true;
             tracing::warn!(%error, "cannot record the node's results, so a restart will verify less of its replay");
         }
     }

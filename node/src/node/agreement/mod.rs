@@ -48,7 +48,7 @@ pub(super) fn replica_info(config: &ReplicaConfig) -> ReplicaInfo {
         node: config.node.id,
         voters: initial_members(config).voters,
         is_byzantine: config.cluster.protocol.is_byzantine(),
-        epoch: u64::from(config.cluster.backup.is_some()),
+        epoch: if config.cluster.backup.is_some() { 1 } else { 0 },
         // Any node may sign for the other client IDs.
         sender_of: |client| if is_internal(client) { gateway_of(client) } else { None },
     }
@@ -77,7 +77,10 @@ impl Connection {
             return Ok(());
         }
         let disputed = self.verification.borrow().agreement.disputed();
-        Err(disputed.map_or(Rejection::Unavailable, |index| Rejection::Diverged { index }))
+        match disputed {
+            Some(index) => Err(Rejection::Diverged { index }),
+            None => Err(Rejection::Unavailable),
+        }
     }
 
     /// Whether commands may bypass [`Self::admit`].
@@ -99,8 +102,8 @@ impl Connection {
         }
         // The last voter may just have been upgraded.
         self.barrier(deadline).await?;
-        let soon = deadline.min(Instant::now() + CONTROL_TIMEOUT);
-        self.wait_until(soon, |verification| attempt(verification).is_ok()).await?;
+        let upgrade_deadline = deadline.min(Instant::now() + CONTROL_TIMEOUT);
+        self.wait_until(upgrade_deadline, |verification| attempt(verification).is_ok()).await?;
         attempt(&self.verification.borrow()).map_err(|error| match error {
             AdmissionError::Encoding(error) => Rejection::Encoding(error),
             AdmissionError::NeedsUpgrade(reason) => Rejection::NeedsUpgrade(reason),
@@ -193,7 +196,7 @@ impl Connection {
             };
             match action {
                 ReporterAction::Propose(control) => self.apply_internal(Command::new(control.encode())).await,
-                ReporterAction::Wait(Some(until)) => drop(timeout(clock.until(until), changes.changed()).await),
+                ReporterAction::Wait(Some(deadline)) => drop(timeout(clock.until(deadline), changes.changed()).await),
                 ReporterAction::Wait(None) => drop(changes.changed().await),
             }
         }
@@ -230,7 +233,9 @@ impl Connection {
         let mut changes = self.verification.subscribe();
         let mut upgraded = LogIndex::ZERO;
         loop {
-            drop(changes.wait_for(|now| now.has_started && now.agreement.upgraded() > upgraded).await);
+            let has_new_upgrade =
+                |verification: &Verification| verification.has_started && verification.agreement.upgraded() > upgraded;
+            drop(changes.wait_for(has_new_upgrade).await);
             upgraded = changes.borrow().agreement.upgraded();
             if self.config.cluster.protocol.is_byzantine() {
                 self.store_checkpoint_after(upgraded).await?;

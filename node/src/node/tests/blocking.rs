@@ -50,11 +50,12 @@ impl Gate {
         assert_eq!(is_machine_thread(), call != Call::Hook, "{call:?}");
         let mut state = self.state.lock().unwrap();
         state.blocked += 1;
-        self.changed.wait_while(state, |state| state.closed_for == Some(call)).unwrap().blocked -= 1;
+        let mut state = self.changed.wait_while(state, |state| state.closed_for == Some(call)).unwrap();
+        state.blocked -= 1;
     }
 
     async fn wait_for_blocked(&self, count: usize) {
-        until(async || self.state.lock().unwrap().blocked >= count).await;
+        wait_until(async || self.state.lock().unwrap().blocked >= count).await;
     }
 }
 
@@ -116,11 +117,13 @@ impl Snapshotter for Gated {
 
 impl Drop for Gated {
     fn drop(&mut self) {
-        self.gate.state.lock().unwrap().dropped += usize::from(is_machine_thread());
+        if is_machine_thread() {
+            self.gate.state.lock().unwrap().dropped += 1;
+        }
     }
 }
 
-async fn until(mut condition: impl AsyncFnMut() -> bool) {
+async fn wait_until(mut condition: impl AsyncFnMut() -> bool) {
     let polling = async {
         while !condition().await {
             sleep(Duration::from_millis(10)).await;
@@ -145,7 +148,7 @@ async fn gated(protocol: ProtocolKind, nodes: u16) -> (TestCluster<Gated>, Arc<G
 async fn commits(node: &Handle<Gated>) {
     let before = node.status().await.unwrap().commit_index;
     let barrier = node.connection.replica.execute(crate::runtime::handle::Command::barrier(), None);
-    let committed = until(async || node.status().await.unwrap().commit_index > before);
+    let committed = wait_until(async || node.status().await.unwrap().commit_index > before);
     tokio::select! {
         result = barrier => panic!("a blocked state machine has responded: {result:?}"),
         () = committed => {}
@@ -190,7 +193,7 @@ async fn save_and_restore_do_not_block_runtime() {
     gate.wait_for_blocked(1).await;
     commits(cluster.node(0)).await;
     gate.set(None);
-    until(async || cluster.node(0).status().await.unwrap().snapshot_index > LogIndex::ZERO).await;
+    wait_until(async || cluster.node(0).status().await.unwrap().snapshot_index > LogIndex::ZERO).await;
     cluster.take(0).unwrap().shutdown().await;
 
     gate.set(Some(Call::Restore));
@@ -198,7 +201,8 @@ async fn save_and_restore_do_not_block_runtime() {
         gate.wait_for_blocked(1).await;
         gate.set(None);
     };
-    tokio::join!(cluster.restart(0), release).0.unwrap();
+    let (restarted, ()) = tokio::join!(cluster.restart(0), release);
+    restarted.unwrap();
     assert_eq!(cluster.node(0).read_stale(Gated::read).await, Ok(1));
 }
 
@@ -214,9 +218,9 @@ async fn queued_reads_are_bounded_and_cancelled() {
             let captured = Arc::clone(&captured);
             move |_: &Gated| drop(captured)
         };
-        let hasty = node.with_timeout(Duration::from_millis(20));
-        assert_eq!(hasty.read_stale(read()).await, Err(Rejection::Busy));
-        assert_eq!(hasty.read(read()).await, Err(Rejection::Busy));
+        let impatient = node.with_timeout(Duration::from_millis(20));
+        assert_eq!(impatient.read_stale(read()).await, Err(Rejection::Busy));
+        assert_eq!(impatient.read(read()).await, Err(Rejection::Busy));
 
         let mut waiting: Vec<_> = (0..16_384).map(|_| Box::pin(node.read_stale(read()))).collect();
         for read in &mut waiting {
@@ -227,7 +231,8 @@ async fn queued_reads_are_bounded_and_cancelled() {
         assert_eq!(Arc::strong_count(&captured), 1);
         gate.set(None);
     };
-    assert_eq!(tokio::join!(node.read(Gated::read), queue_more).0, Ok(1));
+    let (count, ()) = tokio::join!(node.read(Gated::read), queue_more);
+    assert_eq!(count, Ok(1));
 }
 
 #[tokio::test]
@@ -237,12 +242,13 @@ async fn hung_machine_is_reported_and_blocks_restart() {
     gate.set(Some(Call::Apply));
     let stop = async {
         gate.wait_for_blocked(1).await;
-        until(async || node.status().await.unwrap().stall == Some(Stall::StateMachine)).await;
+        wait_until(async || node.status().await.unwrap().stall == Some(Stall::StateMachine)).await;
         assert!(node.with_timeout(Duration::from_millis(20)).propose(0).await.is_err());
         let (read, ()) = tokio::join!(node.read_stale(Gated::read), cluster.take(0).unwrap().shutdown());
         assert!(matches!(read, Err(Rejection::Stopped(_))), "{read:?}");
     };
-    assert!(tokio::join!(node.propose(0), stop).0.is_err());
+    let (proposal, ()) = tokio::join!(node.propose(0), stop);
+    assert!(proposal.is_err());
 
     let mut config = cluster.config(0).clone();
     config.consensus.request_timeout = Some(Duration::from_millis(20));

@@ -82,13 +82,13 @@ fn assert_names_remedy(error: &NodeError) {
 }
 
 /// A stopped cluster, and the files from which each cell starts.
-struct Crashed {
+struct CrashedCluster {
     cluster: TestCluster<Bank>,
     files: Vec<Files>,
     acknowledged: u64,
 }
 
-impl Crashed {
+impl CrashedCluster {
     async fn new(protocol: ProtocolKind) -> Self {
         let mut cluster = banks(protocol).await;
         let data = cluster.config(VICTIM).node.data.clone();
@@ -153,7 +153,7 @@ impl Crashed {
 }
 
 async fn damaged_node_keeps_writes_or_names_remedy(protocol: ProtocolKind) {
-    let mut crashed = Crashed::new(protocol).await;
+    let mut crashed = CrashedCluster::new(protocol).await;
     let killed = crashed.files[VICTIM].clone();
     let (segment, offset) = locate(&killed, ACCOUNTS[2]);
 

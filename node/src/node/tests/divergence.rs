@@ -29,12 +29,12 @@ fn assert_diverged(reason: &str) {
 
 async fn differing_node_stops_and_recovers(protocol: ProtocolKind) {
     let mut cluster = started(protocol, Queue::<1000>::default).await;
-    let wrong = cluster.restart_as(2, Queue::<10>::default).await.unwrap();
-    assert_eq!(wrong.read(|queue| queue.0).await, Ok(0));
+    let divergent = cluster.restart_as(2, Queue::<10>::default).await.unwrap();
+    assert_eq!(divergent.read(|queue| queue.0).await, Ok(0));
     // The commands make a snapshot due, which must not replace the log.
     try_join_all((0..110).map(|_| cluster.node(0).propose(50))).await.unwrap();
-    assert_diverged(&wrong.stopped().await);
-    wrong.shutdown().await;
+    assert_diverged(&divergent.stopped().await);
+    divergent.shutdown().await;
     cluster.restart(2).await.unwrap();
     for node in cluster.running() {
         assert_eq!(node.read(|queue| queue.0).await, Ok(110));
@@ -48,10 +48,12 @@ async fn new_rule_serves_no_read_from_old_commands() {
     for nodes in [1, 3] {
         let mut cluster = TestCluster::start(Raft, nodes, Queue::<1000>::default).await.unwrap();
         cluster.node(0).propose(50).await.unwrap();
-        let wrong = cluster.restart_as(0, Queue::<10>::default).await.unwrap();
-        let Err(Rejection::Stopped(reason)) = wrong.read(|queue| queue.0).await else { panic!("the node must stop") };
+        let divergent = cluster.restart_as(0, Queue::<10>::default).await.unwrap();
+        let Err(Rejection::Stopped(reason)) = divergent.read(|queue| queue.0).await else {
+            panic!("the node must stop")
+        };
         assert_diverged(&reason);
-        wrong.shutdown().await;
+        divergent.shutdown().await;
         cluster.restart(0).await.unwrap();
         assert_eq!(cluster.node(0).read(|queue| queue.0).await, Ok(1));
     }
@@ -64,10 +66,10 @@ async fn divergence_names_the_undecodable_command() {
     machine!(Flags, |state, _flag: bool| -> () { state.0 += 1 });
 
     let mut cluster = started(Pbft, Queue::<1000>::default).await;
-    let wrong = cluster.restart_as(2, Flags::default).await.unwrap();
-    assert_eq!(wrong.read(|flags| flags.0).await, Ok(0));
+    let divergent = cluster.restart_as(2, Flags::default).await.unwrap();
+    assert_eq!(divergent.read(|flags| flags.0).await, Ok(0));
     cluster.node(0).propose(50).await.unwrap();
-    let reason = wrong.stopped().await;
+    let reason = divergent.stopped().await;
     assert!(reason.contains("could not decode the command in entry"), "{reason}");
 }
 
@@ -89,14 +91,14 @@ async fn operator_can_accept_other_results() {
 #[tokio::test]
 async fn without_agreeing_quorum_no_node_serves() {
     let mut cluster = TestCluster::start(Raft, 2, Queue::<1000>::default).await.unwrap();
-    let wrong = cluster.restart_as(1, Queue::<10>::default).await.unwrap();
-    wrong.propose(50).await.unwrap();
-    let status = status_when(&wrong, |status| matches!(status.stall, Some(Stall::Diverged { .. }))).await;
+    let divergent = cluster.restart_as(1, Queue::<10>::default).await.unwrap();
+    divergent.propose(50).await.unwrap();
+    let status = status_when(&divergent, |status| matches!(status.stall, Some(Stall::Diverged { .. }))).await;
     let Some(Stall::Diverged { index }) = status.stall else { unreachable!() };
-    let impatient = wrong.with_timeout(Duration::from_millis(200));
+    let impatient = divergent.with_timeout(Duration::from_millis(200));
     assert_eq!(impatient.propose(1).await, Err(Rejection::Diverged { index }.into()));
     assert!(impatient.read(|queue| queue.0).await.is_err());
-    wrong.kill().await;
+    divergent.kill().await;
     cluster.restart(1).await.unwrap();
     assert_eq!(cluster.node(1).read(|queue| queue.0).await, Ok(1));
 }
@@ -107,10 +109,10 @@ async fn observer_with_other_initial_state_stops_and_recovers() {
     cluster.node(0).propose(1).await.unwrap();
     let index = cluster.start_new_node().await.unwrap();
     std::fs::remove_file(cluster.config(index).node.data.join("initial-state")).unwrap();
-    let wrong = cluster.restart_as(index, || Queue::<1000>(7)).await.unwrap();
-    cluster.node(0).add_observer(wrong.id()).await.unwrap();
-    assert_diverged(&wrong.stopped().await);
-    wrong.kill().await;
+    let divergent = cluster.restart_as(index, || Queue::<1000>(7)).await.unwrap();
+    cluster.node(0).add_observer(divergent.id()).await.unwrap();
+    assert_diverged(&divergent.stopped().await);
+    divergent.kill().await;
     cluster.restart(index).await.unwrap();
     assert_eq!(cluster.node(index).read(|queue| queue.0).await, Ok(1));
 }
@@ -167,8 +169,8 @@ async fn state_in_file_is_applied_once_and_outputs_are_compared() {
     cluster.node(0).propose(0).await.unwrap();
     cluster.restart(0).await.unwrap();
     assert_eq!(cluster.node(0).propose(0).await.unwrap().output, 2);
-    let wrong = cluster.restart_as(0, || InFile(file.path().into(), 1)).await.unwrap();
-    assert_diverged(&wrong.stopped().await);
+    let divergent = cluster.restart_as(0, || InFile(file.path().into(), 1)).await.unwrap();
+    assert_diverged(&divergent.stopped().await);
 }
 
 #[tokio::test]
@@ -187,20 +189,21 @@ async fn byzantine_voter_cannot_stop_the_others() {
 
     for protocol in [Pbft, HotStuff, Hybrid] {
         let cluster = started(protocol, Queue::<1000>::default).await;
-        let liar = &cluster.node(3).connection.replica;
-        let lie = |bytes| liar.execute(Command { timeout: Duration::from_secs(120), ..Command::new(bytes) }, None);
+        let attacker = &cluster.node(3).connection.replica;
+        let submit_forged =
+            |bytes| attacker.execute(Command { timeout: Duration::from_secs(120), ..Command::new(bytes) }, None);
 
         // The reports share a batch with the request, so they arrive before the honest ones.
         let next = cluster.node(3).propose(1).await.unwrap().index.0 + 1;
-        let mut lies = vec![Control::Check { scope: Scope::Format, from: LogIndex(u64::MAX) }.encode()];
+        let mut forged_commands = vec![Control::Check { scope: Scope::Format, from: LogIndex(u64::MAX) }.encode()];
         for check in (next..next + 12).map(LogIndex) {
-            lies.push(Control::Report { check, hashes: Some(Hashes::default()) }.encode());
+            forged_commands.push(Control::Report { check, hashes: Some(Hashes::default()) }.encode());
         }
-        lies.push(Control::Announce(Announcement::of::<Forged<9>>()).encode());
-        lies.push(encode_command::<Forged<1>>(&"not a number".into(), "").unwrap());
-        lies.push(encode_command::<Forged<9>>(&"too new".into(), "").unwrap());
-        lies.push(Bytes::from_static(b"not a command"));
-        try_join_all(lies.into_iter().map(lie)).await.unwrap();
+        forged_commands.push(Control::Announce(Announcement::of::<Forged<9>>()).encode());
+        forged_commands.push(encode_command::<Forged<1>>(&"not a number".into(), "").unwrap());
+        forged_commands.push(encode_command::<Forged<9>>(&"too new".into(), "").unwrap());
+        forged_commands.push(Bytes::from_static(b"not a command"));
+        try_join_all(forged_commands.into_iter().map(submit_forged)).await.unwrap();
 
         cluster.node(0).propose(1).await.unwrap();
         for node in cluster.running() {

@@ -114,7 +114,8 @@ async fn old_version_stops_at_new_command_and_continues_after_upgrade() {
 async fn oversized_command_is_rejected_and_largest_is_applied() {
     let cluster = banks(ProtocolKind::Raft).await;
     let of_size = |bytes: usize| Deposit("x".repeat(bytes - 11), 1);
-    let (bytes, limit) = (MAX_COMMAND_BYTES as u64 + 1, MAX_COMMAND_BYTES as u64);
+    let bytes = MAX_COMMAND_BYTES as u64 + 1;
+    let limit = MAX_COMMAND_BYTES as u64;
     for node in cluster.running() {
         assert_eq!(
             node.propose(of_size(MAX_COMMAND_BYTES + 1)).await,

@@ -66,7 +66,7 @@ impl Deployment {
     }
 }
 
-async fn until(condition: impl AsyncFn() -> bool) {
+async fn wait_until(condition: impl AsyncFn() -> bool) {
     let polling = async {
         while !condition().await {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -94,7 +94,7 @@ async fn grows_and_restarts(protocol: ProtocolKind) {
             Err(error) => panic!("{protocol}: {error}"),
         }
     }
-    until(async || joined.status().await.unwrap().voters.contains(&joined.id())).await;
+    wait_until(async || joined.status().await.unwrap().voters.contains(&joined.id())).await;
 
     joined.kill().await;
     let _restarted = deployment.start(index).await;
@@ -117,11 +117,11 @@ async fn only_initial_observer_may_list_itself_as_one() {
         let voter = deployment.start(0).await;
         let observer = deployment.start(index).await;
         let applied = voter.propose(deposit(5)).await.unwrap();
-        until(async || observer.status().await.unwrap().applied_index >= applied.index).await;
+        wait_until(async || observer.status().await.unwrap().applied_index >= applied.index).await;
 
         let index = deployment.add(Member::observer);
         let late = deployment.start(index).await;
-        until(async || {
+        wait_until(async || {
             let rejected = late.status().await.unwrap().rejected_peers;
             rejected.iter().any(|(_, reason)| reason.contains("list a later node as joining"))
         })

@@ -15,7 +15,7 @@ use crate::ProtocolKind::{Paxos, Raft};
 use crate::testing::TestCluster;
 use crate::{LogIndex, NodeId, ProtocolKind, Rejection, RequestError, Stall, Status};
 
-const BRIEFLY: Duration = Duration::from_millis(50);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(50);
 
 fn is_unsupported<T>(result: &Result<T, RequestError>) -> bool {
     matches!(result, Err(RequestError::Rejected(Rejection::Unsupported(_))))
@@ -50,7 +50,7 @@ async fn ready_only_after_catching_up(protocol: ProtocolKind) {
         cluster.kill(node).await;
     }
     cluster.restart(last).await.unwrap();
-    let alone = cluster.node(last).with_timeout(BRIEFLY);
+    let alone = cluster.node(last).with_timeout(SHORT_TIMEOUT);
     assert!(matches!(alone.wait_until_ready().await, Err(Rejection::NotReady(_))));
     assert_eq!(alone.wait_for_leader().await, Err(Rejection::Unavailable));
     assert_eq!(alone.wait_for_index(missed).await, Err(Rejection::NotApplied(missed)));
@@ -184,7 +184,8 @@ async fn removed_node_learns_outcome_without_leader() {
         while leader.status().await.unwrap().voters.contains(&removed.id()) {}
         leader.connection.peers.upgrade().unwrap().set_cut(&ids);
     };
-    assert_eq!(tokio::join!(removed.change_voters(&[], &ids, None), cut).0, Ok(()));
+    let (result, ()) = tokio::join!(removed.change_voters(&[], &ids, None), cut);
+    assert_eq!(result, Ok(()));
 }
 
 #[tokio::test]
@@ -237,7 +238,7 @@ async fn metrics_follow_node_until_it_stops() {
     cluster.node(0).propose(deposit(1)).await.unwrap();
     cluster.node(0).take_snapshot().await.unwrap();
     while scrape().contains("consensus_snapshots_total{app=\"bank\"} 0\n") {
-        tokio::time::sleep(BRIEFLY).await;
+        tokio::time::sleep(SHORT_TIMEOUT).await;
     }
     cluster.kill(0).await;
     assert_eq!(scrape(), "# EOF\n");

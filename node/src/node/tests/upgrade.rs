@@ -54,8 +54,8 @@ impl<const FORMAT: u8, const VERSION: u32> Snapshotter for Versioned<FORMAT, VER
 #[tokio::test]
 async fn byzantine_snapshot_format_changes_only_with_version() {
     let mut cluster = started(Pbft, Versioned::<1, 1>::default).await;
-    let refused = cluster.restart_as(3, Versioned::<2, 1>::default).await.unwrap_err().to_string();
-    assert!(refused.contains("raise `StateMachine::VERSION`"), "{refused}");
+    let error = cluster.restart_as(3, Versioned::<2, 1>::default).await.unwrap_err().to_string();
+    assert!(error.contains("raise `StateMachine::VERSION`"), "{error}");
 
     // No quorum runs one binary, so old and new nodes must sign the same checkpoint.
     let mut new = Vec::new();
@@ -67,7 +67,7 @@ async fn byzantine_snapshot_format_changes_only_with_version() {
         count = new[0].propose(()).await.unwrap().output;
     }
     cluster.take(1).unwrap().shutdown().await;
-    assert_eq!(cluster.restart_as(1, Versioned::<2, 1>::default).await.unwrap_err().to_string(), refused);
+    assert_eq!(cluster.restart_as(1, Versioned::<2, 1>::default).await.unwrap_err().to_string(), error);
 
     for index in [1, 0] {
         new.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
@@ -221,7 +221,7 @@ async fn expiry_reports_its_outputs_and_version() {
         }
 
         fn next_expiry(&self) -> Option<WallTime> {
-            self.0.as_ref().map(|(_, until)| WallTime(*until))
+            self.0.as_ref().map(|(_, expiry)| WallTime(*expiry))
         }
 
         fn on_expiry(&mut self, _: &Context) -> Vec<Option<String>> {

@@ -56,8 +56,7 @@ impl GroupsBackup {
     /// Encodes the backup file.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let kind = if matches!(self, Self::Shards { .. }) { ClusterKind::Shards } else { ClusterKind::Federation };
-        super::seal(Layout::Groups, &(kind.name(), self))
+        super::seal(Layout::Groups, &(self.kind().name(), self))
     }
 
     /// Decodes a backup file. Returns `None` for the backup of a single-group cluster.
@@ -65,13 +64,20 @@ impl GroupsBackup {
     /// # Errors
     /// Fails if the bytes are not an intact backup.
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, BackupError> {
-        match super::open(bytes)? {
-            (ClusterKind::Keys(_), _) => Ok(None),
-            (kind, rest) => match (kind, postcard::from_bytes(rest)) {
-                (ClusterKind::Shards, Ok(saved @ Self::Shards { .. }))
-                | (ClusterKind::Federation, Ok(saved @ Self::Federation { .. })) => Ok(Some(saved)),
-                _ => Err(BackupError::Corrupt),
-            },
+        let (kind, rest) = super::open(bytes)?;
+        if matches!(kind, ClusterKind::Keys(_)) {
+            return Ok(None);
+        }
+        match postcard::from_bytes::<Self>(rest) {
+            Ok(backup) if backup.kind() == kind => Ok(Some(backup)),
+            _ => Err(BackupError::Corrupt),
+        }
+    }
+
+    fn kind(&self) -> ClusterKind {
+        match self {
+            Self::Shards { .. } => ClusterKind::Shards,
+            Self::Federation { .. } => ClusterKind::Federation,
         }
     }
 
@@ -80,34 +86,50 @@ impl GroupsBackup {
     /// # Errors
     /// On a mismatch, the message names the option to change.
     pub fn check_shape(&self, shards: Option<u16>, regions: &Regions) -> Result<(), String> {
-        let parts = match self {
-            Self::Shards { groups, .. } if shards.map(|shards| usize::from(shards) + 1) == Some(groups.len()) => {
-                return Ok(());
-            }
-            Self::Shards { groups, .. } => {
-                let count = groups.len().saturating_sub(1);
-                return Err(format!(
-                    "the backup has a different number of shards; generate a cluster with --shards {count}"
-                ));
-            }
-            Self::Federation { parts, .. } => parts,
-        };
-        parts.iter().try_for_each(|part| match (&part.level, regions.0.is_empty()) {
-            (Level::Whole, true) | (Level::Global, false) => Ok(()),
-            (Level::Region(_), true) if parts.len() == 1 => Ok(()),
-            (Level::Region(name), false) if regions.0.contains(name) => Ok(()),
-            (Level::Whole, false) => Err("the backup comes from a federation without regions; omit --regions".into()),
-            (Level::Global | Level::Region(_), _) => {
-                let names = parts.iter().filter_map(|part| match &part.level {
-                    Level::Region(name) => Some(name.as_str()),
-                    Level::Whole | Level::Global => None,
-                });
-                let names = names.collect::<Vec<_>>().join(",");
-                let which = if names.is_empty() { names } else { format!(" that include {names}") };
-                Err(format!("the backup comes from a federation with regions; generate one with --regions{which}"))
-            }
-        })
+        match self {
+            Self::Shards { groups, .. } => check_shards(groups.len(), shards),
+            Self::Federation { parts, .. } => check_regions(parts, regions),
+        }
     }
+}
+
+/// `group_count` includes the global group.
+fn check_shards(group_count: usize, shards: Option<u16>) -> Result<(), String> {
+    if shards.is_some_and(|shards| usize::from(shards) + 1 == group_count) {
+        return Ok(());
+    }
+    let count = group_count.saturating_sub(1);
+    Err(format!("the backup has a different number of shards; generate a cluster with --shards {count}"))
+}
+
+fn check_regions(parts: &[LevelBackup], regions: &Regions) -> Result<(), String> {
+    let has_regions = !regions.0.is_empty();
+    for part in parts {
+        let fits = match &part.level {
+            Level::Whole => !has_regions,
+            Level::Global => has_regions,
+            Level::Region(name) if has_regions => regions.0.contains(name),
+            // A single region can become a federation without regions.
+            Level::Region(_) => parts.len() == 1,
+        };
+        if fits {
+            continue;
+        }
+        if part.level == Level::Whole {
+            return Err("the backup comes from a federation without regions; omit --regions".into());
+        }
+
+        let names = parts.iter().filter_map(|part| match &part.level {
+            Level::Region(name) => Some(name.as_str()),
+            Level::Whole | Level::Global => None,
+        });
+        let names = names.collect::<Vec<_>>().join(",");
+        let requirement = if names.is_empty() { String::new() } else { format!(" that include {names}") };
+        return Err(format!(
+            "the backup comes from a federation with regions; generate one with --regions{requirement}"
+        ));
+    }
+    Ok(())
 }
 
 /// Formats a summary such as "12 keys of 4 shards, without local keys".
@@ -120,13 +142,13 @@ impl std::fmt::Display for GroupsBackup {
                 write!(f, "{} of {shards}, without local keys", counted(*keys, "key"))
             }
             Self::Federation { parts, lacking } => {
-                let held = parts.iter().map(|LevelBackup { level, agents, .. }| match level {
+                let levels = parts.iter().map(|LevelBackup { level, agents, .. }| match level {
                     Level::Whole => counted(*agents, "agent"),
                     Level::Global => counted(*agents, "global agent"),
                     Level::Region(name) => format!("{} of {name}", counted(*agents, "agent")),
                 });
                 let lacking = lacking.iter().map(|(name, _)| format!("without {name}"));
-                f.write_str(&held.chain(lacking).collect::<Vec<_>>().join(", "))
+                f.write_str(&levels.chain(lacking).collect::<Vec<_>>().join(", "))
             }
         }
     }

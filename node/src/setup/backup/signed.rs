@@ -90,39 +90,42 @@ impl Signatures {
         if self.cluster != cluster.id {
             return Err(BackupError::Foreign { found: self.cluster, trusted: cluster.id });
         }
-        let (mut voters, mut claims) = (cluster.with_role(Role::Voter), Vec::new());
+
+        let mut voters = cluster.with_role(Role::Voter);
+        let mut claims = Vec::new();
         // A restored cluster starts in epoch 1 with its initial voters. That epoch has no signed proof.
-        let unsigned = usize::from(cluster.backup.is_some());
-        for (epoch, proof) in (0..).zip(&self.proofs).skip(unsigned) {
+        let unsigned_proofs = if cluster.backup.is_some() { 1 } else { 0 };
+        for (epoch, proof) in (0..).zip(&self.proofs).skip(unsigned_proofs) {
             if !proof.follows(epoch, &ByzantineQuorum::of(&voters, false), true) {
                 return Err(BackupError::Forged);
             }
             proof.claims(&domain(protocol, cluster.id, proof.epoch), &mut claims);
             voters.clone_from(&proof.members.voters);
         }
+
         let is_whole =
             snapshot.meta.subscription.is_none() && snapshot.meta.membership == Membership::of(voters.clone());
-        if protocol != cluster.protocol
-            || !is_whole
-            || !self.certificate.is_quorum(&ByzantineQuorum::of(&voters, false))
-        {
+        let has_quorum = self.certificate.is_quorum(&ByzantineQuorum::of(&voters, false));
+        if protocol != cluster.protocol || !is_whole || !has_quorum {
             return Err(BackupError::Forged);
         }
         let statement = statement(protocol, cluster.id, self.proofs.len() as u64, snapshot);
         self.certificate.claims(|_| statement.clone(), &mut claims);
-        check(cluster, &claims)?;
-        let agrees = |named: &Vec<NodeId>| {
-            named.iter().all(|node| voters.contains(node)) && voters.iter().all(|node| named.contains(node))
-        };
-        if !expected.as_ref().is_none_or(agrees) {
-            return Err(BackupError::OtherVoters);
+        verify_claims(cluster, &claims)?;
+
+        if let Some(expected) = expected {
+            let is_same_set =
+                expected.iter().all(|node| voters.contains(node)) && voters.iter().all(|node| expected.contains(node));
+            if !is_same_set {
+                return Err(BackupError::OtherVoters);
+            }
         }
         Ok(VerifiedBackup { voters, signers: self.certificate.voters().collect() })
     }
 }
 
 /// Verifies the signatures. The key ring rejects a key shared by two members, so no signature counts twice.
-fn check(cluster: &Cluster, claims: &[SignatureCheck]) -> Result<(), BackupError> {
+fn verify_claims(cluster: &Cluster, claims: &[SignatureCheck]) -> Result<(), BackupError> {
     let mut ring = Ed25519Ring::default();
     for claim in claims {
         let Identity::Node(node) = claim.by else { return Err(BackupError::Forged) };

@@ -42,21 +42,29 @@ pub(super) fn common(config: &Config) -> Result<(), ConfigError> {
 pub(super) fn server(config: &NodeConfig) -> Result<(), ConfigError> {
     common(&config.library())?;
     signers(config)?;
+
     let node = &config.node;
-    let apart = node.listen_api != node.listen_peer || node.listen_api.port() == 0;
-    require(apart, "node.listen_api", "listen_api equals listen_peer; give each its own port")?;
-    let short = node.emulated_latency.is_none_or(|latency| latency <= MAX_LATENCY);
-    require(short, "node.emulated_latency", "emulated_latency is too long; the maximum is 1s")?;
+    let has_distinct_ports = node.listen_api != node.listen_peer || node.listen_api.port() == 0;
+    require(has_distinct_ports, "node.listen_api", "listen_api equals listen_peer; give each its own port")?;
+    let is_short_enough = node.emulated_latency.is_none_or(|latency| latency <= MAX_LATENCY);
+    require(is_short_enough, "node.emulated_latency", "emulated_latency is too long; the maximum is 1s")?;
     reject_zero("telemetry.sample_one_in", config.telemetry.sample_one_in == Some(0))?;
-    let fits = config.cluster.agents.is_none() || config.cluster.protocol == ProtocolKind::Raft;
-    require(fits, "cluster.protocol", "a federation requires raft; change the protocol, or remove [cluster.agents]")?;
+
+    let has_valid_protocol = config.cluster.agents.is_none() || config.cluster.protocol == ProtocolKind::Raft;
+    require(
+        has_valid_protocol,
+        "cluster.protocol",
+        "a federation requires raft; change the protocol, or remove [cluster.agents]",
+    )?;
     let cluster = &config.cluster;
     let is_plain = cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != Role::Observer);
     check_shards(cluster.shards, cluster.protocol, is_plain)
         .map_err(|reason| ConfigError::new("cluster.shards", reason))?;
     regions(config)?;
     ignored::by_server(config)?;
-    let (relay, is_url) = (&config.relay, |url: &String| url.starts_with("ws://") || url.starts_with("wss://"));
+
+    let relay = &config.relay;
+    let is_url = |url: &String| url.starts_with("ws://") || url.starts_with("wss://");
     let has_relay = relay.tabs_host.is_none() || relay.url.is_some();
     require(has_relay, "tabs_host", "tabs connect through a relay; also set url and token_file in [relay]")?;
     require(
@@ -65,8 +73,8 @@ pub(super) fn server(config: &NodeConfig) -> Result<(), ConfigError> {
         "tabs_url needs tabs_host; set that too",
     )?;
     require(relay.tabs_url.iter().all(is_url), "tabs_url", "tabs_url must begin with ws:// or wss://")?;
-    let paired = config.relay.url.is_some() == config.relay.token_file.is_some();
-    require(paired, "relay", "[relay] needs both url and token_file; set both or neither")
+    let is_complete = config.relay.url.is_some() == config.relay.token_file.is_some();
+    require(is_complete, "relay", "[relay] needs both url and token_file; set both or neither")
 }
 
 /// Validates the shard count. `is_plain` means that the cluster has no observers and no agents.
@@ -87,17 +95,17 @@ pub(crate) fn check_shards(shards: Option<u16>, protocol: ProtocolKind, is_plain
 /// healthy until one of the two became the leader. A server's list is generated, and its regions leave gaps in the IDs.
 pub(super) fn earlier_joiners(config: &Config) -> Result<(), ConfigError> {
     let cluster = &config.cluster;
-    let own = config.node.id;
-    if cluster.is_initial_member(own) {
+    let node_id = config.node.id;
+    if cluster.is_initial_member(node_id) {
         return Ok(());
     }
     let initial = cluster.members.iter().filter(|member| member.role != Role::Joining);
     let last = initial.map(|member| member.id).max().unwrap_or_default();
-    require(own > last, "node.id", format!("{own} joins later, so give it the next unused ID after {last}"))?;
-    for earlier in (last.0 + 1..own.0).map(NodeId) {
+    require(node_id > last, "node.id", format!("{node_id} joins later, so give it the next unused ID after {last}"))?;
+    for earlier in (last.0 + 1..node_id.0).map(NodeId) {
         let problem = format!(
-            "{own} could not connect to {earlier}, which is not listed; list it as joining even if it was removed, or \
-             use the ID {earlier} if that is unused"
+            "{node_id} could not connect to {earlier}, which is not listed; list it as joining even if it was removed, \
+             or use the ID {earlier} if that is unused"
         );
         require(cluster.member(earlier).is_some(), "cluster.member", problem)?;
     }
@@ -110,8 +118,8 @@ pub(super) fn own_member(cluster: &Cluster, id: NodeId) -> Result<&Member, Confi
     cluster.member(id).ok_or_else(missing)
 }
 
-fn require(holds: bool, key: &str, problem: impl ToString) -> Result<(), ConfigError> {
-    if holds { Ok(()) } else { Err(ConfigError::new(key, problem)) }
+fn require(condition: bool, key: &str, problem: impl ToString) -> Result<(), ConfigError> {
+    if condition { Ok(()) } else { Err(ConfigError::new(key, problem)) }
 }
 
 fn reject_zero(key: &str, is_zero: bool) -> Result<(), ConfigError> {
@@ -142,8 +150,12 @@ fn members(cluster: &Cluster) -> Result<(), ConfigError> {
             let problem = format!("{id} has the address of {other}; give each member its own address");
             require(may_replace || !peer.eq_ignore_ascii_case(&earlier.peer), &key("peer"), problem)?;
         }
-        let short = member.zone.as_ref().is_none_or(|zone| zone.len() <= MAX_ZONE_BYTES);
-        require(short, &key("zone"), format!("the zone's name is too long; use at most {MAX_ZONE_BYTES} bytes"))?;
+        let is_short_enough = member.zone.as_ref().is_none_or(|zone| zone.len() <= MAX_ZONE_BYTES);
+        require(
+            is_short_enough,
+            &key("zone"),
+            format!("the zone's name is too long; use at most {MAX_ZONE_BYTES} bytes"),
+        )?;
     }
     let has_voters = !cluster.with_role(Role::Voter).is_empty();
     require(has_voters, "cluster.member", "the cluster has no voters; list its initial voters with the role voter")
@@ -170,19 +182,21 @@ fn member_keys(cluster: &Cluster) -> Result<(), ConfigError> {
 fn signers(config: &NodeConfig) -> Result<(), ConfigError> {
     let signers = &config.federation.security.signers;
     for (index, signer) in signers.iter().enumerate() {
-        let new = signers.iter().take(index).all(|other| other.subject != signer.subject && other.key != signer.key);
+        let is_unique =
+            signers.iter().take(index).all(|other| other.subject != signer.subject && other.key != signer.key);
         let problem = "this signer has a duplicate subject or key; give each signer its own";
-        require(new, &format!("federation.security.signers.{index}"), problem)?;
+        require(is_unique, &format!("federation.security.signers.{index}"), problem)?;
     }
     Ok(())
 }
 
 fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), ConfigError> {
     cluster.regions.check(cluster.agents.is_some()).map_err(|problem| ConfigError::new("cluster.regions", problem))?;
-    let votes = |gateway| cluster.member(gateway).is_some_and(|member| member.role == Role::Voter);
-    let whole = cluster.regions.gateways().all(|gateway| votes(gateway) && !cluster.region_voters(gateway).is_empty());
+    let is_voter = |gateway| cluster.member(gateway).is_some_and(|member| member.role == Role::Voter);
+    let are_regions_complete =
+        cluster.regions.gateways().all(|gateway| is_voter(gateway) && !cluster.region_voters(gateway).is_empty());
     require(
-        whole,
+        are_regions_complete,
         "cluster.regions",
         "each region needs a voting gateway and at least one other voter; list all members",
     )

@@ -28,7 +28,7 @@ pub(super) fn by_protocol(config: &Config) -> Result<(), ConfigError> {
         return Err(ConfigError::new(format!("cluster.member.{index}.role"), problem));
     }
     let checkpoints = "takes its snapshots at fixed checkpoints";
-    let all = [
+    let rows = [
         (
             "consensus.snapshot_threshold",
             protocol.is_byzantine() && consensus.snapshot_threshold.is_some(),
@@ -41,14 +41,14 @@ pub(super) fn by_protocol(config: &Config) -> Result<(), ConfigError> {
             "sends no heartbeats",
         ),
     ];
-    reject_first(&format!("a {protocol} node"), &all)
+    reject_first(&format!("a {protocol} node"), &rows)
 }
 
 /// Rejects the settings of a server's file that an application's node ignores, except those that every such file has.
 pub(super) fn by_library(config: &NodeConfig) -> Result<(), ConfigError> {
     let NodeConfig { cluster, node, federation, telemetry, relay, .. } = config;
     let no_api = "has no REST API";
-    let all = [
+    let rows = [
         ("cluster.shards", cluster.shards.is_some(), "runs a single group"),
         ("cluster.agents", cluster.agents.is_some(), "runs no agents"),
         ("cluster.signed_writes_only", cluster.signed_writes_only, no_api),
@@ -58,7 +58,7 @@ pub(super) fn by_library(config: &NodeConfig) -> Result<(), ConfigError> {
         ("telemetry.otlp_endpoint", telemetry.otlp_endpoint.is_some(), "has no OTLP exporter"),
         ("relay.url", relay.url.is_some(), "does not report to a relay"),
     ];
-    reject_first("an application's node", &all)
+    reject_first("an application's node", &rows)
 }
 
 /// Rejects the settings that this kind of server ignores.
@@ -71,9 +71,10 @@ pub(super) fn by_server(config: &NodeConfig) -> Result<(), ConfigError> {
         (None, Some(_)) => "a federation's node".into(),
         (None, None) => format!("a {protocol} node"),
     };
-    let (signs, samples) = (!config.federation.security.signers.is_empty(), telemetry.sample_one_in.is_some());
-    let has_place = !cluster.regions.0.is_empty() || cluster.member(node.id).is_some_and(|own| own.zone.is_some());
-    let all = [
+    let has_signers = !config.federation.security.signers.is_empty();
+    let has_sampling = telemetry.sample_one_in.is_some();
+    let has_zone = !cluster.regions.0.is_empty() || cluster.member(node.id).is_some_and(|member| member.zone.is_some());
+    let rows = [
         (
             "cluster.client_authority",
             cluster.client_authority.is_some() && !protocol.is_byzantine(),
@@ -91,19 +92,19 @@ pub(super) fn by_server(config: &NodeConfig) -> Result<(), ConfigError> {
             relay.tabs_host.is_some() && !config.is_plain_raft(),
             "does not accept tabs, which run a single Raft group",
         ),
-        ("federation.security.signers", has_groups && signs, "accepts tokens but not signed proposals"),
+        ("federation.security.signers", has_groups && has_signers, "accepts tokens but not signed proposals"),
         (
             "telemetry.sample_one_in",
-            samples && telemetry.otlp_endpoint.is_none(),
+            has_sampling && telemetry.otlp_endpoint.is_none(),
             "does not create spans without otlp_endpoint",
         ),
         (
             "node.emulated_latency",
-            node.emulated_latency.is_some() && !has_place,
+            node.emulated_latency.is_some() && !has_zone,
             "does not emulate latency without a zone",
         ),
     ];
-    reject_first(&kind, &all)
+    reject_first(&kind, &rows)
 }
 
 fn reject_first(node: &str, rows: &[Row]) -> Result<(), ConfigError> {
@@ -121,14 +122,14 @@ fn config_rejects_exactly_the_ineffective_settings() {
     use crate::setup::keys::{self, ClusterPlan};
 
     let agents = Some(super::Capacity { cpu_milli: 1, memory_mib: 1 });
-    let of = |protocol| ClusterPlan { protocol, ..ClusterPlan::default() };
+    let plan_for = |protocol| ClusterPlan { protocol, ..ClusterPlan::default() };
     let groups: &[&str] = &["relay.url", "signers"];
-    let sorts: [(ClusterPlan, &[&str]); 7] = [
-        (of(ProtocolKind::Raft), &[]),
-        (of(ProtocolKind::Paxos), &[]),
-        (of(ProtocolKind::Pbft), &["snapshot_threshold", "snapshot_bytes"]),
-        (of(ProtocolKind::Hybrid), &["snapshot_threshold", "snapshot_bytes"]),
-        (of(ProtocolKind::HotStuff), &["snapshot_threshold", "snapshot_bytes", "heartbeat"]),
+    let cases: [(ClusterPlan, &[&str]); 7] = [
+        (plan_for(ProtocolKind::Raft), &[]),
+        (plan_for(ProtocolKind::Paxos), &[]),
+        (plan_for(ProtocolKind::Pbft), &["snapshot_threshold", "snapshot_bytes"]),
+        (plan_for(ProtocolKind::Hybrid), &["snapshot_threshold", "snapshot_bytes"]),
+        (plan_for(ProtocolKind::HotStuff), &["snapshot_threshold", "snapshot_bytes", "heartbeat"]),
         (ClusterPlan { shards: Some(2), ..ClusterPlan::default() }, groups),
         (ClusterPlan { agents, ..ClusterPlan::default() }, groups),
     ];
@@ -142,14 +143,19 @@ fn config_rejects_exactly_the_ineffective_settings() {
         ("emulated_latency", &[("NODE_EMULATED_LATENCY", "5ms")]),
         ("without otlp_endpoint", &[("TELEMETRY_SAMPLE_ONE_IN", "5")]),
     ];
-    for (plan, ignored) in sorts {
+    for (plan, ignored) in cases {
         let dir = tempfile::tempdir().unwrap();
         let path = keys::generate(dir.path(), &ClusterPlan { nodes: 1, ..plan }).unwrap().remove(0);
-        for (at, (key, variables)) in settings.into_iter().enumerate() {
-            let named = variables.iter().map(|(name, value)| (format!("QUORUMSCOPE_{name}"), (*value).to_owned()));
-            let error = NodeConfig::load_with(&path, named).err();
-            assert_eq!(error.is_some(), at >= 6 || ignored.contains(&key), "{key}: {error:?}");
-            assert!(error.is_none_or(|it| it.place.ends_with(variables[0].0) && it.problem.contains("has no effect")));
+        for (position, (key, variables)) in settings.into_iter().enumerate() {
+            let environment =
+                variables.iter().map(|(name, value)| (format!("QUORUMSCOPE_{name}"), (*value).to_owned()));
+            let error = NodeConfig::load_with(&path, environment).err();
+            assert_eq!(error.is_some(), position >= 6 || ignored.contains(&key), "{key}: {error:?}");
+            assert!(
+                error.is_none_or(
+                    |error| error.place.ends_with(variables[0].0) && error.problem.contains("has no effect")
+                )
+            );
         }
         let observer = ClusterPlan { observers: 1, protocol: plan.protocol, ..ClusterPlan::default() };
         assert_eq!(keys::generate(&dir.path().join("more"), &observer).is_err(), plan.protocol.is_byzantine());

@@ -34,19 +34,19 @@ fn assert_rejected<T: std::fmt::Debug>(result: Result<T, ConfigError>, expected:
 #[test]
 fn new_rejects_mismatched_credentials() {
     let authority = Authority::generate().unwrap();
-    let own = authority.issue(N1).unwrap();
+    let local = authority.issue(N1).unwrap();
     let peer = authority.issue(N2).unwrap();
     let foreign = Authority::generate().unwrap().issue(N1).unwrap();
     let configure = |ca: &Credentials, certificate: &Credentials, key: &Credentials| {
         let mixed = Credentials::from_pem(ca.ca_pem(), certificate.certificate_pem(), key.key_pem())?;
         Config::new(N1, "data", Raft, [voter(1), voter(2)], mixed)
     };
-    configure(&peer, &own, &own).unwrap();
-    assert_rejected(configure(&own, &own, &peer), "credentials.key: this key does not match the certificate of n1");
-    assert_rejected(configure(&own, &peer, &peer), "credentials.certificate: this certificate does not name n1.");
-    assert_rejected(configure(&own, &foreign, &foreign), "the authority in `ca` has not issued this certificate");
+    configure(&peer, &local, &local).unwrap();
+    assert_rejected(configure(&local, &local, &peer), "credentials.key: this key does not match the certificate of n1");
+    assert_rejected(configure(&local, &peer, &peer), "credentials.certificate: this certificate does not name n1.");
+    assert_rejected(configure(&local, &foreign, &foreign), "the authority in `ca` has not issued this certificate");
 
-    let pinned = voter(1).with_certificate(own.certificate_pem()).unwrap();
+    let pinned = voter(1).with_certificate(local.certificate_pem()).unwrap();
     let reissued = authority.issue(N1).unwrap();
     assert_rejected(Config::new(N1, "data", Pbft, [pinned], reissued), "not the key that the members list for n1");
 }
@@ -55,7 +55,7 @@ fn new_rejects_mismatched_credentials() {
 fn new_rejects_invalid_members() {
     let authority = Authority::generate().unwrap();
     let credentials = authority.issue(N1).unwrap();
-    let own = voter(1).with_certificate(credentials.certificate_pem()).unwrap();
+    let local = voter(1).with_certificate(credentials.certificate_pem()).unwrap();
     let of_n3 = authority.issue(NodeId(3)).unwrap().certificate_pem();
     let foreign = Authority::generate().unwrap().issue(N2).unwrap().certificate_pem();
     for (protocol, other, expected) in [
@@ -70,7 +70,7 @@ fn new_rejects_invalid_members() {
         (Pbft, voter(2).with_certificate(foreign).unwrap(), "for another node or authority"),
         (Pbft, Member::observer(N2, "db2:7000"), "pbft sends nothing to observers"),
     ] {
-        assert_rejected(Config::new(N1, "data", protocol, [own.clone(), other], credentials.clone()), expected);
+        assert_rejected(Config::new(N1, "data", protocol, [local.clone(), other], credentials.clone()), expected);
     }
     assert_rejected(Config::new(N1, "data", Raft, [voter(2)], credentials.clone()), "n1 is not a member");
     assert_rejected(Config::new(N1, "data", Raft, [joining(1)], credentials), "has no voters");
@@ -111,12 +111,12 @@ fn debug_output_and_errors_hide_keys() {
     let authority = Authority::from_pem(&pem).unwrap();
     let swapped = Credentials::from_pem(config.credentials.ca_pem(), &pem, &pem).unwrap_err();
     let on_one_line = Authority::from_pem(pem.replace('\n', "\\n")).unwrap_err();
-    let shown = format!("{config:?} {authority:?} {swapped:?} {on_one_line:?}");
+    let debug_output = format!("{config:?} {authority:?} {swapped:?} {on_one_line:?}");
 
     let secret = authority.key().bytes();
     let hex: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
     for encoded in [pem.lines().nth(1).unwrap(), &hex, &format!("{secret:?}")] {
-        assert!(!shown.contains(encoded), "{shown}");
+        assert!(!debug_output.contains(encoded), "{debug_output}");
     }
 }
 

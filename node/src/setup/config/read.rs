@@ -76,14 +76,13 @@ impl<'a> Source<'a> {
         path: &'a Path,
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
-        let overrides = environment.into_iter().filter_map(|(variable, value)| {
-            let (section, key) = SECTIONS.into_iter().find_map(|section| {
-                let prefix = format!("QUORUMSCOPE_{}_", section.to_uppercase().replace('.', "_"));
-                Some((section, variable.strip_prefix(&prefix)?.to_lowercase()))
-            })?;
-            Some(Override { variable, section, key, value })
-        });
-        Ok(Self { path, text: text(path)?, overrides: overrides.collect() })
+        let mut overrides = Vec::new();
+        for (variable, value) in environment {
+            if let Some((section, key)) = setting_of(&variable) {
+                overrides.push(Override { variable, section, key, value });
+            }
+        }
+        Ok(Self { path, text: text(path)?, overrides })
     }
 
     pub(super) fn parse<T: DeserializeOwned>(&self) -> Result<T, ConfigError> {
@@ -98,20 +97,28 @@ impl<'a> Source<'a> {
     /// Resolves relative paths against the file's directory.
     pub(super) fn resolve<'p>(&self, paths: impl Iterator<Item = &'p mut PathBuf>) {
         let dir = self.path.parent().unwrap_or(Path::new(""));
-        paths.for_each(|path| *path = dir.join(&path));
+        for path in paths {
+            *path = dir.join(&path);
+        }
     }
 
     /// Builds an error located at a key such as `cluster.member.2.id` or, if the key is absent, at its nearest parent.
     pub(super) fn at(&self, key: &str, problem: String) -> ConfigError {
         let Ok(table) = self.table() else { return self.error(None, problem) };
         let mut parts = key.split('.');
-        let mut value = parts.next().and_then(|first| table.get_ref().get(first));
+        let Some(mut value) = parts.next().and_then(|first| table.get_ref().get(first)) else {
+            return self.error(None, problem);
+        };
         for part in parts {
-            let within = value.map(Spanned::get_ref);
-            let next = within.and_then(|outer| part.parse::<usize>().map_or(outer.get(part), |index| outer.get(index)));
-            value = next.or(value);
+            let child = match part.parse::<usize>() {
+                Ok(index) => value.get_ref().get(index),
+                Err(_) => value.get_ref().get(part),
+            };
+            if let Some(child) = child {
+                value = child;
+            }
         }
-        self.error(value.map(|value| value.span().start), problem)
+        self.error(Some(value.span().start), problem)
     }
 
     fn table(&self) -> Result<Spanned<DeTable<'_>>, ConfigError> {
@@ -140,17 +147,28 @@ impl<'a> Source<'a> {
     }
 
     fn error(&self, offset: Option<usize>, problem: String) -> ConfigError {
-        let change = offset.and_then(|offset| self.overrides.get(offset.checked_sub(self.text.len() + 1)?));
-        let place = match (change, offset) {
-            (Some(change), _) => change.variable.clone(),
-            (None, Some(offset)) => {
-                let line = 1 + self.text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
-                format!("{}:{line}", self.path.display())
-            }
-            (None, None) => self.path.display().to_string(),
+        let Some(offset) = offset else { return ConfigError { place: self.path.display().to_string(), problem } };
+        let place = if let Some(number) = offset.checked_sub(self.text.len() + 1)
+            && let Some(change) = self.overrides.get(number)
+        {
+            change.variable.clone()
+        } else {
+            let line = 1 + self.text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+            format!("{}:{line}", self.path.display())
         };
         ConfigError { place, problem }
     }
+}
+
+/// The section and the key that an environment variable overrides, if any.
+fn setting_of(variable: &str) -> Option<(&'static str, String)> {
+    for section in SECTIONS {
+        let prefix = format!("QUORUMSCOPE_{}_", section.to_uppercase().replace('.', "_"));
+        if let Some(key) = variable.strip_prefix(&prefix) {
+            return Some((section, key.to_lowercase()));
+        }
+    }
+    None
 }
 
 fn insert<'a>(mut table: &mut DeTable<'a>, change: &'a Override, value: DeValue<'a>, offset: usize) {

@@ -27,7 +27,8 @@ impl Regions {
     /// The gateway of a node's region. For a gateway, this is the node itself.
     #[must_use]
     pub fn gateway_of(&self, node: NodeId) -> Option<NodeId> {
-        Some(NodeId(node.0.checked_sub(1)?.checked_rem(self.0.len() as u32)? + 1))
+        let region_index = node.0.checked_sub(1)?.checked_rem(self.0.len() as u32)?;
+        Some(NodeId(region_index + 1))
     }
 
     /// Whether a node is a gateway.
@@ -39,7 +40,8 @@ impl Regions {
     /// The name of a node's region.
     #[must_use]
     pub fn name_of(&self, node: NodeId) -> Option<&str> {
-        self.0.get(self.gateway_of(node)?.0 as usize - 1).map(String::as_str)
+        let gateway = self.gateway_of(node)?;
+        self.0.get(gateway.0 as usize - 1).map(String::as_str)
     }
 
     /// The gateway of the region with this name.
@@ -50,33 +52,42 @@ impl Regions {
 
     /// Whether two nodes belong to the same federation: either one region's or the global one.
     #[must_use]
-    pub fn same_federation(&self, one: NodeId, other: NodeId) -> bool {
-        match (self.is_gateway(one), self.is_gateway(other)) {
-            (false, false) => self.gateway_of(one) == self.gateway_of(other),
-            (one, other) => one == other,
+    pub fn same_federation(&self, node: NodeId, other: NodeId) -> bool {
+        match (self.is_gateway(node), self.is_gateway(other)) {
+            (true, true) => true,
+            (false, false) => self.gateway_of(node) == self.gateway_of(other),
+            (true, false) | (false, true) => false,
         }
     }
 
     /// Validates the region names. They are used in file names and must not be confusable with node IDs.
     pub(crate) fn check(&self, is_federation: bool) -> Result<(), String> {
-        let plain = |name: &String| {
-            let letters = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
-            let is_unique = self.0.iter().filter(|other| *other == name).count() == 1;
-            letters && is_unique && (1..=MAX_ZONE_BYTES).contains(&name.len()) && name.parse::<NodeId>().is_err()
-        };
-        if self.0.is_empty() || is_federation && COUNTS.contains(&self.0.len()) && self.0.iter().all(plain) {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        if is_federation && COUNTS.contains(&self.0.len()) && self.0.iter().all(|name| self.is_valid_name(name)) {
             return Ok(());
         }
         Err("a federation needs 3 to 9 regions with unique names that consist of a-z, 0-9 and - and are not node \
             ids, such as eu,us,ap"
             .into())
     }
+
+    fn is_valid_name(&self, name: &str) -> bool {
+        let has_valid_characters =
+            name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
+        let has_valid_length = (1..=MAX_ZONE_BYTES).contains(&name.len());
+        let is_unique = self.0.iter().filter(|other| other.as_str() == name).count() == 1;
+        let is_node_id = name.parse::<NodeId>().is_ok();
+        has_valid_characters && has_valid_length && is_unique && !is_node_id
+    }
 }
 
 impl Cluster {
     /// Returns a copy with the members of `node`'s federation in `members` and the rest in `others`.
     pub(crate) fn seen_by(&self, node: NodeId) -> Self {
-        let (members, others) = self.all_members().cloned().partition(|it| self.regions.same_federation(node, it.id));
+        let (members, others) =
+            self.all_members().cloned().partition(|member| self.regions.same_federation(node, member.id));
         Self { members, others, ..self.clone() }
     }
 
@@ -86,6 +97,7 @@ impl Cluster {
 
     /// The initial voters of this gateway's region.
     pub fn region_voters(&self, gateway: NodeId) -> Vec<NodeId> {
-        self.seen_by(NodeId(gateway.0 + self.regions.0.len() as u32)).with_role(Role::Voter)
+        let first_member = NodeId(gateway.0 + self.regions.0.len() as u32);
+        self.seen_by(first_member).with_role(Role::Voter)
     }
 }

@@ -9,19 +9,22 @@ fn generated() -> (tempfile::TempDir, PathBuf) {
     (dir, path)
 }
 
-fn with(path: &Path, variables: &[(&str, &str)]) -> Result<NodeConfig, ConfigError> {
+fn load_with_overrides(path: &Path, variables: &[(&str, &str)]) -> Result<NodeConfig, ConfigError> {
     NodeConfig::load_with(path, variables.iter().map(|(name, value)| (format!("QUORUMSCOPE_{name}"), (*value).into())))
 }
 
 #[test]
 fn load_resolves_paths_and_debug_hides_secret() {
     let (dir, path) = generated();
-    let config = with(&path, &[]).unwrap();
+    let config = load_with_overrides(&path, &[]).unwrap();
     assert_eq!(config.node.data, dir.path().join("n1/data"));
     assert_eq!(config.cluster.with_role(Role::Voter), [1, 2, 3].map(NodeId));
     let hex: String = config.secret().iter().take(4).map(|byte| format!("{byte:02x}")).collect();
-    let shown = format!("{config:?}");
-    assert!(!shown.contains(&hex) && !shown.contains(&format!("{:?}", config.secret())), "{shown}");
+    let debug_output = format!("{config:?}");
+    assert!(
+        !debug_output.contains(&hex) && !debug_output.contains(&format!("{:?}", config.secret())),
+        "{debug_output}"
+    );
 }
 
 /// Unrelated environment variables are ignored.
@@ -40,7 +43,7 @@ fn environment_overrides_file() {
         ("BIN", "x"),
         ("CLIENT", "y"),
     ];
-    let config = with(&path, &variables).unwrap();
+    let config = load_with_overrides(&path, &variables).unwrap();
     assert!(config.node.allow_faults && config.federation.tls.api);
     assert_eq!((config.node.listen_api.port(), config.cluster.name.as_str()), (1, "12"));
     assert_eq!((config.consensus.snapshot_threshold, config.telemetry.sample_one_in), (Some(500), Some(7)));
@@ -50,7 +53,7 @@ fn environment_overrides_file() {
 #[test]
 fn invalid_override_error_names_variable() {
     let (_dir, path) = generated();
-    for (name, value, says) in [
+    for (name, value, expected) in [
         ("NODE_ALOW_FAULTS", "true", "unknown key `alow_faults`"),
         ("NODE_ALLOW_FAULTS", "yes", "expected true, false"),
         ("NODE_MAX_FORMAT", "300", "300"),
@@ -59,8 +62,8 @@ fn invalid_override_error_names_variable() {
         ("CONSENSUS_HEARTBEAT", "50", "such as 150ms"),
         ("TELEMETRY_SAMPLE_ONE_IN", "0", "is zero"),
     ] {
-        let error = with(&path, &[(name, value)]).unwrap_err();
-        assert!(error.place == format!("QUORUMSCOPE_{name}") && error.problem.contains(says), "{error}");
+        let error = load_with_overrides(&path, &[(name, value)]).unwrap_err();
+        assert!(error.place == format!("QUORUMSCOPE_{name}") && error.problem.contains(expected), "{error}");
     }
 }
 
@@ -68,7 +71,7 @@ fn invalid_override_error_names_variable() {
 fn invalid_file_error_names_line() {
     let (_dir, path) = generated();
     let good = std::fs::read_to_string(&path).unwrap();
-    for (right, wrong, says) in [
+    for (original, wrong, expected) in [
         ("data =", "date =", "unknown key `date`, expected one of `id`, `data`"),
         ("\"raft\"", "\"zab\"", "unknown value `zab`"),
         ("\"raft\"", "raft", "quoted"),
@@ -82,11 +85,11 @@ fn invalid_file_error_names_line() {
         ("profile = \"lan\"", "heartbeat = \"1s\"\nelection_timeout = \"1s\"", "not below election_timeout"),
         ("[federation.tls]\nca = \"ca.crt\"", "[federation.tls]", "`ca` is missing"),
     ] {
-        std::fs::write(&path, good.replacen(right, wrong, 1)).unwrap();
-        let line = 1 + good[..good.find(right).unwrap()].matches('\n').count();
-        let error = with(&path, &[]).unwrap_err();
+        std::fs::write(&path, good.replacen(original, wrong, 1)).unwrap();
+        let line = 1 + good[..good.find(original).unwrap()].matches('\n').count();
+        let error = load_with_overrides(&path, &[]).unwrap_err();
         assert!(
-            error.place == format!("{}:{line}", path.display()) && error.problem.contains(says),
+            error.place == format!("{}:{line}", path.display()) && error.problem.contains(expected),
             "{wrong}: {error}"
         );
     }
@@ -98,7 +101,7 @@ fn signer_is_limited_to_operations_and_prefixes() {
     let key = "ab".repeat(32);
     let signers = format!("signers = [{{ subject = 'bob', key = '{key}', allow = ['set'], prefixes = ['b/'] }}]");
     std::fs::write(&path, std::fs::read_to_string(&path).unwrap() + &signers).unwrap();
-    let bob = with(&path, &[]).unwrap().federation.security.signers.remove(0);
+    let bob = load_with_overrides(&path, &[]).unwrap().federation.security.signers.remove(0);
     assert!(
         bob.allows(Operation::Set, "b/1") && !bob.allows(Operation::Set, "a") && !bob.allows(Operation::Get, "b/1")
     );

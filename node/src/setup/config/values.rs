@@ -51,65 +51,69 @@ pub(crate) fn listen_address(address: &str) -> SocketAddr {
     SocketAddr::new(ip, port)
 }
 
-fn parsed<'de, D: Deserializer<'de>, T, E: Display>(
-    from: D,
+fn parse_string<'de, D: Deserializer<'de>, T, E: Display>(
+    deserializer: D,
     parse: impl FnOnce(&str) -> Result<T, E>,
 ) -> Result<T, D::Error> {
-    parse(&String::deserialize(from)?).map_err(Error::custom)
+    parse(&String::deserialize(deserializer)?).map_err(Error::custom)
 }
 
 pub(super) fn default_true() -> bool {
     true
 }
 
-pub(super) fn duration<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
-    let text = String::deserialize(from).map_err(|_| Error::custom("expected a quoted duration such as \"150ms\""))?;
+pub(super) fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+    let text =
+        String::deserialize(deserializer).map_err(|_| Error::custom("expected a quoted duration such as \"150ms\""))?;
     parse_duration(&text).map(Some).map_err(Error::custom)
 }
 
-pub(super) fn node<'de, D: Deserializer<'de>>(from: D) -> Result<NodeId, D::Error> {
-    let text = String::deserialize(from).map_err(|_| Error::custom("expected a quoted node id such as \"n1\""))?;
+pub(super) fn node<'de, D: Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
+    let text =
+        String::deserialize(deserializer).map_err(|_| Error::custom("expected a quoted node id such as \"n1\""))?;
     text.parse().map_err(Error::custom)
 }
 
-pub(super) fn nodes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<NodeId>, D::Error> {
-    Vec::<String>::deserialize(from)?.iter().map(|text| text.parse().map_err(Error::custom)).collect()
+pub(super) fn nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NodeId>, D::Error> {
+    Vec::<String>::deserialize(deserializer)?.iter().map(|text| text.parse().map_err(Error::custom)).collect()
 }
 
-pub(super) fn cluster_id<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
-    parsed(from, |text| {
-        let digits = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        u64::from_str_radix(text, 16).ok().filter(|_| digits).ok_or("the cluster id must be 16 hexadecimal digits")
+pub(super) fn cluster_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    parse_string(deserializer, |text| {
+        let is_well_formed = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        match u64::from_str_radix(text, 16) {
+            Ok(id) if is_well_formed => Ok(id),
+            _ => Err("the cluster id must be 16 hexadecimal digits"),
+        }
     })
 }
 
-pub(super) fn profile<'de, D: Deserializer<'de>>(from: D) -> Result<Profile, D::Error> {
-    parsed(from, |text| {
-        let found = Profile::ALL.into_iter().find(|profile| profile.name() == text);
-        found.ok_or_else(|| format!("\"{text}\" is not a profile; expected lan, wan or throughput"))
+pub(super) fn profile<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Profile, D::Error> {
+    parse_string(deserializer, |text| {
+        let profile = Profile::ALL.into_iter().find(|profile| profile.name() == text);
+        profile.ok_or_else(|| format!("\"{text}\" is not a profile; expected lan, wan or throughput"))
     })
 }
 
-pub(super) fn listen<'de, D: Deserializer<'de>>(from: D) -> Result<SocketAddr, D::Error> {
-    parsed(from, |text| {
+pub(super) fn listen<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SocketAddr, D::Error> {
+    parse_string(deserializer, |text| {
         text.parse().map_err(|_| format!("\"{text}\" is not an IP address and port; use a form such as 0.0.0.0:7101"))
     })
 }
 
-pub(super) fn address<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    parsed(from, |text| {
-        split_address(text)
-            .map(|_| text.to_owned())
-            .ok_or_else(|| format!("\"{text}\" is not an address; expected host:port"))
+pub(super) fn address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    parse_string(deserializer, |text| match split_address(text) {
+        Some(_) => Ok(text.to_owned()),
+        None => Err(format!("\"{text}\" is not an address; expected host:port")),
     })
 }
 
-pub(super) fn base_url<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    parsed(from, url)
+pub(super) fn base_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    parse_string(deserializer, url)
 }
 
-pub(super) fn endpoints<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
-    let texts = Vec::<String>::deserialize(from)?;
+pub(super) fn endpoints<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    let texts = Vec::<String>::deserialize(deserializer)?;
     if texts.is_empty() {
         return Err(Error::custom("list at least one endpoint, as in [\"http://127.0.0.1:7101\"]"));
     }

@@ -95,20 +95,22 @@ impl Authority {
 
     /// Returns the self-signed CA certificate, as PEM.
     pub(crate) fn certificate(&self) -> Result<String, KeysError> {
-        Ok(pem("CERTIFICATE", self.parameters()?.self_signed(&pair(&self.key)?)?.der()))
+        Ok(pem("CERTIFICATE", self.parameters()?.self_signed(&key_pair(&self.key)?)?.der()))
     }
 
     /// Issues a PEM certificate that names the node and cluster (for peers) and the host (for REST clients).
     pub(crate) fn certify(&self, node: NodeId, host: Option<&str>, key: &SecretKey) -> Result<String, KeysError> {
         let name = tls::node_name(node, self.cluster);
         let mut names = vec![name.clone()];
-        names.extend(host.map(str::to_owned));
+        if let Some(host) = host {
+            names.push(host.to_owned());
+        }
         let mut parameters = parameters(&name, names)?;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         parameters.use_authority_key_identifier_extension = true;
-        let issuer = Issuer::new(self.parameters()?, pair(&self.key)?);
-        Ok(pem("CERTIFICATE", parameters.signed_by(&pair(key)?, &issuer)?.der()))
+        let issuer = Issuer::new(self.parameters()?, key_pair(&self.key)?);
+        Ok(pem("CERTIFICATE", parameters.signed_by(&key_pair(key)?, &issuer)?.der()))
     }
 
     fn parameters(&self) -> Result<CertificateParams, KeysError> {
@@ -125,7 +127,7 @@ impl From<rcgen::Error> for KeysError {
     }
 }
 
-fn pair(key: &SecretKey) -> Result<KeyPair, KeysError> {
+fn key_pair(key: &SecretKey) -> Result<KeyPair, KeysError> {
     Ok(KeyPair::from_pkcs8_der_and_sign_algo(&key.pkcs8(), &rcgen::PKCS_ED25519)?)
 }
 
@@ -148,8 +150,8 @@ fn expired_certificate_fails_only_at_start() -> Result<(), KeysError> {
     let mut credentials = authority.issue(NodeId(1))?;
     let mut expired = parameters("n1", vec![tls::node_name(NodeId(1), authority.cluster)])?;
     expired.not_after = expired.not_before + DAY;
-    let issuer = Issuer::new(authority.parameters()?, pair(&authority.key)?);
-    credentials.chain = vec![expired.signed_by(&pair(&credentials.key)?, &issuer)?.into()];
+    let issuer = Issuer::new(authority.parameters()?, key_pair(&authority.key)?);
+    credentials.chain = vec![expired.signed_by(&key_pair(&credentials.key)?, &issuer)?.into()];
 
     credentials.check(NodeId(1), authority.cluster)?;
     assert!(credentials.peer_tls(authority.cluster).is_err_and(|error| error.problem.contains("expired")));

@@ -13,17 +13,29 @@ use crate::setup::config::{Capacity, Cluster, Member, library, listen_address};
 /// The `lan` profile suits links up to this delay.
 const LAN_LATENCY: Duration = Duration::from_millis(20);
 
+const PUBLIC_MODE: u32 = 0o644;
+const SECRET_MODE: u32 = 0o600;
+
 /// Files that are written together.
 #[derive(Default)]
-pub(super) struct Files(Vec<(PathBuf, String, u32)>);
+pub(super) struct Files {
+    pending: Vec<PendingFile>,
+}
+
+struct PendingFile {
+    path: PathBuf,
+    text: String,
+    /// The Unix permissions.
+    mode: u32,
+}
 
 impl Files {
     pub(super) fn public(&mut self, path: PathBuf, text: String) {
-        self.0.push((path, text, 0o644));
+        self.pending.push(PendingFile { path, text, mode: PUBLIC_MODE });
     }
 
     pub(super) fn secret(&mut self, path: PathBuf, text: String) {
-        self.0.push((path, text, 0o600));
+        self.pending.push(PendingFile { path, text, mode: SECRET_MODE });
     }
 
     pub(super) fn key(&mut self, path: PathBuf, key: &SecretKey) {
@@ -32,13 +44,15 @@ impl Files {
 
     /// Writes all files, or none if any already exists. On failure, removes the files that it created.
     pub(super) fn create(&self) -> Result<(), KeysError> {
-        if let Some((path, ..)) = self.0.iter().find(|(path, ..)| path.symlink_metadata().is_ok()) {
-            return Err(KeysError::Exists(path.clone()));
+        if let Some(existing) = self.pending.iter().find(|file| file.path.symlink_metadata().is_ok()) {
+            return Err(KeysError::Exists(existing.path.clone()));
         }
-        for (done, (path, text, mode)) in self.0.iter().enumerate() {
-            if let Err(error) = create(path, text, *mode) {
-                self.0.iter().take(done).for_each(|(path, ..)| drop(fs::remove_file(path)));
-                return Err(KeysError::at(path)(error));
+        for (position, file) in self.pending.iter().enumerate() {
+            if let Err(error) = create(&file.path, &file.text, file.mode) {
+                for created in &self.pending[..position] {
+                    let _ = fs::remove_file(&created.path);
+                }
+                return Err(KeysError::at(&file.path)(error));
             }
         }
         Ok(())
@@ -46,19 +60,25 @@ impl Files {
 }
 
 fn create(path: &Path, text: &str, mode: u32) -> std::io::Result<()> {
-    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    if let Some(dir) = path.parent() {
+        fs::create_dir_all(dir)?;
+    }
     let mut options = OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
     let mut file = options.write(true).create_new(true).open(path)?;
     // Sync the file: a node that loses its key in a power loss cannot open its own store.
-    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).inspect_err(|_| drop(fs::remove_file(path)))
+    let result = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
+    if result.is_err() {
+        let _ = fs::remove_file(path);
+    }
+    result
 }
 
 /// Replaces a file atomically.
 pub(super) fn replace(path: &Path, text: &str) -> Result<(), KeysError> {
-    let new = path.with_extension("tmp");
-    fs::write(&new, text).and_then(|()| fs::rename(&new, path)).map_err(KeysError::at(path))
+    let temporary = path.with_extension("tmp");
+    fs::write(&temporary, text).and_then(|()| fs::rename(&temporary, path)).map_err(KeysError::at(path))
 }
 
 /// Quotes a string for TOML, using the fact that a JSON string is also a TOML string.
@@ -73,12 +93,19 @@ fn hex(key: &PublicKey) -> String {
 pub(super) fn cluster(cluster: &Cluster) -> String {
     let Cluster { id, name, protocol, backup, restored_us, agents, shards, regions, members, .. } = cluster;
     let mut text = format!("[cluster]\nid = \"{id:016x}\"\nname = {}\nprotocol = \"{protocol}\"\n", quoted(name));
-    text.extend(cluster.client_authority.map(|key| format!("client_authority = \"{}\"\n", hex(&key))));
-    text.extend(cluster.signed_writes_only.then_some("signed_writes_only = true\n"));
-    text.extend(backup.as_deref().map(|backup| format!("backup = {}\n", quoted(backup))));
-    text.extend(restored_us.map(|at| format!("restored_us = {at}\n")));
-    text.extend(shards.map(|shards| format!("shards = {shards}\n")));
-    text.extend((!regions.0.is_empty()).then(|| format!("regions = {}\n", serde_json::Value::from(&regions.0[..]))));
+    if let Some(key) = &cluster.client_authority {
+        text += &format!("client_authority = \"{}\"\n", hex(key));
+    }
+    if cluster.signed_writes_only {
+        text += "signed_writes_only = true\n";
+    }
+    text += &restore_settings(backup.as_deref(), *restored_us);
+    if let Some(shards) = shards {
+        text += &format!("shards = {shards}\n");
+    }
+    if !regions.0.is_empty() {
+        text += &format!("regions = {}\n", serde_json::Value::from(&regions.0[..]));
+    }
     if let Some(Capacity { cpu_milli, memory_mib }) = agents {
         text += &format!("\n[cluster.agents]\ncpu_milli = {cpu_milli}\nmemory_mib = {memory_mib}\n");
     }
@@ -90,10 +117,28 @@ pub(super) fn cluster(cluster: &Cluster) -> String {
     text
 }
 
-pub(super) fn node(all: &Cluster, member: &Member, token_key: &PublicKey, latency: Option<Duration>) -> String {
+/// The lines of a `[cluster]` section that describe its restore, if there was one.
+fn restore_settings(backup: Option<&str>, restored_us: Option<u64>) -> String {
+    let mut text = String::new();
+    if let Some(backup) = backup {
+        text += &format!("backup = {}\n", quoted(backup));
+    }
+    if let Some(restored_us) = restored_us {
+        text += &format!("restored_us = {restored_us}\n");
+    }
+    text
+}
+
+pub(super) fn node(
+    whole_cluster: &Cluster,
+    member: &Member,
+    token_key: &PublicKey,
+    latency: Option<Duration>,
+) -> String {
     // A region's own groups do not use the delayed links.
-    let crosses = all.regions.gateway_of(member.id).is_none_or(|gateway| gateway == member.id);
-    let profile = if crosses && latency.is_some_and(|latency| latency > LAN_LATENCY) { "wan" } else { "lan" };
+    let uses_delayed_links = whole_cluster.regions.gateway_of(member.id).is_none_or(|gateway| gateway == member.id);
+    let profile =
+        if uses_delayed_links && latency.is_some_and(|latency| latency > LAN_LATENCY) { "wan" } else { "lan" };
     let latency = latency.map(|latency| match latency.subsec_micros() % 1_000 {
         0 => format!("emulated_latency = \"{}ms\"\n", latency.as_millis()),
         _ => format!("emulated_latency = \"{}us\"\n", latency.as_micros()),
@@ -120,7 +165,7 @@ api = {tls}
 [federation.security]
 token_key = "{token_key}"
 "#,
-        cluster = cluster(all),
+        cluster = cluster(whole_cluster),
         id = member.id,
         peer = listen_address(&member.peer),
         api = listen_address(member.api.rsplit('/').next().unwrap_or_default()),
@@ -153,7 +198,7 @@ epoch = {epoch}
 voters = [{voters}]
 {replicas}"#,
         // A restored cluster starts in epoch 1.
-        epoch = u8::from(cluster.backup.is_some()),
+        epoch = if cluster.backup.is_some() { 1 } else { 0 },
         voters = voters.join(", "),
         replicas = members.iter().map(trusted_replica).collect::<String>(),
     )
@@ -166,12 +211,15 @@ pub(super) fn trusted_replica(Member { id, api, key, .. }: &Member) -> String {
 pub(super) fn library_cluster(cluster: &library::Cluster) -> String {
     let library::Cluster { id, protocol, backup, restored_us, members } = cluster;
     let mut text = format!("[cluster]\nid = \"{id:016x}\"\nprotocol = \"{protocol}\"\n");
-    text.extend(backup.as_deref().map(|backup| format!("backup = {}\n", quoted(backup))));
-    text.extend(restored_us.map(|at| format!("restored_us = {at}\n")));
+    text += &restore_settings(backup.as_deref(), *restored_us);
     for library::Member { id, peer, key, zone, role, .. } in members {
         text += &format!("\n[[cluster.member]]\nid = \"{id}\"\npeer = \"{peer}\"\nrole = \"{}\"\n", role.name());
-        text.extend(key.map(|key| format!("key = \"{}\"\n", hex(&key))));
-        text.extend(zone.as_deref().map(|zone| format!("zone = {}\n", quoted(zone))));
+        if let Some(key) = key {
+            text += &format!("key = \"{}\"\n", hex(key));
+        }
+        if let Some(zone) = zone {
+            text += &format!("zone = {}\n", quoted(zone));
+        }
     }
     text
 }

@@ -96,7 +96,7 @@ impl Config {
             id: authority.cluster_id(),
             protocol: plan.protocol,
             backup: plan.backup.clone(),
-            restored_us: plan.backup.is_some().then(crate::os::clock::unix_now_us),
+            restored_us: if plan.backup.is_some() { Some(crate::os::clock::unix_now_us()) } else { None },
             members: Vec::new(),
         };
         let mut issued = Vec::new();
@@ -124,12 +124,12 @@ impl Config {
     /// Fails if `dir` holds no cluster, the host is invalid, or a file cannot be written.
     pub fn add_node(dir: impl AsRef<Path>, host: Option<&str>) -> Result<Self, KeysError> {
         let dir = dir.as_ref();
-        let record = dir.join("cluster.toml");
-        let is_from_command_line = config::Cluster::load(&record).is_ok();
+        let cluster_file = dir.join("cluster.toml");
+        let is_from_command_line = config::Cluster::load(&cluster_file).is_ok();
         if is_from_command_line {
             return Ok(Self::load_with(super::add(dir, host, None, None)?, [])?);
         }
-        let mut cluster = Cluster::load(&record)?;
+        let mut cluster = Cluster::load(&cluster_file)?;
         let key_file = dir.join("ca.key");
         let authority = Authority::from_key(SecretKey::read(&key_file)?);
         if authority.cluster_id() != cluster.id {
@@ -142,7 +142,7 @@ impl Config {
         let mut files = Files::default();
         let config = add_node_dir(&mut files, dir, &cluster, id, credentials)?;
         files.create()?;
-        files::replace(&record, &files::library_cluster(&cluster))?;
+        files::replace(&cluster_file, &files::library_cluster(&cluster))?;
         Ok(config)
     }
 }

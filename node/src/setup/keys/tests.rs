@@ -33,7 +33,8 @@ fn regional_node_dials_own_region_and_gateways() {
 #[test]
 fn generate_assigns_host_ports_zone_and_role() {
     let dir = tempfile::tempdir().unwrap();
-    let (hosts, zones) = (["a.example", "10.0.0.2", "fd00::3"].map(String::from), ["x", "y"].map(String::from));
+    let hosts = ["a.example", "10.0.0.2", "fd00::3"].map(String::from);
+    let zones = ["x", "y"].map(String::from);
     let latency = Some(Duration::from_millis(40));
     let plan = ClusterPlan {
         nodes: 2,
@@ -44,9 +45,9 @@ fn generate_assigns_host_ports_zone_and_role() {
         ..ClusterPlan::default()
     };
     let config = load(&generate(dir.path(), &plan).unwrap()[2]);
-    let own = config.cluster.member(NodeId(3)).unwrap();
-    assert_eq!((own.peer.as_str(), own.api.as_str()), ("[fd00::3]:7203", "https://[fd00::3]:7103"));
-    assert_eq!((own.zone.as_deref(), own.role), (Some("x"), Role::Observer));
+    let member = config.cluster.member(NodeId(3)).unwrap();
+    assert_eq!((member.peer.as_str(), member.api.as_str()), ("[fd00::3]:7203", "https://[fd00::3]:7103"));
+    assert_eq!((member.zone.as_deref(), member.role), (Some("x"), Role::Observer));
     assert_eq!((config.node.listen_api.to_string().as_str(), config.node.emulated_latency), ("[::]:7103", latency));
     assert!(config.federation.tls.api && config.consensus.profile.name() == "wan");
     assert!(matches!(add(dir.path(), None, None, None), Err(KeysError::Input(_))), "no host is shared");
@@ -111,22 +112,25 @@ fn admin_and_issued_tokens_verify() {
     let admin = ClientConfig::load(dir.path().join("client.toml")).unwrap().token().unwrap().unwrap();
     assert!(Operation::ALL.into_iter().all(|operation| verify(&admin).unwrap().allows(operation, "any")));
     let alice = token(dir.path(), "alice", &[Operation::Get], &["app/".into()], ADMIN_LIFETIME).unwrap();
-    assert!(verify(&alice).is_ok_and(|it| it.allows(Operation::Get, "app/1") && !it.allows(Operation::Get, "other")));
+    assert!(verify(&alice).is_ok_and(
+        |capability| capability.allows(Operation::Get, "app/1") && !capability.allows(Operation::Get, "other")
+    ));
 }
 
 #[test]
 fn startup_rejects_certificate_of_other_node_or_ca() {
-    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let path = generate(dir.path(), &ClusterPlan::default()).unwrap().remove(0);
     generate(other.path(), &ClusterPlan::default()).unwrap();
-    for (file, says) in [
+    for (file, expected) in [
         (dir.path().join("n2/node.crt"), "does not name n1."),
         (other.path().join("n1/node.crt"), "UnknownIssuer"),
         (dir.path().join("n1/node.key"), "contains no PEM certificate"),
     ] {
         let variable = "QUORUMSCOPE_FEDERATION_TLS_CERTIFICATE";
         let error = NodeConfig::load_with(&path, [(variable.into(), file.display().to_string())]).unwrap_err();
-        assert!(error.place == variable && error.problem.contains(says), "{error}");
+        assert!(error.place == variable && error.problem.contains(expected), "{error}");
     }
 }
 

@@ -51,7 +51,9 @@ impl Launch {
         config.node.segment_bytes = Some(1 << 20);
         config.consensus.election_timeout = Some(Duration::from_millis(400));
         config.consensus.request_timeout = Some(Duration::from_secs(120));
-        config.consensus.snapshot_threshold = (!config.cluster.protocol.is_byzantine()).then_some(50);
+        if !config.cluster.protocol.is_byzantine() {
+            config.consensus.snapshot_threshold = Some(50);
+        }
         config
     }
 
@@ -121,7 +123,7 @@ async fn use_new_commands(node: &Handle<Queue>) {
     }
 }
 
-async fn created(path: &Path) {
+async fn wait_for_file(path: &Path) {
     while !path.exists() {
         sleep(PAUSE).await;
     }
@@ -138,7 +140,7 @@ async fn node() {
         let signal = launch.dir.join("shut-down");
         tokio::select! {
             () = push_jobs(&node, |job| v1::Command::Push { job }) => {}
-            () = created(&signal) => {}
+            () = wait_for_file(&signal) => {}
         }
         node.shutdown().await;
     } else {
@@ -156,7 +158,9 @@ impl History {
     /// Waits until `count` jobs of this node and version have had `outcome`.
     async fn wait_for(&mut self, index: usize, version: u32, outcome: Outcome, count: usize) {
         let prefix = format!("n{}v{version}", index + 1);
-        while self.acknowledged.iter().filter(|(it, job)| *it == outcome && job.starts_with(&prefix)).count() < count {
+        while self.acknowledged.iter().filter(|(actual, job)| *actual == outcome && job.starts_with(&prefix)).count()
+            < count
+        {
             self.acknowledged.push(self.lines.recv().await.flatten().expect("a node has failed"));
         }
     }
@@ -164,13 +168,13 @@ impl History {
     fn check(&self, jobs: &[String], urgent: &[String]) {
         assert_eq!(BTreeSet::from_iter(jobs).len(), jobs.len(), "a job was applied twice");
         for (outcome, job) in &self.acknowledged {
-            let holds = match outcome {
+            let is_consistent = match outcome {
                 Outcome::Queued => jobs.contains(job) && !urgent.contains(job),
                 Outcome::Urgent => urgent.contains(job),
                 Outcome::Cancelled => !jobs.contains(job),
                 Outcome::TooLong | Outcome::TooNew => !jobs.contains(job) && !urgent.contains(job),
             };
-            assert!(holds, "{job} was acknowledged as {outcome:?}");
+            assert!(is_consistent, "{job} was acknowledged as {outcome:?}");
         }
     }
 }
@@ -197,7 +201,9 @@ async fn rolling_upgrade_keeps_commands(protocol: ProtocolKind) {
         history.wait_for(index, 1, Outcome::Queued, 10).await;
         if index == nodes.end - 1 {
             history.wait_for(0, 2, Outcome::TooNew, 1).await;
-            assert!(history.acknowledged.iter().all(|(it, _)| matches!(it, Outcome::Queued | Outcome::TooNew)));
+            assert!(
+                history.acknowledged.iter().all(|(outcome, _)| matches!(outcome, Outcome::Queued | Outcome::TooNew))
+            );
         }
         if index % 2 == 0 {
             processes[index].0.kill().unwrap();
