@@ -43,7 +43,7 @@ impl<R: Rules> Paxos<R> {
         if let Some(reason) = self.reason_to_step_down() {
             return self.become_follower(reason, out);
         }
-        self.arm(TimerKind::Heartbeat, self.settings.heartbeat);
+        self.set_timer(TimerKind::Heartbeat, self.settings.heartbeat);
         self.resend_prepares(out);
         self.resend_accepts(out);
         self.send_heartbeats(out);
