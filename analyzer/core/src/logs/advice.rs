@@ -4,41 +4,66 @@ use super::cause::Finding;
 use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex};
-use super::impairments::{AFTER_ERRORS, AFTER_FATAL};
-use super::incident::{BEFORE, Incident, MAX_READ};
+use super::impairments::{FATAL_ERROR_ADVICE, UNEXPLAINED_ERROR_ADVICE};
+use super::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED};
 use super::leaderless;
 use super::leaders::LeaderTerm;
 use super::system::System;
 use crate::time::of_day;
-use crate::{Analysis, Cause, Level};
+use crate::{Analysis, Cause, Level, Timestamp};
 
 /// The number of most recent connection failures that are checked for a later success.
-const MAX_BROKEN: usize = 32;
+const MAX_CHECKED_FAILURES: usize = 32;
 
-pub(super) const BETTER_LOGS: &str =
+pub(super) const COMPLETE_LOGS_ADVICE: &str =
     "Collect the whole logs of all members, including the consensus messages at level INFO.";
 
 /// Returns advice on what to check next.
-pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> String {
-    if let Some(next) = found.next {
-        return next.to_owned();
+pub(super) fn advice(incident: &Incident, finding: &Finding, system: &System) -> String {
+    if let Some(advice) = finding.advice {
+        return advice.to_owned();
     }
-    let (name, disk) = (incident.name, &system.disk);
-    let suspect = found.suspect.map_or("that member", |member| incident.cluster.name(member));
-    let rest = incident.log_end().filter(|_| !found.sure && !incident.cluster.mixed);
-    let rest = rest.map(|end| format!("The log of {name} ends at {}; add the rest, if there is any. ", of_day(end)));
-    let initialised = found.lines.iter().any(|line| line.kind == EventKind::Initialised);
-    let is_open = found.cause == Cause::Unknown && (incident.cluster.mixed || !incident.has_log());
-    if let Some(own) = incident.cluster.reader.server.filter(|_| !is_open).and_then(|it| (it.advice)(found.cause, name))
+
+    let cluster = incident.cluster;
+    let name = incident.leader_name;
+    let mut advice = String::new();
+    if !finding.is_confirmed
+        && !cluster.is_mixed
+        && let Some(log_end) = incident.log_end()
     {
-        return rest.unwrap_or_default() + &own;
+        advice += &format!("The log of {name} ends at {}; add the rest, if there is any. ", of_day(log_end));
     }
-    let advice = match found.cause {
+
+    let needs_more_logs = finding.cause == Cause::Unknown && (cluster.is_mixed || !incident.has_log());
+    if !needs_more_logs
+        && let Some(server) = cluster.format.server
+        && let Some(server_advice) = (server.advice)(finding.cause, name)
+    {
+        return advice + &server_advice;
+    }
+
+    if let Some(sync) = finding.slow_sync
+        && finding.cause != Cause::SlowDisk
+    {
+        advice += &format!("First check the disk of {}, using {}. ", cluster.name(sync.writer), system.disk);
+    }
+    advice + &advice_for_cause(incident, finding, system)
+}
+
+/// Returns the advice that applies to any server.
+fn advice_for_cause(incident: &Incident, finding: &Finding, system: &System) -> String {
+    let name = incident.leader_name;
+    let disk = &system.disk;
+    let suspect = finding.suspect.map_or("that member", |member| incident.cluster.name(member));
+    let is_bootstrap = finding.lines.iter().any(|line| line.kind == EventKind::Initialised);
+    let leader_has_company = finding.sides.as_ref().is_some_and(|sides| sides.near.len() + sides.bridges.len() > 1);
+
+    match finding.cause {
         Cause::ProcessEnded => format!(
             "On the host of {name}, look for an out-of-memory kill (journalctl -k), a failed health check, a panic or \
              a reboot."
         ),
-        Cause::Shutdown if initialised => "No action is needed; every new cluster does this once.".to_owned(),
+        Cause::Shutdown if is_bootstrap => "No action is needed; every new cluster does this once.".to_owned(),
         Cause::Shutdown => {
             format!("Find out what stopped {name}: a deployment, a drain, a failed health check or an operator.")
         }
@@ -49,12 +74,12 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
             format!("Look at {disk} on that host, and check for backups or other writers on the same disk.")
         }
         Cause::DiskFull | Cause::QuotaReached | Cause::FatalError | Cause::Lagging | Cause::LoggedError => {
-            AFTER_FATAL.to_owned()
+            FATAL_ERROR_ADVICE.to_owned()
         }
-        Cause::NetworkCut if found.sides.as_ref().is_some_and(|sides| sides.near.len() + sides.bridges.len() > 1) => {
+        Cause::NetworkCut if leader_has_company => {
             "Check the links, routes and firewall rules between the two sides on the peer port.".to_owned()
         }
-        Cause::NetworkCut if !found.sure => format!(
+        Cause::NetworkCut if !finding.is_confirmed => format!(
             "Check that the others were running, then the links, routes and firewall rules between them and {name}."
         ),
         Cause::NetworkCut => {
@@ -64,13 +89,15 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
             "Test the peer port both from and to {name}; look for a firewall rule or network policy that blocks \
              one direction."
         ),
-        Cause::Transfer if !found.sure => {
+        Cause::Transfer if !finding.is_confirmed => {
             format!("Check whether {name} was being stopped, or else who requested the transfer.")
         }
-        Cause::Transfer => format!("Find out who requested the transfer: an operator or {}.", system.transfers),
-        Cause::ConfigurationChange => format!("Find out who removed {name}: {}.", system.removes),
+        Cause::Transfer => {
+            format!("Find out who requested the transfer: an operator or {}.", system.transfer_initiators)
+        }
+        Cause::ConfigurationChange => format!("Find out who removed {name}: {}.", system.removal_initiators),
         Cause::QuorumLost => format!("Check the followers first; {name} only detected that they were unreachable."),
-        Cause::Disrupted if !found.sure => format!(
+        Cause::Disrupted if !finding.is_confirmed => format!(
             "Find out why {suspect} lost contact with the leader: check both for a restart, a slow disk or CPU \
              starvation, and then the network between them."
         ),
@@ -82,8 +109,8 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
         }
         Cause::QuorumChanged => "Read the log of the member that was outside the quorum.".to_owned(),
         Cause::Clock => format!("Check time synchronization on {name}, and whether its VM was suspended or migrated."),
-        Cause::Unknown if incident.cluster.mixed => "Provide a separate log file for each member.".to_owned(),
-        Cause::Unknown if incident.stepped_down().is_some() => {
+        Cause::Unknown if incident.cluster.is_mixed => "Provide a separate log file for each member.".to_owned(),
+        Cause::Unknown if incident.step_down().is_some() => {
             format!("Check that the followers were running and that {name} could reach them, then the load on {name}.")
         }
         Cause::Unknown if !incident.has_log() => {
@@ -98,100 +125,178 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
         Cause::Unknown => {
             format!("Check CPU load, packet loss, {disk} on the host of {name}; short stalls are not logged.")
         }
-    };
-    let first = found.sync.filter(|_| found.cause != Cause::SlowDisk).map(|sync| incident.cluster.name(sync.me));
-    let first = first.map(|slow| format!("First check the disk of {slow}, using {disk}. "));
-    rest.unwrap_or_default() + &first.unwrap_or_default() + &advice
+    }
 }
 
 /// Returns a request for the log that would confirm this finding, if there is one.
-pub(super) fn log_request(incident: &Incident, found: &Finding) -> Option<String> {
-    if incident.cluster.is_untimed || incident.lacks_info() {
-        return Some(BETTER_LOGS.to_owned());
+pub(super) fn log_request(incident: &Incident, finding: &Finding) -> Option<String> {
+    let cluster = incident.cluster;
+    if cluster.is_untimed || incident.lacks_info() {
+        return Some(COMPLETE_LOGS_ADVICE.to_owned());
     }
-    let (cluster, at) = (incident.cluster, of_day(incident.onset));
-    let covers = |member: &MemberIndex| {
-        cluster.members[*member]
-            .log
-            .is_some_and(|(first, last)| first <= incident.onset - BEFORE && last >= incident.lost)
+    if finding.is_confirmed {
+        return None;
+    }
+
+    let at = of_day(incident.onset);
+    let is_covered = |member: MemberIndex| {
+        let log = cluster.members[member].log;
+        log.is_some_and(|log| log.start <= incident.onset - MAX_DETECTION_TIME && log.end >= incident.lost_at)
     };
-    if found.cause == Cause::Transfer && !found.sure && (cluster.reader.server.is_none() || !covers(&incident.leader)) {
-        let name = incident.name;
+    if finding.cause == Cause::Transfer && (cluster.format.server.is_none() || !is_covered(incident.leader)) {
+        let name = incident.leader_name;
         return Some(format!("Add the whole log of {name}, from a minute before {at} to a minute after it."));
     }
-    let order = found.suspect.into_iter().chain([incident.leader]).chain(incident.next.map(|next| next.leader));
-    let unlogged = |member: &MemberIndex| cluster.members[*member].log.is_none();
-    let all = order.chain(0..cluster.members.len());
-    let member = all.clone().take(1).find(|member| !covers(member)).or_else(|| all.clone().find(unlogged));
-    let name = cluster.name(member.or_else(|| all.clone().find(|member| !covers(member))).filter(|_| !found.sure)?);
-    let has_part = cluster.members.iter().any(|member| member.lane.name == name && member.log.is_some());
-    Some(format!(
-        "Add the {}log of {name}, from a minute before {at} to a minute after it.",
-        if has_part { "whole " } else { "" }
-    ))
+
+    // Prefer the main suspect's log, then a log that is missing, then one that is too short.
+    let main_suspect = finding.suspect.unwrap_or(incident.leader);
+    let member = if is_covered(main_suspect) {
+        let mut members = vec![incident.leader];
+        if let Some(successor) = incident.successor {
+            members.push(successor.leader);
+        }
+        members.extend(0..cluster.members.len());
+        let without_log = members.iter().find(|&&member| !cluster.has_log(member));
+        *without_log.or_else(|| members.iter().find(|&&member| !is_covered(member)))?
+    } else {
+        main_suspect
+    };
+
+    let name = cluster.name(member);
+    let has_partial_log = cluster.members.iter().any(|member| member.lane.name == name && member.log.is_some());
+    let extent = if has_partial_log { "whole " } else { "" };
+    Some(format!("Add the {extent}log of {name}, from a minute before {at} to a minute after it."))
 }
 
 /// Returns the log or command that would resolve the remaining uncertainty. `analysis.to_settle` already holds the
 /// request of the latest unconfirmed cause.
-pub(super) fn next_evidence(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &Analysis) -> String {
-    let (system, last) = (System::of(cluster), leaders.last());
-    let is_unlogged = |member: &MemberIndex| cluster.members[*member].log.is_none();
-    let recent = || {
-        cluster.events.iter().rev().take_while(|event| last.is_none_or(|led| event.at > led.from + BEFORE || !led.won))
-    };
-    let is_mended = |line: &Event| {
-        let mut later = cluster.since(line.me, line.at).filter(|event| event.peer == line.peer);
-        line.failure != Failure::ClusterId && later.any(|event| event.kind == EventKind::Reached)
-    };
-    let broken = recent().take(MAX_READ).filter(|event| match (event.kind, event.failure) {
-        (EventKind::Rejected, Failure::Certificate | Failure::ClusterId) => true,
-        (EventKind::Unreachable, Failure::Closed) => event.refused,
-        (EventKind::Unreachable, failure) => failure != Failure::Other,
-        _ => false,
-    });
-    let broken = broken.take(MAX_BROKEN).find(|line| line.last > analysis.end - 2 * BEFORE && !is_mended(line));
-    let refused = recent().take(MAX_READ).find(|event| {
-        let reasoned = matches!(event.detail, Detail::HasLeader | Detail::LogBehind | Detail::NonMember);
-        let won = last.is_some_and(|led| event.peer == Some(led.leader));
-        event.kind == EventKind::GotVoteRequest && reasoned && !won && event.at > analysis.end - 2 * BEFORE
-    });
-    let alone = leaderless::periods(cluster, last).iter().find(|stretch| !stretch.open).map(|stretch| stretch.member);
-    if cluster.mixed {
-        "Provide a separate log file for each member.".to_owned()
-    } else if leaders.is_empty() && !analysis.impairments.is_empty() && refused.is_none() {
-        String::new()
-    } else if let Some(leaderless) = &analysis.leaderless {
-        let peers = cluster
-            .events
-            .iter()
-            .rev()
-            .filter(|event| event.last >= leaderless.since - BEFORE)
-            .filter(|event| matches!(event.kind, EventKind::Unreachable | EventKind::VoteRejected));
-        let all = last.map(|led| led.leader).into_iter().chain(peers.filter_map(|event| event.peer));
-        // An excerpt may name its own writer as if it were another member.
-        let others = if cluster.is_excerpt() { 0 } else { cluster.members.len() };
-        let mut names = all.chain(0..others).filter(is_unlogged).map(|member| cluster.name(member));
-        // A loopback address may belong to no member at all.
-        let wanted = names.find(|name| !name.starts_with("127.0.0.1:"));
-        let since = if cluster.is_untimed { "these lines".to_owned() } else { of_day(leaderless.since) };
-        wanted.map_or_else(
-            || system.query_advice(),
-            |name| format!("Add the log of {name}, starting a minute before {since}."),
-        )
-    } else if !analysis.to_settle.is_empty() {
-        analysis.to_settle.clone()
-    } else if let Some(member) = refused.and_then(|event| event.peer).filter(is_unlogged) {
-        format!("Add the log of {}. It may show why that member starts elections.", cluster.name(member))
-    } else if let Some(member) = alone {
-        format!("Check that {} is a voter and that the leader can reach it.", cluster.name(member))
-    } else if let Some(line) = broken.filter(|_| leaders.len() < 2 && analysis.impairments.is_empty()) {
+pub(super) fn confirmation_advice(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &Analysis) -> String {
+    if cluster.is_mixed {
+        return "Provide a separate log file for each member.".to_owned();
+    }
+
+    let system = System::of(cluster);
+    let last_leadership = leaders.last();
+    let vote_rejection = recent_vote_rejection(cluster, last_leadership, analysis.end);
+    if leaders.is_empty() && !analysis.impairments.is_empty() && vote_rejection.is_none() {
+        return String::new();
+    }
+
+    if let Some(leaderless) = &analysis.leaderless {
+        return leaderless_log_request(cluster, last_leadership, leaderless.since)
+            .unwrap_or_else(|| system.query_advice());
+    }
+    if !analysis.to_settle.is_empty() {
+        return analysis.to_settle.clone();
+    }
+
+    if let Some(rejection) = vote_rejection
+        && let Some(candidate) = rejection.peer
+        && !cluster.has_log(candidate)
+    {
+        return format!("Add the log of {}. It may show why that member starts elections.", cluster.name(candidate));
+    }
+
+    if let Some(period) = leaderless::periods(cluster, last_leadership).iter().find(|period| !period.may_have_ended) {
+        return format!("Check that {} is a voter and that the leader can reach it.", cluster.name(period.member));
+    }
+    if leaders.len() < 2
+        && analysis.impairments.is_empty()
+        && let Some(line) = unresolved_connection_failure(cluster, last_leadership, analysis.end)
+    {
         let peer = line.peer.map_or("the others", |peer| cluster.name(peer));
-        system.remedy(line.failure, line.refused, cluster.name(line.me), peer)
-    } else if last.is_some_and(|led| led.until.is_none()) {
+        return system.remedy(line.failure, line.is_refused, cluster.name(line.writer), peer);
+    }
+
+    let ends_with_leader = last_leadership.is_some_and(|leadership| leadership.ended_at.is_none());
+    if ends_with_leader {
         String::new()
     } else if leaders.is_empty() && cluster.warnings.has_uninterpreted(Level::Error) {
-        AFTER_ERRORS.to_owned()
+        UNEXPLAINED_ERROR_ADVICE.to_owned()
     } else {
         system.query_advice()
     }
+}
+
+/// Returns a request for a missing log that may explain why there is no leader from `since` on.
+fn leaderless_log_request(cluster: &Cluster, last_leadership: Option<&LeaderTerm>, since: Timestamp) -> Option<String> {
+    // The members of interest, the most relevant first.
+    let mut members = Vec::new();
+    if let Some(leadership) = last_leadership {
+        members.push(leadership.leader);
+    }
+    for event in cluster.events.iter().rev() {
+        let is_obstacle = matches!(event.kind, EventKind::Unreachable | EventKind::VoteRejected);
+        if is_obstacle
+            && event.last_at >= since - MAX_DETECTION_TIME
+            && let Some(peer) = event.peer
+        {
+            members.push(peer);
+        }
+    }
+
+    // An excerpt may name its own writer as if it were another member.
+    if !cluster.is_excerpt() {
+        members.extend(0..cluster.members.len());
+    }
+
+    // A loopback address may belong to no member at all.
+    let is_loopback = |member: MemberIndex| cluster.name(member).starts_with("127.0.0.1:");
+    let member = members.into_iter().find(|&member| !cluster.has_log(member) && !is_loopback(member))?;
+    let start = if cluster.is_untimed { "these lines".to_owned() } else { of_day(since) };
+    Some(format!("Add the log of {}, starting a minute before {start}.", cluster.name(member)))
+}
+
+/// Returns the events that come well after the last logged election, latest first.
+fn recent_events<'a>(cluster: &'a Cluster, last_leadership: Option<&LeaderTerm>) -> Vec<&'a Event> {
+    let is_recent = |event: &&Event| {
+        last_leadership
+            .is_none_or(|leadership| !leadership.is_win_logged || event.at > leadership.started_at + MAX_DETECTION_TIME)
+    };
+    cluster.events.iter().rev().take_while(is_recent).take(MAX_SCANNED).collect()
+}
+
+/// Returns a line shortly before `input_end` that gives a reason for rejecting a candidate other than the last leader.
+fn recent_vote_rejection<'a>(
+    cluster: &'a Cluster,
+    last_leadership: Option<&LeaderTerm>,
+    input_end: Timestamp,
+) -> Option<&'a Event> {
+    recent_events(cluster, last_leadership).into_iter().find(|event| {
+        let has_reason = matches!(event.detail, Detail::HasLeader | Detail::LogBehind | Detail::NonMember);
+        let candidate_won = last_leadership.is_some_and(|leadership| event.peer == Some(leadership.leader));
+        event.kind == EventKind::GotVoteRequest
+            && has_reason
+            && !candidate_won
+            && event.at > input_end - 2 * MAX_DETECTION_TIME
+    })
+}
+
+/// Returns a connection failure shortly before `input_end` after which the connection was not restored.
+fn unresolved_connection_failure<'a>(
+    cluster: &'a Cluster,
+    last_leadership: Option<&LeaderTerm>,
+    input_end: Timestamp,
+) -> Option<&'a Event> {
+    let failures = recent_events(cluster, last_leadership).into_iter().filter(|event| has_remedy(event));
+    failures
+        .take(MAX_CHECKED_FAILURES)
+        .find(|line| line.last_at > input_end - 2 * MAX_DETECTION_TIME && !is_restored(cluster, line))
+}
+
+/// Whether `event` is a connection failure that is specific enough to give advice for.
+fn has_remedy(event: &Event) -> bool {
+    match (event.kind, event.failure) {
+        (EventKind::Rejected, Failure::Certificate | Failure::ClusterId) => true,
+        (EventKind::Unreachable, Failure::Closed) => event.is_refused,
+        (EventKind::Unreachable, failure) => failure != Failure::Other,
+        _ => false,
+    }
+}
+
+/// Whether the connection that failed in `line` works later. Members of different clusters connect, but in vain.
+fn is_restored(cluster: &Cluster, line: &Event) -> bool {
+    let mut later_events = cluster.events_since(line.writer, line.at);
+    line.failure != Failure::ClusterId
+        && later_events.any(|event| event.kind == EventKind::Reached && event.peer == line.peer)
 }

@@ -4,45 +4,87 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::READERS;
+use super::FORMATS;
 use super::event::{Event, EventKind, MemberIndex, UNKNOWN_WRITER};
 use super::gather::Collector;
-use super::incident::MAX_READ;
+use super::incident::MAX_SCANNED;
 use super::stamp::SECOND;
+use crate::Timestamp;
 
 /// The maximum delay between winning an election and announcing it.
 const MAX_ANNOUNCE_DELAY: i64 = 5 * SECOND;
 
 /// Drops client agents' lines if there are server lines, and resolves each announced name to a member. `events` must be
 /// in line order.
-pub(super) fn resolve(events: &mut Vec<Event>, Collector { names, sources, .. }: &Collector) {
-    let is_hearsay = |event: &Event| matches!(event.kind, EventKind::NoLeader | EventKind::Announced);
-    let servers: BTreeSet<usize> = events.iter().filter(|event| !is_hearsay(event)).map(|event| event.source).collect();
-    events.retain(|event| !is_hearsay(event) || servers.is_empty() || servers.contains(&event.source));
-    // `None` represents an anonymous winner, whose `Won` event already carries all the information.
-    let mut members: BTreeMap<MemberIndex, Option<MemberIndex>> =
-        names.labels.iter().map(|(&who, &name)| (name, Some(who))).collect();
-    let victories: BTreeMap<_, _> = events.iter().filter(|e| e.kind == EventKind::Won).map(|e| (e.at, e.me)).collect();
-    for (n, event) in events.iter().enumerate().filter(|(_, event)| event.kind == EventKind::Announced) {
+pub(super) fn resolve(events: &mut Vec<Event>, collector: &Collector) {
+    drop_client_agents(events);
+
+    // The member behind each name. `None` is an anonymous winner, whose `Won` event already has all the information.
+    let mut member_by_name: BTreeMap<MemberIndex, Option<MemberIndex>> =
+        collector.names.labels.iter().map(|(&member, &name)| (name, Some(member))).collect();
+    let wins = events.iter().filter(|event| event.kind == EventKind::Won);
+    let winner_by_time: BTreeMap<Timestamp, MemberIndex> = wins.map(|win| (win.at, win.writer)).collect();
+
+    for (index, event) in events.iter().enumerate() {
+        if event.kind != EventKind::Announced {
+            continue;
+        }
+        let Some(name) = event.leader else { continue };
         // etcd announces an id, which needs no resolution.
-        let is_id = READERS[sources[event.source].reader].followers_name_leaders;
-        let Some(name) = event.leader.filter(|name| !is_id && !members.contains_key(name)) else { continue };
-        let host = sources.iter().find(|source| source.tag.split(' ').next() == Some(&names.texts[name]));
-        let won = victories.range(event.at - MAX_ANNOUNCE_DELAY..=event.latest() + SECOND).next_back();
-        let own = |other: &&Event| other.source == event.source;
-        // The source names that leader in the preceding role line, or later in a timeout or a vote rejection.
-        let before = events[..n].iter().rev().take(MAX_READ).filter(own).find(|other| other.kind.sets_role());
-        let later = events[n + 1..].iter().take(MAX_READ).filter(own);
-        let mut later = later.take_while(|other| other.kind != EventKind::Announced && !other.kind.sets_role());
-        let named = before.filter(|role| event.at - role.at < MAX_ANNOUNCE_DELAY).and_then(|role| role.leader);
-        let member = match (host, won) {
-            (Some(host), _) => Some(host.writers.first().copied()),
-            (None, Some((_, &winner))) => Some(Some(winner).filter(|&winner| winner != UNKNOWN_WRITER)),
-            (None, None) => named.or_else(|| later.find_map(|other| other.leader)).map(Some),
-        };
-        members.extend(member.map(|member| (name, member)));
+        let is_id = FORMATS[collector.sources[event.source].format].followers_name_leaders;
+        if is_id || member_by_name.contains_key(&name) {
+            continue;
+        }
+
+        let host_name = collector.names.texts[name].as_str();
+        let source_on_host = collector.sources.iter().find(|source| source.tag.split(' ').next() == Some(host_name));
+        let latest_win = winner_by_time.range(event.at - MAX_ANNOUNCE_DELAY..=event.latest() + SECOND).next_back();
+        if let Some(source) = source_on_host {
+            member_by_name.insert(name, source.writers.first().copied());
+        } else if let Some((_, &winner)) = latest_win {
+            let member = if winner == UNKNOWN_WRITER { None } else { Some(winner) };
+            member_by_name.insert(name, member);
+        } else if let Some(leader) = leader_named_nearby(events, index) {
+            member_by_name.insert(name, Some(leader));
+        }
     }
-    for event in events.iter_mut().filter(|event| event.kind == EventKind::Announced) {
-        event.leader = event.leader.and_then(|name| members.get(&name).copied().unwrap_or(Some(name)));
+
+    for event in events {
+        if event.kind == EventKind::Announced
+            && let Some(name) = event.leader
+            && let Some(&member) = member_by_name.get(&name)
+        {
+            event.leader = member;
+        }
     }
+}
+
+/// Drops the sources that have only application-level lines, unless there are no others.
+fn drop_client_agents(events: &mut Vec<Event>) {
+    let is_server_only = |event: &&Event| !matches!(event.kind, EventKind::NoLeader | EventKind::Announced);
+    let server_sources: BTreeSet<usize> = events.iter().filter(is_server_only).map(|event| event.source).collect();
+    if !server_sources.is_empty() {
+        events.retain(|event| server_sources.contains(&event.source));
+    }
+}
+
+/// Returns the leader that the Raft library names around the announcement at `index`, in the same source.
+fn leader_named_nearby(events: &[Event], index: usize) -> Option<MemberIndex> {
+    let announcement = &events[index];
+    let has_same_source = |event: &&Event| event.source == announcement.source;
+
+    // The preceding change of role may name the leader.
+    let mut earlier_events = events[..index].iter().rev().take(MAX_SCANNED).filter(has_same_source);
+    if let Some(role_change) = earlier_events.find(|event| event.kind.sets_role())
+        && announcement.at - role_change.at < MAX_ANNOUNCE_DELAY
+        && role_change.leader.is_some()
+    {
+        return role_change.leader;
+    }
+
+    // Otherwise a later timeout or vote rejection may name it.
+    let later_events = events[index + 1..].iter().take(MAX_SCANNED).filter(has_same_source);
+    later_events
+        .take_while(|event| event.kind != EventKind::Announced && !event.kind.sets_role())
+        .find_map(|event| event.leader)
 }

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::advice::{advice, log_request, next_evidence};
-use super::cluster::{Cluster, WRITER};
+use super::advice::{advice, confirmation_advice, log_request};
+use super::cluster::{Cluster, UNNAMED_WRITER};
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex, Priority};
 use super::graph::Sides;
-use super::incident::{BEFORE, Incident, MAX_READ};
+use super::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED};
 use super::leaders::{self, LeaderTerm};
 use super::record::Layout;
 use super::servers::ServerEvent;
@@ -31,8 +31,8 @@ const MERGE_WINDOWS: [i64; 6] = [10 * SECOND, 60 * SECOND, 600 * SECOND, 3600 * 
 /// The words of the mark for a member that follows a leader without naming it.
 pub(crate) const FOUND_LEADER: &str = "found a leader";
 
-pub(super) fn lane(who: MemberIndex) -> LaneId {
-    LaneId(who as u32)
+pub(super) fn lane(member: MemberIndex) -> LaneId {
+    LaneId(member as u32)
 }
 
 /// The deduplicated lines that the analysis quotes.
@@ -50,215 +50,285 @@ impl<'a> Quotes<'a> {
     /// Quotes the lines of `events` in chronological order.
     pub fn all<'e>(&mut self, events: impl IntoIterator<Item = &'e Event>) -> Vec<LineId> {
         let mut events: Vec<&Event> = events.into_iter().collect();
-        events.sort_by_key(|event| (event.at, event.source, event.number));
-        events.dedup_by(|a, b| (a.source, a.number, &a.text) == (b.source, b.number, &b.text));
-        let quote = |event: &Event| {
-            let file = self.files[event.source];
-            // One line may hold two records.
-            *self.ids.entry((file, event.number, event.text.clone())).or_insert_with(|| {
-                self.lines.push(Line { file: file as u32, number: event.number, text: event.text.to_string() });
-                LineId(self.lines.len() as u32 - 1)
-            })
-        };
-        events.into_iter().map(quote).collect()
+        events.sort_by_key(|event| (event.at, event.source, event.line_number));
+        events.dedup_by(|a, b| (a.source, a.line_number, &a.text) == (b.source, b.line_number, &b.text));
+        events.into_iter().map(|event| self.quote(event)).collect()
+    }
+
+    fn quote(&mut self, event: &Event) -> LineId {
+        let file = self.files[event.source];
+        // One line may hold two records, so the text is part of the key.
+        let key = (file, event.line_number, event.text.clone());
+        if let Some(&id) = self.ids.get(&key) {
+            return id;
+        }
+
+        let id = LineId(self.lines.len() as u32);
+        self.lines.push(Line { file: file as u32, number: event.line_number, text: event.text.to_string() });
+        self.ids.insert(key, id);
+        id
     }
 }
 
+/// Fills in `analysis` from the completed events of `cluster`.
 pub(super) fn build(cluster: &Cluster, analysis: &mut Analysis) {
     let logs = || cluster.members.iter().filter_map(|member| member.log);
-    analysis.begin = logs().map(|(first, _)| first).min().unwrap_or(0);
-    analysis.end = logs().map(|(_, last)| last).max().unwrap_or(0);
+    analysis.begin = logs().map(|log| log.start).min().unwrap_or(0);
+    analysis.end = logs().map(|log| log.end).max().unwrap_or(0);
     analysis.lanes = cluster.members.iter().map(|member| member.lane.clone()).collect();
-    if cluster.reader.layouts.contains(&Layout::Log4j) {
-        // A ZooKeeper server has two ports. Its address here has the quorum port, whichever its lines have.
+    if cluster.format.layouts.contains(&Layout::Log4j) {
+        // A ZooKeeper server has two ports. The parser maps both to the quorum port, so show neither.
         for address in analysis.lanes.iter_mut().filter_map(|lane| lane.address.as_mut()) {
             address.truncate(address.rfind(':').unwrap_or(address.len()));
         }
     }
+
+    // The timeline.
     let mut quotes = Quotes::new(cluster);
     let leaders = leaders::find(cluster);
-    let deaths = leaderships(cluster, &leaders, &mut quotes, analysis);
-    roles::add_spans(cluster, &leaders, &deaths, &mut quotes, analysis);
+    let exits = add_leaderships(cluster, &leaders, &mut quotes, analysis);
+    roles::add_spans(cluster, &leaders, &exits, &mut quotes, analysis);
     for sync in cluster.events.iter().rev().filter(|event| event.kind == EventKind::SlowSync).take(MAX_MARKS) {
+        let start = (sync.at - sync.duration).max(analysis.begin);
         let text = format!("sync took {}", duration(sync.duration));
-        analysis.spans.push(fault(
-            sync.me,
-            (sync.at - sync.duration).max(analysis.begin),
-            sync.at,
-            text,
-            quotes.all([sync]),
-        ));
+        analysis.spans.push(fault_span(sync.writer, start, sync.at, text, quotes.all([sync])));
     }
+
     analysis.spans.sort_by_key(|span| span.from);
     analysis.marks = marks(cluster, &mut quotes);
-    analysis.arrows = votes(cluster, &mut quotes);
+    analysis.arrows = vote_arrows(cluster, &mut quotes);
     analysis.values = values(cluster);
     analysis.values.extend(voters(cluster, analysis.begin));
     analysis.values.sort_by_key(|value| value.at);
-    analysis.checks.extend(election_safety(cluster, &leaders, &mut quotes));
+
+    // The findings.
+    if let Some(check) = election_safety(cluster, &leaders, &mut quotes) {
+        analysis.checks.push(check);
+    }
     analysis.coverage = coverage::caveat(cluster, analysis.files.len());
     analysis.leaderless = leaderless::explain(cluster, &leaders, !analysis.coverage.is_empty(), &mut quotes);
     impairments::add(cluster, &leaders, &mut quotes, analysis);
     warnings::list(cluster, &mut quotes, analysis);
     analysis.lines = quotes.lines;
-    coverage::missing(cluster, &leaders, analysis);
-    analysis.to_settle = next_evidence(cluster, &leaders, analysis);
 
-    let endings = analysis.leaders.iter_mut().filter_map(|led| led.ending.as_mut()).map(|it| &mut it.explanation);
-    let leaderless = analysis
-        .leaderless
-        .iter_mut()
-        .flat_map(|it| it.facts.iter_mut().map(|fact| &mut fact.text).chain([&mut it.explanation, &mut it.next]));
-    let marks = analysis.marks.iter_mut().map(|mark| &mut mark.text);
-    endings.chain(leaderless).chain(marks).chain(&mut analysis.missing).for_each(capitalize);
+    coverage::missing(cluster, &leaders, analysis);
+    analysis.to_settle = confirmation_advice(cluster, &leaders, analysis);
+    capitalize_sentences(analysis);
 }
 
-fn fault(who: MemberIndex, from: Timestamp, until: Timestamp, text: String, lines: Vec<LineId>) -> Span {
-    Span { lane: lane(who), from: from.min(until), until, kind: SpanKind::Fault, term: None, text, lines }
+/// Applies [`capitalize`] to every text that may start with a member's name.
+fn capitalize_sentences(analysis: &mut Analysis) {
+    for ending in analysis.leaders.iter_mut().filter_map(|leadership| leadership.ending.as_mut()) {
+        capitalize(&mut ending.explanation);
+    }
+    if let Some(leaderless) = &mut analysis.leaderless {
+        for fact in &mut leaderless.facts {
+            capitalize(&mut fact.text);
+        }
+        capitalize(&mut leaderless.explanation);
+        capitalize(&mut leaderless.next);
+    }
+
+    for mark in &mut analysis.marks {
+        capitalize(&mut mark.text);
+    }
+    for text in &mut analysis.missing {
+        capitalize(text);
+    }
+}
+
+fn fault_span(member: MemberIndex, from: Timestamp, until: Timestamp, text: String, lines: Vec<LineId>) -> Span {
+    Span { lane: lane(member), from: from.min(until), until, kind: SpanKind::Fault, term: None, text, lines }
 }
 
 /// Adds the leaderships to the analysis. Returns the times at which leaders were found to have exited.
-fn leaderships(
+fn add_leaderships(
     cluster: &Cluster,
     leaders: &[LeaderTerm],
     quotes: &mut Quotes,
     analysis: &mut Analysis,
 ) -> Vec<(MemberIndex, Timestamp)> {
-    let lease = cluster.events.iter().filter(|event| event.kind == EventKind::Silent).map(|event| event.duration).min();
-    let (mut deaths, skipped) = (Vec::new(), leaders.len().saturating_sub(MAX_ENDINGS));
     let system = System::of(cluster);
-    if skipped > 0 {
+    let silences = cluster.events.iter().filter(|event| event.kind == EventKind::Silent);
+    let lease = silences.map(|event| event.duration).min();
+    let first_diagnosed = leaders.len().saturating_sub(MAX_ENDINGS);
+    if first_diagnosed > 0 {
         analysis.problems.push(format!(
             "Only the last {MAX_ENDINGS} leader changes were diagnosed; open a shorter period for the others."
         ));
     }
-    for (n, led) in leaders.iter().enumerate() {
-        let ending = led.until.filter(|_| n >= skipped).map(|until| {
-            let incident = Incident::new(cluster, led, leaders.get(n + 1).filter(|next| next.life == led.life), until);
-            let found = cause::explain(&incident, lease);
-            let next = advice(&incident, &found, &system);
-            if !found.sure {
-                analysis.to_settle = log_request(&incident, &found).unwrap_or_else(|| next.clone());
-            }
-            let lines =
-                quotes.all(found.lines.into_iter().chain(incident.missed.is_none().then_some(led.own_end).flatten()));
-            match found.fault {
-                Some((from, ..))
-                    if matches!(found.cause, Cause::ProcessEnded | Cause::FatalError | Cause::DiskFull) =>
-                {
-                    deaths.push((led.leader, from))
-                }
-                Some((from, until, text)) => {
-                    analysis.spans.push(fault(led.leader, from.max(analysis.begin), until, text, lines.clone()))
-                }
-                None => {}
-            }
-            let mut nearby = quotes
-                .all(cluster.warnings.nearby((incident.onset - BEFORE / 2).max(led.from), incident.lost + SECOND));
-            nearby.retain(|line| !lines.contains(line));
-            let sides = found.sides.as_ref().map(Sides::lanes).unwrap_or_default();
-            Ending { cause: found.cause, sure: found.sure, explanation: found.explanation, next, lines, sides, nearby }
-        });
-        let lines = quotes.all([led.line]);
+
+    let mut exits = Vec::new();
+    for (index, leadership) in leaders.iter().enumerate() {
+        let mut ending = None;
+        if index >= first_diagnosed
+            && let Some(ended_at) = leadership.ended_at
+        {
+            let successor = leaders.get(index + 1).filter(|successor| successor.incarnation == leadership.incarnation);
+            let incident = Incident::new(cluster, leadership, successor, ended_at);
+            let finding = cause::explain(&incident, lease);
+            ending = Some(record_finding(&incident, finding, &system, &mut exits, quotes, analysis));
+        }
+
+        let lines = quotes.all([leadership.evidence]);
         analysis.leaders.push(Leadership {
-            term: led.term,
-            leader: lane(led.leader),
-            from: led.from,
-            until: led.until,
+            term: leadership.term,
+            leader: lane(leadership.leader),
+            from: leadership.started_at,
+            until: leadership.ended_at,
             lines,
             ending,
         });
     }
-    deaths
+    exits
+}
+
+/// Converts a finding to an [`Ending`], and records its fault as either an exit or a span.
+fn record_finding(
+    incident: &Incident,
+    finding: cause::Finding,
+    system: &System,
+    exits: &mut Vec<(MemberIndex, Timestamp)>,
+    quotes: &mut Quotes,
+    analysis: &mut Analysis,
+) -> Ending {
+    let leadership = incident.leadership;
+    let next_step = advice(incident, &finding, system);
+    if !finding.is_confirmed {
+        analysis.to_settle = log_request(incident, &finding).unwrap_or_else(|| next_step.clone());
+    }
+
+    let mut evidence: Vec<&Event> = finding.lines;
+    if incident.first_loss.is_none()
+        && let Some(end_line) = leadership.end_line
+    {
+        evidence.push(end_line);
+    }
+
+    let lines = quotes.all(evidence);
+
+    if let Some(period) = finding.fault {
+        if matches!(finding.cause, Cause::ProcessEnded | Cause::FatalError | Cause::DiskFull) {
+            exits.push((leadership.leader, period.start));
+        } else {
+            let start = period.start.max(analysis.begin);
+            analysis.spans.push(fault_span(leadership.leader, start, period.end, period.label, lines.clone()));
+        }
+    }
+
+    let window_start = (incident.onset - MAX_DETECTION_TIME / 2).max(leadership.started_at);
+    let mut nearby = quotes.all(incident.cluster.warnings.nearby(window_start, incident.lost_at + SECOND));
+    nearby.retain(|line| !lines.contains(line));
+    let sides = finding.sides.as_ref().map(Sides::lanes).unwrap_or_default();
+    Ending {
+        cause: finding.cause,
+        sure: finding.is_confirmed,
+        explanation: finding.explanation,
+        next: next_step,
+        lines,
+        sides,
+        nearby,
+    }
 }
 
 /// Returns the mark kind and text for an event, or `None` if the timeline does not show it.
-fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
-    let (me, took) = (cluster.name(event.me), duration(event.duration));
+fn describe_event(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
+    let writer = cluster.name(event.writer);
+    let took = duration(event.duration);
     let peer = event.peer.map_or("another member", |peer| cluster.name(peer));
     let term = event.term.map(|term| format!(" in term {term}")).unwrap_or_default();
     Some(match event.kind {
-        EventKind::Started => (MarkKind::Process, format!("{me} started.")),
-        EventKind::Stopping => (MarkKind::Process, format!("{me} began shutting down.")),
-        EventKind::PreCandidate => (MarkKind::Election, format!("{me} requested pre-votes.")),
-        EventKind::Candidate => (MarkKind::Election, format!("{me} started an election{term}.")),
-        EventKind::Won => (MarkKind::Election, format!("{me} won the election{term}.")),
-        EventKind::Voted => (MarkKind::Election, format!("{me} voted for {peer}{term}.")),
+        EventKind::Started => (MarkKind::Process, format!("{writer} started.")),
+        EventKind::Stopping => (MarkKind::Process, format!("{writer} began shutting down.")),
+        EventKind::PreCandidate => (MarkKind::Election, format!("{writer} requested pre-votes.")),
+        EventKind::Candidate => (MarkKind::Election, format!("{writer} started an election{term}.")),
+        EventKind::Won => (MarkKind::Election, format!("{writer} won the election{term}.")),
+        EventKind::Voted => (MarkKind::Election, format!("{writer} voted for {peer}{term}.")),
         EventKind::GotVoteRequest => (
             MarkKind::Election,
             match event.detail {
-                Detail::Granted => format!("{me} granted {peer} a pre-vote."),
-                Detail::HasLeader => format!("{me} did not vote for {peer} because it has a leader."),
-                Detail::LogBehind => format!("{me} rejected a vote request from {peer}, whose log is behind."),
+                Detail::Granted => format!("{writer} granted {peer} a pre-vote."),
+                Detail::HasLeader => format!("{writer} did not vote for {peer} because it has a leader."),
+                Detail::LogBehind => format!("{writer} rejected a vote request from {peer}, whose log is behind."),
                 Detail::NonMember => {
-                    format!("{me} rejected a vote request from {peer}, which is not among its voters.")
+                    format!("{writer} rejected a vote request from {peer}, which is not among its voters.")
                 }
-                _ => format!("{me} rejected a vote request from {peer}."),
+                _ => format!("{writer} rejected a vote request from {peer}."),
             },
         ),
-        EventKind::SteppedDown => (MarkKind::Election, format!("{me} stepped down without a quorum.")),
-        EventKind::Transferring => (MarkKind::Election, format!("{me} transferred leadership to {peer}.")),
-        EventKind::TakesOver => (MarkKind::Election, format!("{me} was asked to take over leadership.")),
-        EventKind::TimedOut if event.leader.is_none() && cluster.lacks_info(event.me) => {
-            (MarkKind::Election, format!("{me} timed out and started an election."))
+        EventKind::SteppedDown => (MarkKind::Election, format!("{writer} stepped down without a quorum.")),
+        EventKind::Transferring => (MarkKind::Election, format!("{writer} transferred leadership to {peer}.")),
+        EventKind::TakesOver => (MarkKind::Election, format!("{writer} was asked to take over leadership.")),
+        EventKind::TimedOut if event.leader.is_none() && cluster.lacks_info(event.writer) => {
+            (MarkKind::Election, format!("{writer} timed out and started an election."))
         }
         EventKind::TimedOut | EventKind::LostLeader => {
-            let leader = cluster.name(event.leader.filter(|&leader| leader != event.me)?);
-            (MarkKind::Election, format!("{me} lost its leader {leader}."))
+            let leader = cluster.name(event.leader.filter(|&leader| leader != event.writer)?);
+            (MarkKind::Election, format!("{writer} lost its leader {leader}."))
         }
-        EventKind::Silent => (MarkKind::Contact, format!("{me} had not heard from {peer} for {took}.")),
+        EventKind::Silent => (MarkKind::Contact, format!("{writer} had not heard from {peer} for {took}.")),
         EventKind::Unreachable => match event.failure {
-            Failure::Closed => (MarkKind::Contact, format!("{me} found its connection to {peer} closed or refused.")),
-            Failure::TimedOut if event.is_unroutable() => (MarkKind::Contact, format!("{me} had no route to {peer}.")),
-            Failure::TimedOut => (MarkKind::Contact, format!("The connection from {me} to {peer} timed out.")),
-            Failure::Name => (MarkKind::Contact, format!("{me} could not resolve the name of {peer}.")),
-            Failure::Certificate => {
-                (MarkKind::Contact, format!("TLS between {me} and {peer} failed with a certificate error."))
+            Failure::Closed => {
+                (MarkKind::Contact, format!("{writer} found its connection to {peer} closed or refused."))
             }
-            Failure::ClusterId => (MarkKind::Contact, format!("{me} found that {peer} has a different cluster id.")),
-            Failure::Other => (MarkKind::Contact, format!("A connection from {me} to {peer} failed.")),
+            Failure::TimedOut if event.is_unroutable() => {
+                (MarkKind::Contact, format!("{writer} had no route to {peer}."))
+            }
+            Failure::TimedOut => (MarkKind::Contact, format!("The connection from {writer} to {peer} timed out.")),
+            Failure::Name => (MarkKind::Contact, format!("{writer} could not resolve the name of {peer}.")),
+            Failure::Certificate => {
+                (MarkKind::Contact, format!("TLS between {writer} and {peer} failed with a certificate error."))
+            }
+            Failure::ClusterId => {
+                (MarkKind::Contact, format!("{writer} found that {peer} has a different cluster id."))
+            }
+            Failure::Other => (MarkKind::Contact, format!("A connection from {writer} to {peer} failed.")),
         },
         EventKind::Rejected => match event.failure {
             Failure::Certificate => {
-                (MarkKind::Contact, format!("A connection to {me} failed with a TLS certificate error."))
+                (MarkKind::Contact, format!("A connection to {writer} failed with a TLS certificate error."))
             }
-            Failure::ClusterId => (MarkKind::Contact, format!("{me} rejected a request with a different cluster id.")),
+            Failure::ClusterId => {
+                (MarkKind::Contact, format!("{writer} rejected a request with a different cluster id."))
+            }
             Failure::Closed | Failure::TimedOut | Failure::Name | Failure::Other => return None,
         },
-        EventKind::VoteRejected => (MarkKind::Election, format!("{me} was denied a vote by {peer}.")),
+        EventKind::VoteRejected => (MarkKind::Election, format!("{writer} was denied a vote by {peer}.")),
         EventKind::NoVoter => {
-            (MarkKind::Election, format!("{me} did not start an election because {}.", event.abstention()))
+            (MarkKind::Election, format!("{writer} did not start an election because {}.", event.abstention_reason()))
         }
-        EventKind::NoLeader => (MarkKind::Election, format!("{me} had no leader.")),
+        EventKind::NoLeader => (MarkKind::Election, format!("{writer} had no leader.")),
         EventKind::Announced if event.leader.is_none() => {
-            (MarkKind::Election, format!("{me} learned of a new leader."))
+            (MarkKind::Election, format!("{writer} learned of a new leader."))
         }
         EventKind::GotPreVote
         | EventKind::Tally
         | EventKind::Announced
         | EventKind::Resigned
         | EventKind::LowerTerm => return None,
-        EventKind::Reached => (MarkKind::Contact, format!("{me} reached {peer} again.")),
-        EventKind::SlowSync => (MarkKind::Slow, format!("The disk of {me} took {took} to sync.")),
-        EventKind::LateHeartbeat => (MarkKind::Slow, format!("{me} sent a heartbeat {took} late.")),
-        EventKind::SlowRequest if event.duration == 0 => (MarkKind::Slow, format!("A request on {me} took too long.")),
-        EventKind::SlowRequest => (MarkKind::Slow, format!("A request on {me} took too long: {took}.")),
-        EventKind::Drift => (MarkKind::Step, format!("{me} found the clock of {peer} off by {took}.")),
-        EventKind::ClockJump => (MarkKind::Step, format!("The clock of {me} jumped back by {took}.")),
+        EventKind::Reached => (MarkKind::Contact, format!("{writer} reached {peer} again.")),
+        EventKind::SlowSync => (MarkKind::Slow, format!("The disk of {writer} took {took} to sync.")),
+        EventKind::LateHeartbeat => (MarkKind::Slow, format!("{writer} sent a heartbeat {took} late.")),
+        EventKind::SlowRequest if event.duration == 0 => {
+            (MarkKind::Slow, format!("A request on {writer} took too long."))
+        }
+        EventKind::SlowRequest => (MarkKind::Slow, format!("A request on {writer} took too long: {took}.")),
+        EventKind::Drift => (MarkKind::Step, format!("{writer} found the clock of {peer} off by {took}.")),
+        EventKind::ClockJump => (MarkKind::Step, format!("The clock of {writer} jumped back by {took}.")),
         EventKind::Voters | EventKind::Configured => {
             (MarkKind::Members, format!("The voters became {}.", cluster.names(event.voters.iter().copied())))
         }
         EventKind::Added => (MarkKind::Members, format!("{peer} was added.")),
         EventKind::Removed => (MarkKind::Members, format!("{peer} was removed.")),
-        EventKind::RemovedSelf => (MarkKind::Members, format!("{me} was removed.")),
-        EventKind::SnapshotSaved => (MarkKind::Snapshot, format!("{me} saved a snapshot.")),
-        EventKind::SnapshotSent => (MarkKind::Snapshot, format!("{me} sent a snapshot to {peer}.")),
-        EventKind::SnapshotInstalled => (MarkKind::Snapshot, format!("{me} installed a snapshot.")),
+        EventKind::RemovedSelf => (MarkKind::Members, format!("{writer} was removed.")),
+        EventKind::SnapshotSaved => (MarkKind::Snapshot, format!("{writer} saved a snapshot.")),
+        EventKind::SnapshotSent => (MarkKind::Snapshot, format!("{writer} sent a snapshot to {peer}.")),
+        EventKind::SnapshotInstalled => (MarkKind::Snapshot, format!("{writer} installed a snapshot.")),
         EventKind::Specific(ServerEvent::Following) => {
             let after = search_time(cluster, event).map(|time| format!(" after {}", duration(time)));
-            (MarkKind::Election, format!("{me} {FOUND_LEADER}{}.", after.unwrap_or_default()))
+            (MarkKind::Election, format!("{writer} {FOUND_LEADER}{}.", after.unwrap_or_default()))
         }
-        EventKind::Specific(sign) => return sign.sentence(event, me, peer),
+        EventKind::Specific(server_event) => return server_event.sentence(event, writer, peer),
         EventKind::Names
         | EventKind::Joined
         | EventKind::Replayed
@@ -273,120 +343,168 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
     })
 }
 
-/// Returns how long the writer of `found` had been looking for a leader, if its log shows the start of that search.
-fn search_time(cluster: &Cluster, found: &Event) -> Option<i64> {
-    if cluster.is_untimed || found.coarse {
+/// Returns how long the writer of `discovery` had been looking for a leader, if its log shows the start of that search.
+fn search_time(cluster: &Cluster, discovery: &Event) -> Option<i64> {
+    if cluster.is_untimed || discovery.is_coarse {
         return None;
     }
-    let earlier = cluster.before(found.me, found.at).take(MAX_READ);
-    let mut search = earlier.take_while(|event| event.kind != found.kind || found.at - event.at < SECOND);
+    let earlier_events = cluster.events_before(discovery.writer, discovery.at).take(MAX_SCANNED);
+    let mut search =
+        earlier_events.take_while(|event| event.kind != discovery.kind || discovery.at - event.at < SECOND);
     let start = search.find(|event| event.kind == EventKind::Specific(ServerEvent::NotLeader))?;
-    Some(found.at - start.at)
+    Some(discovery.at - start.at)
 }
 
 /// Returns the events worth a mark: each shutdown and membership change once, and a connection only after a failure.
 fn notable_events(cluster: &Cluster) -> Vec<&Event> {
-    let (mut lost, mut changes, mut voters) = (BTreeSet::new(), BTreeSet::new(), None);
-    let mut stopping = BTreeSet::new();
-    let is_news = |event: &&Event| match event.kind {
-        EventKind::Stopping => stopping.insert(event.me),
-        EventKind::Started => {
-            stopping.remove(&event.me);
-            true
+    let mut stopping_members = BTreeSet::new();
+    let mut broken_connections = BTreeSet::new();
+    let mut membership_changes = BTreeSet::new();
+    let mut known_voters = None;
+
+    let mut notable = Vec::new();
+    for event in &cluster.events {
+        let is_new = match event.kind {
+            EventKind::Stopping => stopping_members.insert(event.writer),
+            EventKind::Started => {
+                stopping_members.remove(&event.writer);
+                true
+            }
+            EventKind::Silent | EventKind::Unreachable => {
+                broken_connections.insert((event.writer, event.peer));
+                true
+            }
+            EventKind::Reached => broken_connections.remove(&(event.writer, event.peer)),
+            EventKind::Added | EventKind::Removed => membership_changes.insert((event.kind, event.peer)),
+            // ZooKeeper logs this twice in a row.
+            EventKind::Specific(ServerEvent::Following) => {
+                let next_event = cluster.events_since(event.writer, event.at + 1).next();
+                next_event.is_none_or(|next| next.kind != event.kind || next.at - event.at >= SECOND)
+            }
+            EventKind::Voters => {
+                let new_voters = BTreeSet::from_iter(event.voters.iter().copied());
+                let old_voters = known_voters.replace(new_voters.clone());
+                old_voters.is_some_and(|old_voters| old_voters != new_voters)
+            }
+            _ => true,
+        };
+
+        if is_new && describe_event(cluster, event).is_some() {
+            notable.push(event);
         }
-        EventKind::Silent | EventKind::Unreachable => {
-            lost.insert((event.me, event.peer));
-            true
-        }
-        EventKind::Reached => lost.remove(&(event.me, event.peer)),
-        EventKind::Added | EventKind::Removed => changes.insert((event.kind, event.peer)),
-        // ZooKeeper logs this twice in a row.
-        EventKind::Specific(ServerEvent::Following) => {
-            let next = cluster.since(event.me, event.at + 1).next();
-            next.is_none_or(|next| next.kind != event.kind || next.at - event.at >= SECOND)
-        }
-        EventKind::Configured => true,
-        EventKind::Voters => {
-            let now = BTreeSet::from_iter(event.voters.iter().copied());
-            voters.replace(now.clone()).is_some_and(|before| before != now)
-        }
-        _ => true,
-    };
-    cluster.events.iter().filter(is_news).filter(|event| sentence(cluster, event).is_some()).collect()
+    }
+    notable
+}
+
+/// Similar events that share one mark.
+struct EventGroup<'a> {
+    /// The time of the first event.
+    at: Timestamp,
+    slowest: &'a Event,
+    count: u32,
 }
 
 fn marks(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Mark> {
-    let news = notable_events(cluster);
-    // Each group of merged events: its first timestamp, its slowest event and its count.
-    let mut folds: Vec<(Timestamp, &Event, u32)> = Vec::new();
-    for width in MERGE_WINDOWS {
-        let mut open = BTreeMap::<_, usize>::new();
-        folds.clear();
-        for &event in &news {
-            let single = width == MERGE_WINDOWS[0]
-                && event.kind.priority() == Priority::Essential
-                && event.kind != EventKind::PreCandidate;
-            let key = (event.me, event.kind, event.peer, event.failure, event.detail);
-            match open.get(&key).map(|&n| &mut folds[n]).filter(|fold| !single && event.at - fold.0 < width) {
-                Some((_, worst, count)) => {
-                    *count = count.saturating_add(event.count);
-                    *worst = if event.duration > worst.duration { event } else { worst };
-                }
-                None => {
-                    open.insert(key, folds.len());
-                    folds.push((event.at, event, event.count));
-                }
-            }
-        }
-        if folds.len() <= MAX_MARKS {
+    let events = notable_events(cluster);
+    let mut groups = Vec::new();
+    for window in MERGE_WINDOWS {
+        groups = group_similar(&events, window);
+        if groups.len() <= MAX_MARKS {
             break;
         }
     }
-    for instant in folds.chunk_by_mut(|one, other| one.0 == other.0) {
-        causes_first(instant, |fold| fold.1);
+
+    for simultaneous in groups.chunk_by_mut(|a, b| a.at == b.at) {
+        causes_first(simultaneous, |group| group.slowest);
     }
-    let mark = |(at, event, count): (Timestamp, &Event, u32)| {
-        let (kind, text) = sentence(cluster, event)?;
-        Some(Mark { lane: Some(lane(event.me)), at, kind, text, count, lines: quotes.all([event]) })
-    };
-    folds.into_iter().filter_map(mark).collect()
+
+    let mut marks = Vec::new();
+    for EventGroup { at, slowest, count } in groups {
+        if let Some((kind, text)) = describe_event(cluster, slowest) {
+            marks.push(Mark { lane: Some(lane(slowest.writer)), at, kind, text, count, lines: quotes.all([slowest]) });
+        }
+    }
+    marks
+}
+
+/// Groups the similar events that come within `window` microseconds of the first one.
+fn group_similar<'a>(events: &[&'a Event], window: i64) -> Vec<EventGroup<'a>> {
+    let mut groups: Vec<EventGroup> = Vec::new();
+    let mut latest_groups = BTreeMap::<_, usize>::new();
+    for &event in events {
+        // Essential events keep their own marks unless there are too many marks.
+        let is_essential = event.kind.priority() == Priority::Essential && event.kind != EventKind::PreCandidate;
+        let stands_alone = is_essential && window == MERGE_WINDOWS[0];
+        let key = (event.writer, event.kind, event.peer, event.failure, event.detail);
+
+        if !stands_alone
+            && let Some(&index) = latest_groups.get(&key)
+            && event.at - groups[index].at < window
+        {
+            let group = &mut groups[index];
+            group.count = group.count.saturating_add(event.count);
+            if event.duration > group.slowest.duration {
+                group.slowest = event;
+            }
+        } else {
+            latest_groups.insert(key, groups.len());
+            groups.push(EventGroup { at: event.at, slowest: event, count: event.count });
+        }
+    }
+    groups
+}
+
+/// The lines about one vote.
+#[derive(Default)]
+struct VoteLines<'a> {
+    by_voter: Option<&'a Event>,
+    by_candidate: Option<&'a Event>,
 }
 
 /// Returns one arrow per vote. If only the candidate logged the vote, the arrow starts when it began campaigning.
-fn votes(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Arrow> {
-    let (mut votes, mut stood) = (BTreeMap::<_, [Option<&Event>; 2]>::new(), BTreeMap::new());
+fn vote_arrows(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Arrow> {
+    // By term, voter and candidate.
+    let mut votes = BTreeMap::<_, VoteLines>::new();
+    let mut campaign_starts = BTreeMap::new();
     for event in &cluster.events {
-        match (event.kind, event.peer.filter(|&peer| peer != event.me)) {
-            (EventKind::Candidate, _) => _ = stood.insert((event.me, event.term), event.at),
-            (EventKind::Voted, Some(candidate)) => {
-                votes.entry((event.term, event.me, candidate)).or_default()[0] = Some(event)
+        match (event.kind, event.peer) {
+            (EventKind::Candidate, _) => {
+                campaign_starts.insert((event.writer, event.term), event.at);
             }
-            (EventKind::GotVote, Some(voter)) => {
-                votes.entry((event.term, voter, event.me)).or_default()[1] = Some(event)
+            (EventKind::Voted, Some(candidate)) if candidate != event.writer => {
+                votes.entry((event.term, event.writer, candidate)).or_default().by_voter = Some(event);
+            }
+            (EventKind::GotVote, Some(voter)) if voter != event.writer => {
+                votes.entry((event.term, voter, event.writer)).or_default().by_candidate = Some(event);
             }
             _ => {}
         }
     }
-    let arrow = |((term, voter, candidate), [cast, got]): (_, [Option<&Event>; 2])| {
-        let sent = cast.map(|cast| cast.at).or(stood.get(&(candidate, term)).copied()).or(got.map(|got| got.at))?;
-        let (received, lines) = (got.map(|got| got.at.max(sent)), quotes.all(cast.into_iter().chain(got)));
-        Some(Arrow {
+
+    let mut arrows = Vec::new();
+    for ((term, voter, candidate), VoteLines { by_voter, by_candidate }) in votes {
+        let cast_at = by_voter.map(|line| line.at);
+        let counted_at = by_candidate.map(|line| line.at);
+        let campaign_start = campaign_starts.get(&(candidate, term)).copied();
+        let Some(sent) = cast_at.or(campaign_start).or(counted_at) else { continue };
+        arrows.push(Arrow {
             from: lane(voter),
             to: lane(candidate),
             sent,
-            received,
+            received: counted_at.map(|at| at.max(sent)),
             is_lost: false,
             text: "vote".to_owned(),
-            lines,
-        })
-    };
-    let mut arrows: Vec<Arrow> = votes.into_iter().filter_map(arrow).collect();
+            lines: quotes.all([by_voter, by_candidate].into_iter().flatten()),
+        });
+    }
     arrows.sort_by_key(|arrow| arrow.sent);
     arrows
 }
 
+/// Returns the changes of each member's term, last log index and commit index.
 fn values(cluster: &Cluster) -> Vec<Value> {
-    let (mut values, mut known) = (Vec::new(), BTreeMap::new());
+    let mut values = Vec::new();
+    let mut current_values = BTreeMap::new();
     for event in &cluster.events {
         let (term, index, commit) = match event.kind {
             EventKind::Started => (event.term, event.index, event.commit),
@@ -399,13 +517,16 @@ fn values(cluster: &Cluster) -> Vec<Value> {
             }
             _ => continue,
         };
-        for (name, number) in [("term", term), ("last_index", index), ("commit", commit)] {
-            if let Some(number) = number.filter(|&number| known.insert((event.me, name), number) != Some(number)) {
+
+        for (name, value) in [("term", term), ("last_index", index), ("commit", commit)] {
+            let Some(value) = value else { continue };
+            let old_value = current_values.insert((event.writer, name), value);
+            if old_value != Some(value) {
                 values.push(Value {
-                    lane: Some(lane(event.me)),
+                    lane: Some(lane(event.writer)),
                     at: event.at,
                     name: name.to_owned(),
-                    value: number.to_string(),
+                    value: value.to_string(),
                 });
             }
         }
@@ -416,33 +537,38 @@ fn values(cluster: &Cluster) -> Vec<Value> {
 /// Checks that each term has at most one leader (Raft paper, Figure 3). Concurrent leaders of different terms are
 /// allowed.
 fn election_safety(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes) -> Option<Check> {
-    let terms = leaders.iter().filter(|led| led.term.is_some()).count();
-    let mut check = Check {
-        name: "election safety".to_owned(),
-        holds: Some(true),
-        text: String::new(),
-        at: None,
-        lines: Vec::new(),
-    };
-    check.text = format!("The logs show a leader in {}, and never two in one term.", count(terms, "term"));
-    let mut pairs = leaders.iter().zip(leaders.iter().skip(1));
-    if let Some((a, b, term)) =
-        pairs.find_map(|(a, b)| Some((a, b, a.term.filter(|_| (a.life, a.term) == (b.life, b.term))?)))
-    {
-        let names = cluster.names([a.leader, b.leader]);
-        check.text = format!(
-            "{names} both led term {term}. Check that the files are from the same cluster and that no member lost \
-             its data."
-        );
-        (check.holds, check.at, check.lines) = (Some(false), Some(b.from), quotes.all([a.line, b.line]));
+    let terms = leaders.iter().filter(|leadership| leadership.term.is_some()).count();
+    if terms == 0 {
+        return None;
     }
-    (terms > 0).then_some(check)
+
+    let name = "election safety".to_owned();
+    for (first, second) in leaders.iter().zip(&leaders[1..]) {
+        if let Some(term) = first.term
+            && first.term == second.term
+            && first.incarnation == second.incarnation
+        {
+            let names = cluster.names([first.leader, second.leader]);
+            let text = format!(
+                "{names} both led term {term}. Check that the files are from the same cluster and that no member lost \
+                 its data."
+            );
+            let lines = quotes.all([first.evidence, second.evidence]);
+            return Some(Check { name, holds: Some(false), text, at: Some(second.started_at), lines });
+        }
+    }
+
+    let text = format!("The logs show a leader in {}, and never two in one term.", count(terms, "term"));
+    Some(Check { name, holds: Some(true), text, at: None, lines: Vec::new() })
 }
 
-/// Capitalizes the placeholder [`WRITER`] at the start of a sentence. Real names keep their case.
+/// Capitalizes the placeholder [`UNNAMED_WRITER`] at the start of a sentence. Real names keep their case.
 pub(crate) fn capitalize(text: &mut String) {
-    let starts = text.match_indices(WRITER).map(|(at, _)| at).filter(|&at| at == 0 || text[..at].ends_with(". "));
-    for at in starts.collect::<Vec<_>>() {
-        text.replace_range(at..=at, "T");
+    let offsets: Vec<usize> = text.match_indices(UNNAMED_WRITER).map(|(offset, _)| offset).collect();
+    for offset in offsets {
+        let starts_sentence = offset == 0 || text[..offset].ends_with(". ");
+        if starts_sentence {
+            text.replace_range(offset..=offset, "T");
+        }
     }
 }

@@ -15,176 +15,291 @@ use crate::{Analysis, Offset};
 /// The bound for an unconstrained offset. The sum of two does not overflow.
 const UNBOUNDED: i64 = i64::MAX / 4;
 /// Allowances for clock drift, tried in order until the bounds from all elections are consistent.
-const DRIFTS: [i64; 4] = [0, 10 * MS, 100 * MS, SECOND];
+const DRIFT_ALLOWANCES: [i64; 4] = [0, 10 * MS, 100 * MS, SECOND];
 /// Delays in two elections that match this closely indicate a clock offset rather than a coincidence.
-const AGREEMENT: i64 = 50 * MS;
+const OFFSET_TOLERANCE: i64 = 50 * MS;
 
-/// A message: sender, receiver, term, and an upper bound on how far the receiver's clock is ahead.
-type Pair = (MemberIndex, MemberIndex, u64, i64);
+/// Delays within this range count as equal when vote rejections are matched to campaigns.
+const SAME_DELAY: i64 = OFFSET_TOLERANCE / 5;
+
+/// A message that is logged at both ends.
+#[derive(Clone, Copy)]
+struct Delivery {
+    sender: MemberIndex,
+    receiver: MemberIndex,
+    term: u64,
+    /// The receiver's timestamp minus the sender's: an upper bound on how far the receiver's clock is ahead.
+    delay: i64,
+}
+
+/// `bounds[a][b]` is how far the clock of member `b` can be ahead of that of member `a`, in microseconds.
+type Bounds = Vec<Vec<i64>>;
 
 /// The maximum number of vote rejections and of campaigns compared per member. The work per pair is their product.
 const MAX_MATCHED: usize = 100;
 
+/// Shifts each member's timestamps to the reference clock, and reports the offsets that remain unknown.
 pub(super) fn align(cluster: &mut Cluster, analysis: &mut Analysis) {
-    let logged: Vec<MemberIndex> =
-        (0..cluster.members.len()).filter(|&who| cluster.members[who].log.is_some()).collect();
-    let prompt = [pairs(&cluster.events, false), rejections(cluster)].concat();
-    let all = [pairs(&cluster.events, true), prompt.clone()].concat();
-    let solve = |pairs: &[Pair]| DRIFTS.iter().find_map(|&drift| bounds(pairs, cluster.members.len(), drift));
-    let mut unknown = logged.clone();
-    let mut ahead = vec![0; cluster.members.len()];
-    if let Some(tight) = solve(&prompt).filter(|_| logged.len() > 1) {
-        let most = solve(&all).unwrap_or_else(|| tight.clone());
-        let base = base(cluster, &logged, &most);
-        for &who in logged.iter().filter(|&&who| who != base) {
-            let (low, high) = (-most[who][base], most[base][who]);
-            let good = estimate(who, -tight[who][base], tight[base][who], &prompt);
-            ahead[who] = good.or_else(|| estimate(who, low, high, &[])).unwrap_or(0).max(low).min(high);
-            cluster.rough_clocks |= good.is_none() && ahead[who] != nearest_zone(ahead[who]);
-            if low > -UNBOUNDED && high < UNBOUNDED {
-                let uncertainty_us = (high - ahead[who]).max(ahead[who] - low);
-                cluster.members[who].lane.clock = Some(Offset { ahead_us: ahead[who], uncertainty_us });
-                cluster.members[base].lane.clock = Some(Offset { ahead_us: 0, uncertainty_us: 0 });
-            } else if ahead[who] != 0 {
-                let (name, base, by) = (cluster.name(who), cluster.name(base), duration(ahead[who]));
-                analysis.missing.push(format!(
-                    "The timestamps of {name} were shifted by {by} to align with {base}; the messages bound this \
-                     offset on one side only."
-                ));
-            } else {
-                continue;
-            }
-            unknown.retain(|&other| other != who && other != base);
-        }
-    }
-    if !unknown.is_empty() && logged.len() > 1 {
-        let names = cluster.names(unknown);
-        analysis.missing.push(format!(
-            "There are too few messages to estimate the clock offset of {names}; timestamps are used unchanged."
-        ));
-    }
+    let offsets = estimate_offsets(cluster, analysis);
+
     for event in &mut cluster.events {
-        (event.at, event.last) = (event.at - ahead[event.me], event.last - ahead[event.me]);
+        event.at -= offsets[event.writer];
+        event.last_at -= offsets[event.writer];
     }
-    cluster.warnings.visit(&mut |line, _, _| line.at -= ahead.get(line.me).unwrap_or(&0));
-    for (member, ahead) in cluster.members.iter_mut().zip(ahead) {
-        member.log = member.log.map(|(first, last)| (first - ahead, last - ahead));
+    cluster.warnings.visit(&mut |line, _, _| line.at -= offsets.get(line.writer).unwrap_or(&0));
+    for (member, offset) in cluster.members.iter_mut().zip(offsets) {
+        if let Some(log) = &mut member.log {
+            log.start -= offset;
+            log.end -= offset;
+        }
     }
     cluster.sort();
 }
 
-/// Matches vote rejections to campaigns, because hashicorp/raft logs a rejection without its term. They match if one
-/// delay fits far more of them than any other. Each such delay is returned as two pairs, since it was observed
-/// repeatedly.
-fn rejections(cluster: &Cluster) -> Vec<Pair> {
-    let (mut heard, mut asked) = (BTreeMap::<_, Vec<i64>>::new(), BTreeMap::<_, Vec<i64>>::new());
-    for event in cluster.events.iter().filter(|event| !event.coarse && !cluster.reader.followers_name_leaders) {
+/// Returns how far each member's clock is ahead of the reference clock, and records the estimates in the lanes.
+fn estimate_offsets(cluster: &mut Cluster, analysis: &mut Analysis) -> Vec<i64> {
+    let member_count = cluster.members.len();
+    let mut offsets = vec![0; member_count];
+    let writers: Vec<MemberIndex> = (0..member_count).filter(|&member| cluster.has_log(member)).collect();
+    if writers.len() <= 1 {
+        return offsets;
+    }
+
+    let prompt_deliveries = [deliveries(&cluster.events, false), rejected_vote_requests(cluster)].concat();
+    let all_deliveries = [deliveries(&cluster.events, true), prompt_deliveries.clone()].concat();
+    let solve = |deliveries: &[Delivery]| {
+        DRIFT_ALLOWANCES.iter().find_map(|&drift| shortest_paths(deliveries, member_count, drift))
+    };
+
+    let mut unaligned = writers.clone();
+    if let Some(prompt_bounds) = solve(&prompt_deliveries) {
+        let bounds = solve(&all_deliveries).unwrap_or_else(|| prompt_bounds.clone());
+        let reference = choose_reference(cluster, &writers, &bounds);
+        for &member in writers.iter().filter(|&&member| member != reference) {
+            let low = -bounds[member][reference];
+            let high = bounds[reference][member];
+            let good_estimate = estimate(
+                member,
+                -prompt_bounds[member][reference],
+                prompt_bounds[reference][member],
+                &prompt_deliveries,
+            );
+            let best_estimate = good_estimate.or_else(|| estimate(member, low, high, &[]));
+            let offset = best_estimate.unwrap_or(0).max(low).min(high);
+            offsets[member] = offset;
+            if good_estimate.is_none() && offset != nearest_zone(offset) {
+                cluster.has_rough_clocks = true;
+            }
+
+            if low > -UNBOUNDED && high < UNBOUNDED {
+                let uncertainty_us = (high - offset).max(offset - low);
+                cluster.members[member].lane.clock = Some(Offset { ahead_us: offset, uncertainty_us });
+                cluster.members[reference].lane.clock = Some(Offset { ahead_us: 0, uncertainty_us: 0 });
+            } else if offset != 0 {
+                analysis.missing.push(format!(
+                    "The timestamps of {} were shifted by {} to align with {}; the messages bound this \
+                     offset on one side only.",
+                    cluster.name(member),
+                    duration(offset),
+                    cluster.name(reference)
+                ));
+            } else {
+                continue;
+            }
+            unaligned.retain(|&other| other != member && other != reference);
+        }
+    }
+
+    if !unaligned.is_empty() {
+        let names = cluster.names(unaligned);
+        analysis.missing.push(format!(
+            "There are too few messages to estimate the clock offset of {names}; timestamps are used unchanged."
+        ));
+    }
+    offsets
+}
+
+/// Matches vote rejections to campaigns, because hashicorp/raft logs a rejection without its term.
+fn rejected_vote_requests(cluster: &Cluster) -> Vec<Delivery> {
+    if cluster.format.followers_name_leaders {
+        return Vec::new();
+    }
+
+    let mut rejection_times = BTreeMap::<(MemberIndex, MemberIndex), Vec<i64>>::new();
+    let mut campaign_times = BTreeMap::<MemberIndex, Vec<i64>>::new();
+    for event in cluster.events.iter().filter(|event| !event.is_coarse) {
         let times = match (event.kind, event.peer) {
-            (EventKind::GotVoteRequest, Some(candidate)) => heard.entry((candidate, event.me)).or_default(),
-            (EventKind::PreCandidate | EventKind::Candidate, _) => asked.entry(event.me).or_default(),
+            (EventKind::GotVoteRequest, Some(candidate)) => {
+                rejection_times.entry((candidate, event.writer)).or_default()
+            }
+            (EventKind::PreCandidate | EventKind::Candidate, _) => campaign_times.entry(event.writer).or_default(),
             _ => continue,
         };
         // An election immediately follows its pre-vote, so count the two once.
-        if times.len() < MAX_MATCHED && times.last().is_none_or(|last| event.at - last > 2 * AGREEMENT) {
+        if times.len() < MAX_MATCHED && times.last().is_none_or(|last| event.at - last > 2 * OFFSET_TOLERANCE) {
             times.push(event.at);
         }
     }
-    let matched = |((from, to), heard): ((MemberIndex, MemberIndex), Vec<i64>)| {
-        let mut delays: Vec<i64> =
-            asked.get(&from)?.iter().flat_map(|sent| heard.iter().map(move |at| at - sent)).collect();
-        delays.sort_unstable();
-        let fits =
-            |(n, &delay): (usize, &i64)| (delays[n..].partition_point(|other| other - delay < AGREEMENT / 5), delay);
-        let (best, delay) = delays.iter().enumerate().map(fits).max()?;
-        let (rival, _) =
-            delays.iter().enumerate().map(fits).filter(|(_, other)| (other - delay).abs() > AGREEMENT).max()?;
-        // Among many delays, two equal ones may be a coincidence.
-        let needed = if delays.len() > MAX_MATCHED { 2 * rival + 1 } else { 2 * rival };
-        (best >= needed).then_some([0, 1].map(|term| (from, to, term, delay + MS)))
-    };
-    heard.into_iter().filter_map(matched).flatten().collect()
+
+    let mut deliveries = Vec::new();
+    for ((sender, receiver), receive_times) in rejection_times {
+        if let Some(send_times) = campaign_times.get(&sender)
+            && let Some(delay) = dominant_delay(send_times, &receive_times)
+        {
+            // The delay was observed repeatedly, which two different terms express.
+            for term in [0, 1] {
+                deliveries.push(Delivery { sender, receiver, term, delay: delay + MS });
+            }
+        }
+    }
+    deliveries
 }
 
-/// Returns the election messages, matched by term so that the result is independent of clock skew. If `late` is set,
-/// pairs an election win with a follower's later timeout on that leader, which is a valid bound but a poor estimate.
-fn pairs(events: &[Event], late: bool) -> Vec<Pair> {
-    let mut sent = BTreeMap::new();
-    for event in events {
-        let kind = event.kind;
-        let to = event.peer.filter(|_| kind == EventKind::Voted);
-        sent.entry((kind, event.me, to, event.term)).or_insert(event);
+/// Returns the delay that fits far more pairs of a send time and a receive time than any other delay.
+fn dominant_delay(send_times: &[i64], receive_times: &[i64]) -> Option<i64> {
+    let mut delays = Vec::new();
+    for send_time in send_times {
+        delays.extend(receive_times.iter().map(|receive_time| receive_time - send_time));
     }
-    let pair = |event: &Event| {
-        let (kind, from, to, term) = match (event.kind, late) {
-            (EventKind::Voted | EventKind::HigherTerm, false) => (EventKind::Candidate, event.peer?, None, event.term?),
-            (EventKind::GotVote, false) => (EventKind::Voted, event.peer?, Some(event.me), event.term?),
-            (EventKind::Follows, false) => (EventKind::Won, event.leader?, None, event.term?),
-            (EventKind::TimedOut | EventKind::LostLeader, true) => {
-                (EventKind::Won, event.leader?, None, event.old_term?)
+    delays.sort_unstable();
+
+    // Each delay, preceded by the number of delays that are about equal to it.
+    let mut scores = Vec::new();
+    for (index, &delay) in delays.iter().enumerate() {
+        let support = delays[index..].partition_point(|other| other - delay < SAME_DELAY);
+        scores.push((support, delay));
+    }
+
+    let &(best_support, best_delay) = scores.iter().max()?;
+    let &(rival_support, _) = scores.iter().filter(|(_, delay)| (delay - best_delay).abs() > OFFSET_TOLERANCE).max()?;
+
+    // Among many delays, two equal ones may be a coincidence.
+    let needed_support = if delays.len() > MAX_MATCHED { 2 * rival_support + 1 } else { 2 * rival_support };
+    (best_support >= needed_support).then_some(best_delay)
+}
+
+/// Returns the election messages, matched by term so that the result is independent of clock skew. If `is_late` is set,
+/// pairs an election win with a follower's later timeout on that leader, which is a valid bound but a poor estimate.
+fn deliveries(events: &[Event], is_late: bool) -> Vec<Delivery> {
+    // The first line by kind, writer, addressee and term. Only a vote has a single addressee.
+    let mut send_lines = BTreeMap::new();
+    for event in events {
+        let addressee = if event.kind == EventKind::Voted { event.peer } else { None };
+        send_lines.entry((event.kind, event.writer, addressee, event.term)).or_insert(event);
+    }
+
+    let mut deliveries = Vec::new();
+    for event in events {
+        let (send_kind, sender, addressee, term) = match event.kind {
+            EventKind::Voted | EventKind::HigherTerm if !is_late => {
+                (EventKind::Candidate, event.peer, None, event.term)
             }
-            _ => return None,
+            EventKind::GotVote if !is_late => (EventKind::Voted, event.peer, Some(event.writer), event.term),
+            EventKind::Follows if !is_late => (EventKind::Won, event.leader, None, event.term),
+            EventKind::TimedOut | EventKind::LostLeader if is_late => {
+                (EventKind::Won, event.leader, None, event.old_term)
+            }
+            _ => continue,
         };
-        let sending = sent.get(&(kind, from, to, Some(term)))?;
-        // Timestamps are truncated to milliseconds.
-        (from != event.me).then_some((from, event.me, term, event.latest() + MS - sending.at))
-    };
-    events.iter().filter_map(pair).collect()
+        if let Some(sender) = sender
+            && let Some(term) = term
+            && sender != event.writer
+            && let Some(send_line) = send_lines.get(&(send_kind, sender, addressee, Some(term)))
+        {
+            // Timestamps are truncated to milliseconds.
+            let delay = event.latest() + MS - send_line.at;
+            deliveries.push(Delivery { sender, receiver: event.writer, term, delay });
+        }
+    }
+    deliveries
 }
 
 /// For each pair of members, computes how far the second clock can be ahead of the first (Floyd–Warshall). Returns
 /// `None` if the bounds are inconsistent.
-fn bounds(pairs: &[Pair], members: usize, drift: i64) -> Option<Vec<Vec<i64>>> {
-    let mut most = vec![vec![UNBOUNDED; members]; members];
-    for &(from, to, _, delay) in pairs {
-        most[from][to] = most[from][to].min(delay + drift);
+fn shortest_paths(deliveries: &[Delivery], member_count: usize, drift: i64) -> Option<Bounds> {
+    let mut bounds = vec![vec![UNBOUNDED; member_count]; member_count];
+    for &Delivery { sender, receiver, delay, .. } in deliveries {
+        bounds[sender][receiver] = bounds[sender][receiver].min(delay + drift);
     }
-    for via in 0..members {
-        for (from, to) in (0..members).flat_map(|from| (0..members).map(move |to| (from, to))) {
-            if most[from][via] < UNBOUNDED && most[via][to] < UNBOUNDED {
-                most[from][to] = most[from][to].min(most[from][via] + most[via][to]);
+
+    let pairs = (0..member_count).flat_map(|from| (0..member_count).map(move |to| (from, to)));
+    for via in 0..member_count {
+        for (from, to) in pairs.clone() {
+            if bounds[from][via] < UNBOUNDED && bounds[via][to] < UNBOUNDED {
+                bounds[from][to] = bounds[from][to].min(bounds[from][via] + bounds[via][to]);
             }
         }
-        if (0..members).any(|who| most[who][who] < 0) {
+        let has_negative_cycle = (0..member_count).any(|member| bounds[member][member] < 0);
+        if has_negative_cycle {
             return None;
         }
     }
-    Some(most)
+    Some(bounds)
 }
 
 /// Chooses the reference clock: preferably one with a time zone that agrees with the most other clocks.
-fn base(cluster: &Cluster, logged: &[MemberIndex], most: &[Vec<i64>]) -> MemberIndex {
-    let rank = |&who: &MemberIndex| {
-        let others = || {
-            logged.iter().filter(move |&&other| other != who).map(move |&other| (most[who][other], most[other][who]))
-        };
-        let near = |limit| others().filter(|&(a, b)| (0..=limit).contains(&a.min(b))).count();
-        let bounded = others().filter(|&(a, b)| a.max(b) < UNBOUNDED).count();
-        (!cluster.members[who].zoneless, near(AGREEMENT), near(2 * SECOND), bounded)
-    };
-    logged.iter().copied().rev().max_by_key(rank).unwrap_or(0)
+fn choose_reference(cluster: &Cluster, writers: &[MemberIndex], bounds: &[Vec<i64>]) -> MemberIndex {
+    writers.iter().copied().rev().max_by_key(|&member| reference_rank(cluster, member, writers, bounds)).unwrap_or(0)
+}
+
+/// Returns a key that is greater for a better reference clock.
+fn reference_rank(
+    cluster: &Cluster,
+    member: MemberIndex,
+    writers: &[MemberIndex],
+    bounds: &[Vec<i64>],
+) -> (bool, usize, usize, usize) {
+    let mut agreeing_clocks = 0;
+    let mut close_clocks = 0;
+    let mut bounded_clocks = 0;
+    for &other in writers.iter().filter(|&&other| other != member) {
+        let tighter_bound = bounds[member][other].min(bounds[other][member]);
+        let looser_bound = bounds[member][other].max(bounds[other][member]);
+        if (0..=OFFSET_TOLERANCE).contains(&tighter_bound) {
+            agreeing_clocks += 1;
+        }
+        if (0..=2 * SECOND).contains(&tighter_bound) {
+            close_clocks += 1;
+        }
+        if looser_bound < UNBOUNDED {
+            bounded_clocks += 1;
+        }
+    }
+    let has_zone = !cluster.members[member].lacks_zone;
+    (has_zone, agreeing_clocks, close_clocks, bounded_clocks)
 }
 
 /// Estimates an offset within `low..=high`. Most messages are fast, so a one-sided bound also serves as an estimate
 /// unless it may be a random delay.
-fn estimate(who: MemberIndex, low: i64, high: i64, pairs: &[Pair]) -> Option<i64> {
-    let (bound, side) = match (low > -UNBOUNDED, high < UNBOUNDED) {
-        (true, true) => {
-            let zone = nearest_zone(low.midpoint(high));
-            return [0, zone, low.midpoint(high)].into_iter().find(|offset| (low..=high).contains(offset));
-        }
-        (true, false) => (low, -1),
-        (false, true) => (high, 1),
-        (false, false) => return None,
-    };
+fn estimate(member: MemberIndex, low: i64, high: i64, deliveries: &[Delivery]) -> Option<i64> {
+    let has_lower_bound = low > -UNBOUNDED;
+    let has_upper_bound = high < UNBOUNDED;
+    if has_lower_bound && has_upper_bound {
+        let middle = low.midpoint(high);
+        return [0, nearest_zone(middle), middle].into_iter().find(|offset| (low..=high).contains(offset));
+    }
+
+    if !has_lower_bound && !has_upper_bound {
+        return None;
+    }
+
+    // A bound close to zero or to a difference between time zones is that offset plus a message delay.
+    let (bound, sign) = if has_upper_bound { (high, 1) } else { (low, -1) };
     let zone = nearest_zone(bound);
-    if (0..AGREEMENT).contains(&((bound - zone) * side)) || (zone != 0 && (bound - zone).abs() < 2 * SECOND) {
+    let is_zone_plus_delay = (0..OFFSET_TOLERANCE).contains(&((bound - zone) * sign));
+    let is_near_other_zone = zone != 0 && (bound - zone).abs() < 2 * SECOND;
+    if is_zone_plus_delay || is_near_other_zone {
         return Some(zone);
     }
-    let is_close = |&&(from, to, _, delay): &&Pair| {
-        (if side > 0 { to } else { from }) == who && (delay - bound * side).abs() < AGREEMENT
+
+    let supports_bound = |delivery: &&Delivery| {
+        let bounded_member = if has_upper_bound { delivery.receiver } else { delivery.sender };
+        bounded_member == member && (delivery.delay - bound * sign).abs() < OFFSET_TOLERANCE
     };
-    let terms = || pairs.iter().filter(is_close).map(|&(_, _, term, _)| term);
+    let terms = || deliveries.iter().filter(supports_bound).map(|delivery| delivery.term);
+
     // Timestamps with one-second resolution widen every bound by up to a second.
-    let repeated = bound.abs() > SECOND + AGREEMENT && terms().min() != terms().max();
-    (repeated || bound * side < 0).then_some(bound)
+    let is_repeated = bound.abs() > SECOND + OFFSET_TOLERANCE && terms().min() != terms().max();
+    let excludes_zero = bound * sign < 0;
+    (is_repeated || excludes_zero).then_some(bound)
 }

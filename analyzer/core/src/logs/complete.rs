@@ -4,73 +4,91 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::Cluster;
 use super::event::{Event, EventKind, MemberIndex};
-use super::incident::MAX_READ;
+use super::incident::MAX_SCANNED;
 use super::stamp::SECOND;
 
 /// The assumed duration of the startup replay of old membership changes, if no line marks its end.
-const REPLAY: i64 = 5 * SECOND;
+const ASSUMED_REPLAY_TIME: i64 = 5 * SECOND;
 
+/// Completes the events of each member.
 pub(super) fn complete(cluster: &mut Cluster) {
-    let pre_vote = uses_pre_vote(cluster);
-    let mut added = Vec::new();
+    let has_pre_vote = uses_pre_vote(cluster);
     let is_win = |event: &&Event| event.kind == EventKind::Won;
-    let wins: BTreeSet<_> = cluster.events.iter().filter(is_win).map(|event| (event.term, Some(event.me))).collect();
+    let wins: BTreeSet<_> =
+        cluster.events.iter().filter(is_win).map(|event| (event.term, Some(event.writer))).collect();
+
+    let mut takeovers = Vec::new();
     for member in &cluster.members {
-        false_leaders(&mut cluster.events, &member.events, &wins);
-        campaigns(&mut cluster.events, &member.events, pre_vote, &mut added);
-        lost_terms(&mut cluster.events, &member.events);
-        kept_terms(&mut cluster.events, &member.events);
-        replays(&mut cluster.events, &member.events);
+        drop_false_leaders(&mut cluster.events, &member.events, &wins);
+        classify_campaigns(&mut cluster.events, &member.events, has_pre_vote, &mut takeovers);
+        infer_lost_terms(&mut cluster.events, &member.events);
+        infer_step_down_terms(&mut cluster.events, &member.events);
+        drop_replayed_changes(&mut cluster.events, &member.events);
     }
+
     // In a mixed file, timeouts may have been dropped, which makes every election look like a leadership transfer.
-    added.retain(|event| !cluster.mixed || event.kind != EventKind::TakesOver);
-    // The member that transferred leadership stops replicating at that time.
-    for taken in &mut added {
-        let soon = &cluster.events[cluster.events.partition_point(|event| event.at < taken.at - SECOND)..];
-        let soon = soon.iter().take(MAX_READ).take_while(|event| event.at < taken.at + SECOND);
-        taken.peer = soon
-            .filter(|event| event.kind == EventKind::StopsSending)
-            .map(|event| event.me)
-            .find(|&who| who != taken.me);
+    if cluster.is_mixed {
+        takeovers.clear();
     }
+    for takeover in &mut takeovers {
+        takeover.peer = transferring_leader(&cluster.events, takeover);
+    }
+
     // If a log starts with the campaign, the timeout may simply be missing.
-    added.retain(|taken| {
-        taken.peer.is_some() || cluster.members[taken.me].log.is_some_and(|(begin, _)| begin < taken.at)
+    takeovers.retain(|takeover| {
+        let has_earlier_lines = cluster.members[takeover.writer].log.is_some_and(|log| log.start < takeover.at);
+        takeover.peer.is_some() || has_earlier_lines
     });
+
     // The stable sort keeps each added event before the line that implies it.
-    cluster.events.splice(0..0, added);
+    cluster.events.splice(0..0, takeovers);
     cluster.events.retain(|event| event.kind != EventKind::Names);
     cluster.sort();
 }
 
+/// Returns the member that stops replicating at the time of `takeover`, and so has transferred its leadership.
+fn transferring_leader(events: &[Event], takeover: &Event) -> Option<MemberIndex> {
+    let start = events.partition_point(|event| event.at < takeover.at - SECOND);
+    let mut nearby_events =
+        events[start..].iter().take(MAX_SCANNED).take_while(|event| event.at < takeover.at + SECOND);
+    let last_replication =
+        nearby_events.find(|event| event.kind == EventKind::StopsSending && event.writer != takeover.writer)?;
+    Some(last_replication.writer)
+}
+
 /// Drops the leader that etcd 3.1 and 3.2 name after a response with a higher term: they take its sender for one.
-fn false_leaders(events: &mut [Event], own: &[usize], wins: &BTreeSet<(Option<u64>, Option<MemberIndex>)>) {
+fn drop_false_leaders(
+    events: &mut [Event],
+    member_events: &[usize],
+    wins: &BTreeSet<(Option<u64>, Option<MemberIndex>)>,
+) {
     let mut response = None;
-    let mut impostor = None;
+    let mut false_leader = None;
     // A member that knows the leader of a term votes for nobody in that term.
-    let votes = own.iter().filter(|&&n| events[n].kind == EventKind::Voted);
-    let last_vote: BTreeMap<_, _> = votes.map(|&n| (events[n].term, n)).collect();
-    for &n in own {
-        let event = &mut events[n];
+    let votes = member_events.iter().filter(|&&index| events[index].kind == EventKind::Voted);
+    let last_vote: BTreeMap<_, _> = votes.map(|&index| (events[index].term, index)).collect();
+    for &index in member_events {
+        let event = &mut events[index];
         match event.kind {
             EventKind::HigherTerm => {
                 // JSON and the `INFO:` prefix came with 3.4.
-                let is_old = !event.text.starts_with('{') && !event.text.contains("INFO:");
-                response = (is_old && event.text.contains("Resp message")).then_some((event.term, event.peer));
+                let is_old_version = !event.text.starts_with('{') && !event.text.contains("INFO:");
+                let is_old_response = is_old_version && event.text.contains("Resp message");
+                response = if is_old_response { Some((event.term, event.peer)) } else { None };
             }
             EventKind::Follows => {
-                event.peer.take_if(|peer| Some(*peer) == impostor);
+                event.peer.take_if(|peer| Some(*peer) == false_leader);
                 let claim = (event.term, event.leader);
-                let votes_later = event.peer == Some(event.me) && last_vote.get(&event.term) > Some(&n);
-                impostor =
-                    event.leader.filter(|_| (response.take() == Some(claim) || votes_later) && !wins.contains(&claim));
-                if impostor.is_some() {
+                let votes_later = event.peer == Some(event.writer) && last_vote.get(&event.term) > Some(&index);
+                let is_doubtful = event.leader.is_some() && (response.take() == Some(claim) || votes_later);
+                false_leader = if is_doubtful && !wins.contains(&claim) { event.leader } else { None };
+                if false_leader.is_some() {
                     event.kind = EventKind::LostLeader;
                     event.leader = event.peer.take();
                 }
             }
             EventKind::LostLeader => {
-                event.leader.take_if(|leader| Some(*leader) == impostor);
+                event.leader.take_if(|leader| Some(*leader) == false_leader);
                 response = None;
             }
             _ => {}
@@ -80,63 +98,83 @@ fn false_leaders(events: &mut [Event], own: &[usize], wins: &BTreeSet<(Option<u6
 
 /// Whether the cluster uses pre-vote. Without pre-vote, every campaign increments the term.
 fn uses_pre_vote(cluster: &Cluster) -> bool {
-    let repeats = |who: usize| {
-        let terms =
-            cluster.since(who, i64::MIN).filter(|event| event.kind == EventKind::Campaign).map(|event| event.term);
+    let repeats_term = |member: usize| {
+        let terms = cluster
+            .events_since(member, i64::MIN)
+            .filter(|event| event.kind == EventKind::Campaign)
+            .map(|event| event.term);
         terms.clone().zip(terms.skip(1)).any(|(a, b)| a.is_some() && a == b)
     };
-    cluster.events.iter().any(|event| event.kind == EventKind::PreVoteWon) || (0..cluster.members.len()).any(repeats)
+    cluster.events.iter().any(|event| event.kind == EventKind::PreVoteWon)
+        || (0..cluster.members.len()).any(repeats_term)
 }
 
 /// Classifies campaigns as pre-votes, elections or leadership transfers, and assigns a term to each election win.
 ///
 /// hashicorp/raft does not log a transfer. The only evidence is a campaign without a preceding timeout.
-fn campaigns(events: &mut [Event], own: &[usize], pre_vote: bool, added: &mut Vec<Event>) {
-    let (mut timeout, mut term, mut stands) = (None, None, false);
-    for &n in own {
-        stands &= !matches!(events[n].kind, EventKind::Follower | EventKind::Won | EventKind::Started);
-        match events[n].kind {
-            EventKind::TimedOut => timeout = Some(n),
+fn classify_campaigns(events: &mut [Event], member_events: &[usize], has_pre_vote: bool, takeovers: &mut Vec<Event>) {
+    let mut pending_timeout = None;
+    let mut campaign_term = None;
+    let mut is_campaigning = false;
+    for &index in member_events {
+        match events[index].kind {
+            EventKind::TimedOut => pending_timeout = Some(index),
             EventKind::Campaign => {
-                let was = events[n].term.and_then(|term| term.checked_sub(1));
+                campaign_term = events[index].term;
+                let old_term = campaign_term.and_then(|term| term.checked_sub(1));
                 // A repeated campaign is not a transfer; its timeout line was filtered out.
-                let handed = timeout.is_none() && !stands;
-                stands = true;
-                if let Some(timeout) = timeout.take() {
-                    events[timeout].old_term = was;
-                } else if handed {
-                    added.push(Event { kind: EventKind::TakesOver, old_term: was, term: None, ..events[n].clone() });
+                let is_transfer = pending_timeout.is_none() && !is_campaigning;
+                is_campaigning = true;
+
+                if let Some(timeout) = pending_timeout.take() {
+                    events[timeout].old_term = old_term;
+                } else if is_transfer {
+                    takeovers.push(Event { kind: EventKind::TakesOver, old_term, term: None, ..events[index].clone() });
                 }
-                term = events[n].term;
-                if pre_vote && !handed {
-                    (events[n].kind, events[n].term, events[n].old_term) = (EventKind::PreCandidate, None, was);
+
+                let event = &mut events[index];
+                if has_pre_vote && !is_transfer {
+                    event.kind = EventKind::PreCandidate;
+                    event.term = None;
+                    event.old_term = old_term;
                 } else {
-                    events[n].kind = EventKind::Candidate;
+                    event.kind = EventKind::Candidate;
                 }
             }
-            EventKind::PreVoteWon => events[n].kind = EventKind::Candidate,
-            EventKind::Won => events[n].term = events[n].term.or(term),
-            EventKind::Started => term = None,
+            EventKind::PreVoteWon => events[index].kind = EventKind::Candidate,
+            EventKind::Won => {
+                events[index].term = events[index].term.or(campaign_term);
+                is_campaigning = false;
+            }
+            EventKind::Follower => is_campaigning = false,
+            EventKind::Started => {
+                campaign_term = None;
+                is_campaigning = false;
+            }
             _ => {}
         }
     }
 }
 
-/// Sets `was` on each `LostLeader` event to the lost leader's term, which is the member's term before the loss.
-fn lost_terms(events: &mut [Event], own: &[usize]) {
-    let (mut was, mut stepped_down) = (None, false);
-    for &n in own {
-        let event = &mut events[n];
+/// Sets `old_term` on each `LostLeader` event to the lost leader's term, which is the member's term before the loss.
+fn infer_lost_terms(events: &mut [Event], member_events: &[usize]) {
+    let mut previous_term = None;
+    let mut has_stepped_down = false;
+    for &index in member_events {
+        let event = &mut events[index];
         match event.kind {
-            EventKind::TimedOut | EventKind::HigherTerm | EventKind::TakesOver => was = event.old_term,
+            EventKind::TimedOut | EventKind::HigherTerm | EventKind::TakesOver => previous_term = event.old_term,
             EventKind::LostLeader => {
                 // Only a leader that steps down on its own keeps its term.
-                let kept = std::mem::take(&mut stepped_down) && event.leader == Some(event.me);
-                event.old_term = was.take().or(event.term.filter(|_| kept));
+                let keeps_term = has_stepped_down && event.leader == Some(event.writer);
+                let kept_term = if keeps_term { event.term } else { None };
+                event.old_term = previous_term.take().or(kept_term);
+                has_stepped_down = false;
             }
-            EventKind::Follows => event.old_term = was.take(),
+            EventKind::Follows => event.old_term = previous_term.take(),
             EventKind::Started | EventKind::SteppedDown => {
-                (was, stepped_down) = (None, event.kind == EventKind::SteppedDown)
+                previous_term = None;
+                has_stepped_down = event.kind == EventKind::SteppedDown;
             }
             _ => {}
         }
@@ -144,42 +182,44 @@ fn lost_terms(events: &mut [Event], own: &[usize]) {
 }
 
 /// Sets `old_term` on each `SteppedDown` event from the next line, because stepping down does not change the term.
-fn kept_terms(events: &mut [Event], own: &[usize]) {
-    for (&n, &next) in own.iter().zip(own.iter().skip(1)) {
-        let at_once = events[next].at - events[n].at <= SECOND;
-        if events[n].kind == EventKind::SteppedDown && events[next].kind == EventKind::Follower && at_once {
-            events[n].old_term = events[n].old_term.or(events[next].term);
+fn infer_step_down_terms(events: &mut [Event], member_events: &[usize]) {
+    for (&index, &next) in member_events.iter().zip(member_events.iter().skip(1)) {
+        let is_immediate = events[next].at - events[index].at <= SECOND;
+        if events[index].kind == EventKind::SteppedDown && events[next].kind == EventKind::Follower && is_immediate {
+            events[index].old_term = events[index].old_term.or(events[next].term);
         }
     }
 }
 
 /// Drops the membership changes that are replayed at startup, but keeps the last voter list.
-fn replays(events: &mut [Event], own: &[usize]) {
-    let marked = own.iter().any(|&n| events[n].kind == EventKind::Replayed);
-    let (mut until, mut voters) = (None, None::<usize>);
-    for (position, &n) in own.iter().enumerate() {
-        let (kind, at) = (events[n].kind, events[n].at);
-        let replaying = until.is_some_and(|until| at <= until);
-        match kind {
+fn drop_replayed_changes(events: &mut [Event], member_events: &[usize]) {
+    let logs_replay_end = member_events.iter().any(|&index| events[index].kind == EventKind::Replayed);
+    let mut replay_end = None;
+    let mut latest_voter_list: Option<usize> = None;
+    for (position, &index) in member_events.iter().enumerate() {
+        let at = events[index].at;
+        let is_replaying = replay_end.is_some_and(|end| at <= end);
+        match events[index].kind {
             EventKind::Started => {
-                until = Some(if marked { i64::MAX } else { at + REPLAY });
-                voters = None;
+                replay_end = Some(if logs_replay_end { i64::MAX } else { at + ASSUMED_REPLAY_TIME });
+                latest_voter_list = None;
+
                 // etcd's Raft library logs its voters and its role just before its startup line.
-                for &before in own[position.saturating_sub(2)..position].iter().rev() {
-                    let part =
-                        matches!(events[before].kind, EventKind::Follower | EventKind::Voters | EventKind::Names);
-                    if part && events[n].term.is_some() && at - events[before].at <= SECOND {
-                        events[before].kind = EventKind::Names;
+                for &earlier in &member_events[position.saturating_sub(2)..position] {
+                    let is_startup_state = matches!(events[earlier].kind, EventKind::Follower | EventKind::Voters);
+                    if is_startup_state && events[index].term.is_some() && at - events[earlier].at <= SECOND {
+                        events[earlier].kind = EventKind::Names;
                     }
                 }
             }
-            EventKind::Replayed => until = None,
-            EventKind::Added | EventKind::Removed if replaying => events[n].kind = EventKind::Names,
-            EventKind::Voters if events[n].voters.is_empty() => events[n].kind = EventKind::Names,
+            EventKind::Replayed => replay_end = None,
+            EventKind::Added | EventKind::Removed if is_replaying => events[index].kind = EventKind::Names,
+            EventKind::Voters if events[index].voters.is_empty() => events[index].kind = EventKind::Names,
             EventKind::Voters => {
-                if let Some(before) = voters.replace(n).filter(|_| replaying) {
-                    events[before].kind = EventKind::Names;
+                if is_replaying && let Some(superseded) = latest_voter_list {
+                    events[superseded].kind = EventKind::Names;
                 }
+                latest_voter_list = Some(index);
             }
             _ => {}
         }

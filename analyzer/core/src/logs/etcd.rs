@@ -10,8 +10,8 @@ use super::record::Layout;
 use super::stamp::MS;
 use super::table::{LogFormat, Member, PatternRow};
 
-pub(super) const READER: LogFormat = LogFormat {
-    format: "etcd log",
+pub(super) const FORMAT: LogFormat = LogFormat {
+    name: "etcd log",
     layouts: &[Layout::Zap, Layout::Capnslog],
     patterns: PATTERNS,
     member,
@@ -23,7 +23,7 @@ pub(super) const READER: LogFormat = LogFormat {
     logs_vote_requests: true,
     followers_name_leaders: true,
     logs_transfers: true,
-    without_votes: "The logs contain no votes. etcd logs them at level INFO.",
+    no_votes_note: "The logs contain no votes. etcd logs them at level INFO.",
     disk_metric: "etcd_disk_wal_fsync_duration_seconds",
     server: None,
 };

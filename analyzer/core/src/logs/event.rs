@@ -5,11 +5,10 @@ use super::servers::ServerEvent;
 use super::stamp::SECOND;
 use crate::Timestamp;
 
-/// The type of an event. "The member" is `me`, the writer of the line. Each variant names the other fields that it
-/// sets.
+/// The type of an event. "The member" is its `writer`. Each variant names the other fields that it sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EventKind {
-    /// The line only associates ids, addresses and names.
+    /// The line only associates ids, addresses and names. Later stages also set this kind to discard an event.
     Names,
     /// `peer` joined the gossip pool. The first to join after a start is the member itself.
     Joined,
@@ -47,7 +46,7 @@ pub(super) enum EventKind {
     GotPreVote,
     /// `peer` rejected the member's vote or pre-vote request.
     VoteRejected,
-    /// The member's campaign failed with `got` of the `needed` votes.
+    /// The member's campaign failed with `votes_received` of `votes_needed`.
     Tally,
     /// The member does not campaign because it is not a voter.
     NoVoter,
@@ -138,7 +137,7 @@ impl EventKind {
             Self::NoLeader | Self::LowerTerm | Self::Rejected => Some(MAX_MERGE_WINDOW),
             // The leader logs one line per follower.
             Self::LateHeartbeat => Some(SECOND / 100),
-            Self::Specific(sign) => sign.merge_window(),
+            Self::Specific(server_event) => server_event.merge_window(),
             _ => None,
         }
     }
@@ -156,7 +155,7 @@ impl EventKind {
             | Self::SlowSync
             | Self::GotVoteRequest
             | Self::StopsSending => Priority::Evidence,
-            Self::Specific(sign) => sign.priority(),
+            Self::Specific(server_event) => server_event.priority(),
             _ => Priority::Essential,
         }
     }
@@ -203,14 +202,20 @@ impl Failure {
 
     /// Classifies a network error message. Some patterns omit the first letter, which Rust capitalizes and Go does not.
     pub fn of(error: &str) -> Self {
-        let has = |words: &[&str]| words.iter().any(|word| error.contains(word));
-        if has(&["ID mismatch", "wrong cluster", "set IDs do not match", "set names do not match", "cluster name"]) {
+        let contains_any = |words: &[&str]| words.iter().any(|word| error.contains(word));
+        if contains_any(&[
+            "ID mismatch",
+            "wrong cluster",
+            "set IDs do not match",
+            "set names do not match",
+            "cluster name",
+        ]) {
             Self::ClusterId
-        } else if has(&["x509", "certificate", "SSLHandshake", "any of DNSNames"]) {
+        } else if contains_any(&["x509", "certificate", "SSLHandshake", "any of DNSNames"]) {
             Self::Certificate
-        } else if has(&["no such host", "lookup ", "UnknownHost", "HostNotFound", "Could not find address"]) {
+        } else if contains_any(&["no such host", "lookup ", "UnknownHost", "HostNotFound", "Could not find address"]) {
             Self::Name
-        } else if has(&[
+        } else if contains_any(&[
             "onnection refused",
             "by peer",
             "onnection_closed",
@@ -221,7 +226,7 @@ impl Failure {
             "it closed the connection",
         ]) {
             Self::Closed
-        } else if has(&[
+        } else if contains_any(&[
             "timeout",
             "timed out",
             "o route to host",
@@ -247,14 +252,15 @@ pub(super) struct Event {
     pub kind: EventKind,
     pub at: Timestamp,
     /// The timestamp of the last merged line.
-    pub last: Timestamp,
+    pub last_at: Timestamp,
     /// Whether the timestamp has one-second resolution.
-    pub coarse: bool,
+    pub is_coarse: bool,
+    /// The number of merged lines.
     pub count: u32,
     /// The writer; [`UNKNOWN_WRITER`] until it is known.
-    pub me: MemberIndex,
+    pub writer: MemberIndex,
     /// Whether the line itself names its writer.
-    pub signed: bool,
+    pub names_writer: bool,
     pub peer: Option<MemberIndex>,
     pub leader: Option<MemberIndex>,
     pub voters: Box<[MemberIndex]>,
@@ -268,14 +274,16 @@ pub(super) struct Event {
     pub longest_merged: i64,
     pub failure: Failure,
     /// Whether the connection was refused rather than closed.
-    pub refused: bool,
+    pub is_refused: bool,
     pub detail: Detail,
-    /// The number of votes received and the number needed.
-    pub votes: (u8, u8),
+    pub votes_received: u8,
+    pub votes_needed: u8,
     /// The consensus group if the server runs several; 0 for a line about the whole server.
     pub group: u16,
+    /// An index into the collector's sources.
     pub source: usize,
-    pub number: u64,
+    pub line_number: u64,
+    /// The first line, truncated for quoting.
     pub text: Box<str>,
 }
 
@@ -285,13 +293,13 @@ pub(super) const UNKNOWN_WRITER: MemberIndex = MemberIndex::MAX;
 impl Event {
     /// Returns the latest possible time of the first line, given the resolution of its timestamp.
     pub fn latest(&self) -> Timestamp {
-        self.at + if self.coarse { SECOND } else { 0 }
+        if self.is_coarse { self.at + SECOND } else { self.at }
     }
 
     /// Describes the connection error of this line.
     pub fn error(&self) -> &'static str {
         match self.failure {
-            Failure::Closed if self.refused => "the connection is refused",
+            Failure::Closed if self.is_refused => "the connection is refused",
             Failure::Closed => "the connection is closed",
             Failure::TimedOut if self.is_unroutable() => "there is no route to the host",
             Failure::TimedOut => "the connection times out",
@@ -303,7 +311,7 @@ impl Event {
     }
 
     /// Returns the reason that a `NoVoter` line gives.
-    pub fn abstention(&self) -> &'static str {
+    pub fn abstention_reason(&self) -> &'static str {
         if self.text.contains("no known peers") {
             "it knows no peers"
         } else {
@@ -320,11 +328,11 @@ impl Event {
         Self {
             kind,
             at,
-            last: at,
-            coarse: false,
+            last_at: at,
+            is_coarse: false,
             count: 1,
-            me: UNKNOWN_WRITER,
-            signed: false,
+            writer: UNKNOWN_WRITER,
+            names_writer: false,
             peer: None,
             leader: None,
             voters: Box::default(),
@@ -335,12 +343,13 @@ impl Event {
             duration: 0,
             longest_merged: 0,
             failure: Failure::Other,
-            refused: false,
+            is_refused: false,
             detail: Detail::Plain,
-            votes: (0, 0),
+            votes_received: 0,
+            votes_needed: 0,
             group: 0,
             source: 0,
-            number: 0,
+            line_number: 0,
             text: Box::default(),
         }
     }

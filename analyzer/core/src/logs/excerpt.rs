@@ -14,25 +14,37 @@ use super::wrapper::Parsed;
 use crate::Timestamp;
 
 /// The maximum number of concatenated logs in a file that never names its writer. More backward jumps mean disorder.
-const MAX_JOINED: usize = 7;
+const MAX_CONCATENATED_LOGS: usize = 7;
+/// Concatenated logs have more than this many lines per backward jump.
+const MIN_LINES_PER_LOG: usize = 4;
 /// The number of backdated lines that indicates a clock jump. Fewer are treated as merely out of order.
-const MIN_REPEATED: usize = 3;
+const MIN_BACKDATED_LINES: usize = 3;
 
 /// One record of the file.
 pub(super) struct Entry<'a> {
     pub parsed: Parsed<'a>,
-    pub number: u64,
+    pub line_number: u64,
     /// The number of preceding lines that are not records.
     pub breaks: usize,
     /// The number of preceding headings. [`arrange`] replaces it with the section number.
     pub section: usize,
 }
 
+/// The stages of a term, in the order in which a member logs them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Begun,
+    Voting,
+    Won,
+    LeaderKnown,
+    Ended,
+}
+
 /// The repairs applied to one file.
 #[derive(Default)]
 pub(super) struct Repairs {
-    pub reversed: bool,
-    pub sorted: bool,
+    pub was_reversed: bool,
+    pub was_sorted: bool,
 }
 
 impl<'a> Entry<'a> {
@@ -46,24 +58,24 @@ impl<'a> Entry<'a> {
 
     /// Compares timestamps. A timestamp with one-second resolution equals every time within that second.
     fn compare(&self, other: &Self) -> Ordering {
-        let unit = if self.parsed.record.stamp.coarse || other.parsed.record.stamp.coarse { SECOND } else { 1 };
+        let unit = if self.parsed.record.stamp.is_coarse || other.parsed.record.stamp.is_coarse { SECOND } else { 1 };
         self.at().div_euclid(unit).cmp(&other.at().div_euclid(unit))
     }
 
-    fn is_behind(&self, before: &Self) -> bool {
-        self.at() < before.at() - MAX_DISORDER
+    fn is_behind(&self, previous: &Self) -> bool {
+        self.at() < previous.at() - MAX_DISORDER
     }
 
     /// Returns the line's term and its phase within that term. These pairs never decrease for one member.
-    fn step(&self) -> Option<(u64, u8)> {
+    fn step(&self) -> Option<(u64, Phase)> {
         let event = &self.parsed.matched.as_ref()?.event;
         match event.kind {
-            EventKind::Follower | EventKind::Candidate | EventKind::Campaign => Some((event.term?, 0)),
-            EventKind::RequestedVote | EventKind::Voted | EventKind::GotVote => Some((event.term?, 1)),
-            EventKind::Won => Some((event.term?, 2)),
-            EventKind::Follows => Some((event.term?, 3)),
+            EventKind::Follower | EventKind::Candidate | EventKind::Campaign => Some((event.term?, Phase::Begun)),
+            EventKind::RequestedVote | EventKind::Voted | EventKind::GotVote => Some((event.term?, Phase::Voting)),
+            EventKind::Won => Some((event.term?, Phase::Won)),
+            EventKind::Follows => Some((event.term?, Phase::LeaderKnown)),
             EventKind::TimedOut | EventKind::TakesOver | EventKind::Transferring | EventKind::HigherTerm => {
-                Some((event.old_term?, 4))
+                Some((event.old_term?, Phase::Ended))
             }
             _ => None,
         }
@@ -71,94 +83,128 @@ impl<'a> Entry<'a> {
 
     /// Returns the order in which one member would log the two lines, if their event types determine it.
     fn compare_steps(&self, other: &Self) -> Option<Ordering> {
-        use EventKind::{Campaign, Follower, HigherTerm, Leads, Silent, SteppedDown, TimedOut, Won};
-        let leads_to = |a: &Self, b: &Self| {
-            matches!(
-                a.kind().zip(b.kind()),
-                Some(
-                    (TimedOut, Campaign) | (Won, Leads) | (Silent, SteppedDown) | (SteppedDown | HigherTerm, Follower)
-                )
-            )
-        };
-        match (self.step().zip(other.step()), leads_to(self, other), leads_to(other, self)) {
-            (Some((a, b)), ..) => Some(a.cmp(&b)),
-            (None, true, _) => Some(Ordering::Less),
-            (None, _, true) => Some(Ordering::Greater),
-            _ => None,
+        if let Some(step) = self.step()
+            && let Some(other_step) = other.step()
+        {
+            Some(step.cmp(&other_step))
+        } else if self.leads_to(other) {
+            Some(Ordering::Less)
+        } else if other.leads_to(self) {
+            Some(Ordering::Greater)
+        } else {
+            None
         }
+    }
+
+    /// Whether a member logs a line like `other` as the direct result of this one.
+    fn leads_to(&self, other: &Self) -> bool {
+        use EventKind::{Campaign, Follower, HigherTerm, Leads, Silent, SteppedDown, TimedOut, Won};
+
+        let Some(kinds) = self.kind().zip(other.kind()) else { return false };
+        matches!(
+            kinds,
+            (TimedOut, Campaign) | (Won, Leads) | (Silent, SteppedDown) | (SteppedDown | HigherTerm, Follower)
+        )
     }
 }
 
 /// Whether a file identifies its writers by address rather than by id. hashicorp/raft uses both for the same writer.
 #[derive(Clone, Copy)]
-struct Naming(bool);
+enum Naming {
+    ByAddress,
+    ById,
+}
 
 impl Naming {
     fn of<'e>(self, member: &'e Member) -> Option<&'e str> {
-        Some(if self.0 { &*member.address } else { &*member.id }).filter(|name| !name.is_empty())
+        let name: &str = match self {
+            Self::ByAddress => &member.address,
+            Self::ById => &member.id,
+        };
+        if name.is_empty() { None } else { Some(name) }
     }
 
     fn writer<'e>(self, entry: &'e Entry) -> Option<&'e str> {
-        self.of(&entry.parsed.matched.as_ref()?.me)
+        self.of(&entry.parsed.matched.as_ref()?.writer)
     }
 
     /// Whether the line refers to `name` as a peer.
-    fn calls_peer(self, entry: &Entry, name: &str) -> bool {
-        let other = |kind| {
-            matches!(kind, EventKind::Unreachable | EventKind::Silent | EventKind::StopsSending | EventKind::Reached)
-        };
-        let matched = entry.parsed.matched.as_ref().filter(|matched| other(matched.event.kind));
-        matched.is_some_and(|matched| self.of(&matched.peer) == Some(name))
+    fn mentions_as_peer(self, entry: &Entry, name: &str) -> bool {
+        let Some(matched) = &entry.parsed.matched else { return false };
+        let is_about_connection = matches!(
+            matched.event.kind,
+            EventKind::Unreachable | EventKind::Silent | EventKind::StopsSending | EventKind::Reached
+        );
+        is_about_connection && self.of(&matched.peer) == Some(name)
     }
 }
 
+/// Puts the entries in chronological order, and numbers the sections of their writers.
 pub(super) fn arrange(entries: &mut Vec<Entry>) -> Repairs {
     drop_prose(entries);
-    let naming = Naming(entries.iter().any(|entry| Naming(true).writer(entry).is_some()));
-    let mut arranged = Repairs::default();
+    let has_addresses = entries.iter().any(|entry| Naming::ByAddress.writer(entry).is_some());
+    let naming = if has_addresses { Naming::ByAddress } else { Naming::ById };
+
+    let mut repairs = Repairs::default();
     for block in entries.chunk_by_mut(|a, b| a.section == b.section) {
         if is_reversed(block, naming) {
             block.reverse();
-            arranged.reversed = true;
+            repairs.was_reversed = true;
         }
     }
+
     // Reorder each writer's lines only among themselves, so that lines of two writers with equal times keep their
-    // order.
+    // order. A tag identifies a writer; without one, a heading does.
     let mut groups = BTreeMap::<_, Vec<usize>>::new();
-    for (n, entry) in entries.iter().enumerate() {
+    for (index, entry) in entries.iter().enumerate() {
         let tag = entry.parsed.record.tag;
-        groups.entry((tag, if tag.is_empty() { entry.section } else { 0 })).or_default().push(n);
+        let heading = if tag.is_empty() { entry.section } else { 0 };
+        groups.entry((tag, heading)).or_default().push(index);
     }
-    let mut places: Vec<(usize, usize)> = (0..entries.len()).map(|n| (n, 0)).collect();
-    let mut sections = 0;
+
+    // The new index and the section of each entry.
+    let mut targets: Vec<(usize, usize)> = (0..entries.len()).map(|index| (index, 0)).collect();
+    let mut section = 0;
     for (&(tag, _), group) in &groups {
-        let lines: Vec<&Entry> = group.iter().map(|&n| &entries[n]).collect();
-        let starts = starts(&lines, naming);
-        sections = if tag.is_empty() { sections } else { 0 };
-        for (&from, &to) in starts.iter().zip(starts.iter().skip(1).chain([&lines.len()])) {
-            let order = order(&lines[from..to], naming);
-            // Do not report the slight disorder that a server's threads cause.
-            arranged.sorted |= order.is_some() && (from + 1..to).any(|n| lines[n].is_behind(lines[n - 1]));
-            for (slot, n) in order.unwrap_or_else(|| (0..to - from).collect()).into_iter().enumerate() {
-                places[group[from + n]] = (group[from + slot], sections);
+        if !tag.is_empty() {
+            section = 0;
+        }
+        let lines: Vec<&Entry> = group.iter().map(|&index| &entries[index]).collect();
+        let mut boundaries = section_starts(&lines, naming);
+        boundaries.push(lines.len());
+
+        for (&start, &end) in boundaries.iter().zip(&boundaries[1..]) {
+            let section_lines = &lines[start..end];
+            let order = if must_keep_order(section_lines, naming) {
+                (0..section_lines.len()).collect()
+            } else {
+                // Do not report the slight disorder that a server's threads cause.
+                repairs.was_sorted |= !backward_jumps(section_lines).is_empty();
+                chronological_order(section_lines)
+            };
+            for (new_offset, old_offset) in order.into_iter().enumerate() {
+                targets[group[start + old_offset]] = (group[start + new_offset], section);
             }
-            sections += 1;
+            section += 1;
         }
     }
-    let mut placed: Vec<_> = places.into_iter().zip(entries.drain(..)).collect();
-    placed.sort_by_key(|&((place, _), _)| place);
-    entries.extend(placed.into_iter().map(|((_, section), entry)| Entry { section, ..entry }));
-    arranged
+
+    let mut moves: Vec<_> = targets.into_iter().zip(entries.drain(..)).collect();
+    moves.sort_by_key(|&((new_index, _), _)| new_index);
+    entries.extend(moves.into_iter().map(|((_, section), entry)| Entry { section, ..entry }));
+    repairs
 }
 
 /// Discards a multi-word tag that precedes only one record: it is a remark. The record takes the next record's tag.
 fn drop_prose(entries: &mut [Entry]) {
     let mut counts = BTreeMap::<&str, usize>::new();
-    entries.iter().for_each(|entry| *counts.entry(entry.parsed.record.tag).or_default() += 1);
-    for n in (0..entries.len()).rev() {
-        let tag = entries[n].parsed.record.tag;
+    for entry in entries.iter() {
+        *counts.entry(entry.parsed.record.tag).or_default() += 1;
+    }
+    for index in (0..entries.len()).rev() {
+        let tag = entries[index].parsed.record.tag;
         if counts[tag] == 1 && tag.split_whitespace().count() > 2 {
-            entries[n].parsed.record.tag = entries.get(n + 1).map_or("", |next| next.parsed.record.tag);
+            entries[index].parsed.record.tag = entries.get(index + 1).map_or("", |next| next.parsed.record.tag);
         }
     }
 }
@@ -166,86 +212,153 @@ fn drop_prose(entries: &mut [Entry]) {
 /// Whether a block is in reverse order, by majority over each writer's adjacent lines. Equal timestamps are compared by
 /// `step`.
 fn is_reversed(block: &[Entry], naming: Naming) -> bool {
-    let (mut by_time, mut by_step, mut writers) = (0, 0, BTreeSet::new());
-    let (mut latest, mut telling) = (BTreeMap::new(), BTreeMap::new());
+    // Each pair in descending order adds one to a score, and each pair in ascending order subtracts one.
+    let mut time_score = 0;
+    let mut step_score = 0;
+    let mut writers = BTreeSet::new();
+    let mut previous_entries = BTreeMap::<&str, &Entry>::new();
+    let mut previous_events = BTreeMap::<&str, &Entry>::new();
+
     for entry in block {
-        let (tag, writer) = (entry.parsed.record.tag, naming.writer(entry));
-        writers.extend(writer);
-        let is_same = |before: &&Entry| {
-            before.breaks == entry.breaks && naming.writer(before).zip(writer).is_none_or(|(a, b)| a == b)
-        };
-        by_time += latest.insert(tag, entry).filter(is_same).map_or(0, |before| before.compare(entry) as i64);
-        if entry.step().is_some() || entry.kind().is_some_and(|kind| kind != EventKind::LostLeader) {
-            let before = telling.insert(tag, entry).filter(is_same).filter(|before| before.compare(entry).is_eq());
-            by_step += before.and_then(|before| before.compare_steps(entry)).map_or(0, |order| order as i64);
+        let tag = entry.parsed.record.tag;
+        if let Some(writer) = naming.writer(entry) {
+            writers.insert(writer);
+        }
+        if let Some(previous) = previous_entries.insert(tag, entry)
+            && are_adjacent(previous, entry, naming)
+        {
+            time_score += previous.compare(entry) as i64;
+        }
+
+        let has_known_order = entry.kind().is_some_and(|kind| kind != EventKind::LostLeader);
+        if has_known_order
+            && let Some(previous) = previous_events.insert(tag, entry)
+            && are_adjacent(previous, entry, naming)
+            && previous.compare(entry).is_eq()
+            && let Some(order) = previous.compare_steps(entry)
+        {
+            step_score += order as i64;
         }
     }
-    match by_step {
-        0 => by_time > i64::from(writers.len() > 1),
-        _ => by_step > 0 && by_time >= 0,
+
+    if step_score != 0 {
+        return step_score > 0 && time_score >= 0;
+    }
+    // The logs of several writers may have one backward jump between them.
+    let tolerated_score = if writers.len() > 1 { 1 } else { 0 };
+    time_score > tolerated_score
+}
+
+/// Whether two entries may be neighbours in one member's log.
+fn are_adjacent(previous: &Entry, entry: &Entry, naming: Naming) -> bool {
+    let writers_differ = naming.writer(previous).zip(naming.writer(entry)).is_some_and(|(a, b)| a != b);
+    previous.breaks == entry.breaks && !writers_differ
+}
+
+/// The signs that another member's log starts between two lines, the strongest first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Boundary {
+    jumps_back: bool,
+    has_text_between: bool,
+    /// The absolute time between the lines, in microseconds.
+    gap: i64,
+}
+
+impl Boundary {
+    fn before(lines: &[&Entry], index: usize) -> Self {
+        let previous = lines[index - 1];
+        let entry = lines[index];
+        Self {
+            jumps_back: previous.compare(entry).is_gt(),
+            has_text_between: previous.breaks != entry.breaks,
+            gap: (entry.at() - previous.at()).abs(),
+        }
     }
 }
 
 /// Returns the first line of each member's section. Members with interleaved lines share one section.
-fn starts(lines: &[&Entry], naming: Naming) -> Vec<usize> {
-    let signed: Vec<(usize, &str)> =
-        lines.iter().enumerate().filter_map(|(n, entry)| Some((n, naming.writer(entry)?))).collect();
-    let (mut starts, mut writers) = (vec![0], Vec::from_iter(signed.first().map(|&(_, writer)| writer)));
-    let mut parted = true;
-    for (&(last, _), &(first, writer)) in signed.iter().zip(signed.iter().skip(1)).filter(|(a, b)| a.1 != b.1) {
-        let signs = |&n: &usize| {
-            let (before, entry) = (lines[n - 1], lines[n]);
-            (before.compare(entry).is_gt(), before.breaks != entry.breaks, (entry.at() - before.at()).abs())
-        };
-        // The reason for a role change precedes the line that names the writer, so the earlier position wins a tie.
-        let start = (last + 1..=first).rev().max_by_key(signs).unwrap_or(first);
-        let (back, broken, _) = signs(&start);
-        // A replacement member continues in the same file.
-        if !back && !broken && lines[last..=first].iter().any(|entry| entry.kind() == Some(EventKind::Started)) {
+fn section_starts(lines: &[&Entry], naming: Naming) -> Vec<usize> {
+    let named_lines: Vec<(usize, &str)> =
+        lines.iter().enumerate().filter_map(|(index, entry)| Some((index, naming.writer(entry)?))).collect();
+    let Some(&(_, first_writer)) = named_lines.first() else { return vec![0] };
+
+    let mut starts = vec![0];
+    let mut writers = vec![first_writer];
+    for (&(previous_index, previous_writer), &(index, writer)) in named_lines.iter().zip(&named_lines[1..]) {
+        if writer == previous_writer {
             continue;
         }
-        parted &= broken || !writers.contains(&writer);
-        if !parted || writers.len() == MAX_MEMBERS {
+        // The reason for a role change precedes the line that names the writer, so the earlier position wins a tie.
+        let start =
+            (previous_index + 1..=index).rev().max_by_key(|&start| Boundary::before(lines, start)).unwrap_or(index);
+        let boundary = Boundary::before(lines, start);
+
+        // A replacement member continues in the same file.
+        let has_restart = lines[previous_index..=index].iter().any(|entry| entry.kind() == Some(EventKind::Started));
+        if has_restart && !boundary.jumps_back && !boundary.has_text_between {
+            continue;
+        }
+
+        let is_interleaved = !boundary.has_text_between && writers.contains(&writer);
+        if is_interleaved || writers.len() == MAX_MEMBERS {
             return vec![0];
         }
         starts.push(start);
         writers.push(writer);
     }
-    let ends = starts.iter().skip(1).copied().chain([lines.len()]);
-    let mut sections = starts.iter().zip(ends).zip(&writers);
-    if sections.any(|((&from, to), writer)| lines[from..to].iter().any(|entry| naming.calls_peer(entry, writer))) {
-        return vec![0];
+
+    // A member is never its own peer, so such a line shows that the sections are wrong.
+    for (section, writer) in writers.iter().enumerate() {
+        let end = starts.get(section + 1).copied().unwrap_or(lines.len());
+        if lines[starts[section]..end].iter().any(|entry| naming.mentions_as_peer(entry, writer)) {
+            return vec![0];
+        }
     }
     starts
 }
 
-/// Returns the chronological order of a section's lines, or `None` if they must keep their order: for concatenated
-/// logs, duplicated lines or a clock jump.
-fn order(lines: &[&Entry], naming: Naming) -> Option<Vec<usize>> {
-    let jumps: Vec<usize> = (1..lines.len()).filter(|&n| lines[n].is_behind(lines[n - 1])).collect();
-    let writers: BTreeSet<&str> = lines.iter().filter_map(|entry| naming.writer(entry)).collect();
-    let Some(&jump) = jumps.first() else { return (writers.len() <= 1).then(|| by_time(lines)) };
-    let joined = match writers.first() {
-        Some(writer) => writers.len() > 1 || lines.iter().any(|entry| naming.calls_peer(entry, writer)),
-        None => jumps.len() < MAX_JOINED && lines.len() > 4 * jumps.len(),
-    };
-    let earlier: BTreeSet<&str> = lines[..jump].iter().map(|entry| entry.parsed.record.text).collect();
-    let twice = earlier.contains(lines[jump].parsed.record.text) && !lines[jump].parsed.record.stamp.coarse;
-    let repeated = lines[jump..].iter().any(|entry| entry.at() > lines[0].at());
-    let behind = lines[jump..].iter().filter(|entry| entry.is_behind(lines[jump - 1])).count();
-    let terms = lines.iter().filter_map(|entry| entry.step()).map(|(term, _)| term);
-    let clock = jumps.len() == 1 && repeated && behind >= MIN_REPEATED && terms.is_sorted();
-    (!joined && !twice && !clock).then(|| by_time(lines))
+/// Returns the indexes of the lines that are clearly older than their predecessors.
+fn backward_jumps(lines: &[&Entry]) -> Vec<usize> {
+    (1..lines.len()).filter(|&index| lines[index].is_behind(lines[index - 1])).collect()
 }
 
-fn by_time(lines: &[&Entry]) -> Vec<usize> {
-    // A line with one-second resolution must not sort before the preceding line of the same second.
-    let times = lines.iter().scan(Timestamp::MIN, |last, entry| {
-        let late = if entry.parsed.record.stamp.coarse { SECOND - 1 } else { 0 };
-        *last = if (entry.at()..=entry.at() + late).contains(last) { *last } else { entry.at() };
-        Some(*last)
-    });
-    let mut order: Vec<(Timestamp, usize)> = times.zip(0..).collect();
-    order.sort_unstable();
-    order.into_iter().map(|(_, n)| n).collect()
+/// Whether a section must not be sorted, because it has concatenated logs, duplicated lines or a clock jump.
+fn must_keep_order(lines: &[&Entry], naming: Naming) -> bool {
+    let jumps = backward_jumps(lines);
+    let writers: BTreeSet<&str> = lines.iter().filter_map(|entry| naming.writer(entry)).collect();
+    let Some(&jump) = jumps.first() else { return writers.len() > 1 };
+    let (lines_before, lines_after) = lines.split_at(jump);
+
+    let is_concatenation = match writers.first() {
+        Some(writer) => writers.len() > 1 || lines.iter().any(|entry| naming.mentions_as_peer(entry, writer)),
+        None => jumps.len() < MAX_CONCATENATED_LOGS && lines.len() > MIN_LINES_PER_LOG * jumps.len(),
+    };
+
+    let record = &lines[jump].parsed.record;
+    let is_duplicate =
+        !record.stamp.is_coarse && lines_before.iter().any(|entry| entry.parsed.record.text == record.text);
+
+    let repeats_period = lines_after.iter().any(|entry| entry.at() > lines[0].at());
+    let backdated_lines = lines_after.iter().filter(|entry| entry.is_behind(lines[jump - 1])).count();
+    let terms = lines.iter().filter_map(|entry| entry.step()).map(|(term, _)| term);
+    let is_clock_jump =
+        jumps.len() == 1 && repeats_period && backdated_lines >= MIN_BACKDATED_LINES && terms.is_sorted();
+
+    is_concatenation || is_duplicate || is_clock_jump
+}
+
+/// Returns the indexes of `lines`, sorted by time.
+fn chronological_order(lines: &[&Entry]) -> Vec<usize> {
+    let mut times = Vec::new();
+    let mut time = Timestamp::MIN;
+    for (index, entry) in lines.iter().enumerate() {
+        // A line with one-second resolution must not sort before the preceding line of the same second.
+        let uncertainty = if entry.parsed.record.stamp.is_coarse { SECOND - 1 } else { 0 };
+        if !(entry.at()..=entry.at() + uncertainty).contains(&time) {
+            time = entry.at();
+        }
+        times.push((time, index));
+    }
+    times.sort_unstable();
+    times.into_iter().map(|(_, index)| index).collect()
 }

@@ -20,22 +20,23 @@ impl<'a> Iterator for Fields<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         match self {
             Self::Json(rest) => {
-                let (key, after) = string(&rest[rest.bytes().position(|byte| byte == b'"')? + 1..]);
-                let after = after.trim_ascii_start().strip_prefix(':')?.trim_ascii_start();
-                let value;
-                (value, *rest) = match after.strip_prefix('"') {
-                    Some(inside) => string(inside),
-                    None => after.split_at(end_of_value(after)),
+                let opening_quote = rest.bytes().position(|byte| byte == b'"')?;
+                let (key, after_key) = split_string(&rest[opening_quote + 1..]);
+                let after_key = after_key.trim_ascii_start().strip_prefix(':')?.trim_ascii_start();
+                let (value, remainder) = match after_key.strip_prefix('"') {
+                    Some(quoted) => split_string(quoted),
+                    None => after_key.split_at(end_of_value(after_key)),
                 };
+                *rest = remainder;
                 Some((key, value))
             }
             Self::Text(rest) => {
-                let (key, after) = cut(rest, b'=')?;
-                let value;
-                (value, *rest) = match after.strip_prefix('"') {
-                    Some(inside) => string(inside),
-                    None => cut(after, b' ').unwrap_or((after, "")),
+                let (key, after_key) = cut(rest, b'=')?;
+                let (value, remainder) = match after_key.strip_prefix('"') {
+                    Some(quoted) => split_string(quoted),
+                    None => cut(after_key, b' ').unwrap_or((after_key, "")),
                 };
+                *rest = remainder;
                 Some((key.trim_ascii_start(), value))
             }
         }
@@ -44,34 +45,41 @@ impl<'a> Iterator for Fields<'a> {
 
 /// A faster `split_once` for an ASCII separator.
 pub(super) fn cut(text: &str, separator: u8) -> Option<(&str, &str)> {
-    memchr(separator, text.as_bytes()).map(|at| (&text[..at], &text[at + 1..]))
+    memchr(separator, text.as_bytes()).map(|offset| (&text[..offset], &text[offset + 1..]))
 }
 
 /// Splits at the quote that ends a string.
-fn string(text: &str) -> (&str, &str) {
-    let (bytes, mut at) = (text.as_bytes(), 0);
-    while let Some(found) = bytes.get(at..).and_then(|rest| memchr2(b'"', b'\\', rest)) {
-        at += found;
-        if bytes[at] == b'"' {
-            return (&text[..at], &text[at + 1..]);
+fn split_string(text: &str) -> (&str, &str) {
+    let bytes = text.as_bytes();
+    let mut offset = 0;
+    while let Some(distance) = bytes.get(offset..).and_then(|rest| memchr2(b'"', b'\\', rest)) {
+        offset += distance;
+        if bytes[offset] == b'"' {
+            return (&text[..offset], &text[offset + 1..]);
         }
-        at += 2;
+        // Skip the backslash and the character that it escapes.
+        offset += 2;
     }
     (text, "")
 }
 
 /// The length of the number, array or object at the start of `text`.
 fn end_of_value(text: &str) -> usize {
-    let (mut depth, mut at) = (0, 0);
-    while let Some(byte) = text.as_bytes().get(at) {
+    let mut depth = 0;
+    let mut offset = 0;
+    while let Some(byte) = text.as_bytes().get(offset) {
         match byte {
             b',' | b'}' | b']' if depth == 0 => break,
             b'{' | b'[' => depth += 1,
             b'}' | b']' => depth -= 1,
-            b'"' => at = text.len() - string(&text[at + 1..]).1.len() - 1,
+            b'"' => {
+                // Move to the closing quote.
+                let (_, after_string) = split_string(&text[offset + 1..]);
+                offset = text.len() - after_string.len() - 1;
+            }
             _ => {}
         }
-        at += 1;
+        offset += 1;
     }
-    at
+    offset
 }

@@ -14,7 +14,7 @@ pub(super) const MAX_LINE: usize = 16 * 1024;
 /// One line that a server wrote, with the collector's prefix.
 pub(super) struct Framed<'a> {
     pub text: &'a str,
-    pub number: u64,
+    pub line_number: u64,
     pub end: End,
 }
 
@@ -32,81 +32,99 @@ pub(super) enum End {
 #[derive(Default)]
 pub(super) struct Frame {
     /// The start of a line whose end is in a later chunk.
-    open: Vec<u8>,
+    unfinished_line: Vec<u8>,
     /// The fragments received so far of a line that the container runtime has split.
-    parts: String,
-    pub lines: u64,
+    fragments: String,
+    pub line_count: u64,
     /// Whether any line contained binary data.
-    pub binary: bool,
+    pub is_binary: bool,
 }
 
 impl Frame {
-    pub fn push(&mut self, mut bytes: &[u8], each: &mut impl FnMut(Framed)) {
+    pub fn push(&mut self, mut bytes: &[u8], emit: &mut impl FnMut(Framed)) {
         while let Some(end) = memchr(b'\n', bytes) {
-            if self.open.is_empty() {
-                self.line(&bytes[..end.min(MAX_LINE)], End::LineFeed, each);
+            if self.unfinished_line.is_empty() {
+                self.on_line(&bytes[..end.min(MAX_LINE)], End::LineFeed, emit);
             } else {
-                self.keep(&bytes[..end]);
-                let open = std::mem::take(&mut self.open);
-                self.line(&open, End::LineFeed, each);
+                self.buffer(&bytes[..end]);
+                let line = std::mem::take(&mut self.unfinished_line);
+                self.on_line(&line, End::LineFeed, emit);
             }
             bytes = &bytes[end + 1..];
         }
-        self.keep(bytes);
+        self.buffer(bytes);
     }
 
-    pub fn finish(&mut self, each: &mut impl FnMut(Framed)) {
-        let open = std::mem::take(&mut self.open);
-        if !open.is_empty() {
-            self.line(&open, End::File, each);
+    pub fn finish(&mut self, emit: &mut impl FnMut(Framed)) {
+        let line = std::mem::take(&mut self.unfinished_line);
+        if !line.is_empty() {
+            self.on_line(&line, End::File, emit);
         }
-        if !self.parts.is_empty() {
-            each(Framed { text: &self.parts, number: self.lines, end: End::File });
+        if !self.fragments.is_empty() {
+            emit(Framed { text: &self.fragments, line_number: self.line_count, end: End::File });
         }
     }
 
-    fn keep(&mut self, bytes: &[u8]) {
-        self.open.extend_from_slice(&bytes[..bytes.len().min(MAX_LINE - self.open.len())]);
+    fn buffer(&mut self, bytes: &[u8]) {
+        self.unfinished_line.extend_from_slice(&bytes[..bytes.len().min(MAX_LINE - self.unfinished_line.len())]);
     }
 
-    fn line(&mut self, bytes: &[u8], end: End, each: &mut impl FnMut(Framed)) {
-        self.lines += 1;
-        let mut end = if bytes.len() == MAX_LINE { End::Cut } else { end };
-        let text = std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
-        self.binary |= matches!(text, Cow::Owned(_)) || (self.lines == 1 && bytes.contains(&0));
+    /// Decodes one line, and emits it unless the container runtime has split it and more fragments follow.
+    fn on_line(&mut self, bytes: &[u8], end: End, emit: &mut impl FnMut(Framed)) {
+        self.line_count += 1;
+        let text = match std::str::from_utf8(bytes) {
+            Ok(text) => Cow::Borrowed(text),
+            Err(_) => String::from_utf8_lossy(bytes),
+        };
+        let is_invalid_utf8 = matches!(text, Cow::Owned(_));
+        if is_invalid_utf8 || (self.line_count == 1 && bytes.contains(&0)) {
+            self.is_binary = true;
+        }
+
         // A file that was truncated while its writer had it open starts with NUL bytes.
         let text = text.trim_end_matches('\r').trim_start_matches(['\0', '\u{feff}']);
-        let opened = open_json(text);
-        let (text, payload, more) = match &opened {
-            Some((text, payload, more)) => (text.as_str(), *payload, *more),
-            None => cri(text).map_or((text, 0, false), |(payload, more)| (text, payload, more)),
+        let envelope = open_json(text);
+        let (text, fragment, end) = match &envelope {
+            Some((text, fragment)) => (text.as_str(), *fragment, End::LineFeed),
+            None if bytes.len() == MAX_LINE => (text, parse_cri_prefix(text).unwrap_or_default(), End::Cut),
+            None => (text, parse_cri_prefix(text).unwrap_or_default(), end),
         };
-        if opened.is_some() {
-            end = End::LineFeed;
+        if self.fragments.is_empty() && !fragment.is_partial {
+            return emit(Framed { text, line_number: self.line_count, end });
         }
-        if self.parts.is_empty() && !more {
-            return each(Framed { text, number: self.lines, end });
+
+        // Only the first fragment keeps its prefix.
+        if self.fragments.len() < MAX_LINE {
+            self.fragments += if self.fragments.is_empty() { text } else { &text[fragment.payload_start..] };
         }
-        if self.parts.len() < MAX_LINE {
-            self.parts += if self.parts.is_empty() { text } else { &text[payload..] };
-        }
-        if !more {
-            let end = if self.parts.len() >= MAX_LINE { End::Cut } else { end };
-            each(Framed { text: &std::mem::take(&mut self.parts), number: self.lines, end });
+        if !fragment.is_partial {
+            let end = if self.fragments.len() >= MAX_LINE { End::Cut } else { end };
+            emit(Framed { text: &std::mem::take(&mut self.fragments), line_number: self.line_count, end });
         }
     }
 }
 
-/// Parses a CRI line, `TIME stderr F text`. Returns the offset of the text and whether more fragments follow (`P`).
-fn cri(text: &str) -> Option<(usize, bool)> {
+/// A container runtime's framing of one line.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Fragment {
+    /// The offset of the server's text, after the runtime's prefix.
+    payload_start: usize,
+    /// Whether the server's line continues in the next fragment.
+    is_partial: bool,
+}
+
+/// Parses the prefix of a CRI line: `TIME stderr F text`, with `P` in place of `F` if more fragments follow.
+fn parse_cri_prefix(text: &str) -> Option<Fragment> {
     let bytes = text.as_bytes();
-    if bytes.get(10) != Some(&b'T') {
+    if bytes.get("YYYY-MM-DD".len()) != Some(&b'T') {
         return None;
     }
-    let space = memchr(b' ', bytes)?;
-    match bytes.get(space..space + 10)? {
-        b" stderr F " | b" stdout F " => Some((space + 10, false)),
-        b" stderr P " | b" stdout P " => Some((space + 10, true)),
+
+    let time_end = memchr(b' ', bytes)?;
+    let payload_start = time_end + " stderr F ".len();
+    match bytes.get(time_end..payload_start)? {
+        b" stderr F " | b" stdout F " => Some(Fragment { payload_start, is_partial: false }),
+        b" stderr P " | b" stdout P " => Some(Fragment { payload_start, is_partial: true }),
         _ => None,
     }
 }
@@ -129,8 +147,8 @@ struct Envelope<'a> {
     pid: &'a str,
 }
 
-/// Converts a JSON envelope to the same collector's text format. The other two values are as in [`cri`].
-pub(super) fn open_json(text: &str) -> Option<(String, usize, bool)> {
+/// Converts a JSON envelope to the same collector's text format.
+pub(super) fn open_json(text: &str) -> Option<(String, Fragment)> {
     let key = text.strip_prefix('{')?.trim_ascii_start().strip_prefix('"')?;
     // journald's keys come in any order, and none starts with a lower-case letter.
     if !key.starts_with("log\"") && !key.starts_with(|c: char| c == '_' || c.is_ascii_uppercase()) {
@@ -138,8 +156,9 @@ pub(super) fn open_json(text: &str) -> Option<(String, usize, bool)> {
     }
     let Envelope { log, time, message, microseconds, host, program, pid } = serde_json::from_str(text).ok()?;
     if let Some(log) = log {
-        return Some(([time, " ", log.trim_end_matches(['\n', '\r'])].concat(), time.len() + 1, !log.ends_with('\n')));
+        let line = [time, " ", log.trim_end_matches(['\n', '\r'])].concat();
+        return Some((line, Fragment { payload_start: time.len() + 1, is_partial: !log.ends_with('\n') }));
     }
     let time = time::format(Axis::Wall, microseconds.parse().ok()?);
-    Some((format!("{time}Z {host} {program}[{pid}]: {}", message?), 0, false))
+    Some((format!("{time}Z {host} {program}[{pid}]: {}", message?), Fragment::default()))
 }

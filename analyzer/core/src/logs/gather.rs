@@ -25,9 +25,10 @@ const MAX_SOURCES: usize = 4000;
 /// The maximum number of members per source or line. Real clusters have at most seven voters.
 pub(super) const MAX_MEMBERS: usize = 64;
 /// The maximum number of events per source that can still absorb similar lines: a few event types per peer.
-const MAX_OPEN: usize = 32;
+const MAX_MERGEABLE: usize = 32;
 /// The tolerated backward step in time, due to threads and coarse timestamps. A larger step starts a new source.
 pub(super) const MAX_DISORDER: i64 = 2 * SECOND;
+
 /// A run of lines in one file, with one tag and one reader, whose time does not jump back.
 #[derive(Default)]
 pub(super) struct Source {
@@ -35,14 +36,14 @@ pub(super) struct Source {
     pub tag: String,
     /// The index of its section, in a file that concatenates several members' logs.
     pub section: usize,
-    pub reader: usize,
-    pub first: Timestamp,
-    pub last: Timestamp,
-    pub lines: u64,
+    pub format: usize,
+    pub first_at: Timestamp,
+    pub last_at: Timestamp,
+    pub line_count: u64,
     /// Whether the consensus library is seen to log at level INFO.
     pub has_info: bool,
     /// Whether any line lacks a time zone.
-    pub zoneless: bool,
+    pub lacks_zone: bool,
     /// The writers named by the lines, in order of first appearance.
     pub writers: Vec<MemberIndex>,
     /// The writer of the latest line that names one.
@@ -55,14 +56,61 @@ pub(super) struct Source {
     pub name: Option<MemberIndex>,
     pub cluster: Option<MemberIndex>,
     /// The preceding source, if this one was started by a backward jump in time.
-    pub continues: Option<usize>,
-    /// The number of lines that are older than the end of the `continues` source.
-    pub behind: u64,
+    pub predecessor: Option<usize>,
+    /// The number of lines that are older than the end of the `predecessor`.
+    pub backdated_lines: u64,
     /// The first member that joined after a start.
     pub first_joined: Option<MemberIndex>,
-    started: bool,
+    has_started: bool,
     /// Indexes of the events that can still absorb similar lines.
-    open: Vec<usize>,
+    mergeable_events: Vec<usize>,
+}
+
+impl Source {
+    fn set_writer(&mut self, writer: MemberIndex) {
+        if self.writer == Some(writer) {
+            return;
+        }
+        self.writer = Some(writer);
+        self.mergeable_events.clear();
+        if !self.writers.contains(&writer) && self.writers.len() < MAX_MEMBERS {
+            self.writers.push(writer);
+        }
+    }
+
+    /// Records what `event` reveals about who is, and who is not, the writer.
+    fn record_peers(&mut self, event: &Event) {
+        if event.kind == EventKind::Started {
+            self.has_started = true;
+        }
+        if event.kind == EventKind::Joined && self.has_started {
+            self.first_joined = self.first_joined.or(event.peer);
+        }
+
+        // A member votes for itself and appears in member lists.
+        let peer_may_be_writer = matches!(
+            event.kind,
+            EventKind::GotVote
+                | EventKind::GotPreVote
+                | EventKind::Added
+                | EventKind::Removed
+                | EventKind::Follows
+                | EventKind::Joined
+        );
+
+        if peer_may_be_writer || self.peers.len() >= 2 * MAX_MEMBERS {
+            return;
+        }
+        if let Some(peer) = event.peer {
+            self.peers.insert(peer);
+        }
+
+        if event.kind == EventKind::TimedOut
+            && let Some(leader) = event.leader
+        {
+            self.peers.insert(leader);
+        }
+    }
 }
 
 /// The interned ids, addresses and names of members, and the associations between them.
@@ -77,36 +125,54 @@ pub(super) struct Names {
 }
 
 impl Names {
-    fn index(&mut self, text: &str) -> Option<MemberIndex> {
+    fn intern(&mut self, text: &str) -> Option<MemberIndex> {
         if text.is_empty() || text.len() > MAX_NAME {
             return None;
         }
-        self.indexes.get(text).copied().or_else(|| {
-            (self.texts.len() < MAX_NAMES).then(|| {
-                self.indexes.insert(text.to_owned(), self.texts.len());
-                self.texts.push(text.to_owned());
-                self.texts.len() - 1
-            })
-        })
+        if let Some(&index) = self.indexes.get(text) {
+            return Some(index);
+        }
+        if self.texts.len() >= MAX_NAMES {
+            return None;
+        }
+
+        let index = self.texts.len();
+        self.indexes.insert(text.to_owned(), index);
+        self.texts.push(text.to_owned());
+        Some(index)
     }
 
     /// Records a member's id, address and name. Returns the index of its id, or else of its address.
     fn learn(&mut self, member: &Member, at: Timestamp, source: &mut Source) -> Option<MemberIndex> {
-        let (id, address) = (self.index(&member.id), self.index(&member.address));
-        let who = id.or(address)?;
+        let id = self.intern(&member.id);
+        let address = self.intern(&member.address);
+        let identity = id.or(address)?;
         if let (Some(id), Some(address)) = (id, address)
             && self.addresses.len() < MAX_NAMES
         {
-            let first = self.addresses.entry((address, id)).or_insert(at);
-            *first = at.min(*first);
+            let first_seen = self.addresses.entry((address, id)).or_insert(at);
+            *first_seen = at.min(*first_seen);
         }
-        if let Some(name) = self.index(member.name) {
-            self.labels.insert(who, name);
+
+        if let Some(name) = self.intern(member.name) {
+            self.labels.insert(identity, name);
         }
         if source.mentions.len() < 2 * MAX_MEMBERS {
             source.mentions.extend(id.into_iter().chain(address));
         }
-        Some(who)
+        Some(identity)
+    }
+
+    /// Associates `address` with `id`, if they have those forms and the address has no id yet.
+    fn pair_if_unpaired(&mut self, address: MemberIndex, id: MemberIndex, at: Timestamp) {
+        let are_address_and_id = self.texts[address].contains(':') && !self.texts[id].contains(':');
+        if !are_address_and_id || self.addresses.len() >= MAX_NAMES {
+            return;
+        }
+        let is_paired = self.addresses.range((address, 0)..=(address, MemberIndex::MAX)).next().is_some();
+        if !is_paired {
+            self.addresses.insert((address, id), at);
+        }
     }
 }
 
@@ -120,211 +186,235 @@ pub(super) struct Collector {
     /// For each [`Priority`], the time up to which its events were dropped.
     pub horizons: [Option<Timestamp>; 3],
     /// Whether lines were dropped because there were too many sources.
-    pub crowded: bool,
+    pub has_overflowed: bool,
     /// The section of the next record.
     pub section: usize,
     /// The latest source of each tag in the current file.
-    tags: Vec<usize>,
+    current_sources: Vec<usize>,
 }
 
 impl Collector {
     pub fn begin_file(&mut self) {
-        self.tags.clear();
+        self.current_sources.clear();
     }
 
     /// Adds one record, and its event if it matched a pattern. Returns the index of its source.
     pub fn add(
         &mut self,
         file: usize,
-        number: u64,
-        reader: usize,
+        line_number: u64,
+        format: usize,
         record: &Record,
         matched: Option<Matched>,
     ) -> Option<usize> {
-        let known = self.sources.len();
-        let Some(index) = self.source(file, reader, record) else {
-            self.crowded = true;
+        let source_count = self.sources.len();
+        let Some(index) = self.source_for(file, format, record) else {
+            self.has_overflowed = true;
             return None;
         };
-        if let Some(before) = self.sources[index].continues.filter(|_| index == known) {
-            let took = self.sources[before].last - record.stamp.at;
-            self.keep(
-                Event { duration: took, source: index, number, ..Event::new(EventKind::ClockJump, record.stamp.at) },
-                record,
-            );
+
+        if let Some(previous) = self.sources[index].predecessor {
+            let previous_end = self.sources[previous].last_at;
+            let is_new_source = index == source_count;
+            if is_new_source {
+                let jump = Event::new(EventKind::ClockJump, record.stamp.at);
+                self.store(
+                    Event { duration: previous_end - record.stamp.at, source: index, line_number, ..jump },
+                    record,
+                );
+            }
+            if record.stamp.at < previous_end - MAX_DISORDER {
+                self.sources[index].backdated_lines += 1;
+            }
         }
-        let behind =
-            self.sources[index].continues.is_some_and(|n| record.stamp.at < self.sources[n].last - MAX_DISORDER);
+
         let source = &mut self.sources[index];
-        source.behind += u64::from(behind);
         // A line with one-second resolution must not sort before the preceding line of the same second.
-        let at = if record.stamp.coarse {
-            source.last.clamp(record.stamp.at, record.stamp.at + SECOND - 1)
+        let at = if record.stamp.is_coarse {
+            source.last_at.clamp(record.stamp.at, record.stamp.at + SECOND - 1)
         } else {
             record.stamp.at
         };
-        (source.first, source.last) = (source.first.min(at), source.last.max(at));
-        source.lines += 1;
-        source.zoneless |= !record.stamp.zoned;
+        source.first_at = source.first_at.min(at);
+        source.last_at = source.last_at.max(at);
+        source.line_count += 1;
+        source.lacks_zone |= !record.stamp.has_zone;
+
         if let Some(matched) = matched {
+            let event = self.intern_members(index, matched);
             let event =
-                Event { at, last: at, coarse: record.stamp.coarse, source: index, number, ..self.name(index, matched) };
-            if !matches!(event.kind, EventKind::Names | EventKind::Joined) && !self.merge(&event, record.text) {
-                self.keep(event, record);
+                Event { at, last_at: at, is_coarse: record.stamp.is_coarse, source: index, line_number, ..event };
+            let only_names_members = matches!(event.kind, EventKind::Names | EventKind::Joined);
+            if !only_names_members && !self.merge(&event, record.text) {
+                self.store(event, record);
             }
         }
         Some(index)
     }
 
-    fn source(&mut self, file: usize, reader: usize, record: &Record) -> Option<usize> {
-        let (at, tag) = (record.stamp.at, record.tag);
+    /// Returns the source that `record` continues, or starts a new one. Returns `None` if there are too many sources.
+    fn source_for(&mut self, file: usize, format: usize, record: &Record) -> Option<usize> {
+        let at = record.stamp.at;
+        let tag = record.tag;
         // Most tags are empty, and `memcmp` is slow on empty strings.
-        let same = |other: &str| if tag.is_empty() { other.is_empty() } else { other == tag };
+        let is_same_tag = |other: &str| if tag.is_empty() { other.is_empty() } else { other == tag };
         let section = self.section;
-        let fits = |source: &Source| (source.reader, source.section) == (reader, section) && same(&source.tag);
-        let found = self.tags.iter().rposition(|&n| fits(&self.sources[n]));
-        let current = found.map(|position| self.tags[position]);
-        if current.is_some_and(|n| at >= self.sources[n].last - MAX_DISORDER) {
-            return current;
+        let is_same_stream =
+            |source: &Source| (source.format, source.section) == (format, section) && is_same_tag(&source.tag);
+        let tag_position = self.current_sources.iter().rposition(|&index| is_same_stream(&self.sources[index]));
+        let current_source = tag_position.map(|position| self.current_sources[position]);
+        if current_source.is_some_and(|index| at >= self.sources[index].last_at - MAX_DISORDER) {
+            return current_source;
         }
+
         if self.sources.len() == MAX_SOURCES {
             return None;
         }
         // Bound the list to keep the search short. An evicted tag starts a new source when it reappears.
-        if let Some(position) = found.or((self.tags.len() == MAX_MEMBERS).then_some(0)) {
-            self.tags.remove(position);
+        if let Some(position) = tag_position {
+            self.current_sources.remove(position);
+        } else if self.current_sources.len() == MAX_MEMBERS {
+            self.current_sources.remove(0);
         }
-        self.tags.push(self.sources.len());
+
+        self.current_sources.push(self.sources.len());
         let tag = tag[..tag.floor_char_boundary(MAX_NAME)].to_owned();
         self.sources.push(Source {
             file,
             tag,
             section,
-            reader,
-            first: at,
-            last: at,
-            continues: current,
+            format,
+            first_at: at,
+            last_at: at,
+            predecessor: current_source,
             ..Source::default()
         });
         Some(self.sources.len() - 1)
     }
 
     /// Converts a matched line to an event by interning its member names.
-    fn name(&mut self, index: usize, matched: Matched) -> Event {
-        let (source, names, mut event) = (&mut self.sources[index], &mut self.names, matched.event);
-        if let Some(me) = names.learn(&matched.me, event.at, source) {
-            event.signed = true;
+    fn intern_members(&mut self, index: usize, matched: Matched) -> Event {
+        let source = &mut self.sources[index];
+        let names = &mut self.names;
+        let mut event = matched.event;
+
+        if let Some(writer) = names.learn(&matched.writer, event.at, source) {
+            event.names_writer = true;
             // hashicorp/raft logs its address in one line and its id in the next, and possibly never both together.
-            if let [address] = source.writers[..]
-                && names.texts[address].contains(':')
-                && !names.texts[me].contains(':')
-                && names.addresses.len() < MAX_NAMES
-                && names.addresses.range((address, 0)..=(address, MemberIndex::MAX)).next().is_none()
-            {
-                names.addresses.insert((address, me), event.at);
+            if let [address] = source.writers[..] {
+                names.pair_if_unpaired(address, writer, event.at);
             }
-            if source.writer.replace(me) != Some(me) {
-                source.open.clear();
-                if !source.writers.contains(&me) && source.writers.len() < MAX_MEMBERS {
-                    source.writers.push(me);
-                }
-            }
-        } else if let Some(name) = names.index(matched.me.name) {
+            source.set_writer(writer);
+        } else if let Some(name) = names.intern(matched.writer.name) {
             source.name = Some(name);
         }
-        event.me = source.writer.unwrap_or(UNKNOWN_WRITER);
+
+        event.writer = source.writer.unwrap_or(UNKNOWN_WRITER);
         event.peer = names.learn(&matched.peer, event.at, source);
         event.leader = names.learn(&matched.leader, event.at, source);
-        source.started |= event.kind == EventKind::Started;
-        if event.kind == EventKind::Joined && source.started {
-            source.first_joined = source.first_joined.or(event.peer);
-        }
-        // For these events `peer` may be the writer: a member votes for itself and appears in member lists.
-        let other = !matches!(
-            event.kind,
-            EventKind::GotVote | EventKind::Added | EventKind::Removed | EventKind::Follows | EventKind::Joined
-        ) && event.kind != EventKind::GotPreVote;
-        if other && source.peers.len() < 2 * MAX_MEMBERS {
-            source
-                .peers
-                .extend(event.peer.into_iter().chain(event.leader.filter(|_| event.kind == EventKind::TimedOut)));
-        }
+        source.record_peers(&event);
+
         for member in matched.roster.iter().take(MAX_MEMBERS) {
             names.learn(member, event.at, source);
         }
         if !matched.voters.is_empty() {
-            let members = matched.voters.iter().take(MAX_MEMBERS);
-            event.voters = members.filter_map(|m| names.learn(m, event.at, source).filter(|_| !m.learner)).collect();
+            let mut voters = Vec::new();
+            for member in matched.voters.iter().take(MAX_MEMBERS) {
+                if let Some(voter) = names.learn(member, event.at, source)
+                    && !member.is_learner
+                {
+                    voters.push(voter);
+                }
+            }
+            event.voters = voters.into();
         }
+
         if matched.cluster != "0" {
-            source.cluster = names.index(matched.cluster).or(source.cluster);
+            source.cluster = names.intern(matched.cluster).or(source.cluster);
         }
         event
     }
 
     /// Merges the event into a similar open one. Returns whether it did.
     fn merge(&mut self, event: &Event, line: &str) -> bool {
-        let Some(length) = event.kind.merge_window() else { return false };
-        let kind = |event: &Event| (event.kind, event.peer, event.failure, event.refused, event.detail, event.group);
-        let alike = |other: &Event| {
-            kind(other) == kind(event)
+        let Some(window) = event.kind.merge_window() else { return false };
+        let merge_key =
+            |event: &Event| (event.kind, event.peer, event.failure, event.is_refused, event.detail, event.group);
+        let is_similar = |other: &Event| {
+            merge_key(other) == merge_key(event)
                 && (event.failure != Failure::TimedOut || other.is_unroutable() == is_unroutable(line))
         };
-        let open = &mut self.sources[event.source].open;
-        let Some(position) = open.iter().position(|&n| alike(&self.events[n])) else { return false };
-        let first = &mut self.events[open[position]];
+        let mergeable = &mut self.sources[event.source].mergeable_events;
+        let Some(position) = mergeable.iter().position(|&index| is_similar(&self.events[index])) else { return false };
+        let merged = &mut self.events[mergeable[position]];
+
         // A silence shorter than the time since the first line must be a new silence.
-        if event.at - first.at > length || (event.kind == EventKind::Silent && event.duration < event.at - first.at) {
-            open.swap_remove(position);
+        let elapsed = event.at - merged.at;
+        let is_new_silence = event.kind == EventKind::Silent && event.duration < elapsed;
+        if elapsed > window || is_new_silence {
+            mergeable.swap_remove(position);
             return false;
         }
-        (first.count, first.last) = (first.count.saturating_add(1), first.last.max(event.at));
-        first.longest_merged = first.longest_merged.max(event.duration);
+
+        merged.count = merged.count.saturating_add(1);
+        merged.last_at = merged.last_at.max(event.at);
+        merged.longest_merged = merged.longest_merged.max(event.duration);
         if event.kind == EventKind::SlowRequest {
-            first.duration = first.duration.max(event.duration);
+            merged.duration = merged.duration.max(event.duration);
         }
         true
     }
 
-    fn keep(&mut self, mut event: Event, record: &Record) {
+    fn store(&mut self, mut event: Event, record: &Record) {
         if self.events.len() >= MAX_EVENTS {
             self.evict();
         }
         if self.is_evicted(&event) {
             return;
         }
-        let open = &mut self.sources[event.source].open;
+        let mergeable = &mut self.sources[event.source].mergeable_events;
         if event.kind.sets_role() {
-            open.clear();
-        } else if event.kind.merge_window().is_some() && open.len() < MAX_OPEN {
-            open.push(self.events.len());
+            mergeable.clear();
+        } else if event.kind.merge_window().is_some() && mergeable.len() < MAX_MERGEABLE {
+            mergeable.push(self.events.len());
         }
         event.text = shorten(record.text, MAX_QUOTE).into();
         self.events.push(event);
     }
 
     fn is_evicted(&self, event: &Event) -> bool {
-        Some(event.at) <= self.horizons[event.kind.priority() as usize]
+        let horizon = self.horizons[event.kind.priority() as usize];
+        horizon.is_some_and(|horizon| event.at <= horizon)
     }
 
     /// Frees memory. Finds the lowest priority at or below which events fill a quarter of the capacity, and drops the
     /// older half of those events.
     fn evict(&mut self) {
-        let up_to = |worth: Priority| self.events.iter().filter(move |event| event.kind.priority() <= worth);
-        let many = |&worth: &Priority| up_to(worth).count() > MAX_EVENTS / 4;
-        let worth = [Priority::Noise, Priority::Evidence].into_iter().find(many).unwrap_or(Priority::Essential);
-        let mut times: Vec<Timestamp> = up_to(worth).map(|event| event.at).collect();
+        let events_up_to =
+            |priority: Priority| self.events.iter().filter(move |event| event.kind.priority() <= priority);
+        let has_many_events = |&priority: &Priority| events_up_to(priority).count() > MAX_EVENTS / 4;
+        let priority =
+            [Priority::Noise, Priority::Evidence].into_iter().find(has_many_events).unwrap_or(Priority::Essential);
+
+        let mut times: Vec<Timestamp> = events_up_to(priority).map(|event| event.at).collect();
         let middle = times.len() / 2;
-        let median = Some(*times.select_nth_unstable(middle).1);
-        self.horizons[..=worth as usize].iter_mut().for_each(|horizon| *horizon = median.max(*horizon));
+        let (_, &mut median, _) = times.select_nth_unstable(middle);
+        for horizon in &mut self.horizons[..=priority as usize] {
+            *horizon = Some(median).max(*horizon);
+        }
+
         let mut events = std::mem::take(&mut self.events);
         events.retain(|event| !self.is_evicted(event));
         self.events = events;
-        self.sources.iter_mut().for_each(|source| source.open.clear());
+        for source in &mut self.sources {
+            source.mergeable_events.clear();
+        }
     }
 }
 
 /// Truncates `text` to `length` bytes, and marks a truncation with an ellipsis.
 pub(super) fn shorten(text: &str, length: usize) -> String {
-    [&text[..text.floor_char_boundary(length)], if text.len() > length { "…" } else { "" }].concat()
+    let kept = &text[..text.floor_char_boundary(length)];
+    let ellipsis = if text.len() > length { "…" } else { "" };
+    [kept, ellipsis].concat()
 }

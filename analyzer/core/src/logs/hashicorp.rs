@@ -12,8 +12,8 @@ use super::servers::ServerEvent;
 use super::stamp::MS;
 use super::table::{LogFormat, Member, PatternRow};
 
-pub(super) const READER: LogFormat = LogFormat {
-    format: "hashicorp/raft log",
+pub(super) const FORMAT: LogFormat = LogFormat {
+    name: "hashicorp/raft log",
     layouts: &[Layout::Hclog],
     patterns: PATTERNS,
     member,
@@ -26,7 +26,7 @@ pub(super) const READER: LogFormat = LogFormat {
     logs_vote_requests: false,
     followers_name_leaders: false,
     logs_transfers: false,
-    without_votes: "The logs contain no votes. hashicorp/raft logs them only at level DEBUG.",
+    no_votes_note: "The logs contain no votes. hashicorp/raft logs them only at level DEBUG.",
     disk_metric: "raft.leader.dispatchLog",
     server: None,
 };
@@ -142,30 +142,32 @@ fn member(text: &str) -> Member<'_> {
     {
         return Member { id: id.into(), address: format!("{host}:{port}").into(), ..Member::default() };
     }
+
     let field = |name| Fields::Json(text).find(|&(key, _)| key == name).map_or("", |(_, value)| value);
     let (id, address) = if text.starts_with("{\"IP\"") {
         return Member { address: Cow::Owned(format!("{}:{}", field("IP"), field("Port"))), ..Member::default() };
     } else if text.starts_with("{\"") {
         (field("ID"), field("Address"))
-    } else if let Some(inside) = text.strip_prefix('{') {
-        let mut words = inside.trim_end_matches('}').split(' ').skip(1);
+    } else if let Some(fields) = text.strip_prefix('{') {
+        let mut words = fields.trim_end_matches('}').split(' ').skip(1);
         (words.next().unwrap_or_default(), words.next().unwrap_or_default())
     } else {
-        let bare = text.strip_prefix("Node at ").map_or(text, |rest| rest.split(' ').next().unwrap_or_default());
-        let bare = bare.trim_matches(['"', '\\']);
+        let reference = text.strip_prefix("Node at ").map_or(text, |rest| rest.split(' ').next().unwrap_or_default());
+        let reference = reference.trim_matches(['"', '\\']);
         // A wildcard address does not identify a member.
-        let bare = if bare.starts_with("[::]:") || bare.starts_with("0.0.0.0:") { "" } else { bare };
-        if bare.contains(':') { ("", bare) } else { (bare, "") }
+        let reference =
+            if reference.starts_with("[::]:") || reference.starts_with("0.0.0.0:") { "" } else { reference };
+        if reference.contains(':') { ("", reference) } else { (reference, "") }
     };
-    Member { id: id.into(), address: unless_blanked(address).into(), ..Member::default() }
+    Member { id: id.into(), address: unless_redacted(address).into(), ..Member::default() }
 }
 
 /// Returns an empty string for a redacted address, which is the same for all members and so identifies none.
-fn unless_blanked(address: &str) -> &str {
+fn unless_redacted(address: &str) -> &str {
     let host = address.split(':').next().unwrap_or_default().trim_matches(['<', '>', '[', ']']);
-    let last = host.rsplit('.').next().unwrap_or_default();
-    let crossed = !last.is_empty() && last.bytes().all(|byte| b"xX*".contains(&byte));
-    if crossed || host.eq_ignore_ascii_case("redacted") { "" } else { address }
+    let last_label = host.rsplit('.').next().unwrap_or_default();
+    let is_crossed_out = !last_label.is_empty() && last_label.bytes().all(|byte| b"xX*".contains(&byte));
+    if is_crossed_out || host.eq_ignore_ascii_case("redacted") { "" } else { address }
 }
 
 /// `[{Suffrage:Voter ID:n1 Address:127.0.0.1:23801} …]`, or the JSON of that list.
@@ -173,15 +175,15 @@ fn members(text: &str) -> Vec<Member<'_>> {
     let servers = text.split_inclusive('}').filter_map(|server| {
         let server = &server[server.find('{')?..];
         if server.starts_with("{\"") {
-            return Some(Member { learner: !server.contains("\"Suffrage\":0"), ..member(server) });
+            return Some(Member { is_learner: !server.contains("\"Suffrage\":0"), ..member(server) });
         }
         let (suffrage, rest) = server.split_once(" ID:")?;
         let (id, address) = rest.strip_suffix('}')?.split_once(" Address:")?;
         Some(Member {
             id: id.into(),
-            address: unless_blanked(address).into(),
+            address: unless_redacted(address).into(),
             name: "",
-            learner: !suffrage.ends_with(":Voter"),
+            is_learner: !suffrage.ends_with(":Voter"),
         })
     });
     servers.collect()

@@ -11,137 +11,162 @@ use crate::Timestamp;
 use crate::time::{duration, of_day};
 
 /// The maximum time from a fault to the end of the leadership: Consul's and Vault's followers wait up to 10 s.
-pub(super) const BEFORE: i64 = 12 * SECOND;
+pub(super) const MAX_DETECTION_TIME: i64 = 12 * SECOND;
 /// The maximum delay of evidence after the leader is lost: hashicorp/raft's requests time out after 10 s.
-const AFTER: i64 = 15 * SECOND;
+const MAX_EVIDENCE_DELAY: i64 = 15 * SECOND;
 /// The followers of one leader time out within this interval of each other.
-const TOGETHER: i64 = 3 * SECOND;
+const TIMEOUT_SPREAD: i64 = 3 * SECOND;
 /// The tolerance for residual clock skew and normal message latency.
-pub(super) const SLACK: i64 = 100 * MS;
+pub(super) const TOLERANCE: i64 = 100 * MS;
 /// The maximum number of events that a query scans in each direction, so that a flood of lines is not quadratic.
-pub(super) const MAX_READ: usize = 1000;
+pub(super) const MAX_SCANNED: usize = 1000;
 
+/// The end of one leadership, with its key lines and times.
 pub(super) struct Incident<'a> {
     pub cluster: &'a Cluster,
-    pub led: &'a LeaderTerm<'a>,
-    pub next: Option<&'a LeaderTerm<'a>>,
+    pub leadership: &'a LeaderTerm<'a>,
+    /// The next leadership.
+    pub successor: Option<&'a LeaderTerm<'a>>,
     pub leader: MemberIndex,
-    pub name: &'a str,
+    pub leader_name: &'a str,
     /// The first line in which a follower permanently loses the leader.
-    pub missed: Option<&'a Event>,
+    pub first_loss: Option<&'a Event>,
     /// The winner's line that shows a leadership transfer.
-    pub taken: Option<&'a Event>,
+    pub takeover: Option<&'a Event>,
     /// The time of the first symptom.
     pub onset: Timestamp,
     /// The time of the deciding event: the winner lost the leader, or the leader ended its own term.
-    pub lost: Timestamp,
+    pub lost_at: Timestamp,
     events: &'a [Event],
 }
 
 impl<'a> Incident<'a> {
     pub fn new(
         cluster: &'a Cluster,
-        led: &'a LeaderTerm<'a>,
-        next: Option<&'a LeaderTerm<'a>>,
-        until: Timestamp,
+        leadership: &'a LeaderTerm<'a>,
+        successor: Option<&'a LeaderTerm<'a>>,
+        ended_at: Timestamp,
     ) -> Self {
-        let around = |at: Timestamp, from: Timestamp, to: Timestamp| {
-            let [from, at, to] = [from, at, to].map(|at| cluster.events.partition_point(|event| event.at < at));
-            let from = from.max(at.saturating_sub(MAX_READ));
-            &cluster.events[from..to.min(at + MAX_READ).max(from)]
-        };
-        let mut losses = BTreeMap::new();
-        let horizon = next.filter(|next| next.won).map_or(until, |next| next.from.min(until + BEFORE)).max(until);
-        for event in around(until, led.from, horizon + SLACK).iter().filter(|event| event.me != led.leader) {
-            if event.leader == Some(led.leader) && matches!(event.kind, EventKind::TimedOut | EventKind::LostLeader) {
-                losses.insert(event.me, event);
-            } else if event.at < until - TOGETHER && matches!(event.kind, EventKind::Follows | EventKind::Follower) {
-                losses.remove(&event.me);
+        let losses = final_losses(cluster, leadership, successor, ended_at);
+        let takeover = match successor {
+            Some(successor) => find_takeover(cluster, leadership, successor),
+            None => {
+                let nearby_events =
+                    events_around(cluster, ended_at, ended_at - TIMEOUT_SPREAD, ended_at + TIMEOUT_SPREAD);
+                nearby_events
+                    .iter()
+                    .rfind(|event| event.kind == EventKind::TakesOver && event.peer == Some(leadership.leader))
             }
-        }
-        let by_itself = led.own_end.is_some_and(|end| end.at <= until && end.kind != EventKind::Started);
-        let latest = losses.values().max_by_key(|event| event.at).filter(|_| !by_itself);
-        let decisive = next.and_then(|next| losses.get(&next.leader)).or(latest);
-        let told = |event: &&Event| event.kind == EventKind::TakesOver && event.peer == Some(led.leader);
-        let last = || around(until, until - TOGETHER, until + TOGETHER).iter().rfind(told);
-        let taken = next.map_or_else(last, |next| takeover(cluster, led, next));
-        let given_up =
-            led.own_end.filter(|end| end.kind != EventKind::Started && (taken.is_some() || has_left(cluster, end)));
-        // If the leader stepped down voluntarily, use its own clock.
-        let lost = given_up.or(decisive.copied().filter(|event| event.at < until)).map_or(until, |event| event.at);
-        let missed = losses.values().copied().filter(|event| event.at >= lost - TOGETHER).min_by_key(|event| event.at);
-        let missed = missed.filter(|_| given_up.is_none());
-        let onset = missed.map_or(lost, |event| event.at.min(lost));
+        };
+
+        // The deciding loss is the winner's, or else the last one unless the leader ended its own term.
+        let end_line = leadership.end_line.filter(|line| line.kind != EventKind::Started);
+        let ended_by_leader = end_line.is_some_and(|line| line.at <= ended_at);
+        let last_loss = if ended_by_leader { None } else { losses.values().max_by_key(|loss| loss.at) };
+        let deciding_loss = successor.and_then(|successor| losses.get(&successor.leader)).or(last_loss);
+
+        let resignation = end_line.filter(|line| takeover.is_some() || has_removed_itself(cluster, line));
+        let (lost_at, first_loss) = match resignation {
+            // If the leader stepped down voluntarily, use its own clock.
+            Some(line) => (line.at, None),
+            None => {
+                let lost_at = deciding_loss.map_or(ended_at, |loss| loss.at.min(ended_at));
+                let related_losses = losses.values().copied().filter(|loss| loss.at >= lost_at - TIMEOUT_SPREAD);
+                (lost_at, related_losses.min_by_key(|loss| loss.at))
+            }
+        };
+
+        let onset = first_loss.map_or(lost_at, |loss| loss.at.min(lost_at));
+
         // Events after the leader's re-election belong to its next leadership.
-        let returned = next.filter(|next| next.leader == led.leader).map_or(Timestamp::MAX, |next| next.from);
-        let events = around(lost, onset - BEFORE - MAX_MERGE_WINDOW, returned.min(lost + AFTER));
+        let reelected_at = match successor {
+            Some(successor) if successor.leader == leadership.leader => successor.started_at,
+            _ => Timestamp::MAX,
+        };
+        let events = events_around(
+            cluster,
+            lost_at,
+            onset - MAX_DETECTION_TIME - MAX_MERGE_WINDOW,
+            reelected_at.min(lost_at + MAX_EVIDENCE_DELAY),
+        );
+
         Self {
             cluster,
-            led,
-            next,
-            leader: led.leader,
-            name: cluster.name(led.leader),
-            missed,
-            taken,
+            leadership,
+            successor,
+            leader: leadership.leader,
+            leader_name: cluster.name(leadership.leader),
+            first_loss,
+            takeover,
             onset,
-            lost,
+            lost_at,
             events,
         }
     }
 
     /// Returns the events from the earliest possible start of the fault to its latest evidence.
     pub fn events(&self) -> impl DoubleEndedIterator<Item = &'a Event> + Clone {
-        let from = (self.onset - BEFORE).max(self.led.from);
-        self.events.iter().filter(move |event| event.last.max(event.latest()) >= from)
+        let start = (self.onset - MAX_DETECTION_TIME).max(self.leadership.started_at);
+        self.events.iter().filter(move |event| event.last_at.max(event.latest()) >= start)
     }
 
-    /// Returns the leader's own events up to `lost`, latest first.
-    pub fn own_before(&self) -> impl Iterator<Item = &'a Event> + Clone {
-        let (from, slack) = (self.led.from, if self.led.line.coarse { SECOND } else { SLACK });
-        self.cluster.before(self.leader, self.lost + slack).take(MAX_READ).take_while(move |event| event.at >= from)
+    /// Returns the leader's own events up to `lost_at`, latest first.
+    pub fn leader_events_before(&self) -> impl Iterator<Item = &'a Event> + Clone {
+        let start = self.leadership.started_at;
+        let tolerance = if self.leadership.evidence.is_coarse { SECOND } else { TOLERANCE };
+        self.cluster
+            .events_before(self.leader, self.lost_at + tolerance)
+            .take(MAX_SCANNED)
+            .take_while(move |event| event.at >= start)
     }
 
     /// Returns the leader's own events from `onset` on, with no upper time limit.
-    pub fn own_after(&self) -> impl Iterator<Item = &'a Event> + Clone {
-        let (from, won) = (self.onset - SLACK, self.led.won.then_some(self.led.from));
-        let own = self.cluster.since(self.leader, from - SECOND).take(MAX_READ);
-        own.filter(move |event| event.latest() >= from && Some(event.at) > won)
+    pub fn leader_events_after(&self) -> impl Iterator<Item = &'a Event> + Clone {
+        let start = self.onset - TOLERANCE;
+        let elected_at = if self.leadership.is_win_logged { Some(self.leadership.started_at) } else { None };
+        let leader_events = self.cluster.events_since(self.leader, start - SECOND).take(MAX_SCANNED);
+        leader_events.filter(move |event| event.latest() >= start && elected_at.is_none_or(|at| event.at > at))
     }
 
     /// Returns the peers' lines about connections to the leader that failed with `failure`.
     pub fn failures_to(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
         let leader = self.leader;
-        self.failures(failure).filter(move |event| event.me != leader && event.peer == Some(leader))
+        self.failures(failure).filter(move |event| event.writer != leader && event.peer == Some(leader))
     }
 
     /// Returns the leader's lines about connections that failed with `failure`.
     pub fn failures_from(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
         let leader = self.leader;
-        self.failures(failure).filter(move |event| event.me == leader)
+        self.failures(failure).filter(move |event| event.writer == leader)
     }
 
     fn failures(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
         // A timeout takes longer than an election, so an earlier one belongs to another fault.
-        let from = if failure == Failure::TimedOut { self.onset } else { Timestamp::MIN };
-        self.events()
-            .filter(move |event| event.kind == EventKind::Unreachable && event.failure == failure && event.last >= from)
+        let start = if failure == Failure::TimedOut { self.onset } else { Timestamp::MIN };
+        self.events().filter(move |event| {
+            event.kind == EventKind::Unreachable && event.failure == failure && event.last_at >= start
+        })
     }
 
     /// Returns the line in which the leader stepped down after losing its quorum.
-    pub fn stepped_down(&self) -> Option<&'a Event> {
-        self.led.own_end.filter(|end| end.kind == EventKind::SteppedDown)
+    pub fn step_down(&self) -> Option<&'a Event> {
+        self.leadership.end_line.filter(|end| end.kind == EventKind::SteppedDown)
     }
 
     /// Whether the leader's log starts before the leader change. A quiet log can end long before its process does.
     pub fn has_log(&self) -> bool {
-        self.cluster.members[self.leader].log.is_some_and(|(first, last)| first <= self.lost && last >= self.led.from)
+        self.cluster.members[self.leader]
+            .log
+            .is_some_and(|log| log.start <= self.lost_at && log.end >= self.leadership.started_at)
     }
 
-    /// Whether the next election came clearly after `end`, a response with a higher term, and so did not cause it.
-    pub fn precedes_election(&self, end: &Event) -> bool {
-        end.detail == Detail::AsLeader
-            && self.next.is_some_and(|next| next.won && next.from > end.latest() + SECOND / 2)
-            && end.term.is_some()
+    /// Whether the next election came clearly after `end_line`, a response with a higher term, and so did not cause it.
+    pub fn precedes_election(&self, end_line: &Event) -> bool {
+        end_line.detail == Detail::AsLeader
+            && self.successor.is_some_and(|successor| {
+                successor.is_win_logged && successor.started_at > end_line.latest() + SECOND / 2
+            })
+            && end_line.term.is_some()
     }
 
     /// Whether the leader's log is present but has no INFO lines.
@@ -151,108 +176,172 @@ impl<'a> Incident<'a> {
 
     /// The time of the last line of the leader's log, if that log ends before the change.
     pub fn log_end(&self) -> Option<Timestamp> {
-        let (_, last) = self.cluster.members[self.leader].log?;
-        (self.has_log() && !self.lacks_info() && self.own_after().next().is_none() && last <= self.elected())
-            .then_some(last)
+        let log = self.cluster.members[self.leader].log?;
+        if !self.has_log() || self.lacks_info() {
+            return None;
+        }
+        let ends_before_change = self.leader_events_after().next().is_none() && log.end <= self.election_deadline();
+        ends_before_change.then_some(log.end)
     }
 
     /// Whether the leader is, or may be, an anonymous writer.
     pub fn may_have_two_lanes(&self) -> bool {
-        let anonymous = |member: MemberIndex| self.cluster.members[member].anonymous;
+        let is_anonymous = |member: MemberIndex| self.cluster.members[member].is_anonymous;
         let names_leader = |event: &Event| [event.peer, event.leader].contains(&Some(self.leader));
-        let unnamed: BTreeSet<MemberIndex> =
-            self.events().map(|event| event.me).filter(|&member| anonymous(member)).collect();
-        let is_other = |member: MemberIndex| self.events().any(|event| event.me == member && names_leader(event));
-        anonymous(self.leader) || !unnamed.into_iter().all(is_other)
+        let anonymous_writers: BTreeSet<MemberIndex> =
+            self.events().map(|event| event.writer).filter(|&member| is_anonymous(member)).collect();
+        let differs_from_leader =
+            |member: MemberIndex| self.events().any(|event| event.writer == member && names_leader(event));
+        is_anonymous(self.leader) || !anonymous_writers.into_iter().all(differs_from_leader)
     }
 
     /// Returns the first line, up to the election, in which a peer finds its connection to the leader closed.
-    pub fn closed(&self) -> Option<&'a Event> {
-        self.failures_to(Failure::Closed).find(|event| event.at <= self.elected())
+    pub fn first_closed_connection(&self) -> Option<&'a Event> {
+        self.failures_to(Failure::Closed).find(|event| event.at <= self.election_deadline())
     }
 
     /// Returns a time by which the peers must have tried to contact the leader for an election.
-    pub fn elected(&self) -> Timestamp {
-        self.next.map_or(self.lost, |next| next.from.clamp(self.lost, self.lost + BEFORE)) + SECOND
+    pub fn election_deadline(&self) -> Timestamp {
+        self.successor.map_or(self.lost_at, |successor| {
+            successor.started_at.clamp(self.lost_at, self.lost_at + MAX_DETECTION_TIME)
+        }) + SECOND
     }
 
     /// Whether the stall reported by this line was in progress when the leader was lost.
-    pub fn covers(&self, stall: &Event) -> bool {
-        let late = if self.missed.is_some_and(|missed| missed.coarse) { SECOND } else { 0 };
-        let shortest = self.cluster.reader.shortest_stall_us;
-        stall.duration >= shortest && stall.at - stall.duration <= self.lost + late && stall.at >= self.onset - shortest
+    pub fn overlaps_loss(&self, stall: &Event) -> bool {
+        let clock_resolution = if self.first_loss.is_some_and(|missed| missed.is_coarse) { SECOND } else { 0 };
+        let shortest_stall = self.cluster.format.shortest_stall_us;
+        stall.duration >= shortest_stall
+            && stall.at - stall.duration <= self.lost_at + clock_resolution
+            && stall.at >= self.onset - shortest_stall
     }
 
     /// Returns the longest stall of `member` that ended shortly before or at the leader change. Prefers a slow fsync to
     /// a late heartbeat.
-    pub fn stall_of(&self, member: MemberIndex) -> Option<&'a Event> {
-        let own = self.cluster.before(member, self.lost + SECOND).take(MAX_READ);
-        let near = own.take_while(|event| event.latest() >= self.onset - BEFORE / 2);
-        let stalls = near.filter(|event| matches!(event.kind, EventKind::SlowSync | EventKind::LateHeartbeat));
+    pub fn longest_stall(&self, member: MemberIndex) -> Option<&'a Event> {
+        let earlier_events = self.cluster.events_before(member, self.lost_at + SECOND).take(MAX_SCANNED);
+        let recent_events = earlier_events.take_while(|event| event.latest() >= self.onset - MAX_DETECTION_TIME / 2);
+        let stalls = recent_events.filter(|event| matches!(event.kind, EventKind::SlowSync | EventKind::LateHeartbeat));
         stalls.max_by_key(|event| (event.kind == EventKind::SlowSync, event.duration))
     }
 
-    /// Whether the leader's log starts at least `us` microseconds before the leader change.
-    pub fn has_log_for(&self, us: i64) -> bool {
-        self.cluster.members[self.leader].log.is_some_and(|(first, _)| first <= self.lost - us)
+    /// Whether the leader's log starts at least `micros` microseconds before the leader change.
+    pub fn has_log_for(&self, micros: i64) -> bool {
+        self.cluster.members[self.leader].log.is_some_and(|log| log.start <= self.lost_at - micros)
     }
 
-    /// Returns the line in which a member selected by `voter` promptly handles the campaign's vote request.
-    pub fn response(&self, campaign: &Event, voter: impl Fn(MemberIndex) -> bool) -> Option<&'a Event> {
-        let all = &self.cluster.events;
-        let soon = all[all.partition_point(|event| event.at < campaign.at - SECOND - SLACK)..].iter().take(MAX_READ);
-        soon.take_while(|event| event.at <= campaign.latest() + 2 * SLACK).find(|event| {
-            let responses = matches!(event.kind, EventKind::GotVoteRequest | EventKind::Voted | EventKind::HigherTerm);
-            responses && event.peer == Some(campaign.me) && voter(event.me) && event.latest() >= campaign.at - SLACK
+    /// Returns the line in which a member selected by `is_voter` promptly handles the campaign's vote request.
+    pub fn response(&self, campaign: &Event, is_voter: impl Fn(MemberIndex) -> bool) -> Option<&'a Event> {
+        let events = &self.cluster.events;
+        let start = events.partition_point(|event| event.at < campaign.at - SECOND - TOLERANCE);
+        let mut nearby_events =
+            events[start..].iter().take(MAX_SCANNED).take_while(|event| event.at <= campaign.latest() + 2 * TOLERANCE);
+        nearby_events.find(|event| {
+            let handles_request =
+                matches!(event.kind, EventKind::GotVoteRequest | EventKind::Voted | EventKind::HigherTerm);
+            handles_request
+                && event.peer == Some(campaign.writer)
+                && is_voter(event.writer)
+                && event.latest() >= campaign.at - TOLERANCE
         })
     }
 
     /// Describes the subsequent election in one sentence.
-    pub fn election(&self) -> String {
-        let missed = self.missed.map(|event| {
-            let lost = format!("{} lost its leader at {}", self.cluster.name(event.me), of_day(event.at));
-            (event, lost)
-        });
-        let Some(next) = self.next else {
-            return missed.map_or("No recognized line names a later leader.".to_owned(), |(_, lost)| {
-                format!("{lost}, and no recognized line names a later one.")
-            });
+    pub fn describe_election(&self) -> String {
+        let describe_loss =
+            |loss: &Event| format!("{} lost its leader at {}", self.cluster.name(loss.writer), of_day(loss.at));
+        let Some(successor) = self.successor else {
+            return match self.first_loss {
+                Some(loss) => format!("{}, and no recognized line names a later one.", describe_loss(loss)),
+                None => "No recognized line names a later leader.".to_owned(),
+            };
         };
-        let winner = self.cluster.name(next.leader);
-        let term = next.term.map_or("an election".to_owned(), |term| format!("term {term}"));
-        let Some((event, lost)) = missed else {
-            if !next.won && next.term.is_none() {
-                return format!("The next leader in the logs is {winner}.");
-            }
-            return format!(
-                "{winner} won {term}{}.",
-                if next.won { format!(" at {}", of_day(next.from)) } else { String::new() }
-            );
+
+        let winner = self.cluster.name(successor.leader);
+        let term = successor.term.map_or("an election".to_owned(), |term| format!("term {term}"));
+        let Some(loss) = self.first_loss else {
+            return if successor.is_win_logged {
+                format!("{winner} won {term} at {}.", of_day(successor.started_at))
+            } else if successor.term.is_some() {
+                format!("{winner} won {term}.")
+            } else {
+                format!("The next leader in the logs is {winner}.")
+            };
         };
-        let later = if next.won && next.from > event.at {
-            format!(" {} later", duration(next.from - event.at))
+
+        let delay = if successor.is_win_logged && successor.started_at > loss.at {
+            format!(" {} later", duration(successor.started_at - loss.at))
         } else {
             String::new()
         };
-        if event.me == next.leader {
-            format!("{lost} and{later} won {term}.")
+        if loss.writer == successor.leader {
+            format!("{} and{delay} won {term}.", describe_loss(loss))
         } else {
-            format!("{lost}, and{later} {winner} won {term}.")
+            format!("{}, and{delay} {winner} won {term}.", describe_loss(loss))
         }
     }
 }
 
-/// Returns the line in which the winner is told to take over. Matches by term if known, which tolerates clock skew.
-fn takeover<'a>(cluster: &'a Cluster, led: &LeaderTerm, next: &LeaderTerm) -> Option<&'a Event> {
-    let mut own =
-        cluster.before(next.leader, next.from).take(MAX_READ).take_while(|event| event.at > next.from - BEFORE);
-    let near = |event: &Event| led.until.is_some_and(|until| (event.at - until).abs() < TOGETHER);
-    let fits = |event: &Event| led.term.map_or_else(|| near(event), |term| event.old_term == Some(term));
-    own.find(|event| event.kind == EventKind::TakesOver && event.me != led.leader && fits(event))
+/// Returns the events in `start..end`, but at most [`MAX_SCANNED`] on either side of `centre`.
+fn events_around(cluster: &Cluster, centre: Timestamp, start: Timestamp, end: Timestamp) -> &[Event] {
+    let index_at = |at: Timestamp| cluster.events.partition_point(|event| event.at < at);
+    let centre_index = index_at(centre);
+    let start_index = index_at(start).max(centre_index.saturating_sub(MAX_SCANNED));
+    let end_index = index_at(end).min(centre_index + MAX_SCANNED).max(start_index);
+    &cluster.events[start_index..end_index]
 }
 
-/// Whether the leader removed itself from the voters just before `end`.
-fn has_left(cluster: &Cluster, end: &Event) -> bool {
-    let mut own = cluster.before(end.me, end.at).take(MAX_READ).take_while(|event| event.at > end.at - SECOND);
-    own.any(|event| event.kind == EventKind::RemovedSelf)
+/// Returns the line in which each follower loses the leader, unless it found a leader again well before `ended_at`.
+fn final_losses<'a>(
+    cluster: &'a Cluster,
+    leadership: &LeaderTerm,
+    successor: Option<&LeaderTerm>,
+    ended_at: Timestamp,
+) -> BTreeMap<MemberIndex, &'a Event> {
+    let search_end = match successor {
+        Some(successor) if successor.is_win_logged => {
+            successor.started_at.min(ended_at + MAX_DETECTION_TIME).max(ended_at)
+        }
+        _ => ended_at,
+    };
+
+    let mut losses = BTreeMap::new();
+    for event in events_around(cluster, ended_at, leadership.started_at, search_end + TOLERANCE) {
+        if event.writer == leadership.leader {
+            continue;
+        }
+        let is_loss = event.leader == Some(leadership.leader)
+            && matches!(event.kind, EventKind::TimedOut | EventKind::LostLeader);
+        let is_recovery =
+            event.at < ended_at - TIMEOUT_SPREAD && matches!(event.kind, EventKind::Follows | EventKind::Follower);
+        if is_loss {
+            losses.insert(event.writer, event);
+        } else if is_recovery {
+            losses.remove(&event.writer);
+        }
+    }
+    losses
+}
+
+/// Returns the line in which the winner is told to take over. Matches by term if known, which tolerates clock skew.
+fn find_takeover<'a>(cluster: &'a Cluster, leadership: &LeaderTerm, successor: &LeaderTerm) -> Option<&'a Event> {
+    let ends_leadership = |event: &Event| match leadership.term {
+        Some(term) => event.old_term == Some(term),
+        None => leadership.ended_at.is_some_and(|end| (event.at - end).abs() < TIMEOUT_SPREAD),
+    };
+    let mut winner_events = cluster
+        .events_before(successor.leader, successor.started_at)
+        .take(MAX_SCANNED)
+        .take_while(|event| event.at > successor.started_at - MAX_DETECTION_TIME);
+    winner_events
+        .find(|event| event.kind == EventKind::TakesOver && event.writer != leadership.leader && ends_leadership(event))
+}
+
+/// Whether the leader removed itself from the voters just before `end_line`.
+fn has_removed_itself(cluster: &Cluster, end_line: &Event) -> bool {
+    let mut recent_events = cluster
+        .events_before(end_line.writer, end_line.at)
+        .take(MAX_SCANNED)
+        .take_while(|event| event.at > end_line.at - SECOND);
+    recent_events.any(|event| event.kind == EventKind::RemovedSelf)
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex};
-use super::incident::{BEFORE, MAX_READ, SLACK};
+use super::incident::{MAX_DETECTION_TIME, MAX_SCANNED, TOLERANCE};
 use super::leaderless;
 use super::servers::ServerEvent;
 use super::stamp::SECOND;
@@ -17,293 +17,449 @@ use crate::Timestamp;
 /// The maximum time that a leader takes to transfer leadership on shutdown.
 const MAX_TRANSFER_TIME: i64 = 10 * SECOND;
 /// How long a follower may keep naming the old leader, because old messages arrive after a partition heals.
-const STALE: i64 = 30 * SECOND;
+const MAX_STALE_TIME: i64 = 30 * SECOND;
 /// The maximum time from a shutdown request until the peers notice: systemd kills the process after 90 s.
-const MISSED: i64 = 90 * SECOND;
+const MAX_SHUTDOWN_TIME: i64 = 90 * SECOND;
 /// The maximum number of leaders known only from lines without a term. Each insertion shifts the list.
-const MAX_UNNUMBERED: usize = 1000;
+const MAX_LEADERS_WITHOUT_TERM: usize = 1000;
 
 /// One leader in one term.
 pub(super) struct LeaderTerm<'a> {
     /// The number of times the cluster had been re-created. Terms restart each time.
-    pub life: usize,
+    pub incarnation: usize,
     pub term: Option<u64>,
     pub leader: MemberIndex,
-    pub from: Timestamp,
-    /// Whether a line records the election win. If not, `from` is the earliest time at which the logs show this leader.
-    pub won: bool,
-    pub line: &'a Event,
+    pub started_at: Timestamp,
+    /// Whether a line records the election win. If not, `started_at` is the earliest time at which the logs show this
+    /// leader.
+    pub is_win_logged: bool,
+    /// The line that shows this leadership.
+    pub evidence: &'a Event,
     /// The leader's first own line showing that it is no longer leader.
-    pub own_end: Option<&'a Event>,
-    pub until: Option<Timestamp>,
+    pub end_line: Option<&'a Event>,
+    /// `None` if the member is still leader at the end of the input.
+    pub ended_at: Option<Timestamp>,
 }
 
 impl<'a> LeaderTerm<'a> {
-    fn new(life: usize, term: Option<u64>, leader: MemberIndex, line: &'a Event) -> Self {
-        Self { life, term, leader, from: line.at, won: false, line, own_end: None, until: None }
+    fn new(incarnation: usize, term: Option<u64>, leader: MemberIndex, line: &'a Event) -> Self {
+        Self {
+            incarnation,
+            term,
+            leader,
+            started_at: line.at,
+            is_win_logged: false,
+            evidence: line,
+            end_line: None,
+            ended_at: None,
+        }
     }
 }
 
 /// Returns the leaderships, ordered by term.
 pub(super) fn find(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
-    let mut all = numbered(cluster);
-    let numbered = all.len();
+    let mut leaders = leaders_with_terms(cluster);
+    let limit = leaders.len() + MAX_LEADERS_WITHOUT_TERM;
     for event in &cluster.events {
-        if all.len() < numbered + MAX_UNNUMBERED {
-            add_unnumbered(cluster, event, &mut all);
+        if leaders.len() < limit {
+            add_leader_without_term(cluster, event, &mut leaders);
         }
     }
-    if let Some(earlier) = before_all(cluster, all.first()) {
-        all.insert(0, earlier);
+
+    if let Some(earlier) = earliest_leader(cluster, leaders.first()) {
+        leaders.insert(0, earlier);
     }
-    if let Some(first) = all.first_mut().filter(|first| !first.won) {
-        // A log without an election implies the same leader since its first line, unless that leader started later.
-        let found = match first.line.kind {
-            EventKind::Follows => first.line.leader,
-            EventKind::HigherTerm => first.line.peer,
-            _ => None,
-        };
-        let is_news = found == Some(first.leader) && cluster.reader.server.is_none();
-        let follower = (cluster.reader.followers_name_leaders && !is_news).then_some(first.line.me);
-        let witnesses = [Some(first.leader), follower];
-        let calm = |&member: &MemberIndex| {
-            cluster.members[member].has_info
-                && !cluster.before(member, first.from - SECOND).any(|event| event.kind.sets_role())
-        };
-        let begins = witnesses.into_iter().flatten().filter(calm).filter_map(|member| cluster.members[member].log);
-        let started = cluster.before(first.leader, first.from).find(|event| event.kind == EventKind::Started);
-        if started.is_none() {
-            first.from = begins.map(|(begin, _)| begin).fold(first.from, Timestamp::min);
-        }
-        // The same holds for the leader's own log, if it starts with the end of that leadership.
-        let end = first_role(cluster, first.leader)
-            .filter(|end| cluster.members[end.me].has_info && gives_up(end) && first.from - end.at < MISSED);
-        let fits = |end: &&Event| end.old_term.or(end.term).zip(first.term).is_none_or(|(own, term)| own >= term);
-        if let Some((begin, _)) = end.filter(fits).and(cluster.members[first.leader].log) {
-            first.from = first.from.min(begin);
-        }
+    if let Some(first) = leaders.first_mut()
+        && !first.is_win_logged
+    {
+        extend_to_log_start(cluster, first);
     }
-    let (mut next, mut returns) = (None, BTreeMap::new());
-    for led in all.iter_mut().rev() {
-        if !led.won {
-            led.from = led.from.min(next.unwrap_or(Timestamp::MAX));
-        }
-        // A line from the member's next leadership does not end this one.
-        let again = returns.insert(led.leader, led.from).filter(|_| !is_logged(cluster, led));
-        led.own_end = own_end(cluster, led).filter(|end| again.is_none_or(|again| end.at < again));
-        // Without INFO lines, the member may have restarted and won again unseen.
-        led.own_end.take_if(|end| cluster.lacks_info(end.me) && next.is_some_and(|next| end.at > next + BEFORE));
-        let until = led.own_end.map(|end| end.at).into_iter().chain(next).min();
-        led.until = until
-            .or_else(|| vanished(cluster, led))
-            .or_else(|| abandoned(cluster, led))
-            .map(|until| until.max(led.from));
-        next = Some(led.from);
-    }
-    all
+    set_end_times(cluster, &mut leaders);
+    leaders
 }
 
-fn numbered(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
-    let mut terms = BTreeMap::<(usize, u64, MemberIndex), LeaderTerm>::new();
-    let mut fresh = vec![None; cluster.members.len()];
-    let (mut lives, mut highest) = (Vec::new(), None::<(u64, Timestamp)>);
+/// Moves the start of the first leadership, whose election is not logged, back to the start of the logs that imply it.
+fn extend_to_log_start(cluster: &Cluster, leadership: &mut LeaderTerm) {
+    // A follower that has only just learned of the leader says nothing about the time before.
+    let discovered_leader = match leadership.evidence.kind {
+        EventKind::Follows => leadership.evidence.leader,
+        EventKind::HigherTerm => leadership.evidence.peer,
+        _ => None,
+    };
+    let is_discovery = discovered_leader == Some(leadership.leader) && cluster.format.server.is_none();
+    let mut witnesses = vec![leadership.leader];
+    if cluster.format.followers_name_leaders && !is_discovery {
+        witnesses.push(leadership.evidence.writer);
+    }
+
+    // A log without an election implies the same leader since its first line, unless that leader started later.
+    let first_seen = leadership.started_at;
+    let has_restarted =
+        cluster.events_before(leadership.leader, first_seen).any(|event| event.kind == EventKind::Started);
+    if !has_restarted {
+        for witness in witnesses {
+            let member = &cluster.members[witness];
+            let has_changed_role =
+                cluster.events_before(witness, first_seen - SECOND).any(|event| event.kind.sets_role());
+            if let Some(log) = member.log
+                && member.has_info
+                && !has_changed_role
+            {
+                leadership.started_at = leadership.started_at.min(log.start);
+            }
+        }
+    }
+
+    // The same holds for the leader's own log, if it starts with the end of that leadership.
+    let leader = &cluster.members[leadership.leader];
+    if let Some(log) = leader.log
+        && let Some(line) = first_role_line(cluster, leadership.leader)
+    {
+        let ends_leadership =
+            leader.has_info && can_end_leadership(line) && leadership.started_at - line.at < MAX_SHUTDOWN_TIME;
+        let is_from_earlier_term =
+            line.old_term.or(line.term).zip(leadership.term).is_some_and(|(line_term, term)| line_term < term);
+        if ends_leadership && !is_from_earlier_term {
+            leadership.started_at = leadership.started_at.min(log.start);
+        }
+    }
+}
+
+/// Determines when each leadership ended, from the last to the first.
+fn set_end_times<'a>(cluster: &'a Cluster, leaders: &mut [LeaderTerm<'a>]) {
+    let mut successor_start: Option<Timestamp> = None;
+    let mut next_start_by_member = BTreeMap::new();
+    for leadership in leaders.iter_mut().rev() {
+        if !leadership.is_win_logged
+            && let Some(successor_start) = successor_start
+        {
+            leadership.started_at = leadership.started_at.min(successor_start);
+        }
+
+        let next_own_start = next_start_by_member.insert(leadership.leader, leadership.started_at);
+        if let Some(line) = find_end_line(cluster, leadership) {
+            // A line from the member's next leadership does not end this one.
+            let is_from_next_leadership =
+                !is_fully_logged(cluster, leadership) && next_own_start.is_some_and(|start| line.at >= start);
+            // Without INFO lines, the member may have restarted and won again unseen.
+            let is_too_late = cluster.lacks_info(line.writer)
+                && successor_start.is_some_and(|start| line.at > start + MAX_DETECTION_TIME);
+            if !is_from_next_leadership && !is_too_late {
+                leadership.end_line = Some(line);
+            }
+        }
+
+        let logged_end = [leadership.end_line.map(|line| line.at), successor_start].into_iter().flatten().min();
+        let end =
+            logged_end.or_else(|| exit_time(cluster, leadership)).or_else(|| abandonment_time(cluster, leadership));
+        leadership.ended_at = end.map(|end| end.max(leadership.started_at));
+        successor_start = Some(leadership.started_at);
+    }
+}
+
+/// Leaderships by incarnation, term and leader.
+type LeadersByTerm<'a> = BTreeMap<(usize, u64, MemberIndex), LeaderTerm<'a>>;
+
+/// Returns the leaderships whose term is known, in order.
+fn leaders_with_terms(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
+    let mut leaders_by_term = LeadersByTerm::new();
+    let recreation_times = add_stated_leaders(cluster, &mut leaders_by_term);
+    for event in &cluster.events {
+        let Some((leader, term)) = implied_leader(cluster, event) else { continue };
+        let incarnation = recreation_times.partition_point(|&at| at <= event.at);
+        // This term is only inferred, so it must not override an explicit line.
+        if leaders_by_term.range((incarnation, term, 0)..=(incarnation, term, MemberIndex::MAX)).next().is_none() {
+            leaders_by_term
+                .insert((incarnation, term, leader), LeaderTerm::new(incarnation, Some(term), leader, event));
+        }
+    }
+
+    // A term has a second leader only if each claims it. Otherwise the winner's own line counts, or the latest report.
+    let mut leaders: Vec<LeaderTerm> = leaders_by_term.into_values().collect();
+    let is_hearsay = |leadership: &LeaderTerm| leadership.evidence.writer != leadership.leader;
+    let is_anonymous = |leadership: &LeaderTerm| cluster.members[leadership.leader].is_anonymous;
+    leaders.sort_by_key(|leadership| {
+        let time_order = if is_hearsay(leadership) { -leadership.started_at } else { leadership.started_at };
+        (leadership.incarnation, leadership.term, is_hearsay(leadership), time_order)
+    });
+    leaders.dedup_by(|later, earlier| {
+        let is_same_term = later.incarnation == earlier.incarnation && later.term == earlier.term;
+        let is_same_line =
+            (is_anonymous(later) || is_anonymous(earlier)) && later.evidence.text == earlier.evidence.text;
+        is_same_term && (is_hearsay(later) || is_same_line)
+    });
+    leaders
+}
+
+/// Adds the leaderships that a winner or a follower logs. Returns the times at which the cluster was re-created.
+fn add_stated_leaders<'a>(cluster: &'a Cluster, leaders_by_term: &mut LeadersByTerm<'a>) -> Vec<Timestamp> {
+    // The time at which each member last restarted without its data.
+    let mut wiped_at: Vec<Option<Timestamp>> = vec![None; cluster.members.len()];
+    let mut recreation_times = Vec::new();
+    // The highest term so far, and the time of its first line.
+    let mut highest: Option<(u64, Timestamp)> = None;
+
     for event in &cluster.events {
         let leader = match event.kind {
             EventKind::Started if event.term.or(event.old_term) == Some(0) => {
                 // Ignore a member's very first start: it does not indicate a re-created cluster, and its clock may be
                 // wrong.
-                fresh[event.me] = cluster.before(event.me, event.at - 1).find(|e| e.kind.sets_role()).map(|_| event.at);
+                let has_run_before =
+                    cluster.events_before(event.writer, event.at - 1).any(|earlier| earlier.kind.sets_role());
+                wiped_at[event.writer] = has_run_before.then_some(event.at);
                 continue;
             }
-            EventKind::Won => Some(event.me),
+            EventKind::Won => Some(event.writer),
             EventKind::Follows => event.leader,
             _ => continue,
         };
-        let (Some(leader), Some(term)) = (leader, event.term) else { continue };
-        if highest.is_some_and(|(high, at)| term <= high && fresh[leader] > Some(at)) {
-            lives.push(event.at);
+
+        let Some((leader, term)) = leader.zip(event.term) else { continue };
+
+        // A wiped member that leads an old term again belongs to a new cluster.
+        if let Some((highest_term, reached_at)) = highest
+            && term <= highest_term
+            && wiped_at[leader] > Some(reached_at)
+        {
+            recreation_times.push(event.at);
             highest = None;
         }
-        highest = highest.filter(|&(high, _)| high >= term).or(Some((term, event.at)));
-        let led =
-            terms.entry((lives.len(), term, leader)).or_insert(LeaderTerm::new(lives.len(), Some(term), leader, event));
+
+        if highest.is_none_or(|(highest_term, _)| term > highest_term) {
+            highest = Some((term, event.at));
+        }
+
+        let incarnation = recreation_times.len();
+        let leadership = leaders_by_term.entry((incarnation, term, leader)).or_insert(LeaderTerm::new(
+            incarnation,
+            Some(term),
+            leader,
+            event,
+        ));
         if event.kind == EventKind::Won {
-            (led.from, led.line) = (event.at, event);
-        }
-        // A member that has just started may learn of a leader that was elected long ago.
-        let new = || {
-            cluster
-                .before(event.me, event.at)
-                .take(8)
-                .any(|e| e.kind == EventKind::Voted || e.kind == EventKind::LostLeader)
-        };
-        led.won |= event.kind == EventKind::Won || (cluster.reader.server.is_none() && new());
-    }
-    for event in &cluster.events {
-        let shown = match event.kind {
-            EventKind::TimedOut | EventKind::LostLeader => event.leader.zip(event.old_term),
-            EventKind::Follows | EventKind::TakesOver => event.peer.zip(event.old_term),
-            EventKind::Transferring | EventKind::SteppedDown | EventKind::Specific(ServerEvent::Leading) => {
-                event.old_term.map(|term| (event.me, term))
-            }
-            EventKind::LowerTerm if is_late_response(cluster, event) => event.term.map(|term| (event.me, term)),
-            _ if event.detail == Detail::FromLeader => event.peer.zip(event.term),
-            _ => None,
-        };
-        let Some((leader, term)) = shown else { continue };
-        let life = lives.partition_point(|&since| since <= event.at);
-        // This term is only inferred, so it must not override an explicit line.
-        if terms.range((life, term, 0)..=(life, term, MemberIndex::MAX)).next().is_none() {
-            terms.insert((life, term, leader), LeaderTerm::new(life, Some(term), leader, event));
+            leadership.started_at = event.at;
+            leadership.evidence = event;
+            leadership.is_win_logged = true;
+        } else if cluster.format.server.is_none() && follows_election(cluster, event) {
+            leadership.is_win_logged = true;
         }
     }
-    let mut all: Vec<LeaderTerm> = terms.into_values().collect();
-    // A term has a second leader only if each claims it. Otherwise the winner's own line counts, or the latest report.
-    let is_hearsay = |led: &LeaderTerm| led.line.me != led.leader;
-    all.sort_by_key(|led| (led.life, led.term, is_hearsay(led), if is_hearsay(led) { -led.from } else { led.from }));
-    let is_unidentified = |led: &LeaderTerm| cluster.members[led.leader].anonymous;
-    all.dedup_by(|other, first| {
-        (other.life, other.term) == (first.life, first.term)
-            && (is_hearsay(other)
-                || ((is_unidentified(other) || is_unidentified(first)) && other.line.text == first.line.text))
-    });
-    all
+    recreation_times
+}
+
+/// Whether the writer has just taken part in an election. If not, it may be learning of a leader elected long ago.
+fn follows_election(cluster: &Cluster, event: &Event) -> bool {
+    const MAX_LINES_PER_ELECTION: usize = 8;
+
+    let mut recent_events = cluster.events_before(event.writer, event.at).take(MAX_LINES_PER_ELECTION);
+    recent_events.any(|recent| matches!(recent.kind, EventKind::Voted | EventKind::LostLeader))
+}
+
+/// Returns the leader and the term that `event` mentions in passing.
+fn implied_leader(cluster: &Cluster, event: &Event) -> Option<(MemberIndex, u64)> {
+    match event.kind {
+        EventKind::TimedOut | EventKind::LostLeader => event.leader.zip(event.old_term),
+        EventKind::Follows | EventKind::TakesOver => event.peer.zip(event.old_term),
+        EventKind::Transferring | EventKind::SteppedDown | EventKind::Specific(ServerEvent::Leading) => {
+            event.old_term.map(|term| (event.writer, term))
+        }
+        EventKind::LowerTerm if is_late_response(cluster, event) => event.term.map(|term| (event.writer, term)),
+        _ if event.detail == Detail::FromLeader => event.peer.zip(event.term),
+        _ => None,
+    }
+}
+
+/// Returns the member that `event` shows to be leader, without a term.
+fn leader_without_term(cluster: &Cluster, event: &Event) -> Option<MemberIndex> {
+    let lacks_info = cluster.lacks_info(event.writer);
+    match event.kind {
+        EventKind::GotVoteRequest | EventKind::Follower | EventKind::Announced => event.leader,
+        EventKind::Won if event.term.is_none() => Some(event.writer),
+        EventKind::Silent | EventKind::SteppedDown | EventKind::LateHeartbeat | EventKind::Configured => {
+            Some(event.writer)
+        }
+        EventKind::Specific(ServerEvent::Leading) => Some(event.writer),
+        EventKind::TimedOut if event.old_term.is_none() && lacks_info => event.leader,
+        // A timeout may be logged long after the leadership, but a refusal is immediate.
+        EventKind::Unreachable if event.detail == Detail::AsLeader && event.is_refused && lacks_info => {
+            Some(event.writer)
+        }
+        _ => None,
+    }
 }
 
 /// Adds the leadership implied by a line that names a leader but no term.
-fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<LeaderTerm<'a>>) {
-    let leader = match event.kind {
-        EventKind::GotVoteRequest | EventKind::Follower | EventKind::Announced => event.leader,
-        EventKind::Won if event.term.is_none() => Some(event.me),
-        EventKind::Silent | EventKind::SteppedDown | EventKind::LateHeartbeat | EventKind::Configured => Some(event.me),
-        EventKind::Specific(ServerEvent::Leading) => Some(event.me),
-        EventKind::TimedOut if event.old_term.is_none() && cluster.lacks_info(event.me) => event.leader,
-        // A timeout may be logged long after the leadership, but a refusal is immediate.
-        EventKind::Unreachable if event.detail == Detail::AsLeader && event.refused && cluster.lacks_info(event.me) => {
-            Some(event.me)
-        }
-        _ => None,
-    };
-    let Some(leader) = leader else { return };
-    let position = all.partition_point(|led| led.from <= event.at);
+fn add_leader_without_term<'a>(cluster: &Cluster, event: &'a Event, leaders: &mut Vec<LeaderTerm<'a>>) {
+    let Some(leader) = leader_without_term(cluster, event) else { return };
+    let position = leaders.partition_point(|leadership| leadership.started_at <= event.at);
+    let is_win = event.kind == EventKind::Won;
+
     // The leader's log would show any election win between this line and its next term.
-    if let Some(next) = all.get_mut(position).filter(|next| next.leader == leader && !next.won && event.me == leader)
-        && cluster.members[leader].has_info
-        && cluster.members[leader].log.is_some_and(|(_, last)| last >= next.from)
+    let member = &cluster.members[leader];
+    if let Some(successor) = leaders.get_mut(position)
+        && successor.leader == leader
+        && !successor.is_win_logged
+        && event.writer == leader
+        && member.has_info
+        && member.log.is_some_and(|log| log.end >= successor.started_at)
     {
-        next.from = event.at;
+        successor.started_at = event.at;
         return;
     }
-    let earlier = |back: usize| position.checked_sub(back).map(|n| &all[n]);
-    let won = event.kind == EventKind::Won;
-    if won && earlier(1).is_some_and(|led| led.leader == leader && !led.won && event.at - led.from < SECOND) {
-        // A follower, or another thread of the winner, logged the result first.
-        let led = &mut all[position - 1];
-        *led = LeaderTerm { won, ..LeaderTerm::new(led.life, led.term, leader, event) };
+
+    // A follower, or another thread of the winner, may have logged the result first.
+    if is_win
+        && let Some(current) = leaders[..position].last_mut()
+        && current.leader == leader
+        && !current.is_win_logged
+        && event.at - current.started_at < SECOND
+    {
+        *current =
+            LeaderTerm { is_win_logged: true, ..LeaderTerm::new(current.incarnation, current.term, leader, event) };
         return;
     }
-    let may_be = |anonymous: MemberIndex, named: MemberIndex| {
-        cluster.members[anonymous].anonymous && cluster.members[named].log.is_none()
-    };
-    let has_other_name = |led: &LeaderTerm| {
-        event.me != led.leader && led.line.me != leader && (may_be(led.leader, leader) || may_be(leader, led.leader))
-    };
-    // A paused leader steps down long after its successor has won.
-    let may_be_known = |led: &LeaderTerm| event.kind == EventKind::SteppedDown || has_other_name(led);
-    if !won && cluster.lacks_info(event.me) && earlier(1).is_some_and(may_be_known) {
+
+    if !is_win && is_explained_by(cluster, event, leader, &leaders[..position]) {
         return;
     }
-    if !won && cluster.lacks_info(leader) {
-        let previous = all[..position].iter().rposition(|led| led.leader == leader);
-        if previous.is_some_and(|n| !knows_end(cluster, event, &all[n..position])) {
-            return;
-        }
-    } else if let Some(current) = earlier(1).filter(|_| !won) {
-        let stale = earlier(2).is_some_and(|old| old.leader == leader) && event.at - current.from < STALE;
-        // The member's own log would have recorded its election win.
-        let logged = cluster.members[leader].log.is_some_and(|(first, last)| first <= current.from && event.at <= last);
-        if current.leader == leader || stale || logged {
-            return;
-        }
-    }
-    let life = earlier(1).map_or(0, |led| led.life);
-    match all.get_mut(position) {
-        Some(next) if next.leader == leader && !next.won => next.from = event.at,
+
+    let incarnation = leaders[..position].last().map_or(0, |current| current.incarnation);
+    match leaders.get_mut(position) {
+        Some(successor) if successor.leader == leader && !successor.is_win_logged => successor.started_at = event.at,
         // Another member's clock may be ahead.
-        Some(next) if next.leader == leader && event.me != leader && next.from - event.at < STALE => {}
-        _ => all.insert(position, LeaderTerm { won, ..LeaderTerm::new(life, None, leader, event) }),
+        Some(successor)
+            if successor.leader == leader
+                && event.writer != leader
+                && successor.started_at - event.at < MAX_STALE_TIME => {}
+        _ => leaders.insert(
+            position,
+            LeaderTerm { is_win_logged: is_win, ..LeaderTerm::new(incarnation, None, leader, event) },
+        ),
     }
+}
+
+/// Whether `event`, which names `leader`, may refer to one of `earlier_leaders` rather than to a new leadership.
+fn is_explained_by(cluster: &Cluster, event: &Event, leader: MemberIndex, earlier_leaders: &[LeaderTerm]) -> bool {
+    let Some((current, predecessors)) = earlier_leaders.split_last() else { return false };
+
+    if cluster.lacks_info(event.writer) {
+        let may_be_alias = |anonymous: MemberIndex, named: MemberIndex| {
+            cluster.members[anonymous].is_anonymous && !cluster.has_log(named)
+        };
+        let may_be_same_member = event.writer != current.leader
+            && current.evidence.writer != leader
+            && (may_be_alias(current.leader, leader) || may_be_alias(leader, current.leader));
+        // A paused leader steps down long after its successor has won.
+        if event.kind == EventKind::SteppedDown || may_be_same_member {
+            return true;
+        }
+    }
+
+    if cluster.lacks_info(leader) {
+        let previous_leadership = earlier_leaders.iter().rposition(|leadership| leadership.leader == leader);
+        return previous_leadership.is_some_and(|index| !knows_end(cluster, event, &earlier_leaders[index..]));
+    }
+
+    let is_stale = predecessors.last().is_some_and(|previous| previous.leader == leader)
+        && event.at - current.started_at < MAX_STALE_TIME;
+    // The member's own log would have recorded its election win.
+    let would_be_logged =
+        cluster.members[leader].log.is_some_and(|log| log.start <= current.started_at && event.at <= log.end);
+    current.leader == leader || is_stale || would_be_logged
 }
 
 /// Whether the writer of `event` already knew that the first of `leaders` had ended. Only then does `event` show that
 /// the same member leads again.
 fn knows_end(cluster: &Cluster, event: &Event, leaders: &[LeaderTerm]) -> bool {
-    let [old, later @ ..] = leaders else { return false };
-    let mut own = cluster.before(event.me, event.at - SECOND).take(MAX_READ).take_while(|line| line.at >= old.from);
+    let [previous, successors @ ..] = leaders else { return false };
+    let mut writer_events = cluster
+        .events_before(event.writer, event.at - SECOND)
+        .take(MAX_SCANNED)
+        .take_while(|line| line.at >= previous.started_at);
+
     // It had contact with a follower after another member was seen to lead.
-    if event.kind == EventKind::Silent && later.last().is_some_and(|led| event.at - event.duration > led.from + SECOND)
+    if event.kind == EventKind::Silent
+        && successors.last().is_some_and(|leadership| event.at - event.duration > leadership.started_at + SECOND)
     {
         return true;
     }
-    if event.me == old.leader {
-        let is_stale = |end: &Event| event.kind == EventKind::Unreachable && event.at < end.at + BEFORE;
-        return own.any(|line| (gives_up(line) || line.kind == EventKind::TimedOut) && !is_stale(line));
+
+    if event.writer == previous.leader {
+        let is_stale =
+            |end_line: &Event| event.kind == EventKind::Unreachable && event.at < end_line.at + MAX_DETECTION_TIME;
+        return writer_events
+            .any(|line| (can_end_leadership(line) || line.kind == EventKind::TimedOut) && !is_stale(line));
     }
-    let is_later = |member| later.iter().any(|led| led.leader == member);
-    is_later(event.me) || own.any(|line| line.leader.is_some_and(is_later))
+    let is_successor = |member| successors.iter().any(|leadership| leadership.leader == member);
+    is_successor(event.writer) || writer_events.any(|line| line.leader.is_some_and(is_successor))
 }
 
 /// Finds a leader that precedes all known ones, from indirect evidence: a follower's timeout, or a message sent as
 /// leader.
 ///
 /// Such a line may appear long after the leadership has ended, so it counts only at the start of the input.
-fn before_all<'a>(cluster: &'a Cluster, first: Option<&LeaderTerm>) -> Option<LeaderTerm<'a>> {
-    let shown = |event: &Event| match event.kind {
-        EventKind::TimedOut | EventKind::LostLeader => event.leader,
-        EventKind::Follows | EventKind::TakesOver => event.peer,
-        EventKind::StopsSending | EventKind::Resigned | EventKind::SnapshotSent | EventKind::TransferBegun => {
-            own(cluster, event)
-        }
-        EventKind::LowerTerm => None,
-        _ if event.detail == Detail::AsLeader => own(cluster, event),
-        _ => None,
-    };
-    let early = cluster.events.iter().take_while(|event| first.is_none_or(|first| event.at <= first.from));
-    let (line, leader) = early.take(MAX_READ).find_map(|event| Some((event, shown(event)?)))?;
-    let was = first_role(cluster, leader).filter(|end| end.kind == EventKind::HigherTerm && line.me == leader);
-    let is_known = first.is_some_and(|first| first.leader == leader && !first.won);
-    // The winner's own lines at the time of its win do not indicate an earlier leadership.
-    let is_next = first.is_some_and(|first| first.leader == leader && line.latest() >= first.from);
-    let term = was
-        .and_then(|end| end.old_term)
-        .filter(|&term| first.is_none_or(|first| first.term.is_none_or(|it| it > term)));
-    (!is_known && !is_next).then(|| LeaderTerm::new(0, term, leader, line))
-}
+fn earliest_leader<'a>(cluster: &'a Cluster, first: Option<&LeaderTerm>) -> Option<LeaderTerm<'a>> {
+    let early_events = cluster.events.iter().take_while(|event| first.is_none_or(|first| event.at <= first.started_at));
+    let (line, leader) =
+        early_events.take(MAX_SCANNED).find_map(|event| Some((event, former_leader(cluster, event)?)))?;
 
-/// Returns the writer of a leader-only line, unless its log shows that the line was written after it stopped leading.
-fn own(cluster: &Cluster, event: &Event) -> Option<MemberIndex> {
-    // A leader has voted for itself, so this is a late response from an earlier leadership.
-    if cluster
-        .before(event.me, event.at)
-        .take(MAX_READ)
-        .any(|line| line.number < event.number && line.text.contains(" vote: 0]"))
+    // The line may be about the first known leadership. The winner's own lines at the time of its win are.
+    if let Some(first) = first
+        && first.leader == leader
+        && (!first.is_win_logged || line.latest() >= first.started_at)
     {
         return None;
     }
+
+    // The leader names its own term when it learns of a higher one.
+    let stated_term = match first_role_line(cluster, leader) {
+        Some(end_line) if end_line.kind == EventKind::HigherTerm && line.writer == leader => end_line.old_term,
+        _ => None,
+    };
+    let next_term = first.and_then(|first| first.term);
+    let term = stated_term.filter(|&term| next_term.is_none_or(|next_term| next_term > term));
+    Some(LeaderTerm::new(0, term, leader, line))
+}
+
+/// Returns the member that `event` shows to have led at some earlier time.
+fn former_leader(cluster: &Cluster, event: &Event) -> Option<MemberIndex> {
+    match event.kind {
+        EventKind::TimedOut | EventKind::LostLeader => event.leader,
+        EventKind::Follows | EventKind::TakesOver => event.peer,
+        EventKind::StopsSending | EventKind::Resigned | EventKind::SnapshotSent | EventKind::TransferBegun => {
+            leading_writer(cluster, event)
+        }
+        EventKind::LowerTerm => None,
+        _ if event.detail == Detail::AsLeader => leading_writer(cluster, event),
+        _ => None,
+    }
+}
+
+/// Returns the writer of a leader-only line, unless its log shows that the line was written after it stopped leading.
+fn leading_writer(cluster: &Cluster, event: &Event) -> Option<MemberIndex> {
+    // A leader has voted for itself, so this is a late response from an earlier leadership.
+    let mut earlier_events = cluster.events_before(event.writer, event.at).take(MAX_SCANNED);
+    if earlier_events.any(|line| line.line_number < event.line_number && line.text.contains(" vote: 0]")) {
+        return None;
+    }
+
+    let Some(role_change) = first_role_line(cluster, event.writer) else { return Some(event.writer) };
     // A candidate logs the same line as a leader when it becomes a follower.
-    let stated = |role: &Event| role.kind != EventKind::Follower || event.kind == EventKind::Resigned;
-    let leads = |role: &Event| gives_up(role) && (stated(role) || event.at <= role.latest() + SLACK);
-    first_role(cluster, event.me).is_none_or(leads).then_some(event.me)
+    let is_unambiguous = role_change.kind != EventKind::Follower || event.kind == EventKind::Resigned;
+    let was_leader =
+        can_end_leadership(role_change) && (is_unambiguous || event.at <= role_change.latest() + TOLERANCE);
+    was_leader.then_some(event.writer)
 }
 
 /// Whether the line reports a heartbeat response for a term that the writer led just before its log starts.
 fn is_late_response(cluster: &Cluster, event: &Event) -> bool {
-    let mut earlier = cluster.before(event.me, event.at).take(MAX_READ);
+    let mut earlier = cluster.events_before(event.writer, event.at).take(MAX_SCANNED);
     event.detail == Detail::AsLeader && earlier.all(|other| !other.kind.sets_role() && other.kind != EventKind::Follows)
 }
 
-fn first_role(cluster: &Cluster, member: MemberIndex) -> Option<&Event> {
-    let tells = |kind: EventKind| {
+/// Returns the first line of `member` that reveals its role.
+fn first_role_line(cluster: &Cluster, member: MemberIndex) -> Option<&Event> {
+    let reveals_role = |kind: EventKind| {
         kind.sets_role()
             || matches!(
                 kind,
@@ -314,11 +470,11 @@ fn first_role(cluster: &Cluster, member: MemberIndex) -> Option<&Event> {
                     | EventKind::Resigned
             )
     };
-    cluster.since(member, Timestamp::MIN).find(|event| tells(event.kind))
+    cluster.events_since(member, Timestamp::MIN).find(|event| reveals_role(event.kind))
 }
 
 /// Whether this event can end a leadership.
-fn gives_up(event: &Event) -> bool {
+fn can_end_leadership(event: &Event) -> bool {
     matches!(
         event.kind,
         EventKind::Stopping
@@ -330,56 +486,92 @@ fn gives_up(event: &Event) -> bool {
 }
 
 /// Returns the time at which the followers lost the last leader, if no later line shows that it still leads.
-fn abandoned(cluster: &Cluster, led: &LeaderTerm) -> Option<Timestamp> {
-    let names = |event: &&Event| event.leader == Some(led.leader) && event.at >= led.from;
-    let loss = |member: MemberIndex| {
-        let named = cluster.before(member, Timestamp::MAX).take(MAX_READ).find(names);
-        let lost = named.filter(|event| matches!(event.kind, EventKind::TimedOut | EventKind::LostLeader));
-        let campaigns = || leaderless::period(cluster, member).filter(|it| !it.open && it.first.at >= led.from);
-        lost.or_else(|| Some(campaigns()?.first)).map(|event| event.at)
-    };
-    let losses: Vec<Option<Timestamp>> = (0..cluster.members.len()).map(loss).collect();
-    let at = losses.iter().flatten().copied().min()?;
-    let stays = |member: MemberIndex| {
-        let (_, end) = cluster.members[member].log?;
-        let follows = cluster.since(member, at).any(|event| names(&event));
-        Some(losses[member].is_none() && (follows || end > at + if member == led.leader { 0 } else { BEFORE }))
-    };
-    (0..cluster.members.len()).all(|member| stays(member) != Some(true)).then_some(at)
+fn abandonment_time(cluster: &Cluster, leadership: &LeaderTerm) -> Option<Timestamp> {
+    let members = 0..cluster.members.len();
+    let loss_times: Vec<Option<Timestamp>> =
+        members.clone().map(|member| loss_time(cluster, leadership, member)).collect();
+    let first_loss = loss_times.iter().flatten().copied().min()?;
+
+    for member in members.filter(|&member| loss_times[member].is_none()) {
+        let Some(log) = cluster.members[member].log else { continue };
+        let still_follows = cluster.events_since(member, first_loss).any(|event| names_leader(event, leadership));
+        // A follower needs time to notice the loss.
+        let detection_time = if member == leadership.leader { 0 } else { MAX_DETECTION_TIME };
+        if still_follows || log.end > first_loss + detection_time {
+            return None;
+        }
+    }
+    Some(first_loss)
 }
 
-fn is_logged(cluster: &Cluster, led: &LeaderTerm) -> bool {
-    cluster.members[led.leader].has_info && cluster.members[led.leader].log.is_some_and(|(first, _)| first <= led.from)
+/// Returns the time at which `member` lost this leader for good, if it did.
+fn loss_time(cluster: &Cluster, leadership: &LeaderTerm, member: MemberIndex) -> Option<Timestamp> {
+    let last_mention =
+        cluster.events_before(member, Timestamp::MAX).take(MAX_SCANNED).find(|event| names_leader(event, leadership));
+    if let Some(line) = last_mention
+        && matches!(line.kind, EventKind::TimedOut | EventKind::LostLeader)
+    {
+        return Some(line.at);
+    }
+
+    let period = leaderless::final_period(cluster, member)?;
+    let start = period.first_line.at;
+    if period.may_have_ended || start < leadership.started_at { None } else { Some(start) }
 }
 
-fn own_end<'a>(cluster: &'a Cluster, led: &LeaderTerm<'a>) -> Option<&'a Event> {
-    let ends = |kind: EventKind| {
-        kind.sets_role() || matches!(kind, EventKind::HigherTerm | EventKind::RemovedSelf | EventKind::Resigned)
-    };
-    if led.line.kind == EventKind::LowerTerm && led.line.me == led.leader {
-        return Some(led.line);
+fn names_leader(event: &Event, leadership: &LeaderTerm) -> bool {
+    event.leader == Some(leadership.leader) && event.at >= leadership.started_at
+}
+
+/// Whether the leader's log would show every change of its role since this leadership started.
+fn is_fully_logged(cluster: &Cluster, leadership: &LeaderTerm) -> bool {
+    let leader = &cluster.members[leadership.leader];
+    leader.has_info && leader.log.is_some_and(|log| log.start <= leadership.started_at)
+}
+
+/// Returns the leader's first own line showing that it is no longer leader.
+fn find_end_line<'a>(cluster: &'a Cluster, leadership: &LeaderTerm<'a>) -> Option<&'a Event> {
+    if leadership.evidence.kind == EventKind::LowerTerm && leadership.evidence.writer == leadership.leader {
+        return Some(leadership.evidence);
     }
-    let mut own = cluster.since(led.leader, led.from);
-    if led.line.kind == EventKind::Won {
-        own.by_ref().take(MAX_READ).find(|&event| std::ptr::eq(event, led.line));
+
+    let mut leader_events = cluster.events_since(leadership.leader, leadership.started_at);
+    if leadership.evidence.kind == EventKind::Won {
+        // Skip the lines that precede the win but have the same timestamp.
+        leader_events.by_ref().take(MAX_SCANNED).find(|&event| std::ptr::eq(event, leadership.evidence));
     }
-    let end =
-        own.find(|event| ends(event.kind) || (event.kind == EventKind::LostLeader && event.leader == Some(event.me)))?;
-    let soon = own.take_while(|event| event.at - end.at < MAX_TRANSFER_TIME && event.kind != EventKind::Started);
-    let handed = || {
-        soon.into_iter()
-            .find(|event| matches!(event.kind, EventKind::HigherTerm | EventKind::Follower | EventKind::RemovedSelf))
-    };
-    Some(if end.kind == EventKind::Stopping { handed().unwrap_or(end) } else { end })
+    let end_line = leader_events.find(|event| match event.kind {
+        EventKind::HigherTerm | EventKind::RemovedSelf | EventKind::Resigned => true,
+        EventKind::LostLeader => event.leader == Some(event.writer),
+        kind => kind.sets_role(),
+    })?;
+
+    if end_line.kind != EventKind::Stopping {
+        return Some(end_line);
+    }
+
+    // A leader that is shutting down leads until it has transferred its leadership.
+    let mut shutdown_events = leader_events
+        .take_while(|event| event.at - end_line.at < MAX_TRANSFER_TIME && event.kind != EventKind::Started);
+    let handover = shutdown_events
+        .find(|event| matches!(event.kind, EventKind::HigherTerm | EventKind::Follower | EventKind::RemovedSelf));
+    Some(handover.unwrap_or(end_line))
 }
 
 /// Returns the time at which the followers lost the last leader, if its process exited and never came back.
-fn vanished(cluster: &Cluster, led: &LeaderTerm) -> Option<Timestamp> {
-    let leader = Some(led.leader);
-    let alive = |event: &Event| event.me == led.leader || (event.kind == EventKind::Reached && event.peer == leader);
-    let tail = || cluster.events.iter().rev().take_while(|event| event.at >= led.from && !alive(event));
-    tail().find(|event| event.peer == leader && event.failure == Failure::Closed)?;
-    let missed = tail()
+fn exit_time(cluster: &Cluster, leadership: &LeaderTerm) -> Option<Timestamp> {
+    let leader = Some(leadership.leader);
+    let is_sign_of_life =
+        |event: &Event| event.writer == leadership.leader || (event.kind == EventKind::Reached && event.peer == leader);
+    let final_events =
+        || cluster.events.iter().rev().take_while(|event| event.at >= leadership.started_at && !is_sign_of_life(event));
+    let has_exited = final_events().any(|event| event.peer == leader && event.failure == Failure::Closed);
+    if !has_exited {
+        return None;
+    }
+
+    // The events are in reverse order, so the last one is the earliest.
+    let losses = final_events()
         .filter(|event| event.leader == leader && matches!(event.kind, EventKind::TimedOut | EventKind::LostLeader));
-    missed.last().map(|event| event.at)
+    losses.last().map(|loss| loss.at)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::READERS;
+use super::FORMATS;
 use super::event::{Event, EventKind};
 use super::gather::Collector;
 use super::stamp::{MS, SECOND};
@@ -10,103 +10,132 @@ use super::writers::resolve;
 use crate::Analysis;
 
 /// The maximum delay between the line with the reason for a role change and the line with the new role.
-const AT_ONCE: i64 = 50 * MS;
+const MAX_REASON_DELAY: i64 = 50 * MS;
 /// The maximum number of other members' lines between those two lines.
-const MAX_BETWEEN: usize = 16;
+const MAX_LINES_BETWEEN: usize = 16;
 /// The minimum time before a replacement member writes to its predecessor's file.
-const MIN_REPLACEMENT: i64 = 2 * SECOND;
+const MIN_REPLACEMENT_TIME: i64 = 2 * SECOND;
 
 /// Drops the lines that cannot be attributed to a member. Returns whether any file mixes members.
 ///
 /// `events` must be in line order.
-pub(super) fn separate(events: &mut Vec<Event>, gathered: &Collector, analysis: &mut Analysis) -> bool {
-    let mut mixed = &alternating(events, gathered) | &contradicting(events, gathered);
+pub(super) fn separate(events: &mut Vec<Event>, collector: &Collector, analysis: &mut Analysis) -> bool {
+    let mut mixed_sources = alternating_sources(events, collector);
+    mixed_sources.extend(contradictory_sources(events, collector));
     // ZooKeeper and Ceph name the writer in each line.
-    let unsigned: BTreeSet<usize> = events.iter().filter(|event| !event.signed).map(|event| event.source).collect();
-    mixed.retain(|&source| unsigned.contains(&source) || READERS[gathered.sources[source].reader].server.is_none());
-    attribute_reasons(events);
-    events.retain(|event| event.signed || !mixed.contains(&event.source));
-    // An excerpt may start after the `Won` line.
-    let mut leading = BTreeSet::new();
-    events.retain_mut(|event| {
-        let is_new = match event.kind {
-            EventKind::Won | EventKind::Leads => leading.insert(event.source),
-            kind if kind.is_campaign() || kind == EventKind::Started => !leading.remove(&event.source),
-            _ => true,
-        };
-        let repeats = event.kind == EventKind::Leads && (!is_new || mixed.contains(&event.source));
-        event.kind = if event.kind == EventKind::Leads { EventKind::Won } else { event.kind };
-        !repeats
+    let sources_with_unnamed_writers: BTreeSet<usize> =
+        events.iter().filter(|event| !event.names_writer).map(|event| event.source).collect();
+    mixed_sources.retain(|&source| {
+        sources_with_unnamed_writers.contains(&source) || FORMATS[collector.sources[source].format].server.is_none()
     });
-    let files: BTreeSet<usize> = mixed.iter().map(|&source| gathered.sources[source].file).collect();
-    analysis.problems.extend(files.into_iter().map(|file| {
+
+    attribute_reasons(events);
+    events.retain(|event| event.names_writer || !mixed_sources.contains(&event.source));
+    resolve_leads_lines(events, &mixed_sources);
+
+    let mixed_files: BTreeSet<usize> = mixed_sources.iter().map(|&source| collector.sources[source].file).collect();
+    for file in mixed_files {
         let name = &analysis.files[file];
-        format!(
+        analysis.problems.push(format!(
             "{name} mixes logs of several members, so lines of unknown origin were skipped and no cause is \
              confirmed; provide a separate log file for each member."
-        )
-    }));
-    !mixed.is_empty()
+        ));
+    }
+    !mixed_sources.is_empty()
+}
+
+/// Drops each `Leads` event that repeats a `Won` event. An excerpt may start between the two, so a `Leads` event on its
+/// own becomes the win.
+fn resolve_leads_lines(events: &mut Vec<Event>, mixed_sources: &BTreeSet<usize>) {
+    let mut leading_sources = BTreeSet::new();
+    events.retain_mut(|event| {
+        if event.kind == EventKind::Leads {
+            event.kind = EventKind::Won;
+            let is_new_win = leading_sources.insert(event.source);
+            return is_new_win && !mixed_sources.contains(&event.source);
+        }
+        if event.kind == EventKind::Won {
+            leading_sources.insert(event.source);
+        } else if event.kind.is_campaign() || event.kind == EventKind::Started {
+            leading_sources.remove(&event.source);
+        }
+        true
+    });
 }
 
 /// Returns the sources in which an earlier writer reappears, or one writer immediately follows another.
-fn alternating(events: &[Event], gathered: &Collector) -> BTreeSet<usize> {
-    let (mut turns, mut mixed) = (BTreeMap::<usize, (&Event, usize)>::new(), BTreeSet::new());
-    let writer = |event: &Event| resolve(&gathered.names, event.me, event.at);
-    for event in events.iter().filter(|event| event.signed) {
-        let (last, count) = turns.entry(event.source).or_insert((event, 1));
-        let last = std::mem::replace(last, event);
-        if writer(last) != writer(event) {
-            *count += 1;
-            let soon = last.me != event.me && event.at - last.at < MIN_REPLACEMENT;
-            if soon || *count > gathered.sources[event.source].writers.len() {
-                mixed.insert(event.source);
+fn alternating_sources(events: &[Event], collector: &Collector) -> BTreeSet<usize> {
+    let mut latest_by_source = BTreeMap::<usize, (&Event, usize)>::new();
+    let mut mixed_sources = BTreeSet::new();
+    let writer_of = |event: &Event| resolve(&collector.names, event.writer, event.at);
+    for event in events.iter().filter(|event| event.names_writer) {
+        let (previous, writer_runs) = latest_by_source.entry(event.source).or_insert((event, 1));
+        let previous = std::mem::replace(previous, event);
+        if writer_of(previous) != writer_of(event) {
+            *writer_runs += 1;
+            let is_too_soon = previous.writer != event.writer && event.at - previous.at < MIN_REPLACEMENT_TIME;
+            if is_too_soon || *writer_runs > collector.sources[event.source].writers.len() {
+                mixed_sources.insert(event.source);
             }
         }
     }
-    mixed
+    mixed_sources
 }
 
 /// Returns the mixed sources among those that never name their writer, such as hashicorp/raft's JSON. A source is mixed
 /// if its start lines name different members, or if it campaigns while it is leader.
-fn contradicting(events: &[Event], gathered: &Collector) -> BTreeSet<usize> {
-    let signed: BTreeSet<usize> = events.iter().filter(|event| event.signed).map(|event| event.source).collect();
-    let (mut leading, mut writers, mut mixed) = (BTreeSet::new(), BTreeMap::new(), BTreeSet::new());
-    let is_library = |event: &&Event| READERS[gathered.sources[event.source].reader].server.is_none();
-    for event in events.iter().filter(is_library).filter(|event| !signed.contains(&event.source)) {
-        let several = match event.kind {
-            EventKind::Won => !leading.insert(event.source),
-            EventKind::TimedOut | EventKind::Campaign => leading.contains(&event.source),
+fn contradictory_sources(events: &[Event], collector: &Collector) -> BTreeSet<usize> {
+    let sources_with_names: BTreeSet<usize> =
+        events.iter().filter(|event| event.names_writer).map(|event| event.source).collect();
+    let mut leading_sources = BTreeSet::new();
+    let mut first_writers = BTreeMap::new();
+    let mut mixed_sources = BTreeSet::new();
+    let is_library = |event: &&Event| FORMATS[collector.sources[event.source].format].server.is_none();
+
+    for event in events.iter().filter(is_library).filter(|event| !sources_with_names.contains(&event.source)) {
+        let is_contradiction = match event.kind {
+            EventKind::Won => !leading_sources.insert(event.source),
+            EventKind::TimedOut | EventKind::Campaign => leading_sources.contains(&event.source),
             EventKind::Follower | EventKind::Started => {
-                leading.remove(&event.source);
-                let me = (event.kind == EventKind::Started).then(|| resolve(&gathered.names, event.me, event.at));
-                let named = me.filter(|_| gathered.sources[event.source].writers.contains(&event.me));
-                named.is_some_and(|me| *writers.entry(event.source).or_insert(me) != me)
+                leading_sources.remove(&event.source);
+                let names_writer =
+                    event.kind == EventKind::Started && collector.sources[event.source].writers.contains(&event.writer);
+                if !names_writer {
+                    continue;
+                }
+                let writer = resolve(&collector.names, event.writer, event.at);
+                let first_writer = *first_writers.entry(event.source).or_insert(writer);
+                first_writer != writer
             }
             _ => false,
         };
-        if several {
-            mixed.insert(event.source);
+        if is_contradiction {
+            mixed_sources.insert(event.source);
         }
     }
-    mixed
+    mixed_sources
 }
 
 /// Copies the writer from a role line to the preceding reason line. hashicorp/raft names the writer only in the former.
 fn attribute_reasons(events: &mut [Event]) {
-    for n in 0..events.len() {
-        let reason = &events[n];
-        let role = match reason.kind {
-            _ if reason.signed => continue,
+    for index in 0..events.len() {
+        let reason = &events[index];
+        let role_kind = match reason.kind {
+            _ if reason.names_writer => continue,
             EventKind::TimedOut => EventKind::Campaign,
             EventKind::Won => EventKind::Leads,
             EventKind::SteppedDown => EventKind::Follower,
             _ => continue,
         };
-        let soon = events[n + 1..].iter().take(MAX_BETWEEN).take_while(|event| event.at - reason.at < AT_ONCE);
-        let mut roles = soon.filter(|event| event.source == reason.source && event.kind == role && event.signed);
-        if let Some(me) = roles.next().map(|event| event.me) {
-            (events[n].me, events[n].signed) = (me, true);
+        let next_events = events[index + 1..]
+            .iter()
+            .take(MAX_LINES_BETWEEN)
+            .take_while(|event| event.at - reason.at < MAX_REASON_DELAY);
+        let mut role_lines =
+            next_events.filter(|event| event.source == reason.source && event.kind == role_kind && event.names_writer);
+        if let Some(writer) = role_lines.next().map(|event| event.writer) {
+            events[index].writer = writer;
+            events[index].names_writer = true;
         }
     }
 }

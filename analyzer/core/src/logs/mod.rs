@@ -56,7 +56,7 @@ pub(crate) use self::build::{FOUND_LEADER, capitalize};
 use self::frame::{Frame, Framed};
 use self::lines::LineParser;
 use self::table::LogFormat;
-pub(crate) use self::warnings::summary::FORMAT as SUMMARY_FORMAT;
+pub(crate) use self::warnings::summary::FORMAT_NAME as SUMMARY_FORMAT;
 use crate::{Analysis, Axis, time};
 
 /// A file up to this size (about 10,000 lines) is buffered completely so that its lines can be reordered.
@@ -64,13 +64,13 @@ const MAX_BUFFERED_BYTES: usize = 2 << 20;
 /// Also limits the line count, because each buffered line has a fixed memory overhead.
 const MAX_BUFFERED_LINES: usize = 40_000;
 /// The maximum number of files deferred until another file supplies the year that their timestamps lack.
-const MAX_WAITING: usize = 8;
+const MAX_DEFERRED: usize = 8;
 
 /// The servers whose logs can be read.
-const READERS: [&LogFormat; 9] = [
-    &etcd::READER,
-    &hashicorp::READER,
-    &quorumscope::READER,
+const FORMATS: [&LogFormat; 9] = [
+    &etcd::FORMAT,
+    &hashicorp::FORMAT,
+    &quorumscope::FORMAT,
     &servers::MONGODB,
     &servers::OVSDB,
     &servers::ZOOKEEPER,
@@ -87,9 +87,10 @@ const READERS: [&LogFormat; 9] = [
 pub struct LogReader {
     frame: Frame,
     /// The contents of the current file, as long as it is within `MAX_BUFFERED_BYTES`.
-    held: Option<Vec<u8>>,
-    waiting: Vec<(usize, Vec<u8>)>,
-    lines: LineParser,
+    buffer: Option<Vec<u8>>,
+    /// The index and the contents of each file that waits for another file to supply a year.
+    deferred: Vec<(usize, Vec<u8>)>,
+    parser: LineParser,
     analysis: Analysis,
 }
 
@@ -97,14 +98,17 @@ impl LogReader {
     /// Starts the next file.
     pub fn begin_file(&mut self, name: &str) {
         self.end_file();
-        self.lines.begin_file(self.analysis.files.len());
-        self.held = Some(Vec::new());
+        self.parser.begin_file(self.analysis.files.len());
+        self.buffer = Some(Vec::new());
         self.analysis.files.push(name.to_owned());
     }
 
     /// Sets the message to show after the current file's name if the file contains no log record.
     pub(crate) fn if_no_log(&mut self, guess: Option<String>) {
-        self.lines.guesses.extend(guess.map(|guess| (self.analysis.files.len().saturating_sub(1), guess)));
+        if let Some(guess) = guess {
+            let file = self.analysis.files.len().saturating_sub(1);
+            self.parser.guesses.insert(file, guess);
+        }
     }
 
     /// Reads the next bytes of the current file. A chunk may end anywhere.
@@ -112,51 +116,47 @@ impl LogReader {
         if self.analysis.files.is_empty() {
             self.begin_file("-");
         }
-        if let Some(held) = self.held.as_mut().filter(|held| held.len() + bytes.len() <= MAX_BUFFERED_BYTES) {
-            return held.extend_from_slice(bytes);
+        if let Some(buffer) = &mut self.buffer
+            && buffer.len() + bytes.len() <= MAX_BUFFERED_BYTES
+        {
+            return buffer.extend_from_slice(bytes);
         }
-        for bytes in [&self.held.take().unwrap_or_default(), bytes] {
-            self.frame.push(bytes, &mut |line| self.lines.read(&line));
-        }
+
+        // The file is too long to buffer, so stream it.
+        let buffered = self.buffer.take().unwrap_or_default();
+        self.frame.push(&buffered, &mut |line| self.parser.read(&line));
+        self.frame.push(bytes, &mut |line| self.parser.read(&line));
     }
 
     /// Returns the analysis of all files.
     pub fn finish(mut self) -> Analysis {
         self.end_file();
-        for (file, bytes) in std::mem::take(&mut self.waiting) {
-            self.lines.begin_file(file);
-            let frame = self.lines.read_whole(&bytes, true).unwrap_or_default();
-            self.lines.end_file(&frame, &mut self.analysis);
+        for (file, bytes) in std::mem::take(&mut self.deferred) {
+            self.parser.begin_file(file);
+            let frame = self.parser.read_whole(&bytes, true).unwrap_or_default();
+            self.parser.end_file(&frame, &mut self.analysis);
         }
-        if self.lines.assumed {
-            self.analysis.missing.push("The lines have no year; the year 2000 is assumed.".to_owned());
+
+        let mut analysis = self.analysis;
+        let mut collector = self.parser.collector;
+        let mut state = self.parser.state;
+        if self.parser.is_year_assumed {
+            analysis.missing.push("The lines have no year; the year 2000 is assumed.".to_owned());
         }
-        let (mut analysis, mut gathered, mut memory) = (self.analysis, self.lines.gathered, self.lines.memory);
-        memory.attach_reasons(&mut gathered);
-        servers::identity::identify(&mut gathered, &analysis.files);
-        let dropped = ["slow requests and snapshots", "connection losses and stalls", "all lines"];
-        let mut horizons = gathered.horizons.iter().zip(dropped).rev();
-        if let Some((at, kind)) = horizons.find_map(|(&at, kind)| Some((time::format(Axis::Wall, at?), kind))) {
-            analysis.problems.push(format!(
-                "The logs are too large for one analysis, so {kind} up to {at} were skipped; open a shorter \
-                 period to see them."
-            ));
-        }
-        if gathered.crowded {
-            analysis.problems.push(
-                "The input switches between members or jumps back in time too often, so some lines were skipped; \
-                 provide a separate log file for each member."
-                    .to_owned(),
-            );
-        }
-        let mut is_untimed = self.lines.is_untimed;
-        if gathered.events.iter().all(|event| event.kind == event::EventKind::ClockJump) {
-            is_untimed |= warnings::summary::build(gathered, self.lines.signature, &mut analysis);
-        } else if let Some(mut cluster) = cluster::assemble(gathered, &mut analysis) {
+
+        state.attach_reasons(&mut collector);
+        servers::identity::identify(&mut collector, &analysis.files);
+        report_dropped_lines(&collector, &mut analysis);
+
+        let mut is_untimed = self.parser.is_untimed;
+        let has_consensus_events = collector.events.iter().any(|event| event.kind != event::EventKind::ClockJump);
+        if !has_consensus_events {
+            is_untimed |= warnings::summary::build(collector, self.parser.signature, &mut analysis);
+        } else if let Some(mut cluster) = cluster::assemble(collector, &mut analysis) {
             cluster.is_untimed = is_untimed;
-            servers::identity::name(&mut cluster);
-            if cluster.reader.server.is_some_and(|server| server.has_groups) {
-                analysis = servers::groups::tell(cluster, &memory, analysis);
+            servers::identity::name_rejoined_members(&mut cluster);
+            if cluster.format.server.is_some_and(|server| server.has_groups) {
+                analysis = servers::groups::analyze(cluster, &state, analysis);
             } else {
                 complete::complete(&mut cluster);
                 servers::complete(&mut cluster);
@@ -166,6 +166,7 @@ impl LogReader {
                 build::build(&cluster, &mut analysis);
             }
         }
+
         if is_untimed {
             retime::to_steps(&mut analysis);
         }
@@ -175,28 +176,57 @@ impl LogReader {
     fn end_file(&mut self) {
         let Some(file) = self.analysis.files.len().checked_sub(1) else { return };
         let mut frame = std::mem::take(&mut self.frame);
-        match self.held.take() {
+        match self.buffer.take() {
             Some(bytes) if memchr::memchr_iter(b'\n', &bytes).count() > MAX_BUFFERED_LINES => {
-                frame.push(&bytes, &mut |line| self.lines.read(&line));
-                frame.finish(&mut |line| self.lines.read(&line));
+                frame.push(&bytes, &mut |line| self.parser.read(&line));
+                frame.finish(&mut |line| self.parser.read(&line));
             }
-            Some(bytes) => match self.lines.read_whole(&bytes, self.waiting.len() == MAX_WAITING) {
-                Some(whole) => frame = whole,
-                None => return self.waiting.push((file, bytes)),
+            Some(bytes) => match self.parser.read_whole(&bytes, self.deferred.len() == MAX_DEFERRED) {
+                Some(final_frame) => frame = final_frame,
+                None => return self.deferred.push((file, bytes)),
             },
-            None => frame.finish(&mut |line| self.lines.read(&line)),
+            None => frame.finish(&mut |line| self.parser.read(&line)),
         }
-        self.lines.end_file(&frame, &mut self.analysis);
+        self.parser.end_file(&frame, &mut self.analysis);
+    }
+}
+
+/// Adds a problem for each limit that made the collector drop lines.
+fn report_dropped_lines(collector: &gather::Collector, analysis: &mut Analysis) {
+    const LINES_BY_PRIORITY: [&str; 3] = ["slow requests and snapshots", "connection losses and stalls", "all lines"];
+
+    // The highest priority that has lost lines implies the lower ones.
+    let mut horizons = collector.horizons.iter().zip(LINES_BY_PRIORITY);
+    if let Some((&Some(horizon), kind)) = horizons.rfind(|(horizon, _)| horizon.is_some()) {
+        let at = time::format(Axis::Wall, horizon);
+        analysis.problems.push(format!(
+            "The logs are too large for one analysis, so {kind} up to {at} were skipped; open a shorter \
+             period to see them."
+        ));
+    }
+
+    if collector.has_overflowed {
+        analysis.problems.push(
+            "The input switches between members or jumps back in time too often, so some lines were skipped; \
+             provide a separate log file for each member."
+                .to_owned(),
+        );
     }
 }
 
 /// Whether a file that begins with these bytes is a server's log. Some kilobytes are enough.
 pub fn is_log(head: &[u8]) -> bool {
-    let (mut found, mut lines) = (false, LineParser::default());
-    // etcd-io/raft writes its state trace with zap too.
-    let mut look = |line: Framed| found = found || (lines.is_record(line.text) && !line.text.contains("\"event\":{"));
+    let mut parser = LineParser::default();
+    let mut has_record = false;
+    let mut inspect = |line: Framed| {
+        // etcd-io/raft writes its state trace with zap too.
+        if !has_record && parser.is_record(line.text) && !line.text.contains("\"event\":{") {
+            has_record = true;
+        }
+    };
+
     let mut frame = Frame::default();
-    frame.push(head, &mut look);
-    frame.finish(&mut look);
-    found
+    frame.push(head, &mut inspect);
+    frame.finish(&mut inspect);
+    has_record
 }

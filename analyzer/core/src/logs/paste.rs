@@ -12,7 +12,7 @@ use super::stamp;
 /// The escape character, and the ways in which terminals, syslog and browsers show it.
 const ESCAPES: [&str; 9] = ["\x1b", "^[", "\\x1b", "\\u001b", "\\033", "#033", "\\e", "␛", "\u{fffd}"];
 /// The characters that editors, browsers and syslog replace, each with its original.
-const REPLACED: [(&str, &str); 12] = [
+const SUBSTITUTIONS: [(&str, &str); 12] = [
     ("\u{a0}", " "),
     ("\u{200b}", ""),
     ("“", "\""),
@@ -26,8 +26,8 @@ const REPLACED: [(&str, &str); 12] = [
     ("&amp;", "&"),
     ("#011", "\t"),
 ];
-const OPENING: [&str; 11] = [">", "`", "~~~", "**", "- ", "* ", "+ ", "| ", "│", "<pre>", "<code>"];
-const CLOSING: [&str; 8] = ["`", "**", " |", "│", "<br>", "<br/>", "</pre>", "</code>"];
+const OPENING_MARKS: [&str; 11] = [">", "`", "~~~", "**", "- ", "* ", "+ ", "| ", "│", "<pre>", "<code>"];
+const CLOSING_MARKS: [&str; 8] = ["`", "**", " |", "│", "<br>", "<br/>", "</pre>", "</code>"];
 /// Column names for the log line and for its writer, in order of preference.
 pub(super) const LINE_KEYS: [&str; 9] =
     ["line", "log", "message", "msg", "_raw", "content", "textpayload", "body", "output"];
@@ -37,6 +37,10 @@ pub(super) const WRITER_KEYS: [&str; 8] =
 const MAX_FALSE_STARTS: usize = 8;
 /// The minimum width at which terminals and mail clients wrap lines.
 const MIN_WIDTH: usize = 60;
+/// The minimum number of continuation lines that shows wrapping.
+const MIN_CONTINUATIONS: usize = 3;
+/// The maximum length of a heading, in bytes.
+const MAX_HEADING: usize = 120;
 
 /// The per-file state: the CSV header, if there is one.
 #[derive(Default)]
@@ -47,8 +51,9 @@ pub(super) struct Cleaner {
 #[derive(Clone, Copy)]
 struct Columns {
     separator: char,
-    /// The number of columns in the header.
+    /// The number of columns in the header, or 0 without a header.
     count: usize,
+    /// The indexes of the columns with the log line and with its writer.
     line: Option<usize>,
     writer: Option<usize>,
 }
@@ -58,50 +63,62 @@ impl Cleaner {
     pub fn clean(&mut self, line: &str) -> String {
         let mut text = without_colours(line);
         if !text.is_ascii() || text.contains(['&', '#']) {
-            for (shown, original) in REPLACED.iter().filter(|(shown, _)| line.contains(shown)) {
-                text = Cow::Owned(text.replace(shown, original));
+            for (substitute, original) in SUBSTITUTIONS.iter().filter(|(substitute, _)| line.contains(substitute)) {
+                text = Cow::Owned(text.replace(substitute, original));
             }
         }
-        let fenced = text.trim_start_matches([' ', '>']).starts_with(['`', '~']);
+
+        let is_fenced = text.trim_start_matches([' ', '>']).starts_with(['`', '~']);
         let text = without_marks(&text);
-        if fenced && text.bytes().all(|byte| byte.is_ascii_alphabetic()) {
+        if is_fenced && text.bytes().all(|byte| byte.is_ascii_alphabetic()) {
             return String::new();
         }
-        if let Some(columns) = head(text) {
+        if let Some(columns) = parse_header(text) {
             self.columns = Some(columns);
             return String::new();
         }
-        if let Some(line) = as_journal(text) {
+
+        if let Some(line) = normalize_journal_line(text) {
             return line;
         }
-        let guessed = || is_row(text).then_some(Columns { separator: ',', count: 0, line: None, writer: None });
-        let row = self.columns.or_else(guessed).and_then(|columns| row(text, columns));
-        row.unwrap_or_else(|| without_location(text))
+
+        let columns = match self.columns {
+            None if is_row(text) => Some(Columns { separator: ',', count: 0, line: None, writer: None }),
+            columns => columns,
+        };
+        columns.and_then(|columns| convert_row(text, columns)).unwrap_or_else(|| without_location(text))
     }
 }
 
 fn without_colours(line: &str) -> Cow<'_, str> {
-    let (mut clean, mut from) = (String::new(), 0);
-    for open in memchr::memchr_iter(b'[', line.as_bytes()) {
-        let length = line[open + 1..].bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b';')).count();
-        let end = open + 1 + length;
-        let (Some(b'm' | b'K'), Some(before)) = (line.as_bytes().get(end), line.get(from..open)) else { continue };
+    let mut clean = String::new();
+    let mut copied_until = 0;
+    for bracket in memchr::memchr_iter(b'[', line.as_bytes()) {
+        let length = line[bracket + 1..].bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b';')).count();
+        let end = bracket + 1 + length;
+        let (Some(b'm' | b'K'), Some(preceding_text)) = (line.as_bytes().get(end), line.get(copied_until..bracket))
+        else {
+            continue;
+        };
         // Browsers drop the escape character, but `[5m]` is a duration.
-        let lost = (length > 0 && line.as_bytes()[end] == b'm' && !line[end + 1..].starts_with(']')).then_some(before);
-        if let Some(before) = ESCAPES.iter().find_map(|escape| before.strip_suffix(escape)).or(lost) {
-            clean += before;
-            from = end + 1;
+        let has_lost_escape = length > 0 && line.as_bytes()[end] == b'm' && !line[end + 1..].starts_with(']');
+        let without_escape = ESCAPES.iter().find_map(|escape| preceding_text.strip_suffix(escape));
+        if has_lost_escape || without_escape.is_some() {
+            clean += without_escape.unwrap_or(preceding_text);
+            copied_until = end + 1;
         }
     }
-    if from == 0 { Cow::Borrowed(line) } else { Cow::Owned(clean + &line[from..]) }
+    if copied_until == 0 { Cow::Borrowed(line) } else { Cow::Owned(clean + &line[copied_until..]) }
 }
 
 fn without_marks(line: &str) -> &str {
     let mut text = line.trim();
-    while let Some(rest) = OPENING.iter().find_map(|mark| text.strip_prefix(mark)).or_else(|| without_number(text)) {
+    while let Some(rest) =
+        OPENING_MARKS.iter().find_map(|mark| text.strip_prefix(mark)).or_else(|| without_number(text))
+    {
         text = rest.trim_start();
     }
-    while let Some(rest) = CLOSING.iter().find_map(|mark| text.strip_suffix(mark)) {
+    while let Some(rest) = CLOSING_MARKS.iter().find_map(|mark| text.strip_suffix(mark)) {
         text = rest.trim_end();
     }
     text
@@ -111,36 +128,46 @@ fn without_marks(line: &str) -> &str {
 fn without_number(text: &str) -> Option<&str> {
     let text = text.strip_prefix("Line ").map_or(text, str::trim_start);
     let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
-    let timed = matches!(text.as_bytes(), [_, _, b':', _, _, b':', ..] | [_, _, _, _, b'-', _, _, b'-', ..]);
-    rest.strip_prefix([':', '-', ' ', '\t']).filter(|_| rest.len() < text.len() && !timed)
+    let starts_with_time = matches!(text.as_bytes(), [_, _, b':', _, _, b':', ..] | [_, _, _, _, b'-', _, _, b'-', ..]);
+    if rest.len() == text.len() || starts_with_time {
+        return None;
+    }
+    rest.strip_prefix([':', '-', ' ', '\t'])
 }
 
 /// Strips the line number from a `grep -Hn` prefix such as `m1.log:12:`, so that all lines get the same writer tag.
 fn without_location(text: &str) -> String {
-    let place = || {
-        let (file, rest) =
-            text.split_once(':').filter(|(file, _)| file.contains(".log") && !file.contains([' ', '|', '│']))?;
-        Some(format!("{file}: {}", without_number(rest)?.trim_start()))
-    };
-    place().unwrap_or_else(|| text.replacen(" |20", " | 20", 1))
+    if let Some((file, rest)) = text.split_once(':')
+        && file.contains(".log")
+        && !file.contains([' ', '|', '│'])
+        && let Some(line) = without_number(rest)
+    {
+        return format!("{file}: {}", line.trim_start());
+    }
+    text.replacen(" |20", " | 20", 1)
 }
 
 /// Normalizes raw syslog formats, journald's `short-full` format and escaped JSON.
-fn as_journal(text: &str) -> Option<String> {
+fn normalize_journal_line(text: &str) -> Option<String> {
     if text.starts_with("{\\\"") {
         return Some(text.replace("\\\"", "\"").replace("\\\\", "\\"));
     }
-    if let Some((_, rest)) = text.strip_prefix('<').and_then(|it| it.split_once('>')).filter(|it| is_number(it.0)) {
+    if let Some((priority, rest)) = text.strip_prefix('<').and_then(|rest| rest.split_once('>'))
+        && is_number(priority)
+    {
         return Some(match rest.splitn(8, ' ').collect::<Vec<_>>()[..] {
             ["1", time, host, program, pid, _, "-", message] => format!("{time} {host} {program}[{pid}]: {message}"),
             _ => rest.to_owned(),
         });
     }
-    let days = ["Mon ", "Tue ", "Wed ", "Thu ", "Fri ", "Sat ", "Sun "];
-    let dated = days.iter().find_map(|day| text.strip_prefix(day))?;
-    let (_, after) = stamp::leading(dated)?;
-    let (zone, rest) = after.strip_prefix(' ')?.split_once(' ')?;
-    Some(format!("{}{} {rest}", &dated[..dated.len() - after.len()], if zone == "UTC" { "Z" } else { "" }))
+
+    let weekdays = ["Mon ", "Tue ", "Wed ", "Thu ", "Fri ", "Sat ", "Sun "];
+    let after_weekday = weekdays.iter().find_map(|day| text.strip_prefix(day))?;
+    let (_, after_time) = stamp::leading(after_weekday)?;
+    let (zone, rest) = after_time.strip_prefix(' ')?.split_once(' ')?;
+    let time = &after_weekday[..after_weekday.len() - after_time.len()];
+    let zone_suffix = if zone == "UTC" { "Z" } else { "" };
+    Some(format!("{time}{zone_suffix} {rest}"))
 }
 
 fn is_number(text: &str) -> bool {
@@ -148,84 +175,138 @@ fn is_number(text: &str) -> bool {
 }
 
 /// Rejoins records that a terminal or mail client has wrapped at a fixed width. Continuation lines become empty.
-pub(super) fn unwrap(lines: &mut [String]) {
-    let has_time = |line: &str| {
-        let timed =
-            |at| line.get(at..).is_some_and(|it| stamp::leading(it).is_some() || stamp::syslog(it, None).is_some());
-        (line.starts_with("{\"") && line.ends_with('}')) || (0..line.len().min(MAX_PREFIX)).any(timed)
-    };
-    let unquoted = |line: &str| line.len() - line.trim_start_matches(['>', ' ']).len();
-    let rests: Vec<usize> = (1..lines.len()).filter(|&n| !lines[n].is_empty() && !has_time(&lines[n])).collect();
-    let length = |n: usize| lines[n].chars().count();
+pub(super) fn join_wrapped_lines(lines: &mut [String]) {
     // A single long word may exceed the wrap width.
-    let widths = (0..lines.len()).filter(|&n| lines[n][unquoted(&lines[n])..].contains(' ')).map(length);
-    let width = widths.max().unwrap_or(0);
-    let word = |n: usize| lines[n][unquoted(&lines[n])..].split(' ').next().map_or(0, str::len);
-    let broken: Vec<(usize, bool)> = rests
-        .iter()
-        .filter(|&&n| length(n - 1) + word(n) >= width && !lines[n].starts_with('`'))
-        .map(|&n| (n, length(n - 1) == width))
-        .collect();
-    if width < MIN_WIDTH || broken.len() < 3 || 4 * broken.len() < 3 * rests.len() {
+    let lines_with_spaces = lines.iter().filter(|line| unquoted(line).contains(' '));
+    let width = lines_with_spaces.map(|line| line.chars().count()).max().unwrap_or(0);
+
+    let mut non_records = 0;
+    let mut continuations = Vec::new();
+    for (index, line) in lines.iter().enumerate().skip(1) {
+        if line.is_empty() || looks_like_record(line) {
+            continue;
+        }
+        non_records += 1;
+
+        let previous_length = lines[index - 1].chars().count();
+        let first_word_length = unquoted(line).split(' ').next().map_or(0, str::len);
+        if previous_length + first_word_length >= width && !line.starts_with('`') {
+            continuations.push(Continuation { index, follows_full_line: previous_length == width });
+        }
+    }
+
+    let is_mostly_wrapped = 4 * continuations.len() >= 3 * non_records;
+    if width < MIN_WIDTH || continuations.len() < MIN_CONTINUATIONS || !is_mostly_wrapped {
         return;
     }
-    let at_column = 4 * broken.iter().filter(|(_, full)| *full).count() > 3 * broken.len();
-    let (mut start, mut previous) = (0, 0);
-    for (n, full) in broken {
-        (start, previous) = (if previous + 1 == n { start } else { n - 1 }, n);
-        let rest = std::mem::take(&mut lines[n]);
-        if at_column && full {
-            lines[start] += &rest;
-        } else {
-            lines[start].push(' ');
-            lines[start] += &rest[unquoted(&rest)..];
+
+    // A terminal breaks at a column, and a mail client between words.
+    let full_lines = continuations.iter().filter(|continuation| continuation.follows_full_line).count();
+    let breaks_at_column = 4 * full_lines > 3 * continuations.len();
+    let mut record_index = 0;
+    let mut previous_index = 0;
+    for Continuation { index, follows_full_line } in continuations {
+        if index != previous_index + 1 {
+            record_index = index - 1;
         }
-        let line = &mut lines[start];
-        line.truncate(line.floor_char_boundary(MAX_LINE));
+        previous_index = index;
+
+        let rest = std::mem::take(&mut lines[index]);
+        let record = &mut lines[record_index];
+        if breaks_at_column && follows_full_line {
+            record.push_str(&rest);
+        } else {
+            record.push(' ');
+            record.push_str(unquoted(&rest));
+        }
+        record.truncate(record.floor_char_boundary(MAX_LINE));
     }
 }
 
-fn head(text: &str) -> Option<Columns> {
-    let is_title = |byte: u8| byte.is_ascii_alphanumeric() || b"\",; _.@-".contains(&byte);
-    let separator = text.bytes().all(is_title).then(|| text.chars().find(|c| matches!(c, ',' | ';')))??;
-    let titles: Vec<String> = cells(text, separator).iter().map(|title| title.to_ascii_lowercase()).collect();
-    let is = |title: &String, key: &str| !title.contains(' ') && title.rsplit(['.', '@']).next() == Some(key);
-    let column = |keys: &[&str]| keys.iter().find_map(|key| titles.iter().position(|title| is(title, key)));
-    Some(Columns { separator, count: titles.len(), line: Some(column(&LINE_KEYS)?), writer: column(&WRITER_KEYS) })
+/// A line that seems to continue the previous one.
+struct Continuation {
+    index: usize,
+    /// Whether the previous line fills the whole width.
+    follows_full_line: bool,
+}
+
+/// Strips the quote markers of a mail, and any indentation.
+fn unquoted(line: &str) -> &str {
+    line.trim_start_matches(['>', ' '])
+}
+
+/// Whether a line is a JSON object, or has a timestamp near its start.
+fn looks_like_record(line: &str) -> bool {
+    let is_object = line.starts_with("{\"") && line.ends_with('}');
+    let mut suffixes = (0..line.len().min(MAX_PREFIX)).filter_map(|offset| line.get(offset..));
+    is_object || suffixes.any(|text| stamp::leading(text).is_some() || stamp::syslog(text, None).is_some())
+}
+
+fn parse_header(text: &str) -> Option<Columns> {
+    let is_header_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"\",; _.@-".contains(&byte);
+    if !text.bytes().all(is_header_byte) {
+        return None;
+    }
+
+    let separator = text.chars().find(|c| matches!(c, ',' | ';'))?;
+    let titles: Vec<String> = split_cells(text, separator).iter().map(|title| title.to_ascii_lowercase()).collect();
+    let is_key = |title: &String, key: &str| !title.contains(' ') && title.rsplit(['.', '@']).next() == Some(key);
+    let find_column = |keys: &[&str]| keys.iter().find_map(|key| titles.iter().position(|title| is_key(title, key)));
+    Some(Columns {
+        separator,
+        count: titles.len(),
+        line: Some(find_column(&LINE_KEYS)?),
+        writer: find_column(&WRITER_KEYS),
+    })
 }
 
 /// Whether a line is a CSV row without a header. The comma that Java writes before milliseconds does not count.
 fn is_row(text: &str) -> bool {
-    let cell = |rest: &str| rest.strip_prefix(',').is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
-    (text.starts_with('"') && text.ends_with('"')) || stamp::leading(text).is_some_and(|(_, rest)| cell(rest))
+    let starts_next_cell =
+        |rest: &str| rest.strip_prefix(',').is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
+    (text.starts_with('"') && text.ends_with('"'))
+        || stamp::leading(text).is_some_and(|(_, rest)| starts_next_cell(rest))
 }
 
 /// Converts a CSV row to a collector's format: `writer | time line`.
-fn row(text: &str, columns: Columns) -> Option<String> {
-    let cells = cells(text, columns.separator);
-    (columns.count == 0 || (cells.len() <= columns.count && !text.starts_with('{'))).then_some(())?;
-    let line = columns.line.or_else(|| (0..cells.len()).max_by_key(|&n| cells[n].len()))?;
-    let others = || cells.iter().enumerate().filter(|&(n, _)| n != line).map(|(_, cell)| cell.as_str());
-    let time = others().find(|cell| stamp::leading(cell).is_some_and(|(_, rest)| rest.is_empty()));
+fn convert_row(text: &str, columns: Columns) -> Option<String> {
+    let cells = split_cells(text, columns.separator);
+    let has_header = columns.count > 0;
+    if has_header && (cells.len() > columns.count || text.starts_with('{')) {
+        return None;
+    }
+
+    // Without a header, the longest cell is the log line.
+    let line_column = columns.line.or_else(|| (0..cells.len()).max_by_key(|&index| cells[index].len()))?;
+    let other_cells =
+        || cells.iter().enumerate().filter(|&(index, _)| index != line_column).map(|(_, cell)| cell.as_str());
+    let time = other_cells().find(|cell| stamp::leading(cell).is_some_and(|(_, rest)| rest.is_empty()));
     let is_name =
         |cell: &&str| cell.starts_with(char::is_alphabetic) && !cell.contains(' ') && !super::wrapper::is_level(cell);
     let writer = match columns.line {
-        Some(_) => columns.writer.and_then(|n| cells.get(n)).map(String::as_str),
-        None => others().find(is_name),
+        Some(_) => columns.writer.and_then(|index| cells.get(index)).map(String::as_str),
+        None => other_cells().find(is_name),
     };
-    let writer = writer.filter(|name| !name.is_empty()).map(|name| format!("{name} | ")).unwrap_or_default();
-    Some(format!("{writer}{}{}", time.map(|time| format!("{time} ")).unwrap_or_default(), cells.get(line)?.trim()))
+
+    let writer = match writer {
+        Some(name) if !name.is_empty() => format!("{name} | "),
+        _ => String::new(),
+    };
+    let time = time.map(|time| format!("{time} ")).unwrap_or_default();
+    Some(format!("{writer}{time}{}", cells.get(line_column)?.trim()))
 }
 
 /// Splits one CSV line (RFC 4180). A quoted cell that continues on the next line ends with this line.
-fn cells(text: &str, separator: char) -> Vec<String> {
-    let (mut cells, mut cell, mut quoted) = (Vec::new(), String::new(), false);
+fn split_cells(text: &str, separator: char) -> Vec<String> {
+    let mut cells = Vec::new();
+    let mut cell = String::new();
+    let mut is_quoted = false;
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
         match c {
-            '"' if quoted && chars.next_if_eq(&'"').is_some() => cell.push('"'),
-            '"' if quoted || cell.is_empty() => quoted = !quoted,
-            _ if c == separator && !quoted => cells.push(std::mem::take(&mut cell)),
+            '"' if is_quoted && chars.next_if_eq(&'"').is_some() => cell.push('"'),
+            '"' if is_quoted || cell.is_empty() => is_quoted = !is_quoted,
+            _ if c == separator && !is_quoted => cells.push(std::mem::take(&mut cell)),
             _ => cell.push(c),
         }
     }
@@ -235,48 +316,69 @@ fn cells(text: &str, separator: char) -> Vec<String> {
 
 /// Splits a line whose line feeds were lost. `is_record` tests whether a text is a complete record with a message.
 pub(super) fn split(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
-    let (mut parts, mut from, mut misses) = (Vec::new(), 0, 0);
-    for start in (1..line.len()).filter_map(|at| start_of_record(line, at)) {
+    let mut records = Vec::new();
+    let mut record_start = 0;
+    let mut false_starts = 0;
+    for start in (1..line.len()).filter_map(|offset| start_of_record(line, offset)) {
         // Objects in a JSON array have different keys from the record.
-        let is_item = line[..start].ends_with("},") && line.get(start..start + 5) != line.get(from..from + 5);
-        if start <= from || misses == MAX_FALSE_STARTS || is_item {
+        let is_array_item =
+            line[..start].ends_with("},") && line.get(start..start + 5) != line.get(record_start..record_start + 5);
+        if start <= record_start || false_starts == MAX_FALSE_STARTS || is_array_item {
             continue;
         }
-        let (left, right) = (without_marks(line[from..start].trim_end_matches([' ', '>', ','])), &line[start..]);
-        let balanced = || left.matches('{').count() <= left.matches('}').count();
-        let closed = !left.contains("{\"") || (left.contains("\"}") && balanced()) || left.ends_with('}');
-        // A message may contain a date or an object, so verify those starts. Other kinds of start rarely occur in a
-        // message.
-        let plain = right.starts_with(['2', '{']);
-        let first = || if right.starts_with('{') { right.split_inclusive("}{").next() } else { Some(right) };
+
+        let left = without_marks(line[record_start..start].trim_end_matches([' ', '>', ',']));
+        let right = &line[start..];
         // A paste may begin within a record.
-        let is_rest = from == 0 && left.ends_with("\"}") && right.starts_with('{');
-        let is_quoted = left.rsplit_once(" msg=\"").is_some_and(|(_, message)| !message.contains('"'));
-        if closed && !is_quoted && (is_rest || is_record(left)) && (!plain || first().is_some_and(&is_record)) {
-            parts.push(left);
-            (from, misses) = (start, 0);
+        let is_leading_fragment = record_start == 0 && left.ends_with("\"}") && right.starts_with('{');
+        if is_terminated(left) && (is_leading_fragment || is_record(left)) && starts_with_record(right, &is_record) {
+            records.push(left);
+            record_start = start;
+            false_starts = 0;
         } else {
-            misses += 1;
+            false_starts += 1;
         }
     }
-    parts.push(&line[from..]);
-    parts
+    records.push(&line[record_start..]);
+    records
 }
 
-/// If a timestamp or a JSON object starts at `at`, returns the start of its record, including any prefix.
-fn start_of_record(line: &str, at: usize) -> Option<usize> {
+/// Whether `text` ends outside any JSON object and any quoted message.
+fn is_terminated(text: &str) -> bool {
+    let is_object_closed = !text.contains("{\"")
+        || text.ends_with('}')
+        || (text.contains("\"}") && text.matches('{').count() <= text.matches('}').count());
+    let is_within_quotes = text.rsplit_once(" msg=\"").is_some_and(|(_, message)| !message.contains('"'));
+    is_object_closed && !is_within_quotes
+}
+
+/// Verifies a start at a date or an object, which a message may also contain. Other kinds of start rarely occur in one.
+fn starts_with_record(text: &str, is_record: &impl Fn(&str) -> bool) -> bool {
+    if text.starts_with('{') {
+        text.split_inclusive("}{").next().is_some_and(is_record)
+    } else {
+        !text.starts_with('2') || is_record(text)
+    }
+}
+
+/// If a timestamp or a JSON object starts at `offset`, returns the start of its record, including any prefix.
+fn start_of_record(line: &str, offset: usize) -> Option<usize> {
     let bytes = line.as_bytes();
-    let found = match bytes[at] {
-        b'{' => bytes.get(at + 1) == Some(&b'"'),
-        b'2' => bytes.get(at + 1) == Some(&b'0') && stamp::leading(&line[at..]).is_some(),
-        b'I' | b'W' | b'E' | b'F' if super::wrapper::klog(&line[at..], None).is_some() => true,
-        b'A'..=b'S' => bytes.get(at + 3) == Some(&b' ') && stamp::syslog(&line[at..], None).is_some(),
+    let is_start = match bytes[offset] {
+        b'{' => bytes.get(offset + 1) == Some(&b'"'),
+        b'2' => bytes.get(offset + 1) == Some(&b'0') && stamp::leading(&line[offset..]).is_some(),
+        b'I' | b'W' | b'E' | b'F' if super::wrapper::klog(&line[offset..], None).is_some() => true,
+        b'A'..=b'S' => bytes.get(offset + 3) == Some(&b' ') && stamp::syslog(&line[offset..], None).is_some(),
         _ => false,
     };
-    let before = found.then(|| &line[..at])?;
+    if !is_start {
+        return None;
+    }
+
+    let before = &line[..offset];
     let before = ["raft", "time=\"", "["].iter().find_map(|word| before.strip_suffix(word)).unwrap_or(before);
     // A record may end with an empty value, so a date may follow an equals sign.
-    let is_value = before.ends_with('=') && (before.len() < at || bytes[at] != b'2');
+    let is_value = before.ends_with('=') && (before.len() < offset || bytes[offset] != b'2');
     if is_value
         || before.ends_with('\t')
         || before.trim_end().ends_with([':', '[', '('])
@@ -285,22 +387,26 @@ fn start_of_record(line: &str, at: usize) -> Option<usize> {
     {
         return None;
     }
+
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    let compose = before.trim_end().strip_suffix('|').map(|name| name.trim_end().trim_end_matches(is_name).len());
+    let compose_prefix =
+        before.trim_end().strip_suffix('|').map(|name| name.trim_end().trim_end_matches(is_name).len());
     // kubectl writes `[pod/NAME/CONTAINER] `, and NATS `[PID] `.
     let is_prefix = |rest: &str| !rest.contains(' ') && (rest.starts_with("[pod/") || is_number(&rest[1..]));
-    let bracket = before.strip_suffix("] ").and_then(|head| head.rfind('[').filter(|&open| is_prefix(&head[open..])));
-    Some(compose.or(bracket).unwrap_or(before.len()))
+    let bracketed_prefix =
+        before.strip_suffix("] ").and_then(|head| head.rfind('[').filter(|&open| is_prefix(&head[open..])));
+    Some(compose_prefix.or(bracketed_prefix).unwrap_or(before.len()))
 }
 
 /// Whether a non-record line introduces a member's log, such as `second member:` or `$ kubectl logs etcd-1`.
 pub(super) fn is_heading(raw: &str, text: &str) -> bool {
     const WORDS: [&str; 9] = ["member", "node", "server", "leader", "follower", "host", "master", "pod", "peer"];
-    let lower = text.to_ascii_lowercase();
-    let names = WORDS.iter().any(|word| lower.contains(word)) || lower.contains(|c: char| c.is_ascii_digit());
+    let lowercase = text.to_ascii_lowercase();
+    let may_name_member =
+        WORDS.iter().any(|word| lowercase.contains(word)) || lowercase.contains(|c: char| c.is_ascii_digit());
     // Consul's and Nomad's banners start like the file headers that `tail` prints.
-    let banner = raw.starts_with([' ', '\t']) || (text.starts_with("==> ") && !text.ends_with("<=="));
-    let short = text.split(' ').count() <= 3 && !text.contains([':', '=', '(', '{', '/']);
-    let marked = text.ends_with([':', '=', '-']) || text.starts_with(['#', '$']) || text.contains("]# ");
-    names && !banner && text.len() <= 120 && (short || marked)
+    let is_banner = raw.starts_with([' ', '\t']) || (text.starts_with("==> ") && !text.ends_with("<=="));
+    let is_short = text.split(' ').count() <= 3 && !text.contains([':', '=', '(', '{', '/']);
+    let is_marked = text.ends_with([':', '=', '-']) || text.starts_with(['#', '$']) || text.contains("]# ");
+    may_name_member && !is_banner && text.len() <= MAX_HEADING && (is_short || is_marked)
 }

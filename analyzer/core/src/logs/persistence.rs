@@ -31,27 +31,27 @@ pub(super) const DELAYS: [EventKind; 5] =
 
 /// The lines of one member that report the same fault.
 struct Series {
-    first: Timestamp,
-    last: Timestamp,
+    first_at: Timestamp,
+    last_at: Timestamp,
     count: u64,
 }
 
 impl Series {
     fn of(group: &Group) -> Self {
-        Self { first: group.first.at, last: group.last.at, count: group.count }
+        Self { first_at: group.first_line.at, last_at: group.last_line.at, count: group.count }
     }
 
     /// Returns the latest events like `line`, back to a restored connection or a pause of more than `max_pause`.
     fn latest(cluster: &Cluster, line: &Event, max_pause: i64) -> Self {
-        let mut series = Self { first: line.at, last: line.last, count: 0 };
-        for event in cluster.before(line.me, Timestamp::MAX).filter(|event| event.peer == line.peer) {
+        let mut series = Self { first_at: line.at, last_at: line.last_at, count: 0 };
+        for event in cluster.events_before(line.writer, Timestamp::MAX).filter(|event| event.peer == line.peer) {
             if event.kind == EventKind::Reached {
                 break;
             }
             let is_same_reason = line.kind == EventKind::Unreachable || event.detail == line.detail;
-            if event.kind == line.kind && is_same_reason && series.first - event.last <= max_pause {
-                series.first = event.at;
-                series.last = series.last.max(event.last);
+            if event.kind == line.kind && is_same_reason && series.first_at - event.last_at <= max_pause {
+                series.first_at = event.at;
+                series.last_at = series.last_at.max(event.last_at);
                 series.count += u64::from(event.count);
             }
         }
@@ -59,18 +59,18 @@ impl Series {
     }
 
     fn repeats(&self) -> bool {
-        self.count >= MIN_LINES && self.last - self.first >= MIN_DURATION
+        self.count >= MIN_LINES && self.last_at - self.first_at >= MIN_DURATION
     }
 
     /// Whether the series repeats, and its next line is not overdue at `end`.
     fn reaches(&self, end: Timestamp) -> bool {
-        self.repeats() && end - self.last <= self.longest_pause()
+        self.repeats() && end - self.last_at <= self.longest_pause()
     }
 
     /// Returns the silence after which the next line is overdue: twice the mean interval.
     fn longest_pause(&self) -> i64 {
         let intervals = self.count.saturating_sub(1).max(1) as i64;
-        ((self.last - self.first) / intervals * 2).clamp(2 * SECOND, MAX_PAUSE)
+        ((self.last_at - self.first_at) / intervals * 2).clamp(2 * SECOND, MAX_PAUSE)
     }
 
     /// Whether the series is one fault that lasts until `end`.
@@ -80,11 +80,11 @@ impl Series {
         if !self.reaches(end) {
             return false;
         }
-        let since_first = cluster.events.iter().rev().take_while(|event| event.at > self.first);
-        let mut elections = since_first.filter(|event| ends_election(event));
-        let spans_election = elections.clone().any(|event| event.at <= self.last);
+        let events_since_start = cluster.events.iter().rev().take_while(|event| event.at > self.first_at);
+        let mut elections = events_since_start.filter(|event| ends_election(event));
+        let spans_election = elections.clone().any(|event| event.at <= self.last_at);
         let margin = self.longest_pause().max(MIN_DURATION);
-        !spans_election || elections.next().is_some_and(|latest| self.last - latest.at >= margin)
+        !spans_election || elections.next().is_some_and(|latest| self.last_at - latest.at >= margin)
     }
 }
 
@@ -93,26 +93,27 @@ fn input_end(cluster: &Cluster) -> Option<Timestamp> {
     if cluster.is_untimed {
         return None;
     }
-    cluster.members.iter().filter_map(|member| member.log).map(|(_, last)| last).max()
+    cluster.members.iter().filter_map(|member| member.log).map(|log| log.end).max()
 }
 
 /// Whether the fault that `line` reports lasts until the input ends. `line` is an event or the last line of a group.
 pub(super) fn lasts(cluster: &Cluster, line: &Event) -> bool {
-    if let Some((template, group)) = cluster.warnings.groups().find(|(_, group)| std::ptr::eq(&group.last, line)) {
+    if let Some((template, group)) = cluster.warnings.groups().find(|(_, group)| std::ptr::eq(&group.last_line, line)) {
         return warning_lasts(cluster, template, group);
     }
     let Some(end) = input_end(cluster) else { return false };
     if line.kind.is_campaign() || matches!(line.kind, EventKind::TimedOut | EventKind::LostLeader | EventKind::NoLeader)
     {
-        return leaderless::period(cluster, line.me).is_some_and(|period| {
-            let contains_line = period.first.at <= line.at + SECOND;
-            let is_long = period.last.last - period.first.at >= MIN_DURATION;
-            !period.open && contains_line && is_long && end - period.last.last <= MIN_QUIET
-        });
+        let Some(period) = leaderless::final_period(cluster, line.writer) else { return false };
+        let contains_line = period.first_line.at <= line.at + SECOND;
+        let is_long = period.end() - period.first_line.at >= MIN_DURATION;
+        let reaches_end = end - period.end() <= MIN_QUIET;
+        return !period.may_have_ended && contains_line && is_long && reaches_end;
     }
+
     let can_repeat =
         DELAYS.contains(&line.kind) || matches!(line.kind, EventKind::Unreachable | EventKind::GotVoteRequest);
-    can_repeat && lasting_since(cluster, line).is_some_and(|since| since <= line.at)
+    can_repeat && lasting_since(cluster, line).is_some_and(|start| start <= line.at)
 }
 
 /// Returns the start of the latest series of events like `line`, if that series lasts until the input ends.
@@ -121,34 +122,36 @@ pub(super) fn lasting_since(cluster: &Cluster, line: &Event) -> Option<Timestamp
     // A pause far above the mean separates two incidents.
     let usual_pause = Series::latest(cluster, line, MAX_PAUSE).longest_pause();
     let series = Series::latest(cluster, line, (2 * usual_pause).max(MAX_BACKOFF));
-    series.lasts(cluster, end).then_some(series.first)
+    series.lasts(cluster, end).then_some(series.first_at)
 }
 
 /// Whether the fault that the lines of `group` state lasts until the input ends.
 pub(super) fn warning_lasts(cluster: &Cluster, template: &Template, group: &Group) -> bool {
     let Some(end) = input_end(cluster) else { return false };
-    Series::of(group).lasts(cluster, end) && !is_repaired(cluster, template, &group.last)
+    Series::of(group).lasts(cluster, end) && !is_repaired(cluster, template, &group.last_line)
 }
 
 /// Whether the log of a member ends with the crash that `group` states.
 pub(super) fn is_final_crash(cluster: &Cluster, template: &Template, group: &Group) -> bool {
-    topic(template) == Topic::Crash && log_end(cluster, &group.last).is_some_and(|end| end - group.last.at < SECOND)
+    topic(template) == Topic::Crash
+        && log_end(cluster, &group.last_line).is_some_and(|end| end - group.last_line.at < SECOND)
 }
 
 /// Whether later lines show that the fault which `group` states is over.
 pub(super) fn has_passed(cluster: &Cluster, template: &Template, group: &Group) -> bool {
-    let Some(end) = log_end(cluster, &group.last) else { return false };
+    let Some(end) = log_end(cluster, &group.last_line) else { return false };
     if template.is_blocking() || template.condition.is_none() || topic(template) == Topic::Crash {
         return false;
     }
-    if topic(template) == Topic::Snapshot && is_repaired(cluster, template, &group.last) {
+    if topic(template) == Topic::Snapshot && is_repaired(cluster, template, &group.last_line) {
         return true;
     }
+
     let series = Series::of(group);
-    let is_quiet = end - series.last >= MIN_QUIET && !series.reaches(end);
+    let is_quiet = end - series.last_at >= MIN_QUIET && !series.reaches(end);
     // These are routine while the members of a cluster start.
     let is_routine = topic(template) == Topic::Connection || template.weight() == Some(Weight::Symptom);
-    if finds_leader_after(cluster, &group.last) {
+    if finds_leader_after(cluster, &group.last_line) {
         is_quiet || is_routine
     } else {
         is_quiet && (is_routine || series.repeats())
@@ -157,7 +160,7 @@ pub(super) fn has_passed(cluster: &Cluster, template: &Template, group: &Group) 
 
 /// Whether the writer of `line`, which must be a member, later leads or follows a leader.
 pub(super) fn finds_leader_after(cluster: &Cluster, line: &Event) -> bool {
-    cluster.since(line.me, line.last.max(line.at) + 1).any(ends_election)
+    cluster.events_since(line.writer, line.last_at.max(line.at) + 1).any(ends_election)
 }
 
 fn ends_election(event: &Event) -> bool {
@@ -169,11 +172,13 @@ fn ends_election(event: &Event) -> bool {
 
 /// Whether an event after `line` may have ended its fault. A warning names no peer, so that of any member counts.
 fn is_repaired(cluster: &Cluster, template: &Template, line: &Event) -> bool {
-    let mut later = cluster.events.iter().rev().take_while(|event| event.at > line.at);
+    let mut later_events = cluster.events.iter().rev().take_while(|event| event.at > line.at);
     match topic(template) {
-        Topic::Snapshot => later.any(|event| event.kind == EventKind::SnapshotInstalled),
-        Topic::Connection => later.any(|event| event.kind == EventKind::Reached || event.kind.sets_role()),
-        Topic::Crash | Topic::Other => later.any(|event| event.kind == EventKind::Started && event.me == line.me),
+        Topic::Snapshot => later_events.any(|event| event.kind == EventKind::SnapshotInstalled),
+        Topic::Connection => later_events.any(|event| event.kind == EventKind::Reached || event.kind.sets_role()),
+        Topic::Crash | Topic::Other => {
+            later_events.any(|event| event.kind == EventKind::Started && event.writer == line.writer)
+        }
     }
 }
 
@@ -182,5 +187,5 @@ fn topic(template: &Template) -> Topic {
 }
 
 fn log_end(cluster: &Cluster, line: &Event) -> Option<Timestamp> {
-    cluster.members.get(line.me)?.log.map(|(_, last)| last)
+    cluster.members.get(line.writer)?.log.map(|log| log.end)
 }

@@ -7,8 +7,8 @@ use super::record::Layout;
 use super::stamp::MS;
 use super::table::{LogFormat, Member, PatternRow};
 
-pub(super) const READER: LogFormat = LogFormat {
-    format: "Quorumscope node log",
+pub(super) const FORMAT: LogFormat = LogFormat {
+    name: "Quorumscope node log",
     layouts: &[Layout::Tracing],
     patterns: PATTERNS,
     member: |id| Member { id: id.into(), ..Member::default() },
@@ -20,7 +20,7 @@ pub(super) const READER: LogFormat = LogFormat {
     followers_name_leaders: true,
     logs_transfers: true,
     logs_silence: false,
-    without_votes: "The logs contain no votes. Quorumscope nodes do not log them.",
+    no_votes_note: "The logs contain no votes. Quorumscope nodes do not log them.",
     disk_metric: "consensus_disk_wait_seconds",
     server: None,
 };

@@ -16,6 +16,8 @@ pub(super) const MAX_PREFIX: usize = 200;
 const MAX_WRAPPINGS: usize = 4;
 /// The maximum length of a month and a day, such as `févr. 17 `.
 const MAX_DATE: usize = 12;
+/// The length of a time of day and the space after it.
+const CLOCK_LENGTH: usize = "hh:mm:ss ".len();
 
 /// The logging library that wrote a line.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,67 +56,96 @@ pub(super) struct Record<'a> {
     pub text: &'a str,
 }
 
-/// Parses a line. `near` is the timestamp of an earlier line and supplies the year that journald omits.
-pub(super) fn read(line: &str, near: Option<Timestamp>) -> Option<Record<'_>> {
-    let (mut rest, mut tag, mut outer) = (line, "", None);
+/// Parses a line. `reference_time` is the timestamp of an earlier line and supplies the year that journald omits.
+pub(super) fn read(line: &str, reference_time: Option<Timestamp>) -> Option<Record<'_>> {
+    let mut rest = line;
+    let mut tag = "";
+    let mut collector_stamp = None;
+
+    // Each iteration either finds the server's record or strips one prefix.
     for _ in 0..=MAX_WRAPPINGS {
         rest = rest.trim_ascii_start();
         if rest.starts_with('{') {
-            return json(rest).map(|record| Record { tag, stamp: record.stamp.refined(outer), ..record });
-        } else if let Some((stamp, after)) = stamp::leading(rest.strip_prefix("raft").unwrap_or(rest)) {
-            if let Some(record) = servers::record(stamp, after, rest, tag) {
-                return Some(Record { stamp: record.stamp.refined(outer), ..record });
-            } else if let Some((layout, message, fields)) = text(after) {
-                return Some(Record { layout, stamp: stamp.refined(outer), message, fields, tag, text: rest });
+            let record = parse_json(rest)?;
+            return Some(Record { tag, stamp: record.stamp.refined(collector_stamp), ..record });
+        }
+
+        if let Some((stamp, after_stamp)) = stamp::leading(rest.strip_prefix("raft").unwrap_or(rest)) {
+            if let Some(record) = servers::record(stamp, after_stamp, rest, tag) {
+                return Some(Record { stamp: record.stamp.refined(collector_stamp), ..record });
             }
-            let stream = after.strip_prefix(" stderr ").or_else(|| after.strip_prefix(" stdout "));
-            // A viewer may name its time zone. Such names are ambiguous, so the server's own timestamp counts.
-            let zone = after.bytes().skip(1).take_while(u8::is_ascii_uppercase).count();
-            if after.starts_with(' ')
-                && (3..=4).contains(&zone)
-                && (after[..=zone].ends_with('T') || after.starts_with(" UTC"))
-            {
-                rest = &after[zone + 1..];
-                continue;
+            if let Some((layout, message, fields)) = parse_text(after_stamp) {
+                return Some(Record {
+                    layout,
+                    stamp: stamp.refined(collector_stamp),
+                    message,
+                    fields,
+                    tag,
+                    text: rest,
+                });
             }
-            (outer, rest) = (Some(stamp), stream.and_then(|flagged| flagged.get(2..)).unwrap_or(after));
+            if let Some(after_zone) = strip_zone_name(after_stamp) {
+                // Zone names are ambiguous, so only the server's own timestamp counts.
+                rest = after_zone;
+            } else {
+                collector_stamp = Some(stamp);
+                rest = strip_stream_name(after_stamp).unwrap_or(after_stamp);
+            }
         } else if let Some(record) = servers::bracketed(rest, tag) {
-            return Some(Record { stamp: record.stamp.refined(outer), ..record });
-        } else if let Some((stamp, after)) = stamp::syslog(rest, near) {
-            (outer, rest) = (stamp, after);
+            return Some(Record { stamp: record.stamp.refined(collector_stamp), ..record });
+        } else if let Some((stamp, after_stamp)) = stamp::syslog(rest, reference_time) {
+            collector_stamp = stamp;
+            rest = after_stamp;
         } else if let Some(start) = start_of_record(rest) {
-            (tag, rest) = (name_in(&rest[..start]), &rest[start..]);
+            tag = tag_of_prefix(&rest[..start]);
+            rest = &rest[start..];
         } else {
-            return bare(rest, outer?);
+            return parse_journal_message(rest, collector_stamp?);
         }
     }
     None
 }
 
-/// Whether a line that is truncated or that [`read`] rejects starts like a server's JSON record.
-pub(super) fn begins_as_json(line: &str) -> bool {
-    let Some(start) = memchr(b'{', line.as_bytes()).filter(|&start| start < MAX_PREFIX) else { return false };
-    let rest = &line[start..];
-    ["{\"level\":", "{\"@", "{\"time\":", "{\"log\":", "{\"_", "{\"t\":"]
-        .iter()
-        .any(|key| rest.starts_with(key) || key.starts_with(rest))
+/// Strips the name of a time zone, such as ` CEST`, which a log viewer may write after its timestamp.
+fn strip_zone_name(text: &str) -> Option<&str> {
+    let text = text.strip_prefix(' ')?;
+    let length = text.bytes().take_while(u8::is_ascii_uppercase).count();
+    let (name, rest) = text.split_at(length);
+    let is_zone = (3..=4).contains(&length) && (name.ends_with('T') || name.starts_with("UTC"));
+    is_zone.then_some(rest)
 }
 
-fn json(line: &str) -> Option<Record<'_>> {
-    let (mut stamp, mut said) = (None, None);
+/// Strips the stream and the fragment flag of a container runtime's line, such as ` stderr F `.
+fn strip_stream_name(text: &str) -> Option<&str> {
+    let flag_and_line = text.strip_prefix(" stderr ").or_else(|| text.strip_prefix(" stdout "))?;
+    flag_and_line.get("F ".len()..)
+}
+
+/// Whether a line that is truncated or that [`read`] rejects starts like a server's JSON record.
+pub(super) fn begins_as_json(line: &str) -> bool {
+    const FIRST_KEYS: [&str; 6] = ["{\"level\":", "{\"@", "{\"time\":", "{\"log\":", "{\"_", "{\"t\":"];
+
+    let Some(start) = memchr(b'{', line.as_bytes()) else { return false };
+    let object = &line[start..];
+    start < MAX_PREFIX && FIRST_KEYS.iter().any(|key| object.starts_with(key) || key.starts_with(object))
+}
+
+fn parse_json(line: &str) -> Option<Record<'_>> {
+    let mut stamp = None;
+    let mut layout_and_message = None;
     let mut rest = Fields::Json(line);
-    let is_ours = || line.contains("\"target\":\"quorumscope");
+    let is_quorumscope = || line.contains("\"target\":\"quorumscope");
     while let Some((key, value)) = rest.next() {
         match key {
             "ts" | "@timestamp" => stamp = stamp::field(value),
-            "msg" => said = Some((Layout::Zap, value)),
-            "@message" => said = Some((Layout::Hclog, value)),
-            "time" if is_ours() => stamp = stamp::field(value),
-            "message" if stamp.is_some() && is_ours() => said = Some((Layout::Tracing, value)),
+            "msg" => layout_and_message = Some((Layout::Zap, value)),
+            "@message" => layout_and_message = Some((Layout::Hclog, value)),
+            "time" if is_quorumscope() => stamp = stamp::field(value),
+            "message" if stamp.is_some() && is_quorumscope() => layout_and_message = Some((Layout::Tracing, value)),
             "t" if value.contains("\"$date\"") => return servers::mongodb_record(line, value),
             _ => continue,
         }
-        if let (Some(stamp), Some((layout, message))) = (stamp, said) {
+        if let (Some(stamp), Some((layout, message))) = (stamp, layout_and_message) {
             // zap writes the fields last. A tool that sorts keys may put them anywhere.
             let fields =
                 if line.starts_with("{\"level\"") && layout == Layout::Zap { rest } else { Fields::Json(line) };
@@ -125,24 +156,32 @@ fn json(line: &str) -> Option<Record<'_>> {
 }
 
 /// Parses the part of a text line that follows the timestamp.
-fn text(after: &str) -> Option<(Layout, &str, Fields<'_>)> {
-    match after.as_bytes() {
+fn parse_text(after_stamp: &str) -> Option<(Layout, &str, Fields<'_>)> {
+    match after_stamp.as_bytes() {
         [b'\t', ..] => {
-            let (head, fields) = match memchr::memrchr(b'\t', after.as_bytes())? {
-                tab if after[tab..].starts_with("\t{") => after.split_at(tab),
-                _ => (after, ""),
+            let (head, fields) = match memchr::memrchr(b'\t', after_stamp.as_bytes())? {
+                tab if after_stamp[tab..].starts_with("\t{") => after_stamp.split_at(tab),
+                _ => (after_stamp, ""),
             };
             Some((Layout::Zap, head.rsplit('\t').next()?, Fields::Json(fields)))
         }
-        [b' ', _, b' ', b'|', b' ', ..] => Some((Layout::Capnslog, without_module(&after[5..]), Fields::Text(""))),
+        [b' ', _, b' ', b'|', b' ', ..] => {
+            Some((Layout::Capnslog, without_module(&after_stamp[5..]), Fields::Text("")))
+        }
         [b' ', b'I', b'N', b'F', b'O', b':', b' ', message @ ..]
         | [b' ', b'W', b'A', b'R', b'N', b':', b' ', message @ ..] => {
-            Some((Layout::Capnslog, &after[after.len() - message.len()..], Fields::Text("")))
+            Some((Layout::Capnslog, &after_stamp[after_stamp.len() - message.len()..], Fields::Text("")))
         }
         [b' ', b'[', b'T' | b'D' | b'I' | b'W' | b'E', b'A'..=b'Z', ..] => {
-            let said = without_module(cut(after, b']')?.1.trim_ascii_start());
-            let colon = memchr(b'=', said.as_bytes()).and_then(|equals| said[..equals].rfind(':'));
-            let (message, fields) = colon.map_or((said, ""), |colon| (&said[..colon], &said[colon + 1..]));
+            let (_, after_level) = cut(after_stamp, b']')?;
+            let body = without_module(after_level.trim_ascii_start());
+
+            // The message ends at the last colon before the first field.
+            let colon = memchr(b'=', body.as_bytes()).and_then(|equals| body[..equals].rfind(':'));
+            let (message, fields) = match colon {
+                Some(colon) => (&body[..colon], &body[colon + 1..]),
+                None => (body, ""),
+            };
             Some((Layout::Hclog, message, Fields::Text(fields)))
         }
         _ => None,
@@ -150,15 +189,21 @@ fn text(after: &str) -> Option<(Layout, &str, Fields<'_>)> {
 }
 
 fn without_module(text: &str) -> &str {
-    cut(text, b' ').filter(|(module, _)| module.ends_with(':')).map_or(text, |(_, message)| message)
+    match cut(text, b' ') {
+        Some((module, message)) if module.ends_with(':') => message,
+        _ => text,
+    }
 }
 
 /// Parses `host etcd[123]: message`. Under systemd, capnslog leaves the timestamp to the journal.
-fn bare(rest: &str, stamp: Stamp) -> Option<Record<'_>> {
+fn parse_journal_message(rest: &str, stamp: Stamp) -> Option<Record<'_>> {
     let end = memmem::find(rest.as_bytes(), b"]: ")? + 1;
-    let (tag, message) = (&rest[..end], &rest[end + 2..]);
-    // So does Open vSwitch.
-    if let Some(after) = message.strip_prefix("ovs").filter(|_| tag.contains(" ovsdb-server[")) {
+    let tag = &rest[..end];
+    let message = &rest[end + 2..];
+    // Open vSwitch also leaves the timestamp to the journal.
+    if let Some(after) = message.strip_prefix("ovs")
+        && tag.contains(" ovsdb-server[")
+    {
         return servers::record(stamp, after, message, tag);
     }
     let record = Record { layout: Layout::Capnslog, stamp, message, fields: Fields::Text(""), tag, text: message };
@@ -177,10 +222,15 @@ fn start_of_record(text: &str) -> Option<usize> {
 }
 
 /// Strips the trailing separator from a prefix, and a leading time of day with its date in any language.
-fn name_in(prefix: &str) -> &str {
+fn tag_of_prefix(prefix: &str) -> &str {
     let is_clock = |bytes: &[u8]| matches!(bytes, [b'0'..=b'2', _, b':', _, _, b':', _, _, b' ']);
-    let clock = prefix.as_bytes().windows(9).take(MAX_DATE).position(is_clock);
-    let name = prefix[clock.map_or(0, |at| at + 9)..].trim_end_matches([' ', '\t', ':', '|']);
+    let start = match prefix.as_bytes().windows(CLOCK_LENGTH).take(MAX_DATE).position(is_clock) {
+        Some(clock) => clock + CLOCK_LENGTH,
+        None => 0,
+    };
+    let name = prefix[start..].trim_end_matches([' ', '\t', ':', '|']);
+
     // Ceph numbers the lines of a crash dump: `-7>`.
-    if name.strip_suffix('>').is_some_and(|count| count.parse::<i32>().is_ok()) { "" } else { name }
+    let is_dump_counter = name.strip_suffix('>').is_some_and(|counter| counter.parse::<i32>().is_ok());
+    if is_dump_counter { "" } else { name }
 }

@@ -13,7 +13,7 @@ use crate::{Analysis, Axis, SpanKind, Timestamp, time};
 pub(super) const LINE_STEP: i64 = 250 * MS;
 
 /// A line that is out of order by more than this, and alone in that, has a wrong timestamp.
-pub(super) const STRAY: i64 = 1200 * SECOND;
+pub(super) const STRAY_THRESHOLD: i64 = 1200 * SECOND;
 
 pub(super) const DAY: i64 = 86_400 * SECOND;
 
@@ -22,35 +22,40 @@ pub(super) const MAX_GAP: i64 = 300 * DAY;
 
 /// Moves each timestamp that has a line to itself to the start of its message, as log viewers separate the two.
 pub(super) fn join_time_lines(lines: &mut [String]) {
-    let is_time = |line: &str| {
-        let rest =
-            stamp::leading(line.trim()).map(|(_, rest)| rest).or_else(|| Some(stamp::syslog(line.trim(), None)?.1));
-        matches!(rest, Some("" | " UTC"))
-    };
     let mut lines: Vec<_> = lines.iter_mut().filter(|line| !line.trim().is_empty()).collect();
     // Some viewers show the time below the message.
     if matches!(&lines[..], [first, .., last] if !is_time(first) && is_time(last)) {
         lines.reverse();
     }
-    let mut pending = None;
+    let mut pending_time = None;
     for line in lines {
         if is_time(line) {
-            pending = Some(std::mem::take(line));
-        } else if let Some(time) = pending.take() {
+            pending_time = Some(std::mem::take(line));
+        } else if let Some(time) = pending_time.take() {
             *line = format!("{} {}", time.trim(), line.trim());
         }
     }
 }
 
+/// Whether a line has only a timestamp.
+fn is_time(line: &str) -> bool {
+    let line = line.trim();
+    let rest = match stamp::leading(line) {
+        Some((_, rest)) => Some(rest),
+        None => stamp::syslog(line, None).map(|(_, rest)| rest),
+    };
+    matches!(rest, Some("" | " UTC"))
+}
+
 /// Moves the heading of each Erlang report, such as `=ERROR REPORT==== TIME ===`, to the start of its first line.
 pub(super) fn join_report_headings(lines: &mut [String]) {
-    for n in 1..lines.len() {
-        if lines[n - 1].contains(" REPORT====")
-            && lines[n - 1].trim_end().ends_with("===")
-            && !lines[n].contains(" REPORT====")
+    for index in 1..lines.len() {
+        if lines[index - 1].contains(" REPORT====")
+            && lines[index - 1].trim_end().ends_with("===")
+            && !lines[index].contains(" REPORT====")
         {
-            let heading = std::mem::take(&mut lines[n - 1]);
-            lines[n] = format!("{} {}", heading.trim_end(), lines[n].trim_start_matches(['>', ' ']));
+            let heading = std::mem::take(&mut lines[index - 1]);
+            lines[index] = format!("{} {}", heading.trim_end(), lines[index].trim_start_matches(['>', ' ']));
         }
     }
 }
@@ -62,27 +67,38 @@ pub(super) fn separate(line: &str) -> Option<String> {
     let prefix = &line[..start];
     let touches_prefix = !prefix.is_empty() && !prefix.ends_with([' ', '"']);
     let touches_message = rest.starts_with(|c: char| c.is_alphanumeric() || c == '[' || c == '{');
+    if !touches_prefix && !touches_message {
+        return None;
+    }
+
+    let time = &line[start..line.len() - rest.len()];
     let gap = if touches_message { " " } else { "" };
-    (touches_prefix || touches_message)
-        .then(|| format!("{prefix} {}{gap}{rest}", &line[start..line.len() - rest.len()]))
+    Some(format!("{prefix} {time}{gap}{rest}"))
 }
 
-/// Gives a line that starts with a time of day the first date on which it is at most 3 h before `near`.
-/// Updates `near`.
-pub(super) fn add_date(line: &str, near: &mut Timestamp) -> Option<String> {
+/// Gives a line that starts with a time of day the first date on which it is at most 3 h before `reference_time`.
+/// Updates `reference_time`.
+pub(super) fn add_date(line: &str, reference_time: &mut Timestamp) -> Option<String> {
+    const MAX_STEP_BACK: i64 = 3 * 3600 * SECOND;
+
     let clock = line.strip_prefix('[').unwrap_or(line);
-    let of_day = stamp::leading(&format!("1970-01-01 {}", clock.get(..8)?))?.0.at;
-    *near = (*near - of_day + DAY * 7 / 8).div_euclid(DAY) * DAY + of_day;
-    let date = time::format(Axis::Wall, *near);
-    Some(format!("{}{} {clock}", &line[..line.len() - clock.len()], date.get(..10)?))
+    let bracket = &line[..line.len() - clock.len()];
+    let (on_first_day, _) = stamp::leading(&format!("1970-01-01 {}", clock.get(.."hh:mm:ss".len())?))?;
+    let time_of_day = on_first_day.at;
+    let days = (*reference_time - time_of_day + DAY - MAX_STEP_BACK).div_euclid(DAY);
+    *reference_time = days * DAY + time_of_day;
+
+    let date_and_time = time::format(Axis::Wall, *reference_time);
+    let date = date_and_time.get(.."YYYY-MM-DD".len())?;
+    Some(format!("{bracket}{date} {clock}"))
 }
 
 /// Gives a line the time that stands for its number.
-pub(super) fn add_time(line: &str, number: u64) -> String {
-    let time = time::format(Axis::Wall, number as i64 * LINE_STEP);
+pub(super) fn add_time(line: &str, line_number: u64) -> String {
+    let time = time::format(Axis::Wall, line_number as i64 * LINE_STEP);
     let is_number = |text: &str| text.parse::<u32>().is_ok();
-    if let Some((_, rest)) =
-        line.strip_prefix('[').and_then(|rest| rest.split_once(']')).filter(|(pid, _)| is_number(pid))
+    if let Some((pid, rest)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']'))
+        && is_number(pid)
     {
         format!("{time}Z {}", rest.trim_start()) // NATS
     } else if line.split('|').take(2).any(is_number) {
@@ -107,23 +123,26 @@ pub(super) fn to_steps(analysis: &mut Analysis) {
 
 /// The time zone that each writer stated last. k3s, for one, writes lines with and without a zone.
 #[derive(Default)]
-pub(super) struct Zones(Vec<(String, i64)>);
+pub(super) struct Zones {
+    /// Each collector's tag, with its offset from UTC in microseconds.
+    offsets: Vec<(String, i64)>,
+}
 
 impl Zones {
     /// Learns the zone of `record`, or applies its writer's zone if it has none.
     pub fn apply(&mut self, Record { stamp, tag, .. }: &mut Record) {
-        let has_space = self.0.len() < MAX_MEMBERS;
-        match self.0.iter_mut().find(|(known, _)| known == tag) {
-            Some((_, zone)) if !stamp.zoned => {
+        let has_space = self.offsets.len() < MAX_MEMBERS;
+        match self.offsets.iter_mut().find(|(known_tag, _)| known_tag == tag) {
+            Some((_, zone)) if !stamp.has_zone => {
                 stamp.at -= *zone;
                 stamp.zone = *zone;
-                stamp.zoned = true;
+                stamp.has_zone = true;
             }
             // Some libraries write UTC whatever the host's zone is.
             _ if stamp.zone == 0 => {}
             Some((_, zone)) => *zone = stamp.zone,
-            None if has_space => self.0.push(((*tag).to_owned(), stamp.zone)),
-            None => self.0[0] = ((*tag).to_owned(), stamp.zone),
+            None if has_space => self.offsets.push(((*tag).to_owned(), stamp.zone)),
+            None => self.offsets[0] = ((*tag).to_owned(), stamp.zone),
         }
     }
 
@@ -138,29 +157,51 @@ impl Zones {
     }
 }
 
+/// The timestamp of the entry at `index`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct EntryTime {
+    at: Timestamp,
+    index: usize,
+}
+
 /// Returns the line numbers of a short file whose timestamps are stray: at most the earliest and latest per writer.
 pub(super) fn strays(entries: &[Entry]) -> Vec<u64> {
-    let mut writers = BTreeMap::<_, Vec<usize>>::new();
+    let mut indexes_by_writer = BTreeMap::<_, Vec<usize>>::new();
     for (index, entry) in entries.iter().enumerate() {
-        writers.entry((entry.parsed.record.tag, entry.section)).or_default().push(index);
+        indexes_by_writer.entry((entry.parsed.record.tag, entry.section)).or_default().push(index);
     }
     let mut strays = Vec::new();
-    for indexes in writers.values() {
-        let mut times: Vec<(Timestamp, usize)> =
-            indexes.iter().map(|&n| (entries[n].parsed.record.stamp.at, n)).collect();
+    for indexes in indexes_by_writer.values() {
+        let mut times: Vec<EntryTime> =
+            indexes.iter().map(|&index| EntryTime { at: entries[index].parsed.record.stamp.at, index }).collect();
         times.sort_unstable();
-        let ([first, second, _, ..], [.., penultimate, last]) = (&times[..], &times[..]) else { continue };
-        for (&(at, index), nearest, farthest) in [(first, second, last), (last, penultimate, first)] {
-            let gap = (at - nearest.0).abs();
-            let is_edge = [indexes.first(), indexes.last()].contains(&Some(&index));
-            let is_in_order = is_edge && ((index < nearest.1) == (nearest.1 < farthest.1) || nearest.0 == farthest.0);
-            let limit = match entries[index].parsed.matched {
-                _ if !is_in_order => STRAY,
-                Some(_) => MAX_GAP,
-                None => DAY,
+        if times.len() < 3 {
+            continue;
+        }
+
+        let earliest = times[0];
+        let second = times[1];
+        let penultimate = times[times.len() - 2];
+        let latest = times[times.len() - 1];
+        let inner_span = penultimate.at - second.at;
+
+        for (outlier, nearest, farthest) in [(earliest, second, latest), (latest, penultimate, earliest)] {
+            // A line that is in order at the start or the end of the file may be far from the others.
+            let is_at_edge = indexes.first() == Some(&outlier.index) || indexes.last() == Some(&outlier.index);
+            let keeps_direction = (outlier.index < nearest.index) == (nearest.index < farthest.index);
+            let is_in_order = is_at_edge && (keeps_direction || nearest.at == farthest.at);
+            let entry = &entries[outlier.index];
+            let limit = if !is_in_order {
+                STRAY_THRESHOLD
+            } else if entry.parsed.matched.is_some() {
+                MAX_GAP
+            } else {
+                DAY
             };
-            if gap > limit && gap > penultimate.0 - second.0 {
-                strays.push(entries[index].number);
+
+            let gap = (outlier.at - nearest.at).abs();
+            if gap > limit && gap > inner_span {
+                strays.push(entry.line_number);
             }
         }
     }

@@ -14,117 +14,137 @@ struct RoleChange<'a> {
     line: Option<&'a Event>,
 }
 
-/// Adds the role spans. `deaths` are the times at which peers found that a leader's process had exited.
+impl RoleChange<'_> {
+    /// Returns a change that no line states.
+    fn inferred(at: Timestamp, kind: SpanKind, term: Option<u64>) -> Self {
+        Self { at, kind, term, line: None }
+    }
+}
+
+/// Adds the role spans. `exits` are the times at which peers found that a leader's process had exited.
 pub(super) fn add_spans(
     cluster: &Cluster,
     leaders: &[LeaderTerm],
-    deaths: &[(MemberIndex, Timestamp)],
+    exits: &[(MemberIndex, Timestamp)],
     quotes: &mut Quotes,
     analysis: &mut Analysis,
 ) {
     for member in 0..cluster.members.len() {
-        let mut turns = vec![RoleChange { at: analysis.begin, kind: SpanKind::Unknown, term: None, line: None }];
+        let mut changes = vec![RoleChange::inferred(analysis.begin, SpanKind::Unknown, None)];
         // Such a log shows too few changes of role to say how long any role lasted.
         let lacks_info = cluster.lacks_info(member);
-        for led in leaders.iter().filter(|led| led.leader == member) {
-            if lacks_info && led.won {
-                turns.push(RoleChange {
-                    at: (led.from - 1).max(analysis.begin),
-                    kind: SpanKind::Candidate,
-                    term: led.term,
-                    line: None,
+        for leadership in leaders.iter().filter(|leadership| leadership.leader == member) {
+            if lacks_info && leadership.is_win_logged {
+                let at = (leadership.started_at - 1).max(analysis.begin);
+                changes.push(RoleChange::inferred(at, SpanKind::Candidate, leadership.term));
+            }
+            changes.push(RoleChange {
+                at: leadership.started_at,
+                kind: SpanKind::Leader,
+                term: leadership.term,
+                line: Some(leadership.evidence),
+            });
+
+            // A killed or paused leader does not log the end of its leadership.
+            let Some(ended_at) = leadership.ended_at else { continue };
+            let exit = exits
+                .iter()
+                .find(|&&(leader, at)| leader == member && (leadership.started_at..=ended_at).contains(&at));
+            if let Some(&(_, exited_at)) = exit {
+                changes.push(RoleChange::inferred(exited_at, SpanKind::Down, None));
+            } else if lacks_info || leadership.end_line.is_none_or(|end_line| end_line.at > ended_at) {
+                changes.push(RoleChange::inferred(ended_at, SpanKind::Unknown, None));
+            }
+        }
+
+        // The member's own lines already include its election wins, correctly ordered after the candidacy.
+        if !lacks_info {
+            changes.retain(|change| change.line.is_none_or(|line| line.kind != EventKind::Won));
+            changes.extend(logged_changes(cluster, member));
+        }
+        changes.sort_by_key(|change| change.at);
+        changes.dedup_by(|later, earlier| later.kind == earlier.kind && later.term == earlier.term);
+
+        for (index, change) in changes.iter().enumerate() {
+            let end = changes.get(index + 1).map_or(analysis.end, |next_change| next_change.at);
+            if change.at < end || change.kind == SpanKind::Leader {
+                analysis.spans.push(Span {
+                    lane: lane(member),
+                    from: change.at.min(end),
+                    until: end,
+                    kind: change.kind,
+                    term: change.term,
+                    text: String::new(),
+                    lines: quotes.all(change.line),
                 });
             }
-            turns.push(RoleChange { at: led.from, kind: SpanKind::Leader, term: led.term, line: Some(led.line) });
-            // A killed or paused leader does not log the end of its leadership.
-            let died = deaths.iter().find(|&&(dead, at)| dead == member && at >= led.from && Some(at) <= led.until);
-            let unseen = led.until.filter(|&until| lacks_info || led.own_end.is_none_or(|end| end.at > until));
-            let end = died.map(|&(_, at)| (at, SpanKind::Down)).or(unseen.map(|at| (at, SpanKind::Unknown)));
-            turns.extend(end.map(|(at, kind)| RoleChange { at, kind, term: None, line: None }));
-        }
-        // The member's own turns already include its election wins, correctly ordered after the candidacy.
-        if !lacks_info {
-            turns.retain(|turn| turn.line.is_none_or(|line| line.kind != EventKind::Won));
-            turns.extend(own_changes(cluster, member));
-        }
-        turns.sort_by_key(|turn| turn.at);
-        turns.dedup_by(|later, earlier| (later.kind, later.term) == (earlier.kind, earlier.term));
-        let ends = turns.iter().skip(1).map(|turn| turn.at).chain([analysis.end]);
-        for (turn, until) in
-            turns.iter().zip(ends).filter(|(turn, until)| turn.at < *until || turn.kind == SpanKind::Leader)
-        {
-            let (from, lines) = (turn.at.min(until), quotes.all(turn.line));
-            analysis.spans.push(Span {
-                lane: lane(member),
-                from,
-                until,
-                kind: turn.kind,
-                term: turn.term,
-                text: String::new(),
-                lines,
-            });
         }
     }
 }
 
-fn own_changes(cluster: &Cluster, member: MemberIndex) -> Vec<RoleChange<'_>> {
-    let mut turns: Vec<RoleChange> = Vec::new();
+/// Returns the changes of role that the log of `member` shows.
+fn logged_changes(cluster: &Cluster, member: MemberIndex) -> Vec<RoleChange<'_>> {
+    let mut changes: Vec<RoleChange> = Vec::new();
     let mut previous = None;
-    for event in cluster.since(member, Timestamp::MIN) {
-        let role = turns.last().map(|turn| turn.kind);
-        let kind = match event.kind {
+    for event in cluster.events_since(member, Timestamp::MIN) {
+        let old_role = changes.last().map(|change| change.kind);
+        let new_role = match event.kind {
             EventKind::Started | EventKind::Follower | EventKind::SteppedDown => Some(SpanKind::Follower),
             EventKind::PreCandidate => Some(SpanKind::PreCandidate),
             EventKind::Candidate => Some(SpanKind::Candidate),
             EventKind::Won => Some(SpanKind::Leader),
             _ => None,
         };
+
         // An initial election timeout implies that the member was a follower before.
-        if let (None, EventKind::TimedOut, Some((first, _))) = (role, event.kind, cluster.members[member].log) {
-            turns.push(RoleChange { at: first, kind: SpanKind::Follower, term: None, line: Some(event) });
+        if old_role.is_none()
+            && event.kind == EventKind::TimedOut
+            && let Some(log) = cluster.members[member].log
+        {
+            changes.push(RoleChange { at: log.start, kind: SpanKind::Follower, term: None, line: Some(event) });
         }
+
         // Some servers do not log campaigns. Insert a short candidacy to show that the leadership started here.
-        if event.kind == EventKind::Won && role != Some(SpanKind::Candidate) && cluster.reader.server.is_some() {
-            turns.push(RoleChange { at: event.at - 1, kind: SpanKind::Candidate, term: event.term, line: None });
+        if event.kind == EventKind::Won && old_role != Some(SpanKind::Candidate) && cluster.format.server.is_some() {
+            changes.push(RoleChange::inferred(event.at - 1, SpanKind::Candidate, event.term));
         }
         if event.kind == EventKind::Started {
-            end_of_life(&mut turns, previous, event);
+            end_role_before_restart(&mut changes, previous, event);
         }
-        turns.extend(kind.map(|kind| RoleChange {
-            at: event.at,
-            kind,
-            term: event.term.or(event.old_term.filter(|_| event.kind == EventKind::PreCandidate)),
-            line: Some(event),
-        }));
+
+        if let Some(new_role) = new_role {
+            // A pre-candidate stays in its old term.
+            let term = if new_role == SpanKind::PreCandidate { event.term.or(event.old_term) } else { event.term };
+            changes.push(RoleChange { at: event.at, kind: new_role, term, line: Some(event) });
+        }
         if event.kind == EventKind::Stopping {
-            turns.push(RoleChange { at: event.at, kind: SpanKind::Down, term: None, line: Some(event) });
+            changes.push(RoleChange { at: event.at, kind: SpanKind::Down, term: None, line: Some(event) });
         }
         previous = Some(event);
     }
+
     // A member that is shutting down still transfers leadership and votes, so `Down` goes after its last role.
-    for n in 1..turns.len() {
-        if turns[n - 1].kind == SpanKind::Down && turns[n].line.is_some_and(|line| line.kind != EventKind::Started) {
-            turns.swap(n - 1, n);
-            turns[n].at = turns[n - 1].at;
+    for index in 1..changes.len() {
+        if changes[index - 1].kind == SpanKind::Down
+            && changes[index].line.is_some_and(|line| line.kind != EventKind::Started)
+        {
+            changes.swap(index - 1, index);
+            changes[index].at = changes[index - 1].at;
         }
     }
-    turns
+    changes
 }
 
 /// Ends the role of a non-leader that restarts without a shutdown. It exited at an unknown time after its last event.
-fn end_of_life<'a>(turns: &mut Vec<RoleChange<'a>>, previous: Option<&Event>, start: &Event) {
-    let running = turns.last().is_some_and(|turn| !matches!(turn.kind, SpanKind::Down | SpanKind::Leader));
-    let stopped = turns
-        .iter()
-        .rev()
-        .take_while(|turn| turn.line.is_none_or(|line| line.kind != EventKind::Started))
-        .any(|turn| turn.kind == SpanKind::Down);
-    if let (Some(previous), Some(last)) = (previous.filter(|_| running && !stopped), turns.last()) {
-        turns.push(RoleChange {
-            at: previous.last.max(last.at).min(start.at),
-            kind: SpanKind::Unknown,
-            term: None,
-            line: None,
-        });
+fn end_role_before_restart(changes: &mut Vec<RoleChange>, previous: Option<&Event>, restart: &Event) {
+    let Some((previous, last_change)) = previous.zip(changes.last()) else { return };
+    let mut changes_since_start =
+        changes.iter().rev().take_while(|change| change.line.is_none_or(|line| line.kind != EventKind::Started));
+    let was_shut_down = changes_since_start.any(|change| change.kind == SpanKind::Down);
+    if was_shut_down || matches!(last_change.kind, SpanKind::Down | SpanKind::Leader) {
+        return;
     }
+
+    let at = previous.last_at.max(last_change.at).min(restart.at);
+    changes.push(RoleChange::inferred(at, SpanKind::Unknown, None));
 }

@@ -4,68 +4,111 @@
 
 use super::cluster::Cluster;
 use super::event::Failure;
-use super::incident::MAX_READ;
+use super::incident::MAX_SCANNED;
 
 /// The parts of advice that depend on the product.
 pub(super) struct System {
     /// The command that shows the members and their leader.
-    status: Option<&'static str>,
+    status_command: Option<&'static str>,
     /// Whether a running member listens to its peers only once it is unsealed, as in Vault.
     is_sealable: bool,
     /// The metrics and tools that show disk latency.
     pub disk: String,
     /// Typical initiators of a leadership transfer.
-    pub transfers: &'static str,
+    pub transfer_initiators: &'static str,
     /// Typical initiators of a member's removal.
-    pub removes: &'static str,
+    pub removal_initiators: &'static str,
 }
 
-/// Per product: the reader's format, substrings unique to its lines, its status command, and its metric prefix.
-const PRODUCTS: [(&str, &[&str], &str, &str); 12] = [
-    ("etcd log", &["module=raft", "dockerd", "INFO[0"], "docker node ls", ""),
-    ("etcd log", &[""], "etcdctl endpoint status --cluster -w table", ""),
-    ("hashicorp/raft log", &["storage.raft", " core: "], "vault operator raft list-peers", "vault."),
-    ("hashicorp/raft log", &["nomad", ":4647"], "nomad operator raft list-peers -stale", "nomad."),
-    ("hashicorp/raft log", &["agent.server", "consul", ":8300"], "consul operator raft list-peers -stale", "consul."),
-    ("Quorumscope node log", &[""], "quorumscope watch", ""),
-    ("MongoDB log", &[""], "mongosh --eval 'rs.status()'", ""),
-    ("ovsdb-server log", &[""], "ovs-appctl -t SOCKET cluster/status DATABASE", ""),
-    ("ZooKeeper log", &[""], "zkServer.sh status", ""),
-    ("Ceph monitor log", &[""], "ceph daemon mon.NAME mon_status", ""),
-    ("NATS log", &[""], "quorumscope watch nats", ""),
-    ("RabbitMQ log", &[""], "rabbitmq-queues quorum_status QUEUE", ""),
+/// A product, and how to recognize its logs.
+struct Product {
+    format_name: &'static str,
+    /// Substrings that are unique to its lines. The empty string matches any log of the format.
+    markers: &'static [&'static str],
+    status_command: &'static str,
+    metric_prefix: &'static str,
+}
+
+impl Product {
+    /// Returns a product that is the default for its format.
+    const fn new(format_name: &'static str, status_command: &'static str) -> Self {
+        Self { format_name, markers: &[""], status_command, metric_prefix: "" }
+    }
+}
+
+const SWARM_STATUS: &str = "docker node ls";
+const ETCD_STATUS: &str = "etcdctl endpoint status --cluster -w table";
+
+/// The first matching product wins.
+const PRODUCTS: &[Product] = &[
+    Product { markers: &["module=raft", "dockerd", "INFO[0"], ..Product::new("etcd log", SWARM_STATUS) },
+    Product::new("etcd log", ETCD_STATUS),
+    Product {
+        format_name: "hashicorp/raft log",
+        markers: &["storage.raft", " core: "],
+        status_command: "vault operator raft list-peers",
+        metric_prefix: "vault.",
+    },
+    Product {
+        format_name: "hashicorp/raft log",
+        markers: &["nomad", ":4647"],
+        status_command: "nomad operator raft list-peers -stale",
+        metric_prefix: "nomad.",
+    },
+    Product {
+        format_name: "hashicorp/raft log",
+        markers: &["agent.server", "consul", ":8300"],
+        status_command: "consul operator raft list-peers -stale",
+        metric_prefix: "consul.",
+    },
+    Product::new("Quorumscope node log", "quorumscope watch"),
+    Product::new("MongoDB log", "mongosh --eval 'rs.status()'"),
+    Product::new("ovsdb-server log", "ovs-appctl -t SOCKET cluster/status DATABASE"),
+    Product::new("ZooKeeper log", "zkServer.sh status"),
+    Product::new("Ceph monitor log", "ceph daemon mon.NAME mon_status"),
+    Product::new("NATS log", "quorumscope watch nats"),
+    Product::new("RabbitMQ log", "rabbitmq-queues quorum_status QUEUE"),
 ];
+
+fn detect_product(cluster: &Cluster) -> Option<&'static Product> {
+    if cluster.embeds_etcd_raft() {
+        return None;
+    }
+    let is_in_logs = |marker: &&str| {
+        let mut first_events = cluster.events.iter().take(MAX_SCANNED);
+        first_events.any(|event| event.text.contains(marker)) || cluster.tags.iter().any(|tag| tag.contains(marker))
+    };
+    PRODUCTS.iter().find(|product| product.format_name == cluster.format.name && product.markers.iter().any(is_in_logs))
+}
 
 impl System {
     pub fn of(cluster: &Cluster) -> Self {
-        let lines = || cluster.events.iter().take(MAX_READ).map(|event| &*event.text);
-        let has = |word: &&str| lines().chain(cluster.tags.iter().map(String::as_str)).any(|text| text.contains(word));
-        let product =
-            PRODUCTS.iter().find(|(format, words, ..)| *format == cluster.reader.format && words.iter().any(has));
-        let product = product.filter(|_| !cluster.embeds_etcd_raft());
-        let (status, prefix) = (product.map(|product| product.2), product.map_or("", |product| product.3));
-        let (is_etcd, is_swarm) = (status == Some(PRODUCTS[1].2), status == Some(PRODUCTS[0].2));
-        let metric = cluster.reader.disk_metric;
+        let product = detect_product(cluster);
+        let status_command = product.map(|product| product.status_command);
+        let metric_prefix = product.map_or("", |product| product.metric_prefix);
+
+        let metric = cluster.format.disk_metric;
+        let has_disk_metric = !metric.is_empty() && status_command != Some(SWARM_STATUS) && !cluster.embeds_etcd_raft();
+        let disk = if has_disk_metric { format!("{metric_prefix}{metric} and iostat") } else { "iostat".to_owned() };
+
+        let is_etcd = status_command == Some(ETCD_STATUS);
+        let has_autopilot = !metric_prefix.is_empty();
         Self {
-            status,
-            is_sealable: prefix == "vault.",
-            disk: if is_swarm || cluster.embeds_etcd_raft() || metric.is_empty() {
-                "iostat".to_owned()
-            } else {
-                format!("{prefix}{metric} and iostat")
-            },
-            transfers: if is_etcd { "an upgrade or defragmentation tool" } else { "an upgrade tool" },
-            removes: if prefix.is_empty() {
-                "an operator or an autoscaler"
-            } else {
+            status_command,
+            is_sealable: metric_prefix == "vault.",
+            disk,
+            transfer_initiators: if is_etcd { "an upgrade or defragmentation tool" } else { "an upgrade tool" },
+            removal_initiators: if has_autopilot {
                 "an operator, an autoscaler or autopilot"
+            } else {
+                "an operator or an autoscaler"
             },
         }
     }
 
     /// Returns advice on how to query the running cluster for its leader.
     pub fn query_advice(&self) -> String {
-        match self.status {
+        match self.status_command {
             Some(command) => format!("Run `{command}` to see whether there is a leader now."),
             None => "Query each member's status to find the current leader.".to_owned(),
         }
@@ -78,12 +121,12 @@ impl System {
     }
 
     /// Returns advice on how to repair the connections from `name` to `peers`.
-    pub fn remedy(&self, failure: Failure, refused: bool, name: &str, peers: &str) -> String {
+    pub fn remedy(&self, failure: Failure, is_refused: bool, name: &str, peers: &str) -> String {
         match failure {
-            Failure::Closed if refused && peers.contains("127.0.0.1") && !name.contains("127.0.0.1") => {
+            Failure::Closed if is_refused && peers.contains("127.0.0.1") && !name.contains("127.0.0.1") => {
                 format!("Nothing was listening at {peers}. Unless all members share one host, that address is wrong.")
             }
-            Failure::Closed if refused => format!(
+            Failure::Closed if is_refused => format!(
                 "If the refusals continue, check that a server is running{} where {name} dials {peers}, and read its \
                  log.",
                 if self.is_sealable { " and unsealed" } else { "" }

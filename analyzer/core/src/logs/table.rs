@@ -25,7 +25,7 @@ use super::stamp;
 /// The description of one kind of server.
 pub(super) struct LogFormat {
     /// The format's display name.
-    pub format: &'static str,
+    pub name: &'static str,
     pub layouts: &'static [Layout],
     /// The message patterns. The first matching row wins.
     pub patterns: &'static [PatternRow],
@@ -47,7 +47,7 @@ pub(super) struct LogFormat {
     /// Whether a leader logs leadership transfers, and transfers leadership on shutdown.
     pub logs_transfers: bool,
     /// The message to show if the logs contain no votes.
-    pub without_votes: &'static str,
+    pub no_votes_note: &'static str,
     /// The metric that shows the server's disk latency.
     pub disk_metric: &'static str,
     /// The additional rules for a server with its own consensus implementation.
@@ -63,7 +63,7 @@ pub(super) struct Member<'a> {
     pub id: Cow<'a, str>,
     pub address: Cow<'a, str>,
     pub name: &'a str,
-    pub learner: bool,
+    pub is_learner: bool,
 }
 
 impl<'a> Member<'a> {
@@ -83,7 +83,7 @@ impl<'a> Member<'a> {
 /// A record that matched a pattern. Its member names are not interned yet.
 pub(super) struct Matched<'a> {
     pub event: Event,
-    pub me: Member<'a>,
+    pub writer: Member<'a>,
     pub peer: Member<'a>,
     pub leader: Member<'a>,
     pub voters: Vec<Member<'a>>,
@@ -95,7 +95,7 @@ impl Matched<'_> {
     fn new(event: Event) -> Self {
         Self {
             event,
-            me: Member::default(),
+            writer: Member::default(),
             peer: Member::default(),
             leader: Member::default(),
             voters: Vec::new(),
@@ -110,7 +110,7 @@ const BUCKET_BITS: u32 = 8;
 
 /// A reader with its compiled patterns.
 pub(super) struct Table {
-    pub reader: &'static LogFormat,
+    pub format: &'static LogFormat,
     /// Each row's key and index, grouped by [`bucket`]. The [`key`] is computed from the start of the pattern, or from
     /// its second word if it starts with a hole.
     buckets: Vec<Vec<(u32, usize)>>,
@@ -118,7 +118,7 @@ pub(super) struct Table {
 }
 
 struct Row {
-    what: EventKind,
+    kind: EventKind,
     message: Pattern,
     fields: Vec<(&'static str, Pattern)>,
 }
@@ -133,69 +133,83 @@ struct Pattern {
 const MAX_HOLES: usize = 8;
 
 impl Table {
-    pub fn new(reader: &'static LogFormat) -> Self {
-        let words = |text: &'static str| if text.starts_with('<') { second_word(text) } else { text };
-        let row = |&(kind, message, fields): &PatternRow| Row {
-            what: kind,
-            message: Pattern::new(message),
-            fields: fields.iter().map(|&(key, value)| (key, Pattern::new(value))).collect(),
-        };
+    pub fn new(format: &'static LogFormat) -> Self {
         let mut buckets = vec![Vec::new(); 1 << BUCKET_BITS];
-        for (place, key) in reader.patterns.iter().map(|sentence| key(words(sentence.1))).enumerate() {
-            buckets[bucket(key)].push((key, place));
+        let mut rows = Vec::new();
+        for (index, &(kind, message, fields)) in format.patterns.iter().enumerate() {
+            let first_literal = if message.starts_with('<') { second_word(message) } else { message };
+            let key = key(first_literal);
+            buckets[bucket(key)].push((key, index));
+
+            let fields = fields.iter().map(|&(name, value)| (name, Pattern::new(value))).collect();
+            rows.push(Row { kind, message: Pattern::new(message), fields });
         }
-        Self { reader, buckets, rows: reader.patterns.iter().map(row).collect() }
+        Self { format, buckets, rows }
     }
 
+    /// Matches `record` against the patterns, and extracts the values in its message and its fields.
     pub fn read<'a>(&self, record: &Record<'a>) -> Option<Matched<'a>> {
-        let (mut found, mut before) = (None, self.rows.len());
-        // The first matching row wins, regardless of which word supplied its key.
-        for key in [key(record.message), key(second_word(record.message))] {
-            let mut rows = self.buckets[bucket(key)].iter().filter(|&&(known, place)| known == key && place < before);
-            let fits = |&(_, place): &(u32, usize)| Some((place, self.rows[place].message.split(record.message)?));
-            if let Some((place, texts)) = rows.find_map(fits) {
-                (found, before) = (Some(texts), place);
-            }
-        }
-        let (texts, row) = found.zip(self.rows.get(before))?;
-        let mut matched = Matched::new(Event::new(row.what, record.stamp.at));
-        matched.event.detail = Detail::of(row.what, record.message);
-        self.fill(&mut matched, &row.message, texts);
-        let (mut fields, mut wanted) = (record.fields, row.fields.len());
-        while wanted > 0
-            && let Some((key, value)) = fields.next()
+        let (row, captures) = self.find_row(record.message)?;
+        let mut matched = Matched::new(Event::new(row.kind, record.stamp.at));
+        matched.event.detail = Detail::of(row.kind, record.message);
+        self.fill(&mut matched, &row.message, captures);
+
+        let mut fields = record.fields;
+        let mut missing_fields = row.fields.len();
+        while missing_fields > 0
+            && let Some((name, value)) = fields.next()
         {
-            if let Some((_, pattern)) = row.fields.iter().find(|(name, _)| *name == key) {
-                wanted -= 1;
-                // A log viewer may drop the quotes around an error.
-                let unquoted =
-                    || record.text.split_once(" error=").map(|(_, rest)| rest).filter(|rest| rest.starts_with(value));
-                let value = if key == "error" && !value.contains(' ') { unquoted().unwrap_or(value) } else { value };
-                if let Some(texts) = pattern.split(value) {
-                    self.fill(&mut matched, pattern, texts);
-                }
+            let Some((_, pattern)) = row.fields.iter().find(|(wanted_name, _)| *wanted_name == name) else { continue };
+            missing_fields -= 1;
+            let value = if name == "error" { whole_error(record.text, value) } else { value };
+            if let Some(captures) = pattern.split(value) {
+                self.fill(&mut matched, pattern, captures);
             }
         }
         servers::attribute_writer(record, &mut matched);
         Some(matched)
     }
 
+    /// Returns the first row that matches `message`, and the text that each of its holes captures.
+    fn find_row<'a>(&self, message: &'a str) -> Option<(&Row, [&'a str; MAX_HOLES])> {
+        let mut best_match = None;
+        let mut best_index = self.rows.len();
+        // The first matching row wins, regardless of which word supplied its key.
+        for key in [key(message), key(second_word(message))] {
+            for &(row_key, index) in &self.buckets[bucket(key)] {
+                if row_key == key
+                    && index < best_index
+                    && let Some(captures) = self.rows[index].message.split(message)
+                {
+                    best_match = Some((&self.rows[index], captures));
+                    best_index = index;
+                    break;
+                }
+            }
+        }
+        best_match
+    }
+
     /// Recognizes the "no leader" error that Consul, Nomad and etcd append to many different messages.
     pub fn no_leader_error<'a>(record: &Record<'a>) -> Option<Matched<'a>> {
         let errors = ["No cluster leader", "etcdserver: no leader", "; no leader", "RAFT NO LEADER"];
         // Consul passes on the error of another datacenter.
-        let complains = !record.text.contains(" in DC") && errors.iter().any(|error| record.text.contains(error));
-        complains.then(|| Matched::new(Event::new(EventKind::NoLeader, record.stamp.at)))
+        let reports_no_leader =
+            !record.text.contains(" in DC") && errors.iter().any(|error| record.text.contains(error));
+        if !reports_no_leader {
+            return None;
+        }
+        Some(Matched::new(Event::new(EventKind::NoLeader, record.stamp.at)))
     }
 
-    fn fill<'a>(&self, matched: &mut Matched<'a>, pattern: &Pattern, texts: [&'a str; MAX_HOLES]) {
-        let LogFormat { member, members, .. } = self.reader;
-        for (&(hole, _), text) in pattern.holes.iter().zip(texts) {
+    fn fill<'a>(&self, matched: &mut Matched<'a>, pattern: &Pattern, captures: [&'a str; MAX_HOLES]) {
+        let LogFormat { member, members, .. } = self.format;
+        for (&(hole, _), text) in pattern.holes.iter().zip(captures) {
             match hole {
-                "me" => matched.me.add(member(text)),
+                "me" => matched.writer.add(member(text)),
                 "peer" => matched.peer.add(member(text)),
                 "leader" => matched.leader.add(member(text)),
-                "my_name" => matched.me.name = text,
+                "my_name" => matched.writer.name = text,
                 "peer_name" => matched.peer.name = text,
                 "voters" => matched.voters = members(text),
                 "roster" => matched.roster = members(text),
@@ -204,11 +218,11 @@ impl Table {
                 "index" => matched.event.index = text.parse().ok(),
                 "commit" => matched.event.commit = text.parse().ok(),
                 "took" => matched.event.duration = stamp::duration(text).unwrap_or(0),
-                "got" => matched.event.votes.0 = text.parse().unwrap_or(0),
-                "needed" => matched.event.votes.1 = text.parse().unwrap_or(0),
+                "got" => matched.event.votes_received = text.parse().unwrap_or(0),
+                "needed" => matched.event.votes_needed = text.parse().unwrap_or(0),
                 "error" if matched.event.failure == Failure::Other => {
                     matched.event.failure = Failure::of(text);
-                    matched.event.refused = matched.event.failure == Failure::Closed && text.contains("refused");
+                    matched.event.is_refused = matched.event.failure == Failure::Closed && text.contains("refused");
                 }
                 "error" => {}
                 "cluster" => matched.cluster = text,
@@ -222,24 +236,40 @@ impl Pattern {
     fn new(text: &'static str) -> Self {
         let mut parts = text.split('<');
         let start = parts.next().unwrap_or_default();
-        let holes = parts.filter_map(|part| part.split_once('>')).map(|(hole, words)| (hole, Finder::new(words)));
+        let holes = parts.filter_map(|part| part.split_once('>')).map(|(hole, literal)| (hole, Finder::new(literal)));
         Self { start, holes: holes.collect() }
     }
 
     /// Returns the text captured by each hole, if all of `text` matches.
     fn split<'a>(&self, text: &'a str) -> Option<[&'a str; MAX_HOLES]> {
         let mut rest = if self.start.is_empty() { text } else { text.strip_prefix(self.start)? };
-        let mut texts = [""; MAX_HOLES];
-        for ((_, words), taken) in self.holes.iter().zip(&mut texts) {
-            let end = if words.needle().is_empty() { rest.len() } else { words.find(rest.as_bytes())? };
-            (*taken, rest) = (&rest[..end], &rest[end + words.needle().len()..]);
+        let mut captures = [""; MAX_HOLES];
+        for ((_, literal), capture) in self.holes.iter().zip(&mut captures) {
+            let end = if literal.needle().is_empty() { rest.len() } else { literal.find(rest.as_bytes())? };
+            *capture = &rest[..end];
+            rest = &rest[end + literal.needle().len()..];
         }
-        rest.is_empty().then_some(texts)
+        rest.is_empty().then_some(captures)
     }
 }
 
+/// Returns `value`, or the rest of the line if a log viewer has dropped the quotes around that error.
+fn whole_error<'a>(line: &'a str, value: &'a str) -> &'a str {
+    if !value.contains(' ')
+        && let Some((_, rest)) = line.split_once(" error=")
+        && rest.starts_with(value)
+    {
+        return rest;
+    }
+    value
+}
+
+/// Returns the text after the first word, or an empty string if that word is too long to be an id.
 fn second_word(text: &str) -> &str {
-    text.bytes().take(24).position(|byte| byte == b' ').map_or("", |space| &text[space + 1..])
+    const MAX_FIRST_WORD: usize = 24;
+
+    let space = text.bytes().take(MAX_FIRST_WORD).position(|byte| byte == b' ');
+    space.map_or("", |space| &text[space + 1..])
 }
 
 /// Returns the first four bytes, which rule out nearly every row in one comparison.
@@ -255,21 +285,22 @@ fn bucket(key: u32) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::logs::READERS;
+    use crate::logs::FORMATS;
     use crate::logs::fields::Fields;
 
     #[test]
     fn no_pattern_is_shadowed_by_another() {
-        for reader in READERS {
-            let table = Table::new(reader);
-            for (row, sentence) in table.rows.iter().zip(reader.patterns) {
-                let words = row.message.holes.iter().map(|(_, words)| String::from_utf8_lossy(words.needle()));
-                let message = words.fold(row.message.start.to_owned(), |text, words| format!("{text}7{words}"));
+        for format in FORMATS {
+            let table = Table::new(format);
+            for (row, (_, pattern, _)) in table.rows.iter().zip(format.patterns) {
+                let literal = row.message.holes.iter().map(|(_, literal)| String::from_utf8_lossy(literal.needle()));
+                let message = literal.fold(row.message.start.to_owned(), |text, literal| format!("{text}7{literal}"));
                 let fields: String = row.fields.iter().map(|(key, _)| format!("{key}=7 ")).collect();
                 let stamp = stamp::field("2026-12-18T23:29:33Z").unwrap();
-                let (layout, fields) = (reader.layouts[0], Fields::Text(&fields));
+                let layout = format.layouts[0];
+                let fields = Fields::Text(&fields);
                 let matched = table.read(&Record { layout, stamp, message: &message, fields, tag: "", text: "" });
-                assert_eq!(matched.map(|matched| matched.event.kind), Some(row.what), "{}", sentence.1);
+                assert_eq!(matched.map(|matched| matched.event.kind), Some(row.kind), "{pattern}");
             }
         }
     }

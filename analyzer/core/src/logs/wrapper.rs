@@ -12,7 +12,7 @@ use super::record::{self, Layout, Record};
 use super::servers::mongodb_text;
 use super::stamp::{self, MS, SECOND, Stamp};
 use super::table::{Matched, Table};
-use super::{READERS, frame};
+use super::{FORMATS, frame};
 use crate::{Axis, Timestamp, time};
 
 /// The layouts of the embeddable libraries, etcd-io/raft and hashicorp/raft.
@@ -24,147 +24,218 @@ const TIME_KEYS: [&str; 6] = ["time", "ts", "timestamp", "@timestamp", "t", "dat
 /// A line with a timestamp.
 pub(super) struct Parsed<'a> {
     /// `None` if neither the layout nor the message identifies the server.
-    pub reader: Option<usize>,
+    pub format: Option<usize>,
     pub record: Record<'a>,
     pub matched: Option<Matched<'a>>,
     /// Whether the line needed this module, because `record` alone does not parse it this way.
-    pub wrapped: bool,
+    pub is_wrapped: bool,
 }
 
 /// The cleaned text of one record.
 pub(super) struct Piece {
     pub text: String,
-    opened: OnceCell<Option<String>>,
-    mongodb: OnceCell<Option<String>>,
+    /// The text with its quoted message taken out of the wrapper, if it has one.
+    unwrapped: OnceCell<Option<String>>,
+    /// The text as JSON, if it is in MongoDB's old format.
+    mongodb_json: OnceCell<Option<String>>,
 }
 
 /// Reads a line in the layout of a known server.
-pub(super) fn plain<'a>(tables: &[Table], line: &'a str, near: Option<Timestamp>) -> Option<Parsed<'a>> {
-    let record = record::read(line, near)?;
-    let reader = tables.iter().position(|table| table.reader.layouts.contains(&record.layout))?;
-    Some(Parsed { reader: Some(reader), matched: tables[reader].read(&record), record, wrapped: false })
+pub(super) fn parse_known_layout<'a>(
+    tables: &[Table],
+    line: &'a str,
+    reference_time: Option<Timestamp>,
+) -> Option<Parsed<'a>> {
+    let record = record::read(line, reference_time)?;
+    let format = tables.iter().position(|table| table.format.layouts.contains(&record.layout))?;
+    Some(Parsed { format: Some(format), matched: tables[format].read(&record), record, is_wrapped: false })
 }
 
 impl Piece {
     pub fn new(text: &str) -> Self {
-        Self { text: text.to_owned(), opened: OnceCell::new(), mongodb: OnceCell::new() }
+        Self { text: text.to_owned(), unwrapped: OnceCell::new(), mongodb_json: OnceCell::new() }
     }
 
     /// Parses the record, removing any wrapper.
-    pub fn parse(&self, tables: &[Table], near: Option<Timestamp>) -> Option<Parsed<'_>> {
-        let first = plain(tables, &self.text, near);
-        let is_library = |parsed: &Parsed| parsed.reader.is_some_and(|n| libraries().any(|library| library == n));
-        // NATS Streaming writes the messages of hashicorp/raft in the layout of NATS.
-        let is_embedded = |parsed: &Parsed| parsed.record.message.starts_with("STREAM: raft: ");
-        if first.as_ref().is_some_and(|parsed| parsed.matched.is_some() || !(is_library(parsed) || is_embedded(parsed)))
-        {
-            return first;
+    pub fn parse(&self, tables: &[Table], reference_time: Option<Timestamp>) -> Option<Parsed<'_>> {
+        let plain_parse = parse_known_layout(tables, &self.text, reference_time);
+        if plain_parse.as_ref().is_some_and(|parsed| !may_wrap_library(parsed)) {
+            return plain_parse;
         }
-        if let Some(json) = self.mongodb.get_or_init(|| mongodb_text::as_json(&self.text)) {
-            let parsed = plain(tables, json, near)?;
+        if let Some(json) = self.mongodb_json.get_or_init(|| mongodb_text::as_json(&self.text)) {
+            let parsed = parse_known_layout(tables, json, reference_time)?;
             return Some(Parsed { record: Record { text: &self.text, ..parsed.record }, ..parsed });
         }
-        let found = match &first {
+
+        let wrapped_parse = match &plain_parse {
             Some(Parsed { record, .. }) if record.text.starts_with('{') => {
                 match_message(tables, record, record.message, Some(record.fields))
             }
             _ => {
-                let text = self.opened.get_or_init(|| open(&self.text)).as_deref().unwrap_or(&self.text);
-                search(tables, text, &self.text, near)
+                let text = self.unwrapped.get_or_init(|| unwrap_message(&self.text)).as_deref().unwrap_or(&self.text);
+                search_message(tables, text, &self.text, reference_time)
             }
         };
-        let tells = |parsed: &Parsed| parsed.reader.is_some() || first.is_none();
-        let mut parsed = found.filter(tells).map(|parsed| Parsed { wrapped: true, ..parsed }).or(first)?;
-        if parsed.matched.is_none() && parsed.reader.is_some() {
+
+        let mut parsed = match wrapped_parse {
+            Some(parsed) if parsed.format.is_some() || plain_parse.is_none() => Parsed { is_wrapped: true, ..parsed },
+            _ => plain_parse?,
+        };
+        if parsed.matched.is_none() && parsed.format.is_some() {
             parsed.matched = Table::no_leader_error(&parsed.record);
         }
         Some(parsed)
     }
 }
 
+/// Whether a line in a known layout matched no pattern, but may contain the message of an embedded library.
+fn may_wrap_library(parsed: &Parsed) -> bool {
+    if parsed.matched.is_some() {
+        return false;
+    }
+    let has_library_layout = libraries().any(|library| parsed.format == Some(library));
+    // NATS Streaming writes the messages of hashicorp/raft in the layout of NATS.
+    has_library_layout || parsed.record.message.starts_with("STREAM: raft: ")
+}
+
+/// Returns the indexes of the libraries' formats.
 fn libraries() -> impl Iterator<Item = usize> {
-    LIBRARIES.iter().filter_map(|layout| READERS.iter().position(|reader| reader.layouts.contains(layout)))
+    LIBRARIES.iter().filter_map(|layout| FORMATS.iter().position(|format| format.layouts.contains(layout)))
 }
 
 /// Rewrites a line with a quoted message as `writer | time message`, followed by a tab and the fields.
-fn open(text: &str) -> Option<String> {
-    let unescaped = |value: &str| serde_json::from_str(&format!("\"{value}\"")).unwrap_or_else(|_| value.to_owned());
-    let pick = |fields: Fields, keys: &[&str]| {
-        let value = |key: &&str| { fields }.find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value);
-        keys.iter().find_map(value).map(unescaped)
-    };
-    let join = |prefix: &str, fields: Fields, tail: &str| {
-        let message = pick(fields, &LINE_KEYS)?;
-        let writer = pick(fields, &WRITER_KEYS).filter(|_| prefix.is_empty() && tail.starts_with('{'));
-        let writer = writer.map(|name| name + " | ").unwrap_or_default();
-        let time = pick(fields, &TIME_KEYS).unwrap_or_default();
-        let time = stamp::field(&time).filter(|_| !time.contains(':')).map_or(time, |at| format_utc(at.at));
-        let whole = record::read(&message, None).is_some() || message.contains('=');
-        Some(format!("{prefix}{writer}{time} {}\t{}", message.trim(), if whole { "" } else { tail }))
-    };
-    let is_key = |at: &usize| *at == 0 || text.as_bytes()[at - 1] == b' ';
-    let opened = if let Some((opened, ..)) = frame::open_json(text) {
-        opened
-    } else if let Some(message) = ["msg=\"", "message=\""].iter().find_map(|key| text.find(key).filter(is_key)) {
-        let equals = text[..message].find('=').unwrap_or(message);
-        let (prefix, fields) = text.split_at(text[..equals].rfind(' ').map_or(0, |space| space + 1));
-        join(prefix, Fields::Text(fields), fields)?
+fn unwrap_message(text: &str) -> Option<String> {
+    let is_word_start = |offset: &usize| *offset == 0 || text.as_bytes()[offset - 1] == b' ';
+    let line = if let Some((line, _)) = frame::open_json(text) {
+        line
+    } else if let Some(message_start) =
+        ["msg=\"", "message=\""].iter().find_map(|key| text.find(key).filter(is_word_start))
+    {
+        // logfmt: the fields start at the first word with an equals sign.
+        let first_equals = text[..message_start].find('=').unwrap_or(message_start);
+        let fields_start = text[..first_equals].rfind(' ').map_or(0, |space| space + 1);
+        let (prefix, fields) = text.split_at(fields_start);
+        line_from_fields(prefix, Fields::Text(fields), fields)?
     } else if let Some((head, rest)) = text.split_once("] [\"") {
+        // TiKV's layout: `[time] ["message"] [key=value]`.
         let (message, fields) = rest.split_once("\"]")?;
-        format!("{head}] {}\t{}", unescaped(message), fields.replace("] [", " ").trim_matches([' ', '[', ']']))
+        format!("{head}] {}\t{}", unescape(message), fields.replace("] [", " ").trim_matches([' ', '[', ']']))
     } else {
         let (prefix, object) = text.split_at(text.find("{\"")?);
-        join(prefix, Fields::Json(object), object)?
+        line_from_fields(prefix, Fields::Json(object), object)?
     };
-    Some(opened.trim().to_owned())
+    Some(line.trim().to_owned())
+}
+
+/// Assembles a line from the writer, the time and the message among `fields`, whose source is `fields_text`.
+fn line_from_fields(prefix: &str, fields: Fields, fields_text: &str) -> Option<String> {
+    let message = first_value(fields, &LINE_KEYS)?;
+
+    let is_bare_object = prefix.is_empty() && fields_text.starts_with('{');
+    let writer = match first_value(fields, &WRITER_KEYS) {
+        Some(name) if is_bare_object => name + " | ",
+        _ => String::new(),
+    };
+
+    let mut time = first_value(fields, &TIME_KEYS).unwrap_or_default();
+    if !time.contains(':')
+        && let Some(stamp) = stamp::field(&time)
+    {
+        time = format_utc(stamp.at);
+    }
+
+    let has_own_fields = record::read(&message, None).is_some() || message.contains('=');
+    let tail = if has_own_fields { "" } else { fields_text };
+    Some(format!("{prefix}{writer}{time} {}\t{tail}", message.trim()))
+}
+
+/// Returns the unescaped value of the first of `keys` that is present, in either case.
+fn first_value(fields: Fields, keys: &[&str]) -> Option<String> {
+    for key in keys {
+        let mut remaining_fields = fields;
+        if let Some((_, value)) = remaining_fields.find(|(name, _)| name.eq_ignore_ascii_case(key)) {
+            return Some(unescape(value));
+        }
+    }
+    None
+}
+
+fn unescape(value: &str) -> String {
+    serde_json::from_str(&format!("\"{value}\"")).unwrap_or_else(|_| value.to_owned())
 }
 
 fn format_utc(at: Timestamp) -> String {
     time::format(Axis::Wall, at) + "Z"
 }
 
-/// Skips prefix tokens in `text` until a message matches. `shown` is the line to quote.
-fn search<'a>(tables: &[Table], text: &'a str, shown: &'a str, near: Option<Timestamp>) -> Option<Parsed<'a>> {
-    let (mut rest, mut tag, mut stamp, mut timed) = (text, "", None::<Stamp>, false);
-    let record = |stamp, tag, message| Record {
+/// Skips prefix tokens in `text` until a message matches. `original` is the line to quote.
+fn search_message<'a>(
+    tables: &[Table],
+    text: &'a str,
+    original: &'a str,
+    reference_time: Option<Timestamp>,
+) -> Option<Parsed<'a>> {
+    let mut rest = text;
+    let mut tag = "";
+    let mut stamp: Option<Stamp> = None;
+    let mut has_time = false;
+    let new_record = |stamp, tag, message| Record {
         layout: Layout::Zap,
         stamp,
         message,
         fields: Fields::Text(""),
         tag,
-        text: shown,
+        text: original,
     };
-    let mut inner = None;
+
+    let mut unmatched_record = None;
     for _ in 0..MAX_SKIPPED {
         rest = rest.trim_start();
-        let whole = timed && rest.starts_with(['{', '2', 'r']);
-        if let Some(mut found) = whole.then(|| plain(tables, rest, near)).flatten() {
-            (found.record.tag, found.record.stamp) = (tag, found.record.stamp.refined(stamp));
-            if found.matched.is_some() {
-                return Some(found);
+
+        // The rest may be a whole record of a known server.
+        let may_be_record = has_time && rest.starts_with(['{', '2', 'r']);
+        if may_be_record && let Some(mut parsed) = parse_known_layout(tables, rest, reference_time) {
+            parsed.record.tag = tag;
+            parsed.record.stamp = parsed.record.stamp.refined(stamp);
+            if parsed.matched.is_some() {
+                return Some(parsed);
             }
-            inner = Some(found);
+            unmatched_record = Some(parsed);
         }
-        if let Some((found, after)) = any_time(rest, near) {
-            if !timed {
-                tag = text[..text.len() - rest.len()].trim_end_matches([' ', '\t', ':', '|']);
-                tag = if is_level(tag.trim_matches(['[', ']'])) || tag.starts_with("{\"") { "" } else { tag };
+
+        // The first timestamp has the writer either before or after it.
+        if let Some((new_stamp, after_time)) = parse_any_time(rest, reference_time) {
+            if !has_time {
+                tag = tag_of_prefix(&text[..text.len() - rest.len()]);
             }
-            (stamp, rest) = (found.map(|found| found.refined(stamp)).or(stamp), after);
-            if let Some((writer, after)) = writer(rest).filter(|_| !timed && tag.is_empty()) {
-                (tag, rest) = (writer, after);
+            if let Some(new_stamp) = new_stamp {
+                stamp = Some(new_stamp.refined(stamp));
             }
-            timed = true;
+            rest = after_time;
+            if !has_time
+                && tag.is_empty()
+                && let Some((writer, after_writer)) = parse_writer(rest)
+            {
+                tag = writer;
+                rest = after_writer;
+            }
+            has_time = true;
             continue;
         }
+
+        // The message may be the rest, or the text in brackets.
         let bracket = rest.strip_prefix('[').and_then(|inside| inside.split_once(']'));
         if let Some(stamp) = stamp {
-            let whole = rest.strip_prefix('[').and_then(|inside| inside.strip_suffix(']'));
-            let mut messages = [Some(rest), bracket.map(|(inside, _)| inside), whole].into_iter().flatten();
-            if let Some(found) = messages.find_map(|said| match_message(tables, &record(stamp, tag, ""), said, None)) {
-                return Some(found);
+            let bracketed_rest = rest.strip_prefix('[').and_then(|inside| inside.strip_suffix(']'));
+            let mut messages = [Some(rest), bracket.map(|(inside, _)| inside), bracketed_rest].into_iter().flatten();
+            if let Some(parsed) =
+                messages.find_map(|message| match_message(tables, &new_record(stamp, tag, ""), message, None))
+            {
+                return Some(parsed);
             }
         }
+
+        // Otherwise skip one token.
         let (word, after) = rest.split_at(rest.find([' ', '\t']).unwrap_or(rest.len()));
         let level = word.split_once('[').filter(|(level, _)| is_level(level));
         rest = match (bracket, level) {
@@ -173,97 +244,128 @@ fn search<'a>(tables: &[Table], text: &'a str, shown: &'a str, near: Option<Time
             (Some((inside, _)), _) if inside.contains(",r") => break,
             (Some((_, after)), _) => after,
             (_, Some((level, _))) => &rest[level.len()..],
-            _ if !word.is_empty() && (!timed || after.starts_with('\t') || is_decoration(word)) => after,
+            _ if !word.is_empty() && (!has_time || after.starts_with('\t') || is_decoration(word)) => after,
             _ => break,
         };
     }
-    inner.or_else(|| Some(Parsed { reader: None, record: record(stamp?, tag, rest), matched: None, wrapped: true }))
+
+    if unmatched_record.is_some() {
+        return unmatched_record;
+    }
+    Some(Parsed { format: None, record: new_record(stamp?, tag, rest), matched: None, is_wrapped: true })
 }
 
-/// Matches `said` against the libraries' patterns, with or without trailing fields.
+/// Returns the text before a timestamp without its separator, unless it is only a level or the start of an object.
+fn tag_of_prefix(prefix: &str) -> &str {
+    let tag = prefix.trim_end_matches([' ', '\t', ':', '|']);
+    if is_level(tag.trim_matches(['[', ']'])) || tag.starts_with("{\"") { "" } else { tag }
+}
+
+/// Matches `text` against the libraries' patterns, with or without trailing fields. `outer` supplies the time and tag.
 fn match_message<'a>(
     tables: &[Table],
-    of: &Record<'a>,
-    said: &'a str,
+    outer: &Record<'a>,
+    text: &'a str,
     fields: Option<Fields<'a>>,
 ) -> Option<Parsed<'a>> {
-    let behind = |at: usize| {
-        let tail = said[at..].trim_start_matches([' ', '\t', ':']);
-        (said[..at].trim_end(), if tail.starts_with('{') { Fields::Json(tail) } else { Fields::Text(tail) })
-    };
-    let equals = said.find('=').filter(|&at| !said[..at].ends_with(']'));
-    let first_field = equals.and_then(|equals| said[..equals].rfind(' '));
-    let colon = equals.and_then(|equals| said[..equals].rfind(':'));
-    let cuts = [said.find('\t'), said.find(" {\""), colon, first_field].into_iter().flatten().map(behind);
-    let mut cuts = cuts.chain([(said, fields.unwrap_or(Fields::Text("")))]);
-    cuts.find_map(|(message, fields)| {
-        libraries().find_map(|reader| {
-            let record = Record { message, fields, ..*of };
-            let said = tables[reader].read(&record)?;
-            // Every etcd-io/raft message starts with a node id. Without one, the message comes from another library.
-            let unsigned =
-                said.me.id.is_empty() && said.event.kind.sets_role() && said.event.kind != EventKind::Stopping;
-            let other = unsigned && READERS[reader].layouts.contains(&Layout::Zap);
-            (!other).then_some(Parsed { reader: Some(reader), record, matched: Some(said), wrapped: true })
-        })
-    })
+    // Try each offset at which the fields may start.
+    let equals = text.find('=').filter(|&offset| !text[..offset].ends_with(']'));
+    let first_field = equals.and_then(|equals| text[..equals].rfind(' '));
+    let colon = equals.and_then(|equals| text[..equals].rfind(':'));
+    for offset in [text.find('\t'), text.find(" {\""), colon, first_field].into_iter().flatten() {
+        let message = text[..offset].trim_end();
+        let tail = text[offset..].trim_start_matches([' ', '\t', ':']);
+        let fields = if tail.starts_with('{') { Fields::Json(tail) } else { Fields::Text(tail) };
+        if let Some(parsed) = match_libraries(tables, Record { message, fields, ..*outer }) {
+            return Some(parsed);
+        }
+    }
+    match_libraries(tables, Record { message: text, fields: fields.unwrap_or(Fields::Text("")), ..*outer })
+}
+
+fn match_libraries<'a>(tables: &[Table], record: Record<'a>) -> Option<Parsed<'a>> {
+    for format in libraries() {
+        let Some(matched) = tables[format].read(&record) else { continue };
+        // Every etcd-io/raft message starts with a node id. Without one, the message comes from another library.
+        let kind = matched.event.kind;
+        let lacks_id = matched.writer.id.is_empty() && kind.sets_role() && kind != EventKind::Stopping;
+        if lacks_id && FORMATS[format].layouts.contains(&Layout::Zap) {
+            continue;
+        }
+        return Some(Parsed { format: Some(format), record, matched: Some(matched), is_wrapped: true });
+    }
+    None
 }
 
 /// Parses the writer after a collector's timestamp: `host program[123]:`, `host program:`, or a separate column.
-fn writer(text: &str) -> Option<(&str, &str)> {
+fn parse_writer(text: &str) -> Option<(&str, &str)> {
     let is_name = |word: &str| word.starts_with(char::is_alphanumeric) && !is_level(word) && !word.ends_with(':');
     if let Some((name, after)) = text.strip_prefix('\t').and_then(|rest| rest.split_once('\t')) {
         return (is_name(name) && !name.contains([' ', ':'])).then_some((name, after));
     }
     let (tag, after) = text.trim_start().split_once(": ")?;
-    let named = match tag.split_once(' ') {
+    let is_writer = match tag.split_once(' ') {
         Some((host, program)) => is_name(host) && is_name(program) && !program.contains([' ', ':']),
         None => tag.ends_with(']') && is_name(tag),
     };
-    named.then_some((tag, after))
+    is_writer.then_some((tag, after))
 }
 
-/// Parses a timestamp in any common format, optionally in brackets. `near` supplies a missing year.
-fn any_time(text: &str, near: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
+/// Parses a timestamp in any common format, optionally in brackets. `reference_time` supplies a missing year.
+fn parse_any_time(text: &str, reference_time: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
     let inside = text.strip_prefix('[').or(text.strip_prefix("raft")).unwrap_or(text);
-    let (stamp, rest) = dated(inside).or_else(|| stamp::syslog(inside, near)).or_else(|| klog(inside, near))?;
+    let (stamp, rest) = parse_iso_time(inside)
+        .or_else(|| stamp::syslog(inside, reference_time))
+        .or_else(|| klog(inside, reference_time))?;
     Some((stamp, rest.strip_prefix([']', ':']).unwrap_or(rest)))
 }
 
-fn dated(text: &str) -> Option<(Option<Stamp>, &str)> {
+/// Parses an ISO date and time, with Java's `,123` for milliseconds and a time zone after a space.
+fn parse_iso_time(text: &str) -> Option<(Option<Stamp>, &str)> {
     let (mut stamp, mut rest) = stamp::leading(text)?;
     let number = |digits: Option<&str>| digits?.parse::<u16>().ok().map(i64::from);
-    if let Some(ms) = rest.strip_prefix(',').and_then(|rest| number(rest.get(..3))) {
-        (stamp.at, stamp.coarse, rest) = (stamp.at + ms * MS, false, &rest[4..]);
+    if let Some(millis) = rest.strip_prefix(',').and_then(|rest| number(rest.get(..3))) {
+        stamp.at += millis * MS;
+        stamp.is_coarse = false;
+        rest = &rest[",123".len()..];
     }
-    if let Some(after) = rest.strip_prefix(" UTC") {
-        (stamp.zoned, rest) = (true, after);
-    } else if let Some(zone) = rest.strip_prefix(" +").or(rest.strip_prefix(" -")).filter(|_| !stamp.zoned) {
-        let end = if zone.as_bytes().get(2) == Some(&b':') { 5 } else { 4 };
-        if let (Some(hours), Some(minutes)) = (number(zone.get(..2)), number(zone.get(end - 2..end))) {
+
+    if let Some(after_zone) = rest.strip_prefix(" UTC") {
+        stamp.has_zone = true;
+        rest = after_zone;
+    } else if !stamp.has_zone
+        && let Some(zone) = rest.strip_prefix(" +").or(rest.strip_prefix(" -"))
+    {
+        let length = if zone.as_bytes().get(2) == Some(&b':') { "hh:mm".len() } else { "hhmm".len() };
+        if let Some(hours) = number(zone.get(..2))
+            && let Some(minutes) = number(zone.get(length - 2..length))
+        {
             let sign = if rest.starts_with(" +") { 1 } else { -1 };
-            (stamp.at, stamp.zoned, rest) =
-                (stamp.at - sign * (hours * 60 + minutes) * 60 * SECOND, true, &zone[end..]);
+            stamp.at -= sign * (hours * 60 + minutes) * 60 * SECOND;
+            stamp.has_zone = true;
+            rest = &zone[length..];
         }
     }
     Some((Some(stamp), rest))
 }
 
 /// Parses a klog timestamp such as `I0909 10:00:07.100123`.
-pub(super) fn klog(text: &str, near: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
-    let (day, rest) = text.strip_prefix(['I', 'W', 'E', 'F'])?.split_at_checked(4)?;
-    stamp::without_year(day.get(..2)?.parse().ok()?, day.get(2..)?.parse().ok()?, rest.strip_prefix(' ')?, near)
+pub(super) fn klog(text: &str, reference_time: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
+    let (date, rest) = text.strip_prefix(['I', 'W', 'E', 'F'])?.split_at_checked("MMDD".len())?;
+    let month = date.get(..2)?.parse().ok()?;
+    let day = date.get(2..)?.parse().ok()?;
+    stamp::without_year(month, day, rest.strip_prefix(' ')?, reference_time)
 }
 
 pub(super) fn is_level(word: &str) -> bool {
     // A single letter or a number is a level only in certain positions.
-    word.len() > 2 && super::warnings::line::named(word).is_some()
+    word.len() > 2 && super::warnings::line::parse_level(word).is_some()
 }
 
 /// Whether `word` is a log level, a module name, a process id, a source location or a separator.
 fn is_decoration(word: &str) -> bool {
-    let is_sign = word.len() == 1 || word.bytes().all(|byte| byte.is_ascii_digit());
-    is_sign
+    let is_symbol_or_number = word.len() == 1 || word.bytes().all(|byte| byte.is_ascii_digit());
+    is_symbol_or_number
         || is_level(word)
         || word.ends_with(':')
         || word.contains(".go:")

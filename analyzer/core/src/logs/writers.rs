@@ -3,197 +3,334 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::READERS;
+use super::FORMATS;
 use super::event::{EventKind, MemberIndex};
 use super::gather::{Collector, Names, Source};
-use super::incident::MAX_READ;
+use super::incident::MAX_SCANNED;
 use super::stamp::SECOND;
 use crate::Timestamp;
 
 /// An id of at least this length is assumed to be random and unique across clusters, unlike `n1`.
-pub(super) const UNIQUE_ID: usize = 12;
+pub(super) const MIN_UNIQUE_ID_LENGTH: usize = 12;
 /// How long a new member may log its address before any line associates the address with its id.
-const JOINING: i64 = 60 * SECOND;
+const MAX_JOIN_TIME: i64 = 60 * SECOND;
 
 /// Resolves an address to the id that it had at time `at`. Ids and addresses without a known id resolve to themselves.
 pub(super) fn resolve(names: &Names, member: MemberIndex, at: Timestamp) -> MemberIndex {
-    let ids = names.addresses.range((member, 0)..=(member, MemberIndex::MAX)).map(|(&(_, id), &since)| (since, id));
-    let current = ids.clone().filter(|&(since, _)| since <= at + JOINING).max();
-    current.or_else(|| ids.min()).map_or(member, |(_, id)| id)
+    let pairs = names.addresses.range((member, 0)..=(member, MemberIndex::MAX));
+    let ids_by_time = pairs.map(|(&(_, id), &first_seen)| (first_seen, id));
+    let current = ids_by_time.clone().filter(|&(first_seen, _)| first_seen <= at + MAX_JOIN_TIME).max();
+    match current.or_else(|| ids_by_time.min()) {
+        Some((_, id)) => id,
+        None => member,
+    }
 }
 
 /// Partitions the sources into those of the cluster with the most writers and those of other clusters.
-pub(super) fn split(gathered: &Collector) -> (Vec<usize>, Vec<usize>) {
-    let Collector { sources, names, .. } = gathered;
-    let mut events = vec![0_usize; sources.len()];
-    gathered
-        .events
-        .iter()
-        .filter(|event| event.kind != EventKind::ClockJump)
-        .for_each(|event| events[event.source] += 1);
-    let keys: Vec<BTreeSet<MemberIndex>> = sources.iter().map(|source| keys(source, names)).collect();
-    // Sources that share a key get one group.
+pub(super) fn split(collector: &Collector) -> (Vec<usize>, Vec<usize>) {
+    let Collector { sources, names, events, .. } = collector;
+    let mut event_counts = vec![0_usize; sources.len()];
+    for event in events.iter().filter(|event| event.kind != EventKind::ClockJump) {
+        event_counts[event.source] += 1;
+    }
+    let keys: Vec<BTreeSet<MemberIndex>> = sources.iter().map(|source| cluster_keys(source, names)).collect();
+    let groups = group_sources(sources, &keys);
+    let Some(main_group) = largest_group(sources, &groups, &event_counts) else { return (Vec::new(), Vec::new()) };
+
+    // The cluster's id is the most frequent one in its group.
+    let main_sources = (0..sources.len()).filter(|&index| groups[index] == main_group);
+    let ids: Vec<MemberIndex> = main_sources.filter_map(|index| sources[index].cluster).collect();
+    let cluster_id = ids.iter().copied().max_by_key(|id| ids.iter().filter(|&other| other == id).count());
+
+    let mut own_sources = Vec::new();
+    let mut foreign_sources = Vec::new();
+    for (index, source) in sources.iter().enumerate() {
+        let has_same_format = source.format == sources[main_group].format;
+        let has_other_id = cluster_id.is_some() && source.cluster.is_some() && source.cluster != cluster_id;
+        // A source that names only its writer is indistinguishable from a quiet member of this cluster.
+        let may_belong = groups[index] == main_group || keys[index].len() < 2;
+        if has_same_format && !has_other_id && may_belong {
+            own_sources.push(index);
+        } else if event_counts[index] > 0 {
+            foreign_sources.push(index);
+        }
+    }
+    (own_sources, foreign_sources)
+}
+
+/// Puts the sources that share a key into one group. Returns each source's group, as the index of one of its sources.
+fn group_sources(sources: &[Source], keys: &[BTreeSet<MemberIndex>]) -> Vec<usize> {
     let mut groups: Vec<usize> = (0..sources.len()).collect();
-    let mut first_with = BTreeMap::new();
-    for (n, source) in sources.iter().enumerate() {
-        for key in keys[n].iter().copied().chain(source.cluster) {
-            let (old, new) = (groups[n], groups[*first_with.entry((source.reader, key)).or_insert(n)]);
-            if old != new {
-                groups[..=n].iter_mut().filter(|group| **group == old).for_each(|group| *group = new);
+    let mut first_source_by_key = BTreeMap::new();
+    for (index, source) in sources.iter().enumerate() {
+        for key in keys[index].iter().copied().chain(source.cluster) {
+            let first_source = *first_source_by_key.entry((source.format, key)).or_insert(index);
+            let old_group = groups[index];
+            let new_group = groups[first_source];
+            if old_group == new_group {
+                continue;
+            }
+            for group in groups[..=index].iter_mut().filter(|group| **group == old_group) {
+                *group = new_group;
             }
         }
     }
-    let mut weights = BTreeMap::<_, (BTreeSet<_>, usize, Reverse<usize>)>::new();
-    for (n, source) in sources.iter().enumerate().filter(|&(n, _)| events[n] > 0) {
-        let (writers, sum, _) = weights.entry(groups[n]).or_insert((BTreeSet::new(), 0, Reverse(n)));
-        writers.insert(source.writers.first().copied().ok_or(source.file));
-        *sum += events[n];
+    groups
+}
+
+/// The size of a group of sources.
+struct GroupSize {
+    /// `Ok` with each named writer, or `Err` with the file of an unnamed one.
+    writers: BTreeSet<Result<MemberIndex, usize>>,
+    event_count: usize,
+    first_source: usize,
+}
+
+/// Returns the group with the most writers. The number of events and then the order of the input break ties.
+fn largest_group(sources: &[Source], groups: &[usize], event_counts: &[usize]) -> Option<usize> {
+    let mut sizes = BTreeMap::new();
+    for (index, source) in sources.iter().enumerate().filter(|&(index, _)| event_counts[index] > 0) {
+        let size = sizes.entry(groups[index]).or_insert(GroupSize {
+            writers: BTreeSet::new(),
+            event_count: 0,
+            first_source: index,
+        });
+        size.writers.insert(source.writers.first().copied().ok_or(source.file));
+        size.event_count += event_counts[index];
     }
-    let Some((&main, _)) = weights.iter().max_by_key(|(_, (writers, sum, first))| (writers.len(), *sum, *first)) else {
-        return (Vec::new(), Vec::new());
-    };
-    let of_main = || sources.iter().zip(&groups).filter(|&(_, &group)| group == main).map(|(source, _)| source);
-    let ids: Vec<MemberIndex> = of_main().filter_map(|source| source.cluster).collect();
-    let id = ids.iter().copied().max_by_key(|id| ids.iter().filter(|&other| other == id).count());
-    // A source that names only its writer is indistinguishable from a quiet member of this cluster.
-    let belongs = |&n: &usize| {
-        let same_id = id.zip(sources[n].cluster).is_none_or(|(a, b)| a == b);
-        sources[n].reader == sources[main].reader && same_id && (groups[n] == main || keys[n].len() < 2)
-    };
-    let (ours, mut others): (Vec<usize>, Vec<usize>) = (0..sources.len()).partition(belongs);
-    others.retain(|&n| events[n] > 0);
-    (ours, others)
+    let (&group, _) =
+        sizes.iter().max_by_key(|(_, size)| (size.writers.len(), size.event_count, Reverse(size.first_source)))?;
+    Some(group)
 }
 
 /// Returns the keys that identify a source's cluster: its unique ids, and the addresses without such an id.
-fn keys(source: &Source, names: &Names) -> BTreeSet<MemberIndex> {
+fn cluster_keys(source: &Source, names: &Names) -> BTreeSet<MemberIndex> {
     let is_address = |member: MemberIndex| names.texts[member].contains(':');
-    let is_unique = |member: MemberIndex| !is_address(member) && names.texts[member].len() >= UNIQUE_ID;
-    let paired = |member: MemberIndex| {
-        source.mentions.iter().any(|&id| is_unique(id) && names.addresses.contains_key(&(member, id)))
-    };
-    let key = |&member: &MemberIndex| match resolve(names, member, source.last) {
-        _ if paired(member) => None,
-        id if is_unique(id) => Some(id),
-        _ => is_address(member).then_some(member),
-    };
-    source.mentions.iter().filter_map(key).collect()
+    let is_unique_id = |member: MemberIndex| !is_address(member) && names.texts[member].len() >= MIN_UNIQUE_ID_LENGTH;
+
+    let mut keys = BTreeSet::new();
+    for &member in &source.mentions {
+        let is_mentioned_with_id =
+            source.mentions.iter().any(|&id| is_unique_id(id) && names.addresses.contains_key(&(member, id)));
+        if is_mentioned_with_id {
+            continue;
+        }
+        let id = resolve(names, member, source.last_at);
+        if is_unique_id(id) {
+            keys.insert(id);
+        } else if is_address(member) {
+            keys.insert(member);
+        }
+    }
+    keys
 }
 
-/// Determines the first writer of each source in `ours`, if possible.
+/// Determines the first writer of each of `own_sources`, if possible.
 ///
 /// hashicorp/raft's JSON never names the writer. It is inferred as the member that the source never mentions as a peer
 /// and that is not writing another source at that time. Any remaining source is attributed to the writer of a file with
 /// the same name, or to the member after which its file or host is named.
-pub(super) fn writers(gathered: &Collector, ours: &[usize], files: &[String]) -> BTreeMap<usize, MemberIndex> {
-    let Collector { sources, names, events, .. } = gathered;
-    let resolved =
-        |set: &BTreeSet<MemberIndex>, at| set.iter().map(|&member| resolve(names, member, at)).collect::<BTreeSet<_>>();
-    let peers: BTreeMap<usize, _> = ours.iter().map(|&n| (n, resolved(&sources[n].peers, sources[n].last))).collect();
-    let mut found = BTreeMap::new();
-    for &n in ours {
-        let source = &sources[n];
-        let joined = source
-            .first_joined
-            .map(|member| resolve(names, member, source.first))
-            .filter(|member| !peers[&n].contains(member));
-        found.extend(
-            source
-                .writers
-                .first()
-                .map(|&member| resolve(names, member, source.first))
-                .or(joined)
-                .map(|member| (n, member)),
-        );
+pub(super) fn writers(collector: &Collector, own_sources: &[usize], files: &[String]) -> BTreeMap<usize, MemberIndex> {
+    let mut inference = Inference::new(collector, own_sources);
+    inference.use_stated_writers();
+    let unnamed_sources = inference.use_exclusion();
+    inference.use_local_addresses(&unnamed_sources);
+    inference.use_related_sources(files, &unnamed_sources);
+    inference.use_file_and_host_names(files);
+    inference.writers
+}
+
+/// The state of the search for each source's writer. Its methods go from strong evidence to weak.
+struct Inference<'a> {
+    collector: &'a Collector,
+    own_sources: &'a [usize],
+    /// Every member that the sources mention.
+    members: BTreeSet<MemberIndex>,
+    /// By source, the members that cannot be its writer.
+    peers: BTreeMap<usize, BTreeSet<MemberIndex>>,
+    /// By source, the writers that have been found so far.
+    writers: BTreeMap<usize, MemberIndex>,
+}
+
+impl<'a> Inference<'a> {
+    fn new(collector: &'a Collector, own_sources: &'a [usize]) -> Self {
+        let mut members = BTreeSet::new();
+        let mut peers = BTreeMap::new();
+        for &index in own_sources {
+            let source = &collector.sources[index];
+            let to_id = |member: &MemberIndex| resolve(&collector.names, *member, source.last_at);
+            members.extend(source.mentions.iter().map(to_id));
+            peers.insert(index, source.peers.iter().map(to_id).collect());
+        }
+        Self { collector, own_sources, members, peers, writers: BTreeMap::new() }
     }
-    let members: BTreeSet<MemberIndex> =
-        ours.iter().flat_map(|&n| resolved(&sources[n].mentions, sources[n].last)).collect();
-    // Client agents log these events too.
-    let in_raft =
-        |kind| !matches!(kind, EventKind::Stopping | EventKind::ClockJump | EventKind::NoLeader | EventKind::Announced);
-    let mut open: BTreeSet<usize> =
-        events.iter().filter(|event| in_raft(event.kind)).map(|event| event.source).collect();
-    // A voter list includes the writer, unless the writer has removed itself.
-    let mut listed: BTreeSet<usize> =
-        events.iter().filter(|event| !event.voters.is_empty()).map(|e| e.source).collect();
-    events
-        .iter()
-        .filter(|event| event.kind == EventKind::RemovedSelf)
-        .for_each(|event| _ = listed.remove(&event.source));
-    // Each round can identify one more member of a seven-member cluster.
-    for _ in 0..7 {
-        open.retain(|&n| {
-            peers.contains_key(&n) && !found.contains_key(&n) && READERS[sources[n].reader].server.is_none()
-        });
-        for &n in &open {
-            let overlaps = |other: &Source| other.first < sources[n].last && sources[n].first < other.last;
-            let busy: BTreeSet<MemberIndex> =
-                found.iter().filter(|&(&m, _)| overlaps(&sources[m])).map(|(_, &member)| member).collect();
-            let possible: Vec<MemberIndex> = members.difference(&peers[&n]).copied().collect();
-            let idle: Vec<MemberIndex> = possible.iter().copied().filter(|member| !busy.contains(member)).collect();
-            // An excerpt may name only some members, and not its writer.
-            if let (&[member], _) | (_, &[member]) = (&possible[..], &idle[..])
-                && ((members.len() >= 3 && ours.len() > 1) || listed.contains(&n))
-            {
-                found.insert(n, member);
+
+    fn is_peer(&self, source: usize, member: MemberIndex) -> bool {
+        self.peers[&source].contains(&member)
+    }
+
+    /// Takes the writer that a source names, or else the first member that joined after its start.
+    fn use_stated_writers(&mut self) {
+        let Collector { sources, names, .. } = self.collector;
+        for &index in self.own_sources {
+            let source = &sources[index];
+            if let Some(&writer) = source.writers.first() {
+                self.writers.insert(index, resolve(names, writer, source.first_at));
+            } else if let Some(first_joined) = source.first_joined {
+                let member = resolve(names, first_joined, source.first_at);
+                if !self.is_peer(index, member) {
+                    self.writers.insert(index, member);
+                }
             }
         }
     }
-    // Go's network errors have the writer's own host: `read tcp HOST:PORT->PEER`.
-    for event in events
-        .iter()
-        .filter(|event| event.kind == EventKind::Unreachable && open.contains(&event.source))
-        .take(MAX_READ)
-    {
-        let Some((host, _)) = event
-            .text
-            .split_once("read tcp ")
-            .filter(|(_, rest)| rest.split(' ').next().is_some_and(|pair| pair.matches(':').count() > 2))
-            .and_then(|(_, rest)| rest.split_once(':'))
-        else {
-            continue;
+
+    /// Takes the only member that can be the writer. Returns the Raft servers' sources that the last round tried.
+    fn use_exclusion(&mut self) -> BTreeSet<usize> {
+        // Each round can identify one more member of a seven-member cluster.
+        const ROUNDS: usize = 7;
+
+        let Collector { sources, events, .. } = self.collector;
+        // Client agents log these events too.
+        let is_server_only = |kind| {
+            !matches!(kind, EventKind::Stopping | EventKind::ClockJump | EventKind::NoLeader | EventKind::Announced)
         };
-        let on_host = (0..names.texts.len())
-            .filter(|&name| names.texts[name].split_once(':').is_some_and(|(known, _)| known == host));
-        let on_host: Vec<_> = on_host.map(|address| resolve(names, address, event.at)).collect();
-        if let [member] = on_host[..]
-            && !peers[&event.source].contains(&member)
-        {
-            found.entry(event.source).or_insert(member);
+        let mut unnamed_sources: BTreeSet<usize> =
+            events.iter().filter(|event| is_server_only(event.kind)).map(|event| event.source).collect();
+        unnamed_sources
+            .retain(|&index| self.peers.contains_key(&index) && FORMATS[sources[index].format].server.is_none());
+
+        // A voter list includes the writer, unless the writer has removed itself.
+        let mut sources_listing_writer: BTreeSet<usize> =
+            events.iter().filter(|event| !event.voters.is_empty()).map(|event| event.source).collect();
+        for removal in events.iter().filter(|event| event.kind == EventKind::RemovedSelf) {
+            sources_listing_writer.remove(&removal.source);
+        }
+
+        // An excerpt may name only some members, and not its writer.
+        let knows_all_members = self.members.len() >= 3 && self.own_sources.len() > 1;
+
+        for _ in 0..ROUNDS {
+            unnamed_sources.retain(|index| !self.writers.contains_key(index));
+            for &index in &unnamed_sources {
+                let is_writer_mentioned = knows_all_members || sources_listing_writer.contains(&index);
+                if is_writer_mentioned && let Some(writer) = self.only_possible_writer(index) {
+                    self.writers.insert(index, writer);
+                }
+            }
+        }
+        unnamed_sources
+    }
+
+    /// Returns the only member that is not a peer of the source, or else the only one that is also not busy writing
+    /// another source at that time.
+    fn only_possible_writer(&self, index: usize) -> Option<MemberIndex> {
+        let mut candidates: Vec<MemberIndex> = self.members.difference(&self.peers[&index]).copied().collect();
+        if candidates.len() > 1 {
+            let source = &self.collector.sources[index];
+            for (&other_index, &writer) in &self.writers {
+                let other = &self.collector.sources[other_index];
+                if other.first_at < source.last_at && source.first_at < other.last_at {
+                    candidates.retain(|&candidate| candidate != writer);
+                }
+            }
+        }
+        match candidates[..] {
+            [writer] => Some(writer),
+            _ => None,
         }
     }
-    let mut families = BTreeMap::<_, BTreeSet<MemberIndex>>::new();
-    for (&n, &member) in &found {
-        families.entry(family(&sources[n], files)).or_default().insert(member);
-    }
-    for &n in ours {
-        let before = sources[n].continues.filter(|_| !open.contains(&n)).and_then(|before| found.get(&before)).copied();
-        let only = families.get(&family(&sources[n], files)).filter(|all| all.len() == 1).and_then(BTreeSet::first);
-        if let Some(member) = only.copied().or(before).filter(|member| !peers[&n].contains(member)) {
-            found.entry(n).or_insert(member);
+
+    /// Takes the only member on the host that a source's network errors have as their local address.
+    fn use_local_addresses(&mut self, unnamed_sources: &BTreeSet<usize>) {
+        let Collector { names, events, .. } = self.collector;
+        let failures = events
+            .iter()
+            .filter(|event| event.kind == EventKind::Unreachable && unnamed_sources.contains(&event.source));
+        for failure in failures.take(MAX_SCANNED) {
+            let Some(host) = local_host(&failure.text) else { continue };
+            let is_on_host =
+                |name: &MemberIndex| names.texts[*name].split_once(':').is_some_and(|(name_host, _)| name_host == host);
+            let addresses: Vec<MemberIndex> = (0..names.texts.len()).filter(is_on_host).collect();
+            let [address] = addresses[..] else { continue };
+            let member = resolve(names, address, failure.at);
+            if !self.is_peer(failure.source, member) {
+                self.writers.entry(failure.source).or_insert(member);
+            }
         }
     }
-    for &n in ours.iter().filter(|n| !found.contains_key(n)).collect::<Vec<_>>() {
-        let (file, tag, _) = family(&sources[n], files);
-        let hint = if tag.is_empty() { file.rsplit(['/', '\\']).next() } else { tag.split(' ').next() };
-        // Nomad appends the region to a name.
-        let is_named = |member: MemberIndex| names.texts[member].split('.').next() == hint;
-        let labelled = names.labels.iter().filter(|&(_, &name)| is_named(name));
-        let labelled = labelled.map(|(&member, _)| resolve(names, member, sources[n].last));
-        let named: BTreeSet<MemberIndex> =
-            members.iter().copied().filter(|&member| is_named(member)).chain(labelled).collect();
-        if let Some(&member) = named.first().filter(|member| named.len() == 1 && !peers[&n].contains(member)) {
-            found.insert(n, member);
+
+    /// Takes the only writer in the source's family, or else the writer of the source that it continues.
+    fn use_related_sources(&mut self, files: &[String], unnamed_sources: &BTreeSet<usize>) {
+        let Collector { sources, .. } = self.collector;
+        let mut writers_by_family = BTreeMap::<_, BTreeSet<MemberIndex>>::new();
+        for (&index, &writer) in &self.writers {
+            writers_by_family.entry(family(&sources[index], files)).or_default().insert(writer);
+        }
+
+        for &index in self.own_sources {
+            let source = &sources[index];
+            let writer = match (writers_by_family.get(&family(source, files)), source.predecessor) {
+                (Some(family_writers), _) if family_writers.len() == 1 => family_writers.first().copied(),
+                (_, Some(previous)) if !unnamed_sources.contains(&index) => self.writers.get(&previous).copied(),
+                _ => None,
+            };
+            if let Some(writer) = writer
+                && !self.is_peer(index, writer)
+            {
+                self.writers.entry(index).or_insert(writer);
+            }
         }
     }
-    found
+
+    /// Takes the only member after which the source's host or file is named.
+    fn use_file_and_host_names(&mut self, files: &[String]) {
+        let Collector { sources, names, .. } = self.collector;
+        for &index in self.own_sources {
+            if self.writers.contains_key(&index) {
+                continue;
+            }
+            let (file, tag, _) = family(&sources[index], files);
+            let hint = if tag.is_empty() { file.rsplit(['/', '\\']).next() } else { tag.split(' ').next() };
+
+            // Nomad appends the region to a name.
+            let matches_hint = |name: MemberIndex| names.texts[name].split('.').next() == hint;
+
+            let mut namesakes: BTreeSet<MemberIndex> =
+                self.members.iter().copied().filter(|&member| matches_hint(member)).collect();
+            for (&member, &label) in &names.labels {
+                if matches_hint(label) {
+                    namesakes.insert(resolve(names, member, sources[index].last_at));
+                }
+            }
+
+            if namesakes.len() == 1
+                && let Some(&member) = namesakes.first()
+                && !self.is_peer(index, member)
+            {
+                self.writers.insert(index, member);
+            }
+        }
+    }
+}
+
+/// Returns the writer's own host from one of Go's network errors: `read tcp HOST:PORT->PEER:PORT: reason`.
+fn local_host(line: &str) -> Option<&str> {
+    let (_, rest) = line.split_once("read tcp ")?;
+    let endpoints = rest.split(' ').next()?;
+    let has_both_ends = endpoints.matches(':').count() > 2;
+    let (host, _) = endpoints.split_once(':')?;
+    has_both_ends.then_some(host)
 }
 
 /// Returns the key shared by one member's rotated files and successive processes: `m1` for `m1.log.2`, and `host etcd`
 /// for `host etcd[123]`.
 pub(super) fn family<'a>(source: &'a Source, files: &'a [String]) -> (&'a str, &'a str, usize) {
     let file = files[source.file].as_str();
-    let tag =
-        source.tag.rfind('[').filter(|&start| start > 0).map_or(source.tag.as_str(), |start| &source.tag[..start]);
-    (file.rfind(".log").map_or(file, |end| &file[..end]), tag, source.section)
+    let file_stem = file.rfind(".log").map_or(file, |end| &file[..end]);
+    let tag_without_pid = match source.tag.rfind('[') {
+        Some(start) if start > 0 => &source.tag[..start],
+        _ => source.tag.as_str(),
+    };
+    (file_stem, tag_without_pid, source.section)
 }

@@ -4,11 +4,11 @@ use super::Finding;
 use crate::Cause;
 use crate::logs::event::{EventKind, Failure};
 use crate::logs::graph::{Graph, Sides};
-use crate::logs::incident::{Incident, SLACK};
+use crate::logs::incident::{Incident, TOLERANCE};
 
 /// Whether some line rules out `candidate`, or the logs cannot show what it relies on.
 pub(super) fn refutes(incident: &Incident, graph: &Graph, sides: Option<&Sides>, candidate: &Finding) -> bool {
-    let is_logged = |kind| candidate.lines.iter().any(|line| line.kind == kind);
+    let cites = |kind| candidate.lines.iter().any(|line| line.kind == kind);
     match candidate.cause {
         // Messages within one side say nothing about the direction.
         Cause::OneWayCut => sides.is_some_and(|Sides { near, far, bridges, .. }| {
@@ -17,37 +17,39 @@ pub(super) fn refutes(incident: &Incident, graph: &Graph, sides: Option<&Sides>,
                 && graph.delivered(far, near).is_empty()
         }),
         Cause::Paused => {
-            let (from, until) = candidate.fault.as_ref().map_or((0, 0), |&(from, until, _)| (from, until));
+            let start = candidate.fault.as_ref().map_or(0, |pause| pause.start);
+            let end = candidate.fault.as_ref().map_or(0, |pause| pause.end);
             // The kernel accepts connections for a paused process.
-            let refused =
-                incident.failures_to(Failure::Closed).any(|line| line.refused && line.last >= from && line.at < until);
+            let has_refused_connections = incident
+                .failures_to(Failure::Closed)
+                .any(|line| line.is_refused && line.last_at >= start && line.at < end);
             // A paused process logs nothing, whether or not the tables know its lines.
-            let mut lines = incident.cluster.warnings.between(incident.lost + SLACK, until - 10 * SLACK);
-            let kept_logging = lines.any(|(_, group, line)| line.me == incident.leader && group.origin.is_timed);
+            let mut warnings = incident.cluster.warnings.between(incident.lost_at + TOLERANCE, end - 10 * TOLERANCE);
+            let kept_logging = warnings.any(|(_, group, line)| line.writer == incident.leader && group.origin.is_timed);
             // A pause that has ended does not explain why the leader's vote requests are lost afterwards.
-            let lost = sides.map(|sides| graph.lost(&[incident.leader], &sides.far)).unwrap_or_default();
-            let stayed_cut_off = lost.iter().any(|line| line.kind.is_campaign());
-            refused
-                || (kept_logging && !is_logged(EventKind::LateHeartbeat))
-                || (stayed_cut_off && !candidate.sure && !is_logged(EventKind::SlowSync))
+            let lost_messages = sides.map(|sides| graph.lost(&[incident.leader], &sides.far)).unwrap_or_default();
+            let stayed_cut_off = lost_messages.iter().any(|line| line.kind.is_campaign());
+            has_refused_connections
+                || (kept_logging && !cites(EventKind::LateHeartbeat))
+                || (stayed_cut_off && !candidate.is_confirmed && !cites(EventKind::SlowSync))
         }
         // A leader that transfers leadership has a quorum.
-        Cause::Transfer if !is_logged(EventKind::Transferring) && !is_logged(EventKind::TransferBegun) => {
-            incident.stepped_down().is_some() && is_logged(EventKind::TakesOver)
+        Cause::Transfer if !cites(EventKind::Transferring) && !cites(EventKind::TransferBegun) => {
+            incident.step_down().is_some() && cites(EventKind::TakesOver)
         }
         // Without INFO lines, every regular election ends the old term with a higher one.
-        Cause::Disrupted => incident.lacks_info() && !is_logged(EventKind::Candidate),
+        Cause::Disrupted => incident.lacks_info() && !cites(EventKind::Candidate),
         _ => false,
     }
 }
 
-/// Whether the lower-ranked cause `other` is a different fault from `one`, rather than a symptom of it.
-pub(super) fn conflict(one: Cause, other: Cause) -> bool {
+/// Whether the lower-ranked cause `alternative` is a different fault from `cause`, rather than a symptom of it.
+pub(super) fn conflict(cause: Cause, alternative: Cause) -> bool {
     let family = |cause| match cause {
         Cause::OneWayCut | Cause::Disrupted | Cause::QuorumChanged => Cause::NetworkCut,
         Cause::SlowDisk => Cause::Paused,
         other => other,
     };
     // To the others a pause is a partition. The rules for a pause have already told the two apart.
-    family(one) != family(other) && (family(one), other) != (Cause::Paused, Cause::NetworkCut)
+    family(cause) != family(alternative) && (family(cause), alternative) != (Cause::Paused, Cause::NetworkCut)
 }

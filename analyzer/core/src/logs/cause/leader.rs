@@ -1,10 +1,11 @@
 //! Rules that find the cause in the leader's own process: a shutdown, a transfer, a slow disk, an exit or a pause.
 
-use super::{Finding, STOPPING, finding};
+use super::{FaultPeriod, Finding, MAX_SHUTDOWN_TIME};
 use crate::logs::event::{Event, EventKind, Failure};
-use crate::logs::impairments::{AFTER_FATAL, stated_cause};
-use crate::logs::incident::{BEFORE, Incident, MAX_READ, SLACK};
+use crate::logs::impairments::{FATAL_ERROR_ADVICE, stated_cause};
+use crate::logs::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED, TOLERANCE};
 use crate::logs::stamp::SECOND;
+use crate::logs::warnings::condition::Condition;
 use crate::logs::warnings::{Weight, message};
 use crate::time::{duration, of_day};
 use crate::{Cause, Level};
@@ -13,316 +14,468 @@ use crate::{Cause, Level};
 const QUICK_RESTART: i64 = 5 * SECOND;
 
 /// Rule: the leader was shut down or removed. Consul and Nomad servers remove themselves when they leave.
-pub(super) fn ordered<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let (name, leader) = (incident.name, incident.leader);
-    let stop =
-        incident.own_before().filter(|e| e.kind == EventKind::Stopping && e.at > incident.lost - STOPPING).last();
-    // The stop signal must precede the closed connection that the peers saw, whatever the leader's clock says.
-    let stop = stop.or(incident.closed().and(incident.led.own_end).filter(|end| end.kind == EventKind::Stopping));
-    let removal =
-        incident.events().take_while(|event| event.at <= incident.lost + SLACK).find(|event| match event.kind {
-            EventKind::Removed => event.peer == Some(leader),
-            EventKind::RemovedSelf => event.me == leader,
-            EventKind::Configured | EventKind::Voters if incident.cluster.members[leader].anonymous => false,
-            EventKind::Configured => event.me == leader && !event.voters.is_empty() && !event.voters.contains(&leader),
-            // A member that is catching up applies old configurations.
-            EventKind::Voters if incident.led.own_end.is_some_and(|end| end.kind == EventKind::Started) => false,
-            EventKind::Voters => event.me == leader && !event.voters.contains(&leader),
-            _ => false,
-        });
-    if let Some(stop) = stop.filter(|_| removal.is_none()) {
-        let handed = incident.own_before().find(|event| event.kind == EventKind::Transferring);
-        let how = if handed.is_some() { " and transferred leadership" } else { "" };
-        let back = incident.own_after().find(|event| event.kind == EventKind::Started);
-        let again = back.map(|back| format!(" It restarted {} later.", duration(back.at - stop.at)));
-        let explanation =
-            format!("{name} began shutting down at {}{how}.{}", of_day(stop.at), again.unwrap_or_default());
-        return Some(finding(Cause::Shutdown, true, explanation, [Some(stop), handed, back]));
+pub(super) fn stopped_or_removed<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+    let name = incident.leader_name;
+    let stop = find_stop_signal(incident);
+    let mut events_until_loss = incident.events().take_while(|event| event.at <= incident.lost_at + TOLERANCE);
+    if let Some(removal) = events_until_loss.find(|event| removes_leader(incident, event)) {
+        let at = of_day(removal.at);
+        let explanation = match stop {
+            Some(stop) => format!("{name} began shutting down at {} and left the cluster at {at}.", of_day(stop.at)),
+            None => format!("A configuration change removed {name} from the voters at {at}."),
+        };
+        return Some(Finding::new(Cause::ConfigurationChange, true, explanation, [stop, Some(removal)]));
     }
-    let explanation = match (stop, of_day(removal?.at)) {
-        (Some(stop), at) => format!("{name} began shutting down at {} and left the cluster at {at}.", of_day(stop.at)),
-        (None, at) => format!("A configuration change removed {name} from the voters at {at}."),
-    };
-    Some(finding(Cause::ConfigurationChange, true, explanation, [stop, removal]))
+
+    let stop = stop?;
+    let transfer = incident.leader_events_before().find(|event| event.kind == EventKind::Transferring);
+    let restart = incident.leader_events_after().find(|event| event.kind == EventKind::Started);
+    let transfer_note = if transfer.is_some() { " and transferred leadership" } else { "" };
+    let mut explanation = format!("{name} began shutting down at {}{transfer_note}.", of_day(stop.at));
+    if let Some(restart) = restart {
+        explanation += &format!(" It restarted {} later.", duration(restart.at - stop.at));
+    }
+    Some(Finding::new(Cause::Shutdown, true, explanation, [Some(stop), transfer, restart]))
+}
+
+/// Returns the leader's first line about the shutdown during which it lost its term.
+fn find_stop_signal<'a>(incident: &Incident<'a>) -> Option<&'a Event> {
+    let is_recent_stop =
+        |event: &&Event| event.kind == EventKind::Stopping && event.at > incident.lost_at - MAX_SHUTDOWN_TIME;
+    if let Some(stop) = incident.leader_events_before().filter(is_recent_stop).last() {
+        return Some(stop);
+    }
+
+    // The stop signal must precede the closed connection that the peers saw, whatever the leader's clock says.
+    incident
+        .leadership
+        .end_line
+        .filter(|line| line.kind == EventKind::Stopping && incident.first_closed_connection().is_some())
+}
+
+/// Whether `event` shows that the leader is no longer a voter.
+fn removes_leader(incident: &Incident, event: &Event) -> bool {
+    let leader = incident.leader;
+    let is_anonymous = incident.cluster.members[leader].is_anonymous;
+    let omits_itself = event.writer == leader && !is_anonymous && !event.voters.contains(&leader);
+    // A member that is catching up applies old configurations.
+    let has_restarted = incident.leadership.end_line.is_some_and(|line| line.kind == EventKind::Started);
+
+    match event.kind {
+        EventKind::Removed => event.peer == Some(leader),
+        EventKind::RemovedSelf => event.writer == leader,
+        EventKind::Configured => omits_itself && !event.voters.is_empty(),
+        EventKind::Voters => omits_itself && !has_restarted,
+        _ => false,
+    }
 }
 
 /// Rule: the leader logged a fatal error and nothing after it, or a blocking error just before it lost its term.
 pub(super) fn logged_error<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let Incident { cluster, leader, led, name, .. } = *incident;
-    let from = if led.won { led.from } else { led.from.min(incident.onset - STOPPING) };
-    let until = led.own_end.map_or(incident.lost + SLACK, |end| end.latest().min(incident.lost + SECOND));
-    let own = || cluster.warnings.between(from, until).filter(|(_, _, line)| line.me == leader);
-    let is_final = |line: &Event| {
-        cluster.since(leader, line.at + SECOND).next().is_none_or(|e| e.kind == EventKind::Started)
-            || led.own_end.is_some_and(|end| end.at <= line.at + SECOND)
+    let Incident { cluster, leader, leadership, leader_name: name, .. } = *incident;
+    let window_start = if leadership.is_win_logged {
+        leadership.started_at
+    } else {
+        leadership.started_at.min(incident.onset - MAX_SHUTDOWN_TIME)
     };
-    let fatal = own().find(|(template, _, line)| template.level == Level::Fatal && is_final(line));
-    let blocking = own().find(|(template, _, line)| {
-        let can_depose = template.condition.is_some_and(|it| {
-            it.weight == Weight::Blocking && matches!(it.cause, Cause::DiskFull | Cause::LoggedError)
-        });
-        // A leader also logs the errors of its followers.
-        can_depose && !line.text.contains("peer") && line.at >= incident.onset - BEFORE
+    let window_end = leadership
+        .end_line
+        .map_or(incident.lost_at + TOLERANCE, |end_line| end_line.latest().min(incident.lost_at + SECOND));
+    let leader_warnings =
+        || cluster.warnings.between(window_start, window_end).filter(|(_, _, line)| line.writer == leader);
+    let is_final = |line: &Event| {
+        cluster.events_since(leader, line.at + SECOND).next().is_none_or(|event| event.kind == EventKind::Started)
+            || leadership.end_line.is_some_and(|end_line| end_line.at <= line.at + SECOND)
+    };
+
+    let fatal = leader_warnings().find(|(template, _, line)| template.level == Level::Fatal && is_final(line));
+    // A leader also logs the errors of its followers.
+    let blocking = leader_warnings().find(|(template, _, line)| {
+        template.condition.is_some_and(can_depose_leader)
+            && !line.text.contains("peer")
+            && line.at >= incident.onset - MAX_DETECTION_TIME
     });
+
     let (template, group, line) = fatal.or(blocking)?;
     let mut explanation = match fatal {
         Some(_) => format!("{name} stopped with a fatal error: “{}”.", message(line)),
         None => format!("Just before the change, {name} logged an error: “{}”.", message(line)),
     };
+
     // The fatal line may be only an assertion that follows the real error.
-    let earlier = blocking.filter(|_| template.condition.is_none());
-    if let Some((_, _, line)) = earlier {
-        explanation += &format!(" It also logged: “{}”.", message(line));
+    let mut condition = template.condition;
+    let mut underlying_error = None;
+    if condition.is_none()
+        && let Some((blocking_template, _, blocking_line)) = blocking
+    {
+        explanation += &format!(" It also logged: “{}”.", message(blocking_line));
+        condition = blocking_template.condition;
+        underlying_error = Some(blocking_line);
     }
-    let condition = template.condition.or(earlier.and_then(|(template, ..)| template.condition));
+
     // A panic has no timestamp, so it may have come after the change.
-    let sure = fatal.is_some() && (group.origin.is_timed || incident.closed().is_some());
-    Some(Finding {
-        fault: (sure && group.origin.is_timed).then(|| (line.at, line.at, String::new())),
-        next: Some(condition.map_or(AFTER_FATAL, |condition| condition.next)),
-        ..finding(
-            stated_cause(template),
-            sure,
-            explanation,
-            [Some(line), earlier.map(|(_, _, line)| line), incident.closed()],
-        )
-    })
+    let closed = incident.first_closed_connection();
+    let is_confirmed = fatal.is_some() && (group.origin.is_timed || closed.is_some());
+    let mut finding =
+        Finding::new(stated_cause(template), is_confirmed, explanation, [Some(line), underlying_error, closed]);
+    finding.advice = Some(condition.map_or(FATAL_ERROR_ADVICE, |condition| condition.advice));
+    if is_confirmed && group.origin.is_timed {
+        finding.fault = Some(FaultPeriod { start: line.at, end: line.at, label: String::new() });
+    }
+    Some(finding)
+}
+
+fn can_depose_leader(condition: &Condition) -> bool {
+    condition.weight == Weight::Blocking && matches!(condition.cause, Cause::DiskFull | Cause::LoggedError)
 }
 
 /// Rule: the successor won without a timeout, and only then did the old leader close its connections.
 pub(super) fn left_after_election<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let next = incident.next.filter(|next| next.won && next.leader != incident.leader)?;
-    let closed = incident.failures_to(Failure::Closed).next()?;
+    let successor =
+        incident.successor.filter(|successor| successor.is_win_logged && successor.leader != incident.leader)?;
+    let closure = incident.failures_to(Failure::Closed).next()?;
     // Both records must be in one log, so that their order is certain. They may share a line.
-    let mut earlier =
-        incident.cluster.before(closed.me, closed.at).take(MAX_READ).take_while(|e| e.at > closed.at - 2 * SECOND);
-    let elected = earlier.find(|e| {
-        e.kind == EventKind::Follows && e.leader == Some(next.leader) && (e.number, e.at) < (closed.number, closed.at)
+    let mut earlier_events = incident
+        .cluster
+        .events_before(closure.writer, closure.at)
+        .take(MAX_SCANNED)
+        .take_while(|event| event.at > closure.at - 2 * SECOND);
+
+    let election = earlier_events.find(|event| {
+        event.kind == EventKind::Follows
+            && event.leader == Some(successor.leader)
+            && (event.line_number, event.at) < (closure.line_number, closure.at)
     })?;
     let is_timeout =
-        |e: &Event| matches!(e.kind, EventKind::TimedOut | EventKind::PreCandidate | EventKind::GotVoteRequest);
-    if !incident.cluster.reader.logs_transfers
-        || incident.own_after().next().is_some()
-        || incident.events().any(|e| is_timeout(e) && e.at <= closed.at)
+        |event: &Event| matches!(event.kind, EventKind::TimedOut | EventKind::PreCandidate | EventKind::GotVoteRequest);
+    if !incident.cluster.format.logs_transfers
+        || incident.leader_events_after().next().is_some()
+        || incident.events().any(|event| is_timeout(event) && event.at <= closure.at)
     {
         return None;
     }
+
     let explanation = format!(
         "{} closed its connection {} after its successor had won, so it probably transferred leadership and shut down.",
-        incident.name,
-        duration(closed.at - elected.at)
+        incident.leader_name,
+        duration(closure.at - election.at)
     );
-    Some(finding(Cause::Shutdown, false, explanation, [Some(elected), Some(closed)]))
+    Some(Finding::new(Cause::Shutdown, false, explanation, [Some(election), Some(closure)]))
 }
 
 /// Rule: the leader was asked to step down and then did, but no line shows the transfer itself.
 pub(super) fn asked_to_step_down<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let end = incident.led.own_end.filter(|end| matches!(end.kind, EventKind::HigherTerm | EventKind::Follower))?;
-    let asked = incident.own_before().find(|e| e.kind == EventKind::TransferBegun && end.at - e.at < 2 * SECOND)?;
-    let explanation = format!("{} began to give up leadership at {}.", incident.name, of_day(asked.at));
-    Some(finding(Cause::Transfer, false, explanation, [Some(asked), Some(end)]))
+    let end_line = incident
+        .leadership
+        .end_line
+        .filter(|end_line| matches!(end_line.kind, EventKind::HigherTerm | EventKind::Follower))?;
+    let request = incident
+        .leader_events_before()
+        .find(|event| event.kind == EventKind::TransferBegun && end_line.at - event.at < 2 * SECOND)?;
+    let explanation = format!("{} began to give up leadership at {}.", incident.leader_name, of_day(request.at));
+    Some(Finding::new(Cause::Transfer, false, explanation, [Some(request), Some(end_line)]))
 }
 
 /// Rule: Vault initializes a new cluster in one term, then restarts Raft and leads the next term.
 pub(super) fn initialised<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let end = incident.led.own_end.filter(|end| end.kind == EventKind::Started)?;
-    let line = incident.own_before().find(|e| e.kind == EventKind::Initialised && end.at - e.at < QUICK_RESTART)?;
-    let explanation = format!("{} initialized the cluster and then restarted Raft. This is expected.", incident.name);
-    Some(finding(Cause::Shutdown, true, explanation, [Some(line), Some(end)]))
+    let restart = incident.leadership.end_line.filter(|restart| restart.kind == EventKind::Started)?;
+    let line = incident
+        .leader_events_before()
+        .find(|event| event.kind == EventKind::Initialised && restart.at - event.at < QUICK_RESTART)?;
+    let explanation =
+        format!("{} initialized the cluster and then restarted Raft. This is expected.", incident.leader_name);
+    Some(Finding::new(Cause::Shutdown, true, explanation, [Some(line), Some(restart)]))
 }
 
+/// Rule: the leader transferred leadership, or the winner was told to take over.
 pub(super) fn transfer<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let near = |event: &Event| (event.at - incident.lost).abs() <= 2 * SECOND;
-    let taken = incident.taken;
-    let handed = incident.own_before().find(|event| event.kind == EventKind::Transferring && near(event));
-    let (at, to) = taken.map(|event| (event.at, event.me)).or_else(|| {
-        let to = handed?.peer?;
-        incident.next.is_none_or(|next| next.leader == to).then_some((handed?.at, to))
-    })?;
-    let (name, to) = (incident.name, incident.cluster.name(to));
-    let begun = incident.own_before().find(|event| event.kind == EventKind::TransferBegun && near(event));
-    let closed = incident.failures_to(Failure::Closed).find(|event| (at..at + BEFORE).contains(&event.at));
-    let explanation = format!("{name} transferred leadership to {to} at {}.", of_day(at));
-    // If the leader logged neither the transfer nor its new role, its log does not cover that time.
-    let ended = incident.led.own_end.is_some_and(|end| end.kind != EventKind::Started);
-    let logged = incident.has_log() && (handed.is_some() || (ended && !incident.cluster.reader.logs_transfers));
-    // If the process exited immediately and its log shows no reason, the log was filtered.
-    let unexplained = closed.is_some_and(|closed| closed.at < at + 2 * SECOND)
-        && !incident.own_after().any(|event| event.kind == EventKind::Stopping && event.at < at + BEFORE);
-    if closed.is_some() && (!logged || unexplained) {
-        let explanation = format!("{explanation} Its connections then closed, so it was probably shutting down.");
-        return Some(finding(Cause::Shutdown, false, explanation, [taken, closed]));
-    }
-    // etcd also transfers leadership on shutdown. A log with only the Raft library's lines does not show the signal.
-    let whole = incident.led.line.kind == EventKind::Won
-        || incident.has_log_for(BEFORE)
-        || !incident.cluster.reader.logs_transfers;
-    // A campaign whose timeout line is missing looks like a transfer, but the old leader does not follow at once.
-    let is_prompt = handed.is_some()
-        || incident.led.own_end.is_some_and(|end| end.latest() >= at - 3 * SLACK && end.at <= at + SECOND);
-    let sure = logged && whole && is_prompt && (begun.is_some() || handed.is_none());
-    let doubt = if sure {
-        ""
-    } else {
-        " A leader may also do this when it shuts down; the lines that would confirm this are missing."
+    let logs_transfers = incident.cluster.format.logs_transfers;
+    let is_near_loss = |event: &Event| (event.at - incident.lost_at).abs() <= 2 * SECOND;
+    let request =
+        incident.leader_events_before().find(|event| event.kind == EventKind::TransferBegun && is_near_loss(event));
+    let transfer =
+        incident.leader_events_before().find(|event| event.kind == EventKind::Transferring && is_near_loss(event));
+    let takeover = incident.takeover;
+
+    let (at, target) = match takeover {
+        Some(takeover) => (takeover.at, takeover.writer),
+        None => {
+            let transfer = transfer?;
+            let target = transfer.peer?;
+            if incident.successor.is_some_and(|successor| successor.leader != target) {
+                return None;
+            }
+            (transfer.at, target)
+        }
     };
-    Some(finding(Cause::Transfer, sure, explanation + doubt, [begun, handed, taken]))
+
+    let mut explanation = format!(
+        "{} transferred leadership to {} at {}.",
+        incident.leader_name,
+        incident.cluster.name(target),
+        of_day(at)
+    );
+
+    // If the leader logged neither the transfer nor its new role, its log does not cover that time.
+    let has_logged_end = incident.leadership.end_line.is_some_and(|line| line.kind != EventKind::Started);
+    let is_logged = incident.has_log() && (transfer.is_some() || (has_logged_end && !logs_transfers));
+    if let Some(closure) =
+        incident.failures_to(Failure::Closed).find(|event| (at..at + MAX_DETECTION_TIME).contains(&event.at))
+    {
+        // If the process exited immediately and its log shows no reason, the log was filtered.
+        let has_logged_stop = incident
+            .leader_events_after()
+            .any(|event| event.kind == EventKind::Stopping && event.at < at + MAX_DETECTION_TIME);
+        let is_exit_unexplained = closure.at < at + 2 * SECOND && !has_logged_stop;
+        if !is_logged || is_exit_unexplained {
+            explanation += " Its connections then closed, so it was probably shutting down.";
+            return Some(Finding::new(Cause::Shutdown, false, explanation, [takeover, Some(closure)]));
+        }
+    }
+
+    // etcd also transfers leadership on shutdown. A log with only the Raft library's lines does not show the signal.
+    let would_show_signal = incident.leadership.evidence.kind == EventKind::Won
+        || incident.has_log_for(MAX_DETECTION_TIME)
+        || !logs_transfers;
+    // A campaign whose timeout line is missing looks like a transfer, but the old leader does not follow at once.
+    let is_prompt = transfer.is_some()
+        || incident
+            .leadership
+            .end_line
+            .is_some_and(|line| line.latest() >= at - 3 * TOLERANCE && line.at <= at + SECOND);
+
+    let is_confirmed = is_logged && would_show_signal && is_prompt && (request.is_some() || transfer.is_none());
+    if !is_confirmed {
+        explanation += " A leader may also do this when it shuts down; the lines that would confirm this are missing.";
+    }
+    Some(Finding::new(Cause::Transfer, is_confirmed, explanation, [request, transfer, takeover]))
 }
 
 /// Rule: slow disk. A pause during fsync is also logged as a slow fsync, but only a running leader logs other lines
 /// meanwhile.
 pub(super) fn slow_disk<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let syncs = || incident.own_before().chain(incident.own_after()).filter(|event| event.kind == EventKind::SlowSync);
-    let sync = syncs().filter(|sync| incident.covers(sync)).max_by_key(|sync| sync.duration)?;
-    let began = sync.at - sync.duration;
-    let awake = incident.own_after().find(|event| event.at > began + SLACK && event.latest() < sync.at - SLACK);
-    let again = syncs()
+    let syncs = || {
+        incident
+            .leader_events_before()
+            .chain(incident.leader_events_after())
+            .filter(|event| event.kind == EventKind::SlowSync)
+    };
+    let sync = syncs().filter(|sync| incident.overlaps_loss(sync)).max_by_key(|sync| sync.duration)?;
+    let sync_start = sync.at - sync.duration;
+    let line_during_sync = incident
+        .leader_events_after()
+        .find(|event| event.at > sync_start + TOLERANCE && event.latest() < sync.at - TOLERANCE);
+    let adjacent_sync = syncs()
         .find(|other| !std::ptr::eq(*other, sync) && (other.at - sync.at).abs() < sync.duration + other.duration);
-    let asked = incident.missed.is_some_and(|missed| missed.latest() < sync.at - 2 * SLACK);
-    if awake.is_none() && again.is_none() && asked {
+    let was_lost_during_sync = incident.first_loss.is_some_and(|loss| loss.latest() < sync.at - 2 * TOLERANCE);
+    if line_during_sync.is_none() && adjacent_sync.is_none() && was_lost_during_sync {
         return None;
     }
-    let (name, took) = (incident.name, duration(sync.duration));
+
+    let name = incident.leader_name;
+    let took = duration(sync.duration);
     let explanation =
-        format!("A disk sync on {name} took {took}, starting at {}, and blocked the leader.", of_day(began));
-    Some(finding(Cause::SlowDisk, awake.or(again).is_some(), explanation, [Some(sync), again]))
+        format!("A disk sync on {name} took {took}, starting at {}, and blocked the leader.", of_day(sync_start));
+    Some(Finding::new(
+        Cause::SlowDisk,
+        line_during_sync.or(adjacent_sync).is_some(),
+        explanation,
+        [Some(sync), adjacent_sync],
+    ))
 }
 
+/// Rule: the leader's process exited. Its peers find their connections closed, or its log resumes with a start.
 pub(super) fn process_ended<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let (name, first) = (incident.name, incident.own_after().next());
     // In a mixed file, the leader's later lines, including its shutdown, may have been dropped.
-    let dropped = incident.cluster.mixed && !incident.cluster.reader.logs_transfers;
-    if dropped || first.is_some_and(|event| event.kind != EventKind::Started) {
+    if incident.cluster.is_mixed && !incident.cluster.format.logs_transfers {
         return None;
     }
-    let by = incident.elected();
-    let last = incident.own_before().find(|event| event.kind != EventKind::Started);
-    let alive = last.map_or(incident.led.from, |event| event.at);
-    let closed = incident.failures_to(Failure::Closed).find(|event| event.at <= by && event.last >= alive - SLACK);
-    let back = first.map(|back| format!(" It restarted at {}.", of_day(back.at))).unwrap_or_default();
-    let ran_on = first.is_none() && incident.cluster.members[incident.leader].log.is_some_and(|(_, last)| last > by);
+    let restart = incident.leader_events_after().next();
+    if restart.is_some_and(|event| event.kind != EventKind::Started) {
+        return None;
+    }
+
+    let name = incident.leader_name;
+    let deadline = incident.election_deadline();
+    let last_line = incident.leader_events_before().find(|event| event.kind != EventKind::Started);
+    let last_alive_at = last_line.map_or(incident.leadership.started_at, |line| line.at);
+    let closure = incident
+        .failures_to(Failure::Closed)
+        .find(|event| event.at <= deadline && event.last_at >= last_alive_at - TOLERANCE);
+    let kept_logging =
+        restart.is_none() && incident.cluster.members[incident.leader].log.is_some_and(|log| log.end > deadline);
+    if kept_logging || (closure.is_none() && restart.is_none()) {
+        return None;
+    }
+
+    let restart_note = restart.map(|restart| format!(" It restarted at {}.", of_day(restart.at))).unwrap_or_default();
+
     // A killed process does not close its replication pipelines first.
-    if let Some(last) = last.filter(|last| last.kind == EventKind::StopsSending && last.at > incident.onset - BEFORE)
-        && !ran_on
-        && closed.or(first).is_some()
+    if let Some(line) = last_line
+        && line.kind == EventKind::StopsSending
+        && line.at > incident.onset - MAX_DETECTION_TIME
     {
         let explanation = format!(
-            "{name} stopped replicating at {} and then exited, which suggests a graceful shutdown.{back}",
-            of_day(last.at)
+            "{name} stopped replicating at {} and then exited, which suggests a graceful shutdown.{restart_note}",
+            of_day(line.at)
         );
-        return Some(finding(Cause::Shutdown, false, explanation, [Some(last), closed, first]));
+        return Some(Finding::new(Cause::Shutdown, false, explanation, [Some(line), closure, restart]));
     }
-    let (sure, explanation) = match (closed, first) {
-        (Some(closed), _) if !ran_on => {
-            let (witness, at) = (incident.cluster.name(closed.me), of_day(closed.at));
-            let sure =
-                incident.has_log() && !incident.lacks_info() && (first.is_some() || rules_out_stop(incident, closed));
-            let log = match incident.log_end() {
-                _ if sure => "its own log ends abruptly without a shutdown".to_owned(),
-                _ if incident.lacks_info() => "a graceful shutdown cannot be ruled out".to_owned(),
-                Some(end) => format!(
-                    "its log ends at {}; if lines are missing, a graceful shutdown is also possible",
-                    of_day(end)
-                ),
-                None => "without its log, a graceful shutdown cannot be ruled out".to_owned(),
-            };
-            (
-                sure,
-                format!(
-                    "The process of {name} ended: {witness} found its connection closed or refused at {at}, and \
-                     {log}.{back}"
-                ),
-            )
-        }
-        (None, Some(start)) if incident.has_log() => {
-            let sure = incident.missed.is_some_and(|missed| start.at - missed.at < QUICK_RESTART)
-                && incident.failures_to(Failure::TimedOut).next().is_none();
-            let doubt = if sure { "" } else { ": its process or its host died, or it hung and was killed later" };
-            (sure, format!("The log of {name} ends abruptly without a shutdown{doubt}.{back}"))
-        }
-        _ => return None,
-    };
-    let fault = closed.map(|closed| (closed.at.min(incident.onset), closed.at, String::new()));
-    Some(Finding { fault, ..finding(Cause::ProcessEnded, sure, explanation, [closed, first]) })
+
+    if let Some(closure) = closure {
+        let is_confirmed =
+            incident.has_log() && !incident.lacks_info() && (restart.is_some() || rules_out_stop(incident, closure));
+        let log_note = match incident.log_end() {
+            _ if is_confirmed => "its own log ends abruptly without a shutdown".to_owned(),
+            _ if incident.lacks_info() => "a graceful shutdown cannot be ruled out".to_owned(),
+            Some(end) => {
+                format!("its log ends at {}; if lines are missing, a graceful shutdown is also possible", of_day(end))
+            }
+            None => "without its log, a graceful shutdown cannot be ruled out".to_owned(),
+        };
+        let witness = incident.cluster.name(closure.writer);
+        let at = of_day(closure.at);
+        let explanation = format!(
+            "The process of {name} ended: {witness} found its connection closed or refused at {at}, and \
+             {log_note}.{restart_note}"
+        );
+        let fault = Some(FaultPeriod { start: closure.at.min(incident.onset), end: closure.at, label: String::new() });
+        return Some(Finding {
+            fault,
+            ..Finding::new(Cause::ProcessEnded, is_confirmed, explanation, [Some(closure), restart])
+        });
+    }
+
+    // Only the restart shows the exit.
+    let restart = restart?;
+    if !incident.has_log() {
+        return None;
+    }
+    let is_quick = incident.first_loss.is_some_and(|loss| restart.at - loss.at < QUICK_RESTART);
+    let is_confirmed = is_quick && incident.failures_to(Failure::TimedOut).next().is_none();
+    let doubt = if is_confirmed { "" } else { ": its process or its host died, or it hung and was killed later" };
+    let explanation = format!("The log of {name} ends abruptly without a shutdown{doubt}.{restart_note}");
+    Some(Finding::new(Cause::ProcessEnded, is_confirmed, explanation, [Some(restart)]))
 }
 
 /// Whether the peers' logs rule out a graceful shutdown, given that the leader's log may have been collected too early.
 /// A shutdown would have transferred leadership to the winner. If a peer reconnects later, the log is certainly
 /// incomplete.
-fn rules_out_stop(incident: &Incident, closed: &Event) -> bool {
-    let mut later = incident.cluster.since(closed.me, closed.at).take(MAX_READ);
-    incident.cluster.reader.logs_transfers
-        && incident.next.is_none_or(|next| next.line.kind == EventKind::Won)
-        && !later.any(|event| event.kind == EventKind::Reached && event.peer == Some(incident.leader))
+fn rules_out_stop(incident: &Incident, closure: &Event) -> bool {
+    let mut later_events = incident.cluster.events_since(closure.writer, closure.at).take(MAX_SCANNED);
+    incident.cluster.format.logs_transfers
+        && incident.successor.is_none_or(|successor| successor.evidence.kind == EventKind::Won)
+        && !later_events.any(|event| event.kind == EventKind::Reached && event.peer == Some(incident.leader))
 }
 
 /// Rule: the leader logged a stall. A heartbeat can also be delayed by the disk or a lock, but then logging continues.
 pub(super) fn stalled<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let (name, woke) = (incident.name, incident.own_after().next()?);
-    let stall = incident
-        .own_after()
-        .find(|e| matches!(e.kind, EventKind::LateHeartbeat | EventKind::SlowSync) && incident.covers(e))?;
-    let (began, took) = (stall.at - stall.duration, duration(stall.duration));
-    let silent = woke.latest() >= stall.at - 3 * SLACK && stall.at > incident.onset + SLACK;
-    let synced = incident.own_after().any(|event| event.kind == EventKind::SlowSync && incident.covers(event));
-    let detail = match (silent, synced) {
+    let name = incident.leader_name;
+    let first_later_line = incident.leader_events_after().next()?;
+    let stall = incident.leader_events_after().find(|event| {
+        matches!(event.kind, EventKind::LateHeartbeat | EventKind::SlowSync) && incident.overlaps_loss(event)
+    })?;
+    let stall_start = stall.at - stall.duration;
+    let took = duration(stall.duration);
+    let was_silent = first_later_line.latest() >= stall.at - 3 * TOLERANCE && stall.at > incident.onset + TOLERANCE;
+    let has_slow_sync =
+        incident.leader_events_after().any(|event| event.kind == EventKind::SlowSync && incident.overlaps_loss(event));
+    let detail = match (was_silent, has_slow_sync) {
         (true, false) => ", and did not react to the election",
         (_, true) => ". A disk sync took just as long, so a slow disk is also possible",
         (false, false) => ". It logged no slow sync, but a slow disk is also possible",
     };
-    let explanation = format!("{name} sent no heartbeats for {took}, starting at {}{detail}.", of_day(began));
-    let fault = Some((began, stall.at, format!("stalled for {took}")));
+
+    let explanation = format!("{name} sent no heartbeats for {took}, starting at {}{detail}.", of_day(stall_start));
+    let fault = Some(FaultPeriod { start: stall_start, end: stall.at, label: format!("stalled for {took}") });
     Some(Finding {
         fault,
-        ..finding(Cause::Paused, silent && !synced, explanation, [Some(stall), incident.led.own_end])
+        ..Finding::new(
+            Cause::Paused,
+            was_silent && !has_slow_sync,
+            explanation,
+            [Some(stall), incident.leadership.end_line],
+        )
     })
 }
 
 /// Rule: a running leader soon notices a partition, so one that noticed nothing was paused.
-pub(super) fn silent<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
+pub(super) fn silent_pause<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
     // In a mixed file, the lines that would disprove the silence may have been dropped.
-    if incident.cluster.mixed {
+    if incident.cluster.is_mixed {
         return None;
     }
-    let (name, reader) = (incident.name, incident.cluster.reader);
-    let end = incident.led.own_end.filter(|end| !matches!(end.kind, EventKind::Started | EventKind::Stopping))?;
-    let woke = incident.own_after().next()?;
+    let format = incident.cluster.format;
+    let end_line =
+        incident.leadership.end_line.filter(|line| !matches!(line.kind, EventKind::Started | EventKind::Stopping))?;
+    let resumption = incident.leader_events_after().next()?;
+
     // A quiet log may start when the process resumes. These two events show that the member was still leader.
-    let quiet = end.at <= woke.latest() + SECOND
-        && (incident.has_log() || matches!(end.kind, EventKind::SteppedDown | EventKind::HigherTerm));
-    let own = incident.cluster.before(incident.leader, end.at).take(MAX_READ).take_while(|e| e.at >= end.at - BEFORE);
-    let silence =
-        own.filter(|e| e.kind == EventKind::Silent && e.last >= end.at - SLACK).min_by_key(|event| event.duration);
-    let late = woke.at - incident.missed.map_or(incident.lost, Event::latest).max(incident.lost);
-    let unheard = |event: &&Event| {
-        event.kind == EventKind::Silent && event.peer == Some(incident.leader) && event.at > incident.lost
+    let was_still_leader =
+        incident.has_log() || matches!(end_line.kind, EventKind::SteppedDown | EventKind::HigherTerm);
+    let was_quiet = was_still_leader && end_line.at <= resumption.latest() + SECOND;
+    let reaction_time =
+        resumption.at - incident.first_loss.map_or(incident.lost_at, Event::latest).max(incident.lost_at);
+    let reacted_late = reaction_time > format.steps_down_within_us;
+
+    // The shortest loss of contact that the leader logged as it stepped down.
+    let last_events = incident
+        .cluster
+        .events_before(incident.leader, end_line.at)
+        .take(MAX_SCANNED)
+        .take_while(|event| event.at >= end_line.at - MAX_DETECTION_TIME);
+    let silences =
+        last_events.filter(|event| event.kind == EventKind::Silent && event.last_at >= end_line.at - TOLERANCE);
+    let silence = silences.min_by_key(|event| event.duration);
+
+    // A line that shows the pause without a comparison of clocks.
+    let peer_complaint = incident.events().find(|event| {
+        event.kind == EventKind::Silent && event.peer == Some(incident.leader) && event.at > incident.lost_at
+    });
+    let expired_connection =
+        incident.failures_from(Failure::TimedOut).find(|event| event.at <= resumption.latest() + SECOND);
+    let witness = peer_complaint.or(expired_connection);
+
+    let was_paused = if end_line.kind == EventKind::SteppedDown {
+        // The leader measures the silence itself, so clock skew does not matter.
+        let exceeds_lease = silence.zip(lease).is_none_or(|(silence, lease)| silence.duration > lease * 3 / 2);
+        // An excerpt may begin between the two lines.
+        let would_show_silence = silence.is_some() || incident.has_log_for(TOLERANCE) || reacted_late;
+        format.logs_silence && exceeds_lease && would_show_silence
+    } else {
+        // A clock that is ahead also makes a prompt reaction look late.
+        let is_clock_precise =
+            clock_uncertainty(incident).is_some_and(|uncertainty| (1..reaction_time / 2).contains(&uncertainty));
+        let was_replaced = incident.successor.is_some_and(|successor| successor.started_at < resumption.at);
+        was_quiet && reacted_late && was_replaced && (witness.is_some() || is_clock_precise)
     };
-    let expired = incident.failures_from(Failure::TimedOut).find(|event| event.at <= woke.latest() + SECOND);
-    let witnessed = incident.events().find(unheard).or(expired);
-    // A clock that is ahead also makes a prompt reaction look late.
-    let clock_of = |member: usize| incident.cluster.members[member].lane.clock;
-    let clock = clock_of(incident.leader)
-        .and_then(|own| if own.uncertainty_us == 0 { clock_of(incident.next?.leader) } else { Some(own) });
-    let proven = witnessed.is_some() || clock.is_some_and(|clock| (1..late / 2).contains(&clock.uncertainty_us));
-    let replaced =
-        quiet && proven && late > reader.steps_down_within_us && incident.next.is_some_and(|next| next.from < woke.at);
-    // The leader measures the silence itself, so clock skew does not matter.
-    let overslept =
-        reader.logs_silence && silence.zip(lease).is_none_or(|(event, lease)| event.duration > lease * 3 / 2);
-    // An excerpt may begin between the two lines.
-    let overslept =
-        overslept && (silence.is_some() || incident.has_log_for(SLACK) || late > reader.steps_down_within_us);
-    if !(if end.kind == EventKind::SteppedDown { overslept } else { replaced }) {
+
+    if !was_paused {
         return None;
     }
+
+    let quiet_until = if was_quiet { resumption.at } else { end_line.at };
     let explanation = format!(
-        "{name} logged no Raft activity until {}, and only then stepped down. A running but partitioned leader \
+        "{} logged no Raft activity until {}, and only then stepped down. A running but partitioned leader \
          would have stepped down sooner.",
-        of_day(if quiet { woke.at } else { end.at })
+        incident.leader_name,
+        of_day(quiet_until)
     );
-    let sure = quiet
-        && late > 2 * reader.steps_down_within_us
-        && (end.kind == EventKind::SteppedDown || (witnessed.is_some() && incident.has_log()));
-    let fault = quiet.then(|| (incident.onset, woke.at, "silent".to_owned()));
-    Some(Finding { fault, ..finding(Cause::Paused, sure, explanation, [silence, Some(end), witnessed]) })
+    let is_independent_of_clocks = end_line.kind == EventKind::SteppedDown || (witness.is_some() && incident.has_log());
+    let is_confirmed = was_quiet && reaction_time > 2 * format.steps_down_within_us && is_independent_of_clocks;
+    let mut finding = Finding::new(Cause::Paused, is_confirmed, explanation, [silence, Some(end_line), witness]);
+    if was_quiet {
+        finding.fault = Some(FaultPeriod { start: incident.onset, end: resumption.at, label: "silent".to_owned() });
+    }
+    Some(finding)
+}
+
+/// Returns the uncertainty of the leader's clock in microseconds, or of its successor's if the leader's is the
+/// reference.
+fn clock_uncertainty(incident: &Incident) -> Option<i64> {
+    let members = &incident.cluster.members;
+    match members[incident.leader].lane.clock?.uncertainty_us {
+        0 => Some(members[incident.successor?.leader].lane.clock?.uncertainty_us),
+        uncertainty => Some(uncertainty),
+    }
 }

@@ -1,8 +1,8 @@
 //! Diagnoses why a leadership ended.
 //!
 //! Every rule may propose a cause. `evidence` discards the candidates that other lines contradict. Of the rest, a cause
-//! that a line states outranks one that is inferred. A finding is `sure` only if its rule excludes similar causes, the
-//! logs could have shown otherwise, and no different cause is as well supported.
+//! that a line states outranks one that is inferred. A finding is confirmed only if its rule excludes similar causes,
+//! the logs could have shown otherwise, and no different cause is as well supported.
 //! `docs/how-to/logs.md` describes the rules for users.
 
 mod evidence;
@@ -10,17 +10,17 @@ mod leader;
 mod partition;
 mod peers;
 
-use super::advice::BETTER_LOGS;
+use super::advice::COMPLETE_LOGS_ADVICE;
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex};
 use super::graph::{Graph, Sides};
 use super::hints;
-use super::incident::{BEFORE, Incident, MAX_READ, SLACK};
+use super::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED, TOLERANCE};
 use super::stamp::SECOND;
 use crate::{Cause, Timestamp};
 
 /// The maximum duration of a graceful shutdown: systemd kills the process after 90 s.
-pub(super) const STOPPING: i64 = 90 * SECOND;
+pub(super) const MAX_SHUTDOWN_TIME: i64 = 90 * SECOND;
 
 /// The explanation if the logs are too incomplete to narrow the causes down.
 pub(super) const UNEXPLAINED: &str = "The recognized lines do not establish a cause.";
@@ -28,112 +28,157 @@ pub(super) const UNEXPLAINED: &str = "The recognized lines do not establish a ca
 /// A cause with its evidence.
 pub(super) struct Finding<'a> {
     pub cause: Cause,
-    pub sure: bool,
+    /// False if the evidence is also consistent with other causes.
+    pub is_confirmed: bool,
     /// The explanation, in one or two sentences.
     pub explanation: String,
     pub lines: Vec<&'a Event>,
-    /// The start, end and label of the period during which the fault is known to have lasted.
-    pub fault: Option<(Timestamp, Timestamp, String)>,
+    pub fault: Option<FaultPeriod>,
     /// The member to investigate, if not the leader.
     pub suspect: Option<MemberIndex>,
     /// A slow fsync just before the leader change, even if the diagnosis does not depend on it.
-    pub sync: Option<&'a Event>,
+    pub slow_sync: Option<&'a Event>,
     pub sides: Option<Sides>,
     /// Advice that replaces the usual one for the cause.
-    pub next: Option<&'static str>,
+    pub advice: Option<&'static str>,
 }
 
-pub(super) fn finding<'a>(
-    cause: Cause,
-    sure: bool,
-    explanation: String,
-    lines: impl IntoIterator<Item = Option<&'a Event>>,
-) -> Finding<'a> {
-    Finding {
-        cause,
-        sure,
-        explanation,
-        lines: lines.into_iter().flatten().collect(),
-        fault: None,
-        suspect: None,
-        sync: None,
-        sides: None,
-        next: None,
+/// The period during which a fault is known to have lasted.
+pub(super) struct FaultPeriod {
+    pub start: Timestamp,
+    pub end: Timestamp,
+    /// The text of its span. Empty for the exit of a process.
+    pub label: String,
+}
+
+impl<'a> Finding<'a> {
+    /// Creates a finding whose evidence is those of `lines` that are present.
+    pub fn new(
+        cause: Cause,
+        is_confirmed: bool,
+        explanation: String,
+        lines: impl IntoIterator<Item = Option<&'a Event>>,
+    ) -> Self {
+        let lines = lines.into_iter().flatten().collect();
+        Self {
+            cause,
+            is_confirmed,
+            explanation,
+            lines,
+            fault: None,
+            suspect: None,
+            slow_sync: None,
+            sides: None,
+            advice: None,
+        }
     }
 }
 
 /// Diagnoses the end of a leadership. `lease` is the shortest loss of contact that any leader has logged.
 pub(super) fn explain<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Finding<'a> {
-    let Incident { cluster, led, next, .. } = *incident;
+    let Incident { cluster, leadership, successor, .. } = *incident;
     // A leader names its silent followers just before it steps down.
-    let graph = Graph::new(
-        cluster,
-        led,
-        next,
-        (incident.onset - SECOND / 2).max(if led.won { led.from + SLACK } else { led.from }),
-    );
-    let sides = graph.sides().filter(|_| !cluster.mixed && !cluster.rough_clocks && !incident.may_have_two_lanes());
+    let earliest_start =
+        if leadership.is_win_logged { leadership.started_at + TOLERANCE } else { leadership.started_at };
+    let graph = Graph::new(cluster, leadership, successor, (incident.onset - SECOND / 2).max(earliest_start));
+    let are_writers_known = !cluster.is_mixed && !incident.may_have_two_lanes();
+    let sides = if are_writers_known && !cluster.has_rough_clocks { graph.sides() } else { None };
+
+    // 1. Take the best candidate that no line contradicts.
     let mut candidates = candidates(incident, &graph, sides.as_ref(), lease)
         .into_iter()
         .filter(|candidate| !evidence::refutes(incident, &graph, sides.as_ref(), candidate));
-    let mut found = candidates.next().unwrap_or_else(|| unknown(incident));
+    let mut finding = candidates.next().unwrap_or_else(|| unknown(incident));
     if cluster.is_untimed {
-        return without_times(found);
+        return without_timestamps(finding);
     }
-    if !is_stated(found.cause)
-        && let Some(other) = candidates.find(|other| other.sure && evidence::conflict(found.cause, other.cause))
+
+    // 2. Add the other evidence.
+    if !is_stated(finding.cause)
+        && let Some(other) =
+            candidates.find(|other| other.is_confirmed && evidence::conflict(finding.cause, other.cause))
     {
-        found.sure = false;
-        found.explanation += &format!(" The lines also fit another cause: {}.", other.cause.name());
-        found.lines.extend(other.lines);
+        finding.is_confirmed = false;
+        finding.explanation += &format!(" The lines also fit another cause: {}.", other.cause.name());
+        finding.lines.extend(other.lines);
     }
-    if let Some(sides) = sides.filter(|_| matches!(found.cause, Cause::NetworkCut | Cause::OneWayCut)) {
-        found.explanation += &format!(" {}", sides.describe(cluster));
-        found.sides = Some(sides);
-    }
-    if !found.sure
-        && matches!(found.cause, Cause::Unknown | Cause::NetworkCut)
-        && let Some(end) = incident.stepped_down()
-        && let Some(refused) =
-            incident.failures_from(Failure::Closed).find(|line| line.refused && line.at <= end.latest())
+
+    if matches!(finding.cause, Cause::NetworkCut | Cause::OneWayCut)
+        && let Some(sides) = sides
     {
-        found.explanation +=
-            &format!(" {} had refused its connections.", refused.peer.map_or("A follower", |peer| cluster.name(peer)));
-        found.lines.push(refused);
-        found.next =
-            Some("Check the member that refused connections first, and then the links to the other followers.");
+        finding.explanation += &format!(" {}", sides.describe(cluster));
+        finding.sides = Some(sides);
     }
-    if incident.lacks_info() && !is_stated(found.cause) {
-        if found.cause == Cause::Unknown && incident.stepped_down().is_none() {
-            UNEXPLAINED.clone_into(&mut found.explanation);
-            found.next = Some(BETTER_LOGS);
-        }
-        found.sure = false;
-        found.explanation += &format!(" The log of {} has no consensus lines at level INFO.", incident.name);
+
+    note_refused_connections(incident, &mut finding);
+    note_missing_info_lines(incident, &mut finding);
+    hints::add(incident, &mut finding);
+
+    // 3. Withdraw what the input cannot support.
+    let is_evidence_dropped =
+        cluster.evidence_horizon.is_some_and(|horizon| incident.onset - MAX_DETECTION_TIME <= horizon);
+    if is_evidence_dropped && !is_stated(finding.cause) {
+        let explanation = "The relevant lines were dropped because the input is too large; open a shorter period.";
+        finding = Finding::new(Cause::Unknown, false, explanation.into(), []);
     }
-    hints::add(incident, &mut found);
-    if Some(incident.onset - BEFORE) <= incident.cluster.thinned && !is_stated(found.cause) {
-        found = finding(
-            Cause::Unknown,
-            false,
-            "The relevant lines were dropped because the input is too large; open a shorter period.".into(),
-            [],
-        );
+
+    if !are_writers_known || (cluster.has_rough_clocks && !is_stated(finding.cause)) {
+        finding.is_confirmed = false;
     }
-    found.sure &= !incident.cluster.rough_clocks || is_stated(found.cause);
-    found.sure &= !incident.cluster.mixed && !incident.may_have_two_lanes();
-    found.explanation = match led.own_end {
-        _ if found.explanation != UNEXPLAINED => format!("{} {}", found.explanation, incident.election()),
-        Some(end) => format!(
-            "{} had stopped leading by {}. {} {UNEXPLAINED}",
-            incident.name,
-            cluster.time(end.at),
-            incident.election()
-        ),
-        None => format!("{} {UNEXPLAINED}", incident.election()),
+
+    // 4. Describe the election that followed.
+    let election = incident.describe_election();
+    finding.explanation = if finding.explanation != UNEXPLAINED {
+        format!("{} {election}", finding.explanation)
+    } else if let Some(end_line) = leadership.end_line {
+        format!(
+            "{} had stopped leading by {}. {election} {UNEXPLAINED}",
+            incident.leader_name,
+            cluster.format_time(end_line.at)
+        )
+    } else {
+        format!("{election} {UNEXPLAINED}")
     };
-    found.lines.extend(incident.missed.into_iter().chain(incident.next.map(|next| next.line)));
-    found
+    if let Some(loss) = incident.first_loss {
+        finding.lines.push(loss);
+    }
+
+    if let Some(successor) = successor {
+        finding.lines.push(successor.evidence);
+    }
+    finding
+}
+
+/// Points out a follower that refused connections before the leader stepped down for an unclear reason.
+fn note_refused_connections<'a>(incident: &Incident<'a>, finding: &mut Finding<'a>) {
+    if finding.is_confirmed || !matches!(finding.cause, Cause::Unknown | Cause::NetworkCut) {
+        return;
+    }
+    let Some(step_down) = incident.step_down() else { return };
+    let Some(refusal) =
+        incident.failures_from(Failure::Closed).find(|line| line.is_refused && line.at <= step_down.latest())
+    else {
+        return;
+    };
+
+    let follower = refusal.peer.map_or("A follower", |peer| incident.cluster.name(peer));
+    finding.explanation += &format!(" {follower} had refused its connections.");
+    finding.lines.push(refusal);
+    finding.advice =
+        Some("Check the member that refused connections first, and then the links to the other followers.");
+}
+
+/// Marks an inferred cause as unconfirmed if the leader's log has no INFO lines.
+fn note_missing_info_lines(incident: &Incident, finding: &mut Finding) {
+    if !incident.lacks_info() || is_stated(finding.cause) {
+        return;
+    }
+    if finding.cause == Cause::Unknown && incident.step_down().is_none() {
+        UNEXPLAINED.clone_into(&mut finding.explanation);
+        finding.advice = Some(COMPLETE_LOGS_ADVICE);
+    }
+    finding.is_confirmed = false;
+    finding.explanation += &format!(" The log of {} has no consensus lines at level INFO.", incident.leader_name);
 }
 
 /// Runs every rule, and returns the proposed causes with the most direct evidence first.
@@ -143,11 +188,11 @@ fn candidates<'a>(
     sides: Option<&Sides>,
     lease: Option<i64>,
 ) -> Vec<Finding<'a>> {
-    let mut all = match incident.cluster.reader.server {
+    let mut candidates = match incident.cluster.format.server {
         Some(server) => super::servers::candidates(server, incident),
         None => Vec::from_iter(
             [
-                leader::ordered(incident),
+                leader::stopped_or_removed(incident),
                 leader::initialised(incident),
                 leader::transfer(incident),
                 leader::asked_to_step_down(incident),
@@ -156,11 +201,11 @@ fn candidates<'a>(
                 leader::process_ended(incident),
                 leader::stalled(incident),
                 peers::disrupted(incident),
-                leader::silent(incident, lease),
+                leader::silent_pause(incident, lease),
                 peers::quorum_lost(incident),
-                partition::split(incident, graph, sides),
+                partition::two_sided_partition(incident, graph, sides),
                 partition::one_way_partition(incident, sides),
-                partition::partitioned(incident, sides),
+                partition::isolated_leader(incident, sides),
                 hints::clock(incident),
                 hints::higher_term(incident),
             ]
@@ -168,21 +213,26 @@ fn candidates<'a>(
             .flatten(),
         ),
     };
+
     if let Some(error) = leader::logged_error(incident) {
-        // An error during a requested shutdown is not its cause. A fatal one outranks every inference.
-        let is_earlier =
-            |other: &Finding| other.lines.first().map(|line| line.at) < error.lines.first().map(|line| line.at);
-        let outranks = |other: &&Finding| {
-            other.sure
-                && if error.sure {
-                    is_stated(other.cause) && is_earlier(other)
-                } else {
-                    other.cause != Cause::ProcessEnded
-                }
-        };
-        all.insert(all.iter().take_while(outranks).count(), error);
+        let rank = candidates.iter().take_while(|candidate| outranks_error(candidate, &error)).count();
+        candidates.insert(rank, error);
     }
-    all
+    candidates
+}
+
+/// Whether `candidate` is a better explanation than the `error` that the leader logged.
+fn outranks_error(candidate: &Finding, error: &Finding) -> bool {
+    if !candidate.is_confirmed {
+        return false;
+    }
+    if !error.is_confirmed {
+        return candidate.cause != Cause::ProcessEnded;
+    }
+
+    // A fatal error outranks every inference, but an error during a requested shutdown is not its cause.
+    let start_of = |finding: &Finding| finding.lines.first().map(|line| line.at);
+    is_stated(candidate.cause) && start_of(candidate) < start_of(error)
 }
 
 /// Whether the evidence for this cause is a line that states it.
@@ -194,42 +244,55 @@ fn is_stated(cause: Cause) -> bool {
 }
 
 /// Reduces a finding to what holds without timestamps. Every inference depends on them.
-fn without_times(found: Finding<'_>) -> Finding<'_> {
-    let (cause, explanation) = match is_stated(found.cause) {
-        true => (found.cause, "The lines suggest this cause, but have no timestamps to confirm it."),
-        false => (Cause::Unknown, "The cause cannot be inferred without timestamps."),
+fn without_timestamps(finding: Finding<'_>) -> Finding<'_> {
+    let (cause, explanation) = if is_stated(finding.cause) {
+        (finding.cause, "The lines suggest this cause, but have no timestamps to confirm it.")
+    } else {
+        (Cause::Unknown, "The cause cannot be inferred without timestamps.")
     };
     Finding {
-        next: found.next.or(Some(BETTER_LOGS)),
-        ..finding(cause, false, explanation.to_owned(), found.lines.into_iter().map(Some))
+        advice: finding.advice.or(Some(COMPLETE_LOGS_ADVICE)),
+        ..Finding::new(cause, false, explanation.to_owned(), finding.lines.into_iter().map(Some))
     }
 }
 
 /// Describes a leader without a log whose messages arrive after its successor's election, so it had not exited.
-fn late_messages<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let elected = incident.next.filter(|next| next.leader != incident.leader && !incident.has_log())?.from;
+fn late_leader_messages<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+    let successor = incident.successor?;
+    if successor.leader == incident.leader || incident.has_log() {
+        return None;
+    }
+
     let events = &incident.cluster.events;
-    let later = events[events.partition_point(|event| event.at < elected)..].iter().take(MAX_READ);
-    let late = later.take_while(|event| event.at < elected + BEFORE).find(|event| {
+    let start = events.partition_point(|event| event.at < successor.started_at);
+    let mut later_events = events[start..]
+        .iter()
+        .take(MAX_SCANNED)
+        .take_while(|event| event.at < successor.started_at + MAX_DETECTION_TIME);
+    let late_message = later_events.find(|event| {
         event.kind == EventKind::LowerTerm && event.detail == Detail::FromLeader && event.peer == Some(incident.leader)
     })?;
+
     let explanation = format!(
         "Messages that {} sent as the leader still arrived after the election, which suggests a stall or a network \
          delay.",
-        incident.name
+        incident.leader_name
     );
-    let next =
-        Some("Check the old leader for a slow disk or CPU starvation, and the network between it and the others.");
-    Some(Finding { next, ..finding(Cause::Unknown, false, explanation, [Some(late)]) })
+    let advice = "Check the old leader for a slow disk or CPU starvation, and the network between it and the others.";
+    Some(Finding { advice: Some(advice), ..Finding::new(Cause::Unknown, false, explanation, [Some(late_message)]) })
 }
 
+/// Explains why no rule applies.
 fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
-    if let Some(found) = late_messages(incident).filter(|_| !incident.cluster.mixed) {
-        return found;
+    if !incident.cluster.is_mixed
+        && let Some(finding) = late_leader_messages(incident)
+    {
+        return finding;
     }
-    let (name, timeout) = (incident.name, incident.failures_to(Failure::TimedOut).next());
-    let explanation = match (incident.has_log(), incident.own_after().next()) {
-        _ if incident.cluster.mixed => {
+    let name = incident.leader_name;
+    let timeout = incident.failures_to(Failure::TimedOut).next();
+    let explanation = match (incident.has_log(), incident.leader_events_after().next()) {
+        _ if incident.cluster.is_mixed => {
             "A file mixes logs of several members, so the relevant lines were skipped.".to_owned()
         }
         _ if incident.cluster.is_excerpt() => UNEXPLAINED.to_owned(),
@@ -243,12 +306,12 @@ fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
         (true, Some(_)) if !incident.has_log_for(SECOND) => {
             format!("The log of {name} begins at the leader change, so the relevant lines are missing.")
         }
-        (true, Some(first)) if first.at > incident.lost + 2 * SECOND => format!(
+        (true, Some(first)) if first.at > incident.lost_at + 2 * SECOND => format!(
             "{name} logged no Raft activity until {}. The cause may be a pause or, if its clock is ahead, a brief \
              stall.",
             crate::time::of_day(first.at)
         ),
-        (true, Some(_)) if incident.stall_of(incident.leader).is_some() => {
+        (true, Some(_)) if incident.longest_stall(incident.leader).is_some() => {
             format!("{name} logged neither a shutdown nor a loss of quorum.")
         }
         (true, Some(_)) => {
@@ -257,10 +320,6 @@ fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
             )
         }
     };
-    finding(
-        Cause::Unknown,
-        false,
-        explanation,
-        [incident.led.own_end.filter(|end| end.at < incident.lost + BEFORE), timeout],
-    )
+    let end_line = incident.leadership.end_line.filter(|line| line.at < incident.lost_at + MAX_DETECTION_TIME);
+    Finding::new(Cause::Unknown, false, explanation, [end_line, timeout])
 }

@@ -1,143 +1,160 @@
 //! Rules that find a partition, for any cluster size. They read the graph of who hears whom.
 
-use super::{Finding, STOPPING, finding};
+use super::{Finding, MAX_SHUTDOWN_TIME};
 use crate::logs::detail::Detail;
 use crate::logs::event::{Event, EventKind, Failure, MemberIndex};
 use crate::logs::graph::{Graph, Sides, extent};
-use crate::logs::incident::{BEFORE, Incident, SLACK};
+use crate::logs::incident::{Incident, MAX_DETECTION_TIME, TOLERANCE};
+use crate::logs::leaders::LeaderTerm;
 use crate::logs::stamp::SECOND;
 use crate::time::of_day;
 use crate::{Cause, Timestamp};
 
 /// Rule: both sides were running, and the messages of at least one did not reach the other.
-pub(super) fn split<'a>(incident: &Incident<'a>, graph: &Graph<'a>, sides: Option<&Sides>) -> Option<Finding<'a>> {
-    let Sides { near, far, .. } =
-        sides.filter(|sides| [incident.leader, sides.far[0]].iter().all(|&member| graph.is_observed(member)))?;
-    let end = incident.led.own_end.filter(|end| matches!(end.kind, EventKind::SteppedDown | EventKind::HigherTerm))?;
+pub(super) fn two_sided_partition<'a>(
+    incident: &Incident<'a>,
+    graph: &Graph<'a>,
+    sides: Option<&Sides>,
+) -> Option<Finding<'a>> {
+    let Sides { near, far, .. } = sides?;
+    if !graph.is_observed(incident.leader) || !graph.is_observed(far[0]) {
+        return None;
+    }
+
     // A higher term counts only if the other side had elected a leader, and a member in between passed its term on.
-    let is_replaced = incident.next.is_some_and(|next| far.contains(&next.leader) && next.from <= end.latest() + SLACK);
-    (end.kind == EventKind::SteppedDown || is_replaced).then_some(())?;
-    let is_campaign = |line: &&Event| line.kind.is_campaign() && line.at >= end.at;
-    let campaign = graph.events.iter().filter(is_campaign).find(|line| near.contains(&line.me))?;
-    let unheard = *graph.lost(far, near).first()?;
-    graph.delivered(far, near).is_empty().then_some(())?;
-    let heard = graph.delivered(near, far);
-    let lost: Vec<&Event> = graph.lost(near, far).into_iter().filter(is_campaign).collect();
-    let (cause, sure, direction) = match (&heard[..], &lost[..]) {
-        ([], [_, ..]) => {
-            (Cause::NetworkCut, true, "Both sides kept running, and neither logged a message from the other.")
-        }
-        ([_, ..], []) => (
-            Cause::OneWayCut,
-            extent(&heard) > 2 * SECOND,
-            "The other side then received vote requests from its side, but no message came back.",
-        ),
+    let end_line = incident.leadership.end_line?;
+    let was_replaced = incident.successor.is_some_and(|successor| {
+        far.contains(&successor.leader) && successor.started_at <= end_line.latest() + TOLERANCE
+    });
+    let reason = match end_line.kind {
+        EventKind::SteppedDown => "lost contact with a quorum",
+        EventKind::HigherTerm if was_replaced => "learned of a higher term",
         _ => return None,
     };
-    let how =
-        if end.kind == EventKind::SteppedDown { "lost contact with a quorum" } else { "learned of a higher term" };
-    let explanation =
-        format!("{} was running, {how}, and stepped down at {}. {direction}", incident.name, of_day(end.at));
-    Some(finding(cause, sure, explanation, [Some(end), Some(unheard), Some(campaign), heard.first().copied()]))
+
+    // The leader's side was running, but heard nothing from the other.
+    let is_later_campaign = |line: &&Event| line.kind.is_campaign() && line.at >= end_line.at;
+    let campaign = graph.events.iter().filter(is_later_campaign).find(|line| near.contains(&line.writer))?;
+    let lost_inbound = *graph.lost(far, near).first()?;
+    if !graph.delivered(far, near).is_empty() {
+        return None;
+    }
+
+    // The opposite direction determines the kind of partition.
+    let delivered_outbound = graph.delivered(near, far);
+    let has_lost_outbound = graph.lost(near, far).iter().any(is_later_campaign);
+    let (cause, is_confirmed, direction) = if delivered_outbound.is_empty() && has_lost_outbound {
+        (Cause::NetworkCut, true, "Both sides kept running, and neither logged a message from the other.")
+    } else if !delivered_outbound.is_empty() && !has_lost_outbound {
+        let direction = "The other side then received vote requests from its side, but no message came back.";
+        (Cause::OneWayCut, extent(&delivered_outbound) > 2 * SECOND, direction)
+    } else {
+        return None;
+    };
+
+    let explanation = format!(
+        "{} was running, {reason}, and stepped down at {}. {direction}",
+        incident.leader_name,
+        of_day(end_line.at)
+    );
+    let lines = [Some(end_line), Some(lost_inbound), Some(campaign), delivered_outbound.first().copied()];
+    Some(Finding::new(cause, is_confirmed, explanation, lines))
 }
 
 /// Rule: one-way partition in which the leader receives messages but its own are lost.
 pub(super) fn one_way_partition<'a>(incident: &Incident<'a>, sides: Option<&Sides>) -> Option<Finding<'a>> {
-    incident.missed.and(incident.next.filter(|next| next.leader != incident.leader))?;
-    let campaigns = incident
-        .events()
-        .filter(|e| e.kind.is_campaign() && is_across(incident, sides, e.me) && e.latest() >= incident.onset);
-    let heard = campaigns.take(2).find_map(|campaign| incident.response(campaign, |member| member == incident.leader));
-    let is_prompt = |end: &&Event| {
-        end.detail == Detail::FromLeader
-            && incident
-                .next
-                .is_some_and(|next| next.won && (end.at - next.from).abs() < SLACK && next.line.me != end.me)
-    };
-    let heard = heard.or(incident.led.own_end.filter(is_prompt))?;
+    let successor = incident.successor?;
+    if incident.first_loss.is_none() || successor.leader == incident.leader {
+        return None;
+    }
+
+    // The leader handled one of the first vote requests, or heard from its successor at once.
+    let campaigns = incident.events().filter(|event| {
+        event.kind.is_campaign() && is_on_far_side(incident, sides, event.writer) && event.latest() >= incident.onset
+    });
+    let vote_request =
+        campaigns.take(2).find_map(|campaign| incident.response(campaign, |member| member == incident.leader));
+    let successor_message = incident.leadership.end_line.filter(|line| {
+        line.detail == Detail::FromLeader
+            && successor.is_win_logged
+            && (line.at - successor.started_at).abs() < TOLERANCE
+            && successor.evidence.writer != line.writer
+    });
+
+    let inbound_message = vote_request.or(successor_message)?;
     let timeout = incident.failures_to(Failure::TimedOut).next()?;
-    let name = incident.name;
+    let name = incident.leader_name;
     let explanation = format!(
         "{name} was running and saw the election immediately, but its heartbeats did not reach the others. The \
          connection from {} to {name} timed out at {}.",
-        incident.cluster.name(timeout.me),
+        incident.cluster.name(timeout.writer),
         of_day(timeout.at),
     );
-    let sure = incident.failures_from(Failure::TimedOut).next().is_none();
-    (sure || incident.cluster.reader.logs_vote_requests)
-        .then(|| finding(Cause::OneWayCut, sure, explanation, [Some(heard), Some(timeout)]))
+
+    let is_confirmed = incident.failures_from(Failure::TimedOut).next().is_none();
+    if !is_confirmed && !incident.cluster.format.logs_vote_requests {
+        return None;
+    }
+    Some(Finding::new(Cause::OneWayCut, is_confirmed, explanation, [Some(inbound_message), Some(timeout)]))
 }
 
 /// Rule: the leader was running but received no messages from its peers.
-pub(super) fn partitioned<'a>(incident: &Incident<'a>, sides: Option<&Sides>) -> Option<Finding<'a>> {
-    let (end, name) = (incident.stepped_down()?, incident.name);
-    // hashicorp/raft followers do not log a new leader. They name it only when it times out or when rejecting a vote.
-    let rejoins = |e: &Event| {
-        let named = e.leader.is_some_and(|leader| leader != incident.leader) || e.kind == EventKind::Announced;
-        named
-            || (matches!(e.kind, EventKind::Follows | EventKind::Won | EventKind::Started | EventKind::GotVote)
-                && e.peer != Some(e.me))
-    };
-    let later = incident.next.and_then(|next| next.until).unwrap_or(Timestamp::MAX);
-    let since_end = || incident.own_after().skip_while(|event| !std::ptr::eq(*event, end));
-    let alone = || since_end().take_while(|event| !rejoins(event));
+pub(super) fn isolated_leader<'a>(incident: &Incident<'a>, sides: Option<&Sides>) -> Option<Finding<'a>> {
+    const MAX_CAMPAIGNS: usize = 4;
+
+    let format = incident.cluster.format;
+    let step_down = incident.step_down()?;
+    let (isolated_events, rejoin) = events_until_rejoin(incident, step_down);
+    let is_early_campaign = |event: &&Event| event.kind.is_campaign() && event.at < step_down.at + MAX_SHUTDOWN_TIME;
     let campaigns: Vec<&Event> =
-        alone().filter(|event| event.kind.is_campaign() && event.at < end.at + STOPPING).take(4).collect();
-    let heard: Vec<&Event> = campaigns
+        isolated_events.iter().copied().filter(is_early_campaign).take(MAX_CAMPAIGNS).collect();
+    let delivered_requests: Vec<&Event> = campaigns
         .iter()
-        .map_while(|&campaign| incident.response(campaign, |member| is_across(incident, sides, member)))
+        .map_while(|&campaign| incident.response(campaign, |member| is_on_far_side(incident, sides, member)))
         .collect();
-    let (own, theirs) =
-        (incident.failures_from(Failure::TimedOut).next(), incident.failures_to(Failure::TimedOut).next());
-    let stepped = format!("{name} was running, lost contact with a quorum, and stepped down at {}.", of_day(end.at));
+
+    let leader_timeout = incident.failures_from(Failure::TimedOut).next();
+    let peer_timeout = incident.failures_to(Failure::TimedOut).next();
+    let mut explanation = format!(
+        "{} was running, lost contact with a quorum, and stepped down at {}.",
+        incident.leader_name,
+        of_day(step_down.at)
+    );
+
     // After a short partition, the peers also receive one or two vote requests before the connections recover.
-    if heard.len() >= 3
-        || (!heard.is_empty() && own.is_some() && theirs.is_none() && incident.cluster.reader.followers_name_leaders)
-    {
-        let explanation = format!(
-            "{stepped} The others then received its vote requests, but it received no responses and saw no new leader."
-        );
-        let sure = theirs.is_none() && heard.len() > if own.is_some() { 1 } else { 3 };
-        return Some(finding(
-            Cause::OneWayCut,
-            sure,
-            explanation,
-            [Some(end), campaigns.first().copied(), heard.first().copied(), own],
-        ));
+    let only_leader_timed_out = leader_timeout.is_some() && peer_timeout.is_none() && format.followers_name_leaders;
+    if delivered_requests.len() >= 3 || (!delivered_requests.is_empty() && only_leader_timed_out) {
+        explanation +=
+            " The others then received its vote requests, but it received no responses and saw no new leader.";
+        let needed_requests = if leader_timeout.is_some() { 2 } else { MAX_CAMPAIGNS };
+        let is_confirmed = peer_timeout.is_none() && delivered_requests.len() >= needed_requests;
+        let lines = [Some(step_down), campaigns.first().copied(), delivered_requests.first().copied(), leader_timeout];
+        return Some(Finding::new(Cause::OneWayCut, is_confirmed, explanation, lines));
     }
+
     // Followers that stall together also isolate the leader, but then no other leader is elected in the meantime.
-    let rival = incident.next.filter(|next| next.leader != incident.leader && next.from - end.at < STOPPING);
-    let apart = rival.and_then(|next| {
-        // A silence that starts later, or a campaign after the next leadership has ended, belongs to the next fault.
-        let unheard = |e: &&Event| {
-            e.kind == EventKind::Silent
-                && e.me == next.leader
-                && e.peer == Some(incident.leader)
-                && e.at - e.duration < next.from + SECOND
-        };
-        let campaign =
-            alone().find(|event| event.kind.is_campaign() && event.at > next.from + SLACK && event.at < later);
-        // A hashicorp/raft request times out after 10 s, by which time the partition may have healed.
-        let back = since_end().find(|event| rejoins(event)).map_or(later, |event| event.at.min(later));
-        let timeout =
-            || incident.failures_to(Failure::TimedOut).find(|event| (next.from + SECOND..back).contains(&event.at));
-        let timeout = || timeout().filter(|_| incident.cluster.reader.followers_name_leaders);
-        campaign.or_else(|| incident.events().find(unheard)).or_else(timeout).filter(|_| next.won)
+    let rival = incident.successor.filter(|successor| {
+        successor.leader != incident.leader && successor.started_at - step_down.at < MAX_SHUTDOWN_TIME
     });
+    let isolation_proof = match rival {
+        Some(rival) if rival.is_win_logged => isolation_after_election(incident, rival, &isolated_events, rejoin),
+        _ => None,
+    };
+
     // Evidence of a one-way partition appears late, so a log that ends during the partition may lack it.
-    let ends_early = incident.cluster.members[incident.leader].log.is_some_and(|(_, last)| last < end.at + BEFORE)
-        && since_end().all(|event| !rejoins(event))
-        && !heard.is_empty();
-    let (cause, doubt) = match apart {
-        Some(_) if ends_early => {
+    let log_ends_early =
+        incident.cluster.members[incident.leader].log.is_some_and(|log| log.end < step_down.at + MAX_DETECTION_TIME);
+    let may_be_one_way = log_ends_early && rejoin.is_none() && !delivered_requests.is_empty();
+    let (cause, doubt) = match isolation_proof {
+        Some(_) if may_be_one_way => {
             (Cause::NetworkCut, " Its log ends during the partition, which may have been one-way.")
         }
         Some(_) => (Cause::NetworkCut, " It was still isolated after the others had elected a leader."),
         // Whole logs would show refused connections if the others had exited. An excerpt may omit those.
-        None if own.is_some() || (campaigns.len() > 1 && !incident.cluster.is_excerpt()) => {
+        None if leader_timeout.is_some() || (campaigns.len() > 1 && !incident.cluster.is_excerpt()) => {
             (Cause::NetworkCut, " The others may also have stalled or exited.")
         }
-        None if rival.is_some() && incident.cluster.reader.logs_silence => (
+        None if rival.is_some() && format.logs_silence => (
             Cause::NetworkCut,
             " Nothing shows that it stayed isolated, so the partition was brief or one-way, or the others stalled.",
         ),
@@ -145,22 +162,94 @@ pub(super) fn partitioned<'a>(incident: &Incident<'a>, sides: Option<&Sides>) ->
             (Cause::Unknown, " The cause may be a partition, its own overload, or followers that stalled or exited.")
         }
     };
-    let silent = incident.own_before().filter(|event| event.kind == EventKind::Silent && event.last > end.at - SECOND);
-    let silent = incident.cluster.names(silent.filter_map(|event| event.peer));
-    let silent = if silent.is_empty() { silent } else { format!(" It had not heard from {silent}.") };
-    Some(finding(cause, apart.is_some() && !ends_early, stepped + &silent + doubt, [Some(end), apart, own, theirs]))
+
+    let silences = incident
+        .leader_events_before()
+        .filter(|event| event.kind == EventKind::Silent && event.last_at > step_down.at - SECOND);
+    let silent_peers = incident.cluster.names(silences.filter_map(|event| event.peer));
+    if !silent_peers.is_empty() {
+        explanation += &format!(" It had not heard from {silent_peers}.");
+    }
+
+    explanation += doubt;
+    let is_confirmed = isolation_proof.is_some() && !may_be_one_way;
+    Some(Finding::new(
+        cause,
+        is_confirmed,
+        explanation,
+        [Some(step_down), isolation_proof, leader_timeout, peer_timeout],
+    ))
+}
+
+/// Returns the old leader's events from `step_down` until it has contact again, and the line that shows this contact.
+fn events_until_rejoin<'a>(incident: &Incident<'a>, step_down: &Event) -> (Vec<&'a Event>, Option<&'a Event>) {
+    let mut isolated_events = Vec::new();
+    for event in incident.leader_events_after().skip_while(|event| !std::ptr::eq(*event, step_down)) {
+        // hashicorp/raft followers do not log a new leader. They name it only in a timeout or a vote rejection.
+        let names_new_leader =
+            event.kind == EventKind::Announced || event.leader.is_some_and(|leader| leader != incident.leader);
+        let ends_isolation =
+            matches!(event.kind, EventKind::Follows | EventKind::Won | EventKind::Started | EventKind::GotVote);
+        if names_new_leader || (ends_isolation && event.peer != Some(event.writer)) {
+            return (isolated_events, Some(event));
+        }
+        isolated_events.push(event);
+    }
+    (isolated_events, None)
+}
+
+/// Returns a line showing that the old leader was still isolated after `rival` had been elected.
+fn isolation_after_election<'a>(
+    incident: &Incident<'a>,
+    rival: &LeaderTerm,
+    isolated_events: &[&'a Event],
+    rejoin: Option<&Event>,
+) -> Option<&'a Event> {
+    // A campaign after the next leadership has ended, or a silence that starts later, belongs to the next fault.
+    let rival_end = rival.ended_at.unwrap_or(Timestamp::MAX);
+    let campaign = isolated_events
+        .iter()
+        .copied()
+        .find(|event| event.kind.is_campaign() && event.at > rival.started_at + TOLERANCE && event.at < rival_end);
+    let silence = incident.events().find(|event| {
+        let is_about_old_leader = event.writer == rival.leader && event.peer == Some(incident.leader);
+        event.kind == EventKind::Silent && is_about_old_leader && event.at - event.duration < rival.started_at + SECOND
+    });
+
+    if let Some(line) = campaign.or(silence) {
+        return Some(line);
+    }
+
+    // A hashicorp/raft request times out after 10 s, by which time the partition may have healed.
+    if !incident.cluster.format.followers_name_leaders {
+        return None;
+    }
+    let isolation_end = rejoin.map_or(rival_end, |rejoin| rejoin.at.min(rival_end));
+    incident.failures_to(Failure::TimedOut).find(|event| (rival.started_at + SECOND..isolation_end).contains(&event.at))
 }
 
 /// Whether `member` is on the far side. With three members, a leader without a quorum has no companion.
-fn is_across(incident: &Incident, sides: Option<&Sides>, member: MemberIndex) -> bool {
-    let mut own = incident
-        .own_after()
-        .take_while(|event| event.at < incident.lost + BEFORE / 2 && event.kind != EventKind::Follows);
-    if own.any(|event| matches!(event.kind, EventKind::GotPreVote | EventKind::GotVote) && event.peer == Some(member)) {
+fn is_on_far_side(incident: &Incident, sides: Option<&Sides>, member: MemberIndex) -> bool {
+    let mut leader_events = incident
+        .leader_events_after()
+        .take_while(|event| event.at < incident.lost_at + MAX_DETECTION_TIME / 2 && event.kind != EventKind::Follows);
+    if leader_events
+        .any(|event| matches!(event.kind, EventKind::GotPreVote | EventKind::GotVote) && event.peer == Some(member))
+    {
         return false;
     }
-    let is_winner =
-        || incident.next.is_some_and(|next| next.leader == member && next.from < incident.lost + BEFORE / 2);
-    member != incident.leader
-        && (incident.cluster.members.len() <= 3 || sides.map_or_else(is_winner, |sides| sides.far.contains(&member)))
+
+    if member == incident.leader {
+        return false;
+    }
+    if incident.cluster.members.len() <= 3 {
+        return true;
+    }
+
+    match sides {
+        Some(sides) => sides.far.contains(&member),
+        None => incident.successor.is_some_and(|successor| {
+            successor.leader == member && successor.started_at < incident.lost_at + MAX_DETECTION_TIME / 2
+        }),
+    }
 }

@@ -2,110 +2,154 @@
 
 use std::collections::BTreeSet;
 
-use super::{Finding, finding};
+use super::Finding;
 use crate::logs::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use crate::logs::hints;
-use crate::logs::incident::{BEFORE, Incident, MAX_READ, SLACK};
-use crate::logs::leaders::LeaderTerm;
+use crate::logs::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED, TOLERANCE};
+
 use crate::logs::stamp::SECOND;
 use crate::time::{count, of_day};
 use crate::{Cause, Timestamp};
 
 /// Rule: the leader stepped down because its followers had exited or their disks had stalled.
 pub(super) fn quorum_lost<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let (end, cluster) = (incident.stepped_down()?, incident.cluster);
-    let listed = cluster.before(incident.leader, end.at).take(MAX_READ).find(|event| !event.voters.is_empty());
-    let voters: Vec<MemberIndex> =
-        listed.map_or_else(|| (0..cluster.members.len()).collect(), |event| event.voters.to_vec());
-    let followers =
-        || voters.iter().copied().filter(|&member| member != incident.leader && !cluster.members[member].anonymous);
-    let ended = |member: MemberIndex| {
-        let stop = cluster
-            .before(member, end.at)
-            .take(MAX_READ)
-            .find(|e| e.kind.sets_role())
-            .filter(|e| e.kind == EventKind::Stopping);
-        let runs = cluster
-            .since(member, end.at - SECOND)
-            .next()
-            .is_some_and(|e| e.kind != EventKind::Started && e.at < end.at + BEFORE);
-        // A member that is joining or restarting briefly refuses connections.
-        let reached = |since: Timestamp| {
-            let mut later =
-                cluster.before(incident.leader, end.at).take(MAX_READ).take_while(|e| e.at >= since - MAX_MERGE_WINDOW);
-            later.any(|e| e.kind == EventKind::Reached && e.peer == Some(member) && e.last >= since)
-        };
-        let mut closed = incident
-            .failures_from(Failure::Closed)
-            .filter(|e| e.peer == Some(member) && e.at <= end.latest() + SECOND && !reached(e.last));
-        stop.or_else(|| closed.next().filter(|_| !runs))
+    let cluster = incident.cluster;
+    let step_down = incident.step_down()?;
+    let voter_list =
+        cluster.events_before(incident.leader, step_down.at).take(MAX_SCANNED).find(|event| !event.voters.is_empty());
+    let voters: Vec<MemberIndex> = match voter_list {
+        Some(list) => list.voters.to_vec(),
+        None => (0..cluster.members.len()).collect(),
     };
-    let stalled = |member: MemberIndex| {
-        incident.events().find(|e| {
-            e.me == member && e.kind == EventKind::SlowSync && e.at - e.duration < end.at && e.at > end.at - SECOND
-        })
-    };
-    let gone: Vec<(MemberIndex, &Event)> = followers().filter_map(|member| Some((member, ended(member)?))).collect();
-    let slow: Vec<&Event> = followers().filter_map(stalled).collect();
-    let stepped = format!("{} stepped down at {} without a quorum", incident.name, of_day(end.at));
-    let lines = gone.iter().map(|&(_, line)| line).chain(slow.iter().copied()).chain([end]).map(Some);
-    if !gone.is_empty() && 2 * gone.len() >= voters.len() {
-        let explanation = format!("{stepped}: {} had exited.", cluster.names(gone.iter().map(|&(member, _)| member)));
-        let sure = gone.iter().all(|&(member, _)| cluster.members[member].log.is_some());
-        return Some(finding(Cause::QuorumLost, sure, explanation, lines));
+
+    let mut exited_followers = Vec::new();
+    let mut refusing_followers = Vec::new();
+    let mut exit_lines = Vec::new();
+    let mut slow_syncs = Vec::new();
+    for &follower in voters.iter().filter(|&&voter| voter != incident.leader && !cluster.members[voter].is_anonymous) {
+        if let Some(line) = find_exit(incident, follower, step_down) {
+            exited_followers.push(follower);
+            exit_lines.push(line);
+            if line.is_refused {
+                refusing_followers.push(follower);
+            }
+        }
+        if let Some(sync) = find_blocking_sync(incident, follower, step_down) {
+            slow_syncs.push(sync);
+        }
     }
+
+    let summary = format!("{} stepped down at {} without a quorum", incident.leader_name, of_day(step_down.at));
+    let lines = exit_lines.into_iter().chain(slow_syncs.iter().copied()).chain([step_down]).map(Some);
+
+    if !exited_followers.is_empty() && 2 * exited_followers.len() >= voters.len() {
+        let is_confirmed = exited_followers.iter().all(|&follower| cluster.has_log(follower));
+        let explanation = format!("{summary}: {} had exited.", cluster.names(exited_followers));
+        return Some(Finding::new(Cause::QuorumLost, is_confirmed, explanation, lines));
+    }
+
     // An excerpt may not list the voters, but the leader names each follower that it misses.
-    let silent = incident.own_before().filter(|e| e.kind == EventKind::Silent && e.last > end.at - SECOND);
-    let missed = BTreeSet::from_iter(silent.filter_map(|event| event.peer)).len();
-    let refusing: Vec<_> = gone.iter().filter(|(_, line)| line.refused).map(|&(member, _)| member).collect();
-    if listed.is_none() && incident.next.is_none() && (1..=refusing.len()).contains(&missed) {
-        let explanation = format!("{stepped}: {} refused its connections.", cluster.names(refusing));
-        return Some(finding(Cause::QuorumLost, false, explanation, lines));
+    let silences = incident
+        .leader_events_before()
+        .filter(|event| event.kind == EventKind::Silent && event.last_at > step_down.at - SECOND);
+    let silent_followers = BTreeSet::from_iter(silences.filter_map(|event| event.peer));
+    let refusals_explain_silence = (1..=refusing_followers.len()).contains(&silent_followers.len());
+    if voter_list.is_none() && incident.successor.is_none() && refusals_explain_silence {
+        let explanation = format!("{summary}: {} refused its connections.", cluster.names(refusing_followers));
+        return Some(Finding::new(Cause::QuorumLost, false, explanation, lines));
     }
-    let explanation =
-        format!("{stepped}, while {} waited for slow disks.", cluster.names(slow.iter().map(|sync| sync.me)));
-    (!slow.is_empty() && 2 * (gone.len() + slow.len()) >= voters.len())
-        .then(|| finding(Cause::SlowDisk, false, explanation, lines))
+
+    if slow_syncs.is_empty() || 2 * (exited_followers.len() + slow_syncs.len()) < voters.len() {
+        return None;
+    }
+    let slow_followers = cluster.names(slow_syncs.iter().map(|sync| sync.writer));
+    let explanation = format!("{summary}, while {slow_followers} waited for slow disks.");
+    Some(Finding::new(Cause::SlowDisk, false, explanation, lines))
+}
+
+/// Returns the line showing that `follower` had exited by the time of the leader's `step_down`.
+fn find_exit<'a>(incident: &Incident<'a>, follower: MemberIndex, step_down: &Event) -> Option<&'a Event> {
+    let cluster = incident.cluster;
+    let last_role_change =
+        cluster.events_before(follower, step_down.at).take(MAX_SCANNED).find(|event| event.kind.sets_role());
+    if last_role_change.is_some_and(|line| line.kind == EventKind::Stopping) {
+        return last_role_change;
+    }
+
+    let next_line = cluster.events_since(follower, step_down.at - SECOND).next();
+    let is_running =
+        next_line.is_some_and(|line| line.kind != EventKind::Started && line.at < step_down.at + MAX_DETECTION_TIME);
+    if is_running {
+        return None;
+    }
+
+    // A member that is joining or restarting briefly refuses connections.
+    let is_reached_after = |at: Timestamp| {
+        let mut leader_events = cluster
+            .events_before(incident.leader, step_down.at)
+            .take(MAX_SCANNED)
+            .take_while(|event| event.at >= at - MAX_MERGE_WINDOW);
+        leader_events
+            .any(|event| event.kind == EventKind::Reached && event.peer == Some(follower) && event.last_at >= at)
+    };
+
+    incident.failures_from(Failure::Closed).find(|closure| {
+        closure.peer == Some(follower)
+            && closure.at <= step_down.latest() + SECOND
+            && !is_reached_after(closure.last_at)
+    })
+}
+
+/// Returns a slow fsync of `follower` that was in progress at the leader's `step_down`, or had just ended.
+fn find_blocking_sync<'a>(incident: &Incident<'a>, follower: MemberIndex, step_down: &Event) -> Option<&'a Event> {
+    incident.events().find(|event| {
+        let overlaps = event.at - event.duration < step_down.at && event.at > step_down.at - SECOND;
+        event.writer == follower && event.kind == EventKind::SlowSync && overlaps
+    })
 }
 
 /// Rule: an isolated member increased its term, which forces the leader to step down when it sees that term.
 pub(super) fn disrupted<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let end = incident.led.own_end.filter(|end| end.kind == EventKind::HigherTerm)?;
-    let other = end.peer?;
-    let elected =
-        |next: &&LeaderTerm| end.term.zip(next.term).map_or(next.from <= end.latest(), |(term, won)| won <= term);
-    if incident.next.filter(elected).is_some() && !incident.precedes_election(end) {
+    let end_line = incident.leadership.end_line.filter(|line| line.kind == EventKind::HigherTerm)?;
+    let sender = end_line.peer?;
+    let was_replaced = incident.successor.is_some_and(|successor| match end_line.term.zip(successor.term) {
+        Some((received_term, successor_term)) => successor_term <= received_term,
+        None => successor.started_at <= end_line.latest(),
+    });
+    if was_replaced && !incident.precedes_election(end_line) {
         return None;
     }
-    let earlier = incident.cluster.before(other, end.latest() + SLACK).take(MAX_READ);
-    let alone = earlier.take_while(|event| !matches!(event.kind, EventKind::Follows | EventKind::Won));
-    let campaigns: Vec<&Event> =
-        alone.filter(|event| event.kind == EventKind::Candidate && event.term > incident.led.term).collect();
-    // Without that member's log, this is indistinguishable from a regular election that it won.
-    if campaigns.is_empty() && (end.term.is_none() || incident.next.is_none()) {
-        return None;
-    }
-    let term = end.term.map_or("a higher term".to_owned(), |term| format!("term {term}"));
-    let mut explanation = format!(
-        "{} sent {} a message with {term} at {}, which ended its leadership.",
-        incident.cluster.name(other),
-        incident.name,
-        of_day(end.at)
-    );
-    if let Some(first) = campaigns.last() {
-        explanation += &format!(
-            " {} had started {} on its own since {}.",
-            incident.cluster.name(other),
-            count(campaigns.len(), "election"),
-            of_day(first.at)
-        );
-    }
-    let sure = campaigns.last().is_some_and(|first| campaigns.len() > 1 || first.at < incident.led.from + 2 * SECOND);
-    if campaigns.is_empty() {
+
+    // The sender's campaigns since it last had a leader, latest first.
+    let earlier_events = incident.cluster.events_before(sender, end_line.latest() + TOLERANCE).take(MAX_SCANNED);
+    let leaderless_events =
+        earlier_events.take_while(|event| !matches!(event.kind, EventKind::Follows | EventKind::Won));
+    let campaigns: Vec<&Event> = leaderless_events
+        .filter(|event| event.kind == EventKind::Candidate && event.term > incident.leadership.term)
+        .collect();
+    let Some(&first_campaign) = campaigns.last() else {
+        // Without that member's log, this is indistinguishable from a regular election that it won.
+        if end_line.term.is_none() || incident.successor.is_none() {
+            return None;
+        }
         return hints::higher_term(incident);
-    }
+    };
+
+    let sender_name = incident.cluster.name(sender);
+    let term = end_line.term.map_or("a higher term".to_owned(), |term| format!("term {term}"));
+    let mut explanation = format!(
+        "{sender_name} sent {} a message with {term} at {}, which ended its leadership.",
+        incident.leader_name,
+        of_day(end_line.at)
+    );
+    explanation += &format!(
+        " {sender_name} had started {} on its own since {}.",
+        count(campaigns.len(), "election"),
+        of_day(first_campaign.at)
+    );
+    let is_confirmed = campaigns.len() > 1 || first_campaign.at < incident.leadership.started_at + 2 * SECOND;
     Some(Finding {
-        suspect: Some(other),
-        ..finding(Cause::Disrupted, sure, explanation, [campaigns.last().copied(), Some(end)])
+        suspect: Some(sender),
+        ..Finding::new(Cause::Disrupted, is_confirmed, explanation, [Some(first_campaign), Some(end_line)])
     })
 }

@@ -7,13 +7,14 @@ mod facts;
 use std::cmp::Reverse;
 
 use self::facts::{member_facts, rejections};
-pub(super) use self::facts::{times, unreachable};
+pub(super) use self::facts::{times, unreachable_peers};
 use super::build::{Quotes, lane};
-use super::cause::{Finding, finding};
+use super::cause::Finding;
 use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, EventKind, MemberIndex};
-use super::incident::BEFORE;
+use super::impairments::Diagnosis;
+use super::incident::MAX_DETECTION_TIME;
 use super::leaders::LeaderTerm;
 use super::servers::ServerEvent;
 use super::stamp::SECOND;
@@ -22,19 +23,26 @@ use crate::time::duration;
 use crate::{Cause, Fact, Leaderless, Timestamp};
 
 /// The maximum interval between lines that show a lack of a leader. Consul's election timeout is up to 10 s.
-const REPEATS: i64 = 30 * SECOND;
+const MAX_CAMPAIGN_INTERVAL: i64 = 30 * SECOND;
 
 /// The same interval for `NoLeader` events. ZooKeeper doubles its wait for votes up to a minute.
-const COMPLAINS: i64 = 70 * SECOND;
+const MAX_COMPLAINT_INTERVAL: i64 = 70 * SECOND;
 
 /// The period at the end of a member's log during which it knows no leader.
 pub(super) struct LeaderlessPeriod<'a> {
     pub member: MemberIndex,
-    pub first: &'a Event,
+    pub first_line: &'a Event,
     /// The last line showing that the member has no leader.
-    pub last: &'a Event,
-    /// Whether the member may have found a leader after `last` without logging it.
-    pub open: bool,
+    pub last_line: &'a Event,
+    /// Whether the member may have found a leader after `last_line` without logging it.
+    pub may_have_ended: bool,
+}
+
+impl LeaderlessPeriod<'_> {
+    /// Returns the time of the last line showing that the member has no leader.
+    pub fn end(&self) -> Timestamp {
+        self.last_line.last_at
+    }
 }
 
 /// A fact about one member, with its evidence and optional advice.
@@ -42,8 +50,22 @@ struct MemberFinding<'a> {
     member: MemberIndex,
     text: String,
     lines: Vec<&'a Event>,
-    /// The fact's weight, its wording as a clause of the explanation, and the suggested next step.
-    reason: Option<(Significance, String, String)>,
+    reason: Option<Reason>,
+}
+
+impl<'a> MemberFinding<'a> {
+    /// Creates a finding whose text is the clause of its `reason`.
+    fn from_reason(member: MemberIndex, lines: Vec<&'a Event>, reason: Reason) -> Self {
+        Self { member, text: format!("{}.", reason.clause), lines, reason: Some(reason) }
+    }
+}
+
+/// A possible reason why a member has no leader.
+struct Reason {
+    significance: Significance,
+    /// The wording within the explanation.
+    clause: String,
+    advice: String,
 }
 
 /// The significance of a reason, lowest first.
@@ -57,75 +79,115 @@ enum Significance {
     Stopping,
 }
 
-pub(super) fn period(cluster: &Cluster, member: MemberIndex) -> Option<LeaderlessPeriod<'_>> {
-    let (mut first, mut last, mut followed, mut lost) = (None::<&Event>, None::<&Event>, false, None);
-    for event in cluster.before(member, Timestamp::MAX) {
-        let had_leader = match event.kind {
-            EventKind::Follower => event.leader.is_some(),
-            // In some versions of etcd's library, a pre-candidate still ignores requests under its old lease.
-            EventKind::GotVoteRequest => event.detail == Detail::HasLeader && !cluster.reader.logs_vote_requests,
-            EventKind::Won | EventKind::Follows | EventKind::Announced | EventKind::Stopping => true,
-            EventKind::Silent | EventKind::LateHeartbeat | EventKind::Configured => true,
-            EventKind::Specific(ServerEvent::Following | ServerEvent::InSync | ServerEvent::Leading) => true,
-            EventKind::Reached | EventKind::Unreachable if event.detail == Detail::AsLeader && last.is_none() => {
-                event.kind == EventKind::Reached || event.refused
-            }
-            _ => lost.is_some_and(|at| event.at < at - SECOND),
-        };
+/// Returns the period at the end of the log of `member` during which it knows no leader, if there is one.
+pub(super) fn final_period(cluster: &Cluster, member: MemberIndex) -> Option<LeaderlessPeriod<'_>> {
+    let mut period = scan_backwards(cluster, member)?;
+    let log = cluster.members[member].log?;
+    let length = period.end() - period.first_line.at;
+    let is_single_line = length < SECOND && period.last_line.kind != EventKind::NoVoter;
+
+    // Without INFO lines, a single line counts only if it is a complaint near the end of the input.
+    let is_weak = is_single_line && cluster.lacks_info(member) && !cluster.is_untimed;
+    let is_old =
+        cluster.members.iter().filter_map(|member| member.log).any(|log| log.end > period.end() + MAX_DETECTION_TIME);
+    if is_weak && (period.last_line.kind != EventKind::NoLeader || is_old) {
+        return None;
+    }
+
+    // A member without a leader keeps saying so. If it stops, it may have logged a result that is filtered or unknown.
+    // Only the winner logs the election of a NATS stream.
+    let max_silence = if !cluster.members[member].has_info || period.last_line.text.contains("NO quorum") {
+        0
+    } else if is_single_line && period.last_line.group == 0 && period.last_line.kind != EventKind::NoLeader {
+        MAX_DETECTION_TIME / 2
+    } else {
+        MAX_CAMPAIGN_INTERVAL
+    };
+
+    let has_gone_silent = log.end - period.end() > max_silence;
+    let is_normal_election = cluster.format.server.is_some_and(|server| length < server.elects_within_us);
+    period.may_have_ended |= is_normal_election || is_weak || has_gone_silent;
+    Some(period)
+}
+
+/// Finds the first and the last line of the period, from the end of the log back to the last sign of a leader.
+fn scan_backwards(cluster: &Cluster, member: MemberIndex) -> Option<LeaderlessPeriod<'_>> {
+    let mut first_line: Option<&Event> = None;
+    let mut last_line: Option<&Event> = None;
+    let mut lost_leader_at: Option<Timestamp> = None;
+    let mut ends_as_follower = false;
+
+    for event in cluster.events_before(member, Timestamp::MAX) {
         // A MongoDB secondary starts a takeover while it has a primary.
         let is_takeover = matches!(event.kind, EventKind::Specific(ServerEvent::Outranks | ServerEvent::FurtherAhead));
-        if is_takeover && last.is_none_or(|last| last.last < event.at + BEFORE) {
+        if is_takeover && last_line.is_none_or(|line| line.last_at < event.at + MAX_DETECTION_TIME) {
             return None;
         }
-        // If election losers log no result, there may have been a leader during a long gap between campaigns.
-        let quiet = cluster.reader.server.map(|server| server.elects_within_us).filter(|&us| us > 0);
-        let gap = first.filter(|first| first.kind != EventKind::NoLeader).map(|first| first.at - event.last);
-        if had_leader || quiet.zip(gap).is_some_and(|(quiet, gap)| gap > quiet) {
+
+        let is_in_period = last_line.is_some();
+        let follows_long_gap = first_line.is_some_and(|line| may_hide_leader(cluster, event, line));
+        if follows_long_gap || shows_leader(cluster, event, is_in_period, lost_leader_at) {
             break;
         }
-        followed |= event.kind == EventKind::Follower && last.is_none() && !cluster.reader.followers_name_leaders;
-        let says = matches!(event.kind, EventKind::TimedOut | EventKind::NoLeader | EventKind::NoVoter)
-            || event.kind.is_campaign()
-            || (event.kind == EventKind::RequestedVote && last.is_some());
-        let repeats = if event.kind == EventKind::NoLeader { COMPLAINS } else { REPEATS };
-        if says && first.is_some_and(|first: &Event| first.at - event.last > repeats) {
-            break;
-        } else if says || (last.is_some() && matches!(event.kind, EventKind::LostLeader | EventKind::SteppedDown)) {
-            (first, last) = (Some(event), last.or(Some(event)));
+        if event.kind == EventKind::Follower && !is_in_period && !cluster.format.followers_name_leaders {
+            ends_as_follower = true;
         }
+
+        let shows_no_leader = event.kind.is_campaign()
+            || matches!(event.kind, EventKind::TimedOut | EventKind::NoLeader | EventKind::NoVoter)
+            || (event.kind == EventKind::RequestedVote && is_in_period);
+        let max_interval =
+            if event.kind == EventKind::NoLeader { MAX_COMPLAINT_INTERVAL } else { MAX_CAMPAIGN_INTERVAL };
+        if shows_no_leader && first_line.is_some_and(|line| line.at - event.last_at > max_interval) {
+            break;
+        }
+
+        if shows_no_leader || (is_in_period && matches!(event.kind, EventKind::LostLeader | EventKind::SteppedDown)) {
+            first_line = Some(event);
+            last_line = last_line.or(first_line);
+        }
+
         // etcd logs the lost leader after the lines of its first campaign.
-        lost = lost.or((event.kind == EventKind::LostLeader).then_some(event.at));
+        if event.kind == EventKind::LostLeader && lost_leader_at.is_none() {
+            lost_leader_at = Some(event.at);
+        }
         if event.kind == EventKind::SteppedDown || (event.kind == EventKind::TimedOut && event.leader.is_some()) {
             break;
         }
     }
-    let (last, (_, end)) = (last?, cluster.members[member].log?);
-    let first = first?;
-    let brief = cluster.reader.server.is_some_and(|server| last.last - first.at < server.elects_within_us);
-    // A member without a leader keeps saying so. If it stops, it may have logged a result that is filtered or unknown.
-    let is_single = last.last - first.at < SECOND && last.kind != EventKind::NoVoter;
-    let silence = match cluster.members[member].has_info {
-        // Only the winner logs the election of a NATS stream.
-        true if last.text.contains("NO quorum") => 0,
-        true if is_single && last.group == 0 && last.kind != EventKind::NoLeader => BEFORE / 2,
-        true => REPEATS,
-        false => 0,
-    };
-    let is_weak = is_single && cluster.lacks_info(member) && !cluster.is_untimed;
-    let is_old = cluster.members.iter().filter_map(|member| member.log).any(|(_, end)| end > last.last + BEFORE);
-    let open = followed || brief || is_weak || end - last.last > silence;
-    (!is_weak || (last.kind == EventKind::NoLeader && !is_old)).then_some(LeaderlessPeriod {
-        member,
-        first,
-        last,
-        open,
-    })
+    Some(LeaderlessPeriod { member, first_line: first_line?, last_line: last_line?, may_have_ended: ends_as_follower })
+}
+
+/// Whether the writer of `event` had a leader or needed none. `is_in_period` is set if a later line shows no leader.
+fn shows_leader(cluster: &Cluster, event: &Event, is_in_period: bool, lost_leader_at: Option<Timestamp>) -> bool {
+    match event.kind {
+        EventKind::Follower => event.leader.is_some(),
+        // In some versions of etcd's library, a pre-candidate still ignores requests under its old lease.
+        EventKind::GotVoteRequest => event.detail == Detail::HasLeader && !cluster.format.logs_vote_requests,
+        EventKind::Won | EventKind::Follows | EventKind::Announced | EventKind::Stopping => true,
+        EventKind::Silent | EventKind::LateHeartbeat | EventKind::Configured => true,
+        EventKind::Specific(ServerEvent::Following | ServerEvent::InSync | ServerEvent::Leading) => true,
+        EventKind::Reached | EventKind::Unreachable if event.detail == Detail::AsLeader && !is_in_period => {
+            event.kind == EventKind::Reached || event.is_refused
+        }
+        _ => lost_leader_at.is_some_and(|at| event.at < at - SECOND),
+    }
+}
+
+/// Whether there may have been a leader between two lines, because the losers of an election log no result.
+fn may_hide_leader(cluster: &Cluster, earlier: &Event, later: &Event) -> bool {
+    let election_time = cluster.format.server.map_or(0, |server| server.elects_within_us);
+    election_time > 0 && later.kind != EventKind::NoLeader && later.at - earlier.last_at > election_time
 }
 
 /// Returns the members that know no leader at the end, excluding those that merely missed the last election.
-pub(super) fn periods<'a>(cluster: &'a Cluster, last: Option<&LeaderTerm>) -> Vec<LeaderlessPeriod<'a>> {
-    let all = (0..cluster.members.len()).filter_map(|member| period(cluster, member));
-    all.filter(|stretch| last.is_none_or(|led| stretch.last.last >= led.until.unwrap_or(led.from + SECOND))).collect()
+pub(super) fn periods<'a>(cluster: &'a Cluster, last_leadership: Option<&LeaderTerm>) -> Vec<LeaderlessPeriod<'a>> {
+    let earliest_end = match last_leadership {
+        Some(leadership) => leadership.ended_at.unwrap_or(leadership.started_at + SECOND),
+        None => Timestamp::MIN,
+    };
+    let periods = (0..cluster.members.len()).filter_map(|member| final_period(cluster, member));
+    periods.filter(|period| period.end() >= earliest_end).collect()
 }
 
 /// Explains why the logs end without a leader. The advice is empty if no consensus message gives a reason.
@@ -135,131 +197,204 @@ pub(super) fn explain(
     is_partial: bool,
     quotes: &mut Quotes,
 ) -> Option<Leaderless> {
-    let ended = leaders.last().map_or(Some(Timestamp::MIN), |led| led.until)?;
-    let mut all = periods(cluster, leaders.last());
-    // A single campaign that ends in the follower state is just a lost election.
-    all.retain(|stretch| !stretch.open || leaders.is_empty() || stretch.last.last > stretch.first.at + SECOND);
-    // There may have been a leader between the end of one log and the first campaign in another.
-    all.sort_by_key(|stretch| Reverse(stretch.last.last));
-    let mut since = all.first()?.first.at;
-    all.retain(|stretch| {
-        let adjoins = stretch.last.last >= since - BEFORE;
-        since = if adjoins { since.min(stretch.first.at) } else { since };
-        adjoins
-    });
-    all.sort_by_key(|stretch| stretch.member);
-    let since = since.max(ended);
-    let end = |it: &LeaderlessPeriod| {
-        cluster.members[it.member].log.filter(|_| !it.open).map_or(it.last.last, |(_, end)| end)
+    let last_leader_end = match leaders.last() {
+        Some(leadership) => leadership.ended_at?,
+        None => Timestamp::MIN,
     };
-    let until = all.iter().map(end).max()?.max(since);
+    let (periods, earliest_start) = adjoining_periods(cluster, leaders)?;
+    let start = earliest_start.max(last_leader_end);
+    let end = periods.iter().map(|period| last_time_without_leader(cluster, period)).max()?.max(start);
+
+    // The most significant reason selects the member that the explanation is about.
     let system = System::of(cluster);
-    let mut facts: Vec<_> = all.iter().flat_map(|stretch| member_facts(cluster, stretch, since, &system)).collect();
-    facts.extend(rejections(cluster, since));
-    let main =
-        facts.iter().rev().filter_map(|fact| Some((fact.member, fact.reason.as_ref()?))).max_by_key(|(_, it)| it.0);
-    let told = all.iter().find(|stretch| main.is_some_and(|(member, _)| member == stretch.member)).unwrap_or(&all[0]);
-    let length = match until - since {
-        _ if cluster.is_untimed => String::new(),
-        length @ SECOND.. if told.first.coarse && length < BEFORE && is_partial => {
-            format!(" for about {} or more", duration(length))
-        }
-        length @ SECOND.. => {
-            format!(" for {}{}", if is_partial || leaders.is_empty() { "at least " } else { "" }, duration(length))
-        }
-        _ => format!(" at {}", cluster.time(since)),
+    let mut facts: Vec<_> = periods.iter().flat_map(|period| member_facts(cluster, period, start, &system)).collect();
+    facts.extend(rejections(cluster, start));
+    let reasons = facts.iter().filter_map(|fact| Some((fact.member, fact.reason.as_ref()?)));
+    let (main_member, main_reason) = reasons.rev().max_by_key(|(_, reason)| reason.significance).unzip();
+    let period = periods.iter().find(|period| Some(period.member) == main_member).unwrap_or(&periods[0]);
+
+    let length = end - start;
+    let extent = if cluster.is_untimed {
+        String::new()
+    } else if length < SECOND {
+        format!(" at {}", cluster.format_time(start))
+    } else if is_partial && period.first_line.is_coarse && length < MAX_DETECTION_TIME {
+        format!(" for about {} or more", duration(length))
+    } else if is_partial || leaders.is_empty() {
+        format!(" for at least {}", duration(length))
+    } else {
+        format!(" for {}", duration(length))
     };
-    let mut explanation = format!("No leader{length}: {}", facts.iter().find(|fact| fact.member == told.member)?.text);
-    if let Some((_, (_, clause, _))) = main {
-        let own = clause.strip_prefix(cluster.name(told.member)).filter(|rest| rest.starts_with(' '));
-        let clause = own.map_or(clause.clone(), |rest| format!("it{rest}"));
-        explanation = format!("{}, and {clause}.", explanation.trim_end_matches('.'));
-    }
-    let is_down = |member: MemberIndex| {
-        let refuses = |it: &LeaderlessPeriod| {
-            unreachable(cluster, it.member, since).get(&member).is_some_and(|line| line.refused)
+
+    let campaigns = facts.iter().find(|fact| fact.member == period.member)?;
+    let mut explanation = format!("No leader{extent}: {}", campaigns.text);
+
+    let mut advice = String::new();
+    if let Some(reason) = main_reason {
+        let clause = match reason.clause.strip_prefix(cluster.name(period.member)) {
+            Some(rest) if rest.starts_with(' ') => format!("it{rest}"),
+            _ => reason.clause.clone(),
         };
-        all.iter().any(refuses)
-            || cluster.before(member, Timestamp::MAX).next().is_some_and(|it| it.kind == EventKind::Stopping)
-    };
-    let others = (0..cluster.members.len())
-        .filter(|&member| all.iter().all(|it| it.member != member) && !is_down(member))
-        .count();
-    let own: Vec<_> = cluster.since(told.member, told.first.at).collect();
-    let is_in_every_quorum =
-        facts::voters(cluster, told, &own).is_some_and(|it| it.len() == 2 && it.contains(&told.member));
-    let has_unseen_quorum =
-        2 * others >= cluster.members.len() || cluster.members.len() < if is_partial { 3 } else { 2 };
-    if all.iter().all(|stretch| stretch.open) {
+        explanation = format!("{}, and {clause}.", explanation.trim_end_matches('.'));
+        advice.clone_from(&reason.advice);
+        // The ranking of two errors is only a guess, so the second gets its advice too.
+        if let Some(second) = second_reason(&facts, period.member, reason) {
+            advice += &format!(" {}", second.advice);
+        }
+    }
+
+    if periods.iter().all(|period| period.may_have_ended) {
         explanation += " It may have found a leader afterwards.";
-    } else if has_unseen_quorum && !is_in_every_quorum {
+    } else if others_may_have_quorum(cluster, &periods, start, is_partial) && !is_in_every_quorum(cluster, period) {
         explanation += if cluster.is_excerpt() {
             " Any member without lines here may have a leader."
         } else {
             " The others may have a leader."
         };
     }
-    let mut next = main.map(|(_, (_, _, next))| next.clone()).unwrap_or_default();
-    // The ranking of two errors is only a guess, so the second gets its advice too.
-    let is_second = |weight| weight >= Significance::Rejected && main.is_some_and(|(_, first)| weight < first.0);
-    let own_reasons = facts.iter().filter(|fact| fact.member == told.member).filter_map(|fact| fact.reason.as_ref());
-    if let Some((_, _, second)) = own_reasons.filter(|reason| is_second(reason.0)).max_by_key(|reason| reason.0) {
-        next = format!("{next} {second}");
-    }
-    let mut nearby = cluster.warnings.nearby(since - BEFORE, since + BEFORE);
+
+    let mut nearby = cluster.warnings.nearby(start - MAX_DETECTION_TIME, start + MAX_DETECTION_TIME);
     nearby.retain(|line| facts.iter().flat_map(|fact| &fact.lines).all(|quoted| quoted.text != line.text));
     if !nearby.is_empty() {
         let text = "Other notable lines appear nearby.".to_owned();
-        facts.push(MemberFinding { member: told.member, text, lines: nearby, reason: None });
+        facts.push(MemberFinding { member: period.member, text, lines: nearby, reason: None });
     }
-    let facts = facts.into_iter().map(|it| Fact { lane: lane(it.member), text: it.text, lines: quotes.all(it.lines) });
-    Some(Leaderless { since, explanation, facts: facts.collect(), next })
+
+    let mut quoted_facts = Vec::new();
+    for fact in facts {
+        quoted_facts.push(Fact { lane: lane(fact.member), text: fact.text, lines: quotes.all(fact.lines) });
+    }
+    Some(Leaderless { since: start, explanation, facts: quoted_facts, next: advice })
 }
 
-/// Diagnoses each member that has no leader although the others have one, and returns the advice for it.
-pub(super) fn stuck_members<'a>(cluster: &'a Cluster, last: Option<&LeaderTerm>) -> Vec<(Finding<'a>, String)> {
+/// Returns the members' periods that together form the last one without a leader, ordered by member, and its start.
+fn adjoining_periods<'a>(
+    cluster: &'a Cluster,
+    leaders: &[LeaderTerm],
+) -> Option<(Vec<LeaderlessPeriod<'a>>, Timestamp)> {
+    let mut candidates = periods(cluster, leaders.last());
+    // A single campaign that ends in the follower state is just a lost election.
+    candidates
+        .retain(|period| !period.may_have_ended || leaders.is_empty() || period.end() > period.first_line.at + SECOND);
+    candidates.sort_by_key(|period| Reverse(period.end()));
+
+    // There may have been a leader between the end of one log and the first campaign in another.
+    let mut start = candidates.first()?.first_line.at;
+    let mut adjoining = Vec::new();
+    for period in candidates {
+        if period.end() >= start - MAX_DETECTION_TIME {
+            start = start.min(period.first_line.at);
+            adjoining.push(period);
+        }
+    }
+    adjoining.sort_by_key(|period| period.member);
+    Some((adjoining, start))
+}
+
+/// Returns the end of the member's log, unless it may have found a leader before that.
+fn last_time_without_leader(cluster: &Cluster, period: &LeaderlessPeriod) -> Timestamp {
+    match cluster.members[period.member].log {
+        Some(log) if !period.may_have_ended => log.end,
+        _ => period.end(),
+    }
+}
+
+/// Returns the most significant error of `member` that ranks below `main_reason`.
+fn second_reason<'f>(facts: &'f [MemberFinding], member: MemberIndex, main_reason: &Reason) -> Option<&'f Reason> {
+    let lower_errors = Significance::Rejected..main_reason.significance;
+    let reasons = facts.iter().filter(|fact| fact.member == member).filter_map(|fact| fact.reason.as_ref());
+    reasons.filter(|reason| lower_errors.contains(&reason.significance)).max_by_key(|reason| reason.significance)
+}
+
+/// Whether the members that are neither leaderless nor down, or that the logs do not mention, may form a quorum.
+fn others_may_have_quorum(cluster: &Cluster, periods: &[LeaderlessPeriod], start: Timestamp, is_partial: bool) -> bool {
+    let is_leaderless = |member: MemberIndex| periods.iter().any(|period| period.member == member);
+    let other_count = (0..cluster.members.len())
+        .filter(|&member| !is_leaderless(member) && !is_down(cluster, member, periods, start))
+        .count();
+    let min_cluster_size = if is_partial { 3 } else { 2 };
+    2 * other_count >= cluster.members.len() || cluster.members.len() < min_cluster_size
+}
+
+/// Whether `member` refuses the connections of a leaderless member, or its log ends with a shutdown.
+fn is_down(cluster: &Cluster, member: MemberIndex, periods: &[LeaderlessPeriod], start: Timestamp) -> bool {
+    let refuses_connections = periods.iter().any(|period| {
+        unreachable_peers(cluster, period.member, start).get(&member).is_some_and(|line| line.is_refused)
+    });
+    let last_line = cluster.events_before(member, Timestamp::MAX).next();
+    refuses_connections || last_line.is_some_and(|line| line.kind == EventKind::Stopping)
+}
+
+/// Whether the member is one of only two voters.
+fn is_in_every_quorum(cluster: &Cluster, period: &LeaderlessPeriod) -> bool {
+    let events: Vec<&Event> = cluster.events_since(period.member, period.first_line.at).collect();
+    facts::voters(cluster, period, &events).is_some_and(|voters| voters.len() == 2 && voters.contains(&period.member))
+}
+
+/// Diagnoses each member that has no leader although the others have one.
+pub(super) fn stuck_members<'a>(cluster: &'a Cluster, last_leadership: Option<&LeaderTerm>) -> Vec<Diagnosis<'a>> {
     let system = System::of(cluster);
-    let diagnose = |period: &LeaderlessPeriod<'a>| {
-        let mut facts = member_facts(cluster, period, period.first.at, &system);
-        facts.extend(rejections(cluster, period.first.at).into_iter().filter(|fact| fact.member == period.member));
-        let (main, (_, _, next)) =
-            facts.iter().filter_map(|fact| Some((fact, fact.reason.as_ref()?))).max_by_key(|(_, reason)| reason.0)?;
-        let lines = facts[0].lines.iter().chain(&main.lines).copied().map(Some);
-        Some((finding(Cause::Unknown, false, format!("{} {}", facts[0].text, main.text), lines), next.clone()))
-    };
-    periods(cluster, last).iter().filter(|period| !period.open).filter_map(diagnose).collect()
+    let mut diagnoses = Vec::new();
+    for period in periods(cluster, last_leadership).iter().filter(|period| !period.may_have_ended) {
+        let mut facts = member_facts(cluster, period, period.first_line.at, &system);
+        facts.extend(rejections(cluster, period.first_line.at).into_iter().filter(|fact| fact.member == period.member));
+        let reasons = facts.iter().filter_map(|fact| Some((fact, fact.reason.as_ref()?)));
+        let Some((main_fact, reason)) = reasons.max_by_key(|(_, reason)| reason.significance) else { continue };
+
+        let campaigns = &facts[0];
+        let explanation = format!("{} {}", campaigns.text, main_fact.text);
+        let lines = campaigns.lines.iter().chain(&main_fact.lines).copied().map(Some);
+        diagnoses.push(Diagnosis {
+            finding: Finding::new(Cause::Unknown, false, explanation, lines),
+            advice: reason.advice.clone(),
+        });
+    }
+    diagnoses
 }
 
 /// Like [`stuck_members`], but only describes each member's campaigns, so it needs no line that gives a reason.
 pub(super) fn members_without_leader<'a>(
     cluster: &'a Cluster,
-    last: Option<&LeaderTerm>,
-) -> Vec<(Finding<'a>, String)> {
-    let describe = |period: &LeaderlessPeriod<'a>| {
-        let own: Vec<&Event> = cluster.since(period.member, period.first.at).collect();
-        let fact = facts::campaigns(cluster, period, &own);
+    last_leadership: Option<&LeaderTerm>,
+) -> Vec<Diagnosis<'a>> {
+    let mut diagnoses = Vec::new();
+    for period in periods(cluster, last_leadership).iter().filter(|period| !period.may_have_ended) {
+        let events: Vec<&Event> = cluster.events_since(period.member, period.first_line.at).collect();
+        let fact = facts::campaigns(cluster, period, &events);
         let name = cluster.name(period.member);
-        let next = format!("Check that the leader lists {name} as a member, and can reach it on the peer port.");
-        (finding(Cause::Unknown, false, fact.text, fact.lines.into_iter().map(Some)), next)
-    };
-    periods(cluster, last).iter().filter(|period| !period.open).map(describe).collect()
+        diagnoses.push(Diagnosis {
+            finding: Finding::new(Cause::Unknown, false, fact.text, fact.lines.into_iter().map(Some)),
+            advice: format!("Check that the leader lists {name} as a member, and can reach it on the peer port."),
+        });
+    }
+    diagnoses
 }
 
 /// Diagnoses each candidate whose vote requests were rejected after the last election. Unless `includes_logged` is
 /// set, only those whose log is missing.
 pub(super) fn rejected_candidates<'a>(
     cluster: &'a Cluster,
-    last: Option<&LeaderTerm>,
+    last_leadership: Option<&LeaderTerm>,
     includes_logged: bool,
-) -> Vec<(Finding<'a>, String)> {
-    let since = last.filter(|led| led.won).map_or(Timestamp::MIN, |led| led.from + BEFORE);
-    let is_stuck = |fact: &MemberFinding| {
-        (includes_logged || cluster.members[fact.member].log.is_none())
-            && last.is_none_or(|led| led.leader != fact.member)
+) -> Vec<Diagnosis<'a>> {
+    let start = match last_leadership {
+        Some(leadership) if leadership.is_win_logged => leadership.started_at + MAX_DETECTION_TIME,
+        _ => Timestamp::MIN,
     };
-    let diagnose = |fact: MemberFinding<'a>| {
+
+    let mut diagnoses = Vec::new();
+    for fact in rejections(cluster, start) {
+        let has_won = last_leadership.is_some_and(|leadership| leadership.leader == fact.member);
+        if has_won || (cluster.has_log(fact.member) && !includes_logged) {
+            continue;
+        }
+        let Some(reason) = fact.reason else { continue };
         let explanation = format!("{} campaigned, and {}", cluster.name(fact.member), fact.text);
-        Some((finding(Cause::Unknown, false, explanation, fact.lines.into_iter().map(Some)), fact.reason?.2))
-    };
-    rejections(cluster, since).into_iter().filter(is_stuck).filter_map(diagnose).collect()
+        let lines = fact.lines.into_iter().map(Some);
+        diagnoses.push(Diagnosis {
+            finding: Finding::new(Cause::Unknown, false, explanation, lines),
+            advice: reason.advice,
+        });
+    }
+    diagnoses
 }

@@ -6,17 +6,17 @@ mod short;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::READERS;
+use super::FORMATS;
 use super::event::{Event, EventKind, Failure, UNKNOWN_WRITER};
 use super::excerpt::Repairs;
 use super::frame::{End, Frame, Framed};
 use super::gather::{Collector, MAX_MEMBERS};
 use super::paste::{self, Cleaner};
-use super::record::{self, Layout};
-use super::retime::{self, MAX_GAP, STRAY, Zones};
+use super::record::{self, Layout, MAX_PREFIX, Record};
+use super::retime::{self, MAX_GAP, STRAY_THRESHOLD, Zones};
 use super::servers::{self, ParserState};
 use super::stamp::SECOND;
-use super::table::Table;
+use super::table::{Matched, Table};
 use super::warnings::summary::Signature;
 use super::warnings::{self, NO_TIME, Origin, line};
 use super::wrapper::{self, Parsed, Piece};
@@ -26,17 +26,17 @@ use crate::{Analysis, Level, Timestamp};
 /// If this many initial lines of a long file need no repair, later lines are repaired only if they fail to parse.
 const PROBED_LINES: u64 = 200;
 /// The reference time for timestamps without a year: mid-2000, a leap year, so that every date is valid.
-const ASSUMED: Timestamp = 962_409_600 * SECOND;
+const ASSUMED_TIME: Timestamp = 962_409_600 * SECOND;
 
 /// The parser state that persists across lines.
 pub(super) struct LineParser {
-    tables: [Table; READERS.len()],
-    pub gathered: Collector,
-    pub memory: ParserState,
+    tables: [Table; FORMATS.len()],
+    pub collector: Collector,
+    pub state: ParserState,
     /// The time of the latest record.
-    near: Option<Timestamp>,
+    reference_time: Option<Timestamp>,
     /// Whether the year had to be assumed because no line contained one.
-    pub assumed: bool,
+    pub is_year_assumed: bool,
     /// Whether the records have no timestamps, and were given times that stand for their line numbers.
     pub is_untimed: bool,
     /// The system that the first lines of the files suggest.
@@ -52,27 +52,27 @@ struct File {
     index: usize,
     cleaner: Cleaner,
     /// Whether any line needed repair.
-    damaged: bool,
+    is_damaged: bool,
     /// The tags of programs that wrap a Raft library's messages, each with that library's reader.
-    wrapping: Vec<(String, usize)>,
+    wrappers: Vec<(String, usize)>,
     records: u64,
     /// The number of records older than their predecessor, minus the number that are newer.
-    backwards: i64,
+    reversal_score: i64,
     latest: Option<Timestamp>,
     highest_term: u64,
     /// The latest line whose reason is on the next line.
     failure: Option<u64>,
-    truncated: Count,
-    unread: Count,
+    truncated: LineTally,
+    unread: LineTally,
     /// The lines that hold both a record and other text, such as an unknown prefix.
-    shared: BTreeSet<u64>,
+    shared_lines: BTreeSet<u64>,
     /// Those of them whose other text was skipped.
-    partly_read: Count,
-    strays: Count,
+    partly_read: LineTally,
+    strays: LineTally,
     /// The election messages without a timestamp, in a file that has timestamps.
-    untimed: Count,
+    untimed: LineTally,
     /// The lines that have been counted as skipped, and that `unread` must not count again.
-    counted: BTreeSet<u64>,
+    counted_lines: BTreeSet<u64>,
     zones: Zones,
     signature: Option<Signature>,
     /// Whether the file is short enough to be read as a whole.
@@ -81,28 +81,42 @@ struct File {
     is_undated: bool,
     /// The origin of the latest line with a timestamp. A line without one, such as a panic, continues it.
     anchor: Option<Origin>,
-    /// A record of a long file that is far from its predecessor in time, with that time and its tag. The next record
-    /// shows whether its timestamp is stray.
-    suspect: Option<(BufferedRecord, Timestamp, String)>,
-    arranged: Repairs,
+    /// A record of a long file that is far from its predecessor in time. The next record shows whether its timestamp
+    /// is stray.
+    suspect: Option<SuspectRecord>,
+    repairs: Repairs,
 }
 
-/// The line number of the first occurrence, and the number of occurrences.
+/// The lines of a file that have one kind of problem.
 #[derive(Clone, Copy, Default)]
-struct Count(Option<(u64, usize)>);
+struct LineTally {
+    count: usize,
+    /// The number of the first line. Only valid if `count` is not 0.
+    first_line: u64,
+}
 
-impl Count {
-    fn add(&mut self, number: u64) {
-        self.0.get_or_insert((number, 0)).1 += 1;
+impl LineTally {
+    fn add(&mut self, line_number: u64) {
+        if self.count == 0 {
+            self.first_line = line_number;
+        }
+        self.count += 1;
     }
+}
+
+/// A record whose timestamp may be stray.
+struct SuspectRecord {
+    record: BufferedRecord,
+    at: Timestamp,
+    tag: String,
 }
 
 /// A cleaned, buffered record.
 struct BufferedRecord {
     piece: Piece,
-    number: u64,
+    line_number: u64,
     end: End,
-    heading: bool,
+    is_heading: bool,
     /// The text to quote, if `piece` has a repaired timestamp.
     original: Option<String>,
 }
@@ -110,11 +124,11 @@ struct BufferedRecord {
 impl Default for LineParser {
     fn default() -> Self {
         Self {
-            tables: READERS.map(Table::new),
-            gathered: Collector::default(),
-            memory: ParserState::default(),
-            near: None,
-            assumed: false,
+            tables: FORMATS.map(Table::new),
+            collector: Collector::default(),
+            state: ParserState::default(),
+            reference_time: None,
+            is_year_assumed: false,
             is_untimed: false,
             signature: None,
             guesses: BTreeMap::new(),
@@ -126,26 +140,30 @@ impl Default for LineParser {
 impl LineParser {
     pub fn begin_file(&mut self, index: usize) {
         self.file = File { index, ..File::default() };
-        self.gathered.begin_file();
-        self.memory.forget_note();
+        self.collector.begin_file();
+        self.state.forget_note();
     }
 
     /// Reads the next line of a long file.
     pub fn read(&mut self, line: &Framed) {
-        if line.number > PROBED_LINES
-            && !self.file.damaged
-            && let Some(parsed) = &mut wrapper::plain(&self.tables, line.text, self.near)
+        if line.line_number > PROBED_LINES
+            && !self.file.is_damaged
+            && let Some(parsed) = &mut wrapper::parse_known_layout(&self.tables, line.text, self.reference_time)
         {
             return self.keep(parsed, line);
         }
-        for held in self.pieces(line) {
-            if let Some(parsed) = &mut self.parse(&held) {
-                self.file.damaged |=
-                    parsed.matched.is_some() && (parsed.wrapped || held.piece.text != line.text.trim());
+
+        for buffered in self.pieces(line) {
+            if let Some(parsed) = &mut self.parse(&buffered) {
+                self.file.is_damaged |=
+                    parsed.matched.is_some() && (parsed.is_wrapped || buffered.piece.text != line.text.trim());
                 self.learn(parsed);
-                self.keep(parsed, &Framed { text: &held.piece.text, number: held.number, end: held.end });
+                self.keep(
+                    parsed,
+                    &Framed { text: &buffered.piece.text, line_number: buffered.line_number, end: buffered.end },
+                );
             } else {
-                self.add_foreign(&held.piece.text, held.number, None);
+                self.add_foreign(&buffered.piece.text, buffered.line_number, None);
             }
         }
     }
@@ -153,245 +171,267 @@ impl LineParser {
     /// Whether a known server wrote this line.
     pub fn is_record(&mut self, line: &str) -> bool {
         let piece = Piece::new(&self.file.cleaner.clean(line));
-        piece.parse(&self.tables, Some(ASSUMED)).is_some_and(|parsed| parsed.reader.is_some())
+        piece.parse(&self.tables, Some(ASSUMED_TIME)).is_some_and(|parsed| parsed.format.is_some())
     }
 
+    /// Cleans a line, and splits it into records if its line feeds were lost.
     fn pieces(&mut self, line: &Framed) -> Vec<BufferedRecord> {
         let text = self.file.cleaner.clean(line.text);
-        if line.number <= PROBED_LINES {
-            self.file.signature = self.file.signature.into_iter().chain(Signature::of(&text)).min();
+        if line.line_number <= PROBED_LINES {
+            self.file.signature = most_specific(self.file.signature, Signature::of(&text));
         }
-        let is_record = |text: &str| {
-            let piece = Piece::new(text);
-            let parsed = piece.parse(&self.tables, Some(ASSUMED));
-            parsed.is_some_and(|Parsed { reader, record, .. }| {
-                record.message.trim().contains(' ') || (reader.is_some() && !record.message.trim().is_empty())
-            })
-        };
-        let parts = paste::split(&text, is_record);
+
+        let parts = paste::split(&text, |part| self.has_message(part));
         if parts.len() > 1 && line.end == End::Cut {
-            self.file.truncated.add(line.number);
+            self.file.truncated.add(line.line_number);
         }
-        let held = |(n, part): (usize, &&str)| BufferedRecord {
-            piece: Piece::new(part),
-            original: None,
-            number: line.number,
-            end: if n + 1 == parts.len() { line.end } else { End::LineFeed },
-            heading: part.len() < 200 && paste::is_heading(line.text, part),
-        };
-        parts.iter().enumerate().map(held).collect()
+
+        let mut records = Vec::new();
+        for (index, part) in parts.iter().enumerate() {
+            let is_last = index + 1 == parts.len();
+            records.push(BufferedRecord {
+                piece: Piece::new(part),
+                original: None,
+                line_number: line.line_number,
+                end: if is_last { line.end } else { End::LineFeed },
+                is_heading: part.len() < MAX_PREFIX && paste::is_heading(line.text, part),
+            });
+        }
+        records
+    }
+
+    /// Whether `text` is a record with a message. Unless a known server wrote it, the message must have several words.
+    fn has_message(&self, text: &str) -> bool {
+        let piece = Piece::new(text);
+        let Some(parsed) = piece.parse(&self.tables, Some(ASSUMED_TIME)) else { return false };
+        let message = parsed.record.message.trim();
+        message.contains(' ') || (parsed.format.is_some() && !message.is_empty())
     }
 
     /// Parses a record, or counts it as skipped.
-    fn parse<'a>(&mut self, held: &'a BufferedRecord) -> Option<Parsed<'a>> {
-        let text = &held.piece.text;
-        if let Some(failure) = self.file.failure.take_if(|failure| *failure < held.number) {
-            self.memory.note_reason(self.file.index, failure, text);
+    fn parse<'a>(&mut self, buffered: &'a BufferedRecord) -> Option<Parsed<'a>> {
+        let text = &buffered.piece.text;
+        if let Some(failure) = self.file.failure.take_if(|failure| *failure < buffered.line_number) {
+            self.state.note_reason(self.file.index, failure, text);
         }
         // Once line numbers stand for times, the timestamps of a later file do not fit.
-        if self.is_untimed && held.original.is_none() {
+        if self.is_untimed && buffered.original.is_none() {
             return None;
         }
-        let mut parsed = held.piece.parse(&self.tables, self.near);
-        if parsed.is_none() && self.near.is_none() {
-            parsed = held.piece.parse(&self.tables, Some(ASSUMED));
-            self.assumed |= parsed.as_ref().is_some_and(|parsed| parsed.reader.is_some());
+
+        let mut parsed = buffered.piece.parse(&self.tables, self.reference_time);
+        if parsed.is_none() && self.reference_time.is_none() {
+            parsed = buffered.piece.parse(&self.tables, Some(ASSUMED_TIME));
+            self.is_year_assumed |= parsed.as_ref().is_some_and(|parsed| parsed.format.is_some());
         }
-        if parsed.as_ref().is_none_or(|parsed| parsed.reader.is_none()) && servers::is_stack_trace(text) {
+
+        let is_known_server = parsed.as_ref().is_some_and(|parsed| parsed.format.is_some());
+        if !is_known_server && servers::is_stack_trace(text) {
             return None;
-        } else if let Some(parsed) = &parsed {
-            self.near = parsed.reader.map(|_| parsed.record.stamp.at).or(self.near);
-        } else if (held.end != End::Cut && !text.ends_with('}') && record::begins_as_json(text))
-            || (held.end == End::File && held.number > 1 && text.starts_with("20"))
-        {
-            self.file.truncated.add(held.number);
-            self.file.counted.insert(held.number);
         }
-        if let Some((parsed, original)) = parsed.as_mut().zip(held.original.as_ref()) {
+        let Some(mut parsed) = parsed else {
+            let is_cut_object = buffered.end != End::Cut && !text.ends_with('}') && record::begins_as_json(text);
+            let is_cut_timestamp = buffered.end == End::File && buffered.line_number > 1 && text.starts_with("20");
+            if is_cut_object || is_cut_timestamp {
+                self.file.truncated.add(buffered.line_number);
+                self.file.counted_lines.insert(buffered.line_number);
+            }
+            return None;
+        };
+
+        if is_known_server {
+            self.reference_time = Some(parsed.record.stamp.at);
+        }
+        if let Some(original) = &buffered.original {
             parsed.record.text = original;
         }
-        parsed
+        Some(parsed)
     }
 
     /// Remembers a writer that wraps a Raft library's messages. Start and stop messages are too generic to count.
     fn learn(&mut self, parsed: &Parsed) {
-        let (wrapping, tag) = (&mut self.file.wrapping, parsed.record.tag);
-        if let (Some(reader), Some(matched)) = (parsed.reader, &parsed.matched)
-            && (matched.event.kind != EventKind::Stopping && matched.event.kind != EventKind::Names || !parsed.wrapped)
-            && wrapping.len() < MAX_MEMBERS
-            && !wrapping.iter().any(|(known, _)| known == tag)
-        {
-            wrapping.push((tag.to_owned(), reader));
+        let Some(format) = parsed.format else { return };
+        let tag = parsed.record.tag;
+        let wrappers = &mut self.file.wrappers;
+        let is_evidence = parsed.matched.is_some() && !is_generic_wrapped_message(parsed);
+        if is_evidence && wrappers.len() < MAX_MEMBERS && !wrappers.iter().any(|(known_tag, _)| known_tag == tag) {
+            wrappers.push((tag.to_owned(), format));
         }
     }
 
-    /// Assigns the writer's reader to a line that matched no pattern. Returns whether the line has a reader.
+    /// Assigns the writer's format to a line that does not identify its server. Returns whether the line has a format.
     fn assign(&mut self, parsed: &mut Parsed) -> bool {
-        let common = |kind| matches!(kind, EventKind::Stopping | EventKind::Names);
-        if parsed.reader.is_none()
-            || (parsed.wrapped && parsed.matched.as_ref().is_some_and(|it| common(it.event.kind)))
-        {
-            let known = self.file.wrapping.iter().find(|(tag, _)| tag == parsed.record.tag).map(|&(_, reader)| reader);
-            parsed.matched.take_if(|_| known != parsed.reader);
-            parsed.reader = known;
-            if known.is_some() && parsed.matched.is_none() {
-                parsed.matched = Table::no_leader_error(&parsed.record);
-            }
+        if parsed.format.is_some() && !is_generic_wrapped_message(parsed) {
+            return true;
         }
 
-        parsed.reader.is_some()
+        let wrapper = self.file.wrappers.iter().find(|(tag, _)| tag == parsed.record.tag);
+        let writer_format = wrapper.map(|&(_, format)| format);
+        if writer_format != parsed.format {
+            parsed.matched = None;
+            parsed.format = writer_format;
+        }
+        if writer_format.is_some() && parsed.matched.is_none() {
+            parsed.matched = Table::no_leader_error(&parsed.record);
+        }
+        writer_format.is_some()
     }
 
     /// Whether the line is complete; counts it as truncated if not. Pasted text usually lacks a final line feed, so the
     /// last line is accepted if it looks complete.
-    fn is_whole(&mut self, Parsed { record, matched, .. }: &Parsed, number: u64, end: End) -> bool {
+    fn is_whole(&mut self, parsed: &Parsed, line_number: u64, end: End) -> bool {
+        let Parsed { record, matched, .. } = parsed;
         let term = matched.as_ref().and_then(|matched| matched.event.term.max(matched.event.old_term));
-        let whole = if record.text.starts_with('{') {
-            end == End::Cut || record.text.trim_ascii_end().ends_with('}')
-        } else if end == End::LineFeed {
-            // journalctl's pager ends truncated lines with `>`.
-            let paged = record.text.ends_with('>') && !record.tag.is_empty() && !record.text.contains('<');
-            let quotes = || record.text.matches('"').count() - record.text.matches("\\\"").count();
-            !(paged || (record.layout == Layout::Hclog && matched.is_some() && quotes() % 2 == 1))
-        } else {
-            end != End::File || matched.is_none() || {
-                let last = record.text.rsplit([' ', '=']).next().unwrap_or_default();
-                let cut_term = last.parse().ok() == term && term.is_some_and(|term| term < self.file.highest_term / 2);
-                let members = matched.iter().flat_map(|matched| [&matched.me, &matched.peer, &matched.leader]);
-                let named = members.flat_map(|it| [&it.id, &it.address]).any(|name| !name.is_empty() && name == last);
-                // A complete id has at least 14 digits, and a complete address has a port.
-                let port = last.rsplit_once(':').is_some_and(|(_, port)| port.len() >= 4);
-                let id = last.len() == 36 || ((14..=16).contains(&last.len()) && !last.contains(['-', '.']));
-                !cut_term && record.text.matches('"').count() % 2 == 0 && (!named || port || id)
-            }
+        let is_complete = match (end, matched) {
+            _ if record.text.starts_with('{') => end == End::Cut || record.text.trim_ascii_end().ends_with('}'),
+            (End::LineFeed, _) => !is_cut_by_viewer(record, matched.is_some()),
+            (End::File, Some(matched)) => is_last_line_complete(record, matched, term, self.file.highest_term),
+            (End::File | End::Cut, _) => true,
         };
-        self.file.failure =
-            matched.as_ref().is_some_and(|matched| servers::awaits_reason(record, matched)).then_some(number);
+
+        let awaits_reason = matched.as_ref().is_some_and(|matched| servers::awaits_reason(record, matched));
+        self.file.failure = awaits_reason.then_some(line_number);
         self.file.highest_term = self.file.highest_term.max(term.unwrap_or(0));
-        if !whole {
-            self.file.truncated.add(number);
-            self.file.counted.insert(number);
+        if !is_complete {
+            self.file.truncated.add(line_number);
+            self.file.counted_lines.insert(line_number);
         }
-        whole
+        is_complete
     }
 
     /// Adds a record of a long file.
-    fn keep(&mut self, parsed: &mut Parsed, &Framed { text, number, end }: &Framed) {
+    fn keep(&mut self, parsed: &mut Parsed, &Framed { text, line_number, end }: &Framed) {
         self.file.zones.apply(&mut parsed.record);
         let at = parsed.record.stamp.at;
-        if !self.is_whole(parsed, number, end) || !self.assign(parsed) {
-            return self.add_foreign(text, number, Some((at, parsed.record.tag)));
+        if !self.is_whole(parsed, line_number, end) || !self.assign(parsed) {
+            return self.add_foreign(text, line_number, Some((at, parsed.record.tag)));
         }
         if self.file.suspect.is_some() {
             self.resolve_suspect(Some((at, parsed.record.tag)));
         }
-        if self.file.latest.is_some_and(|latest| (at - latest).abs() <= STRAY) {
-            return self.add(parsed, number, 0);
+        if self.file.latest.is_some_and(|latest| (at - latest).abs() <= STRAY_THRESHOLD) {
+            return self.add(parsed, line_number, 0);
         }
-        let held = BufferedRecord { piece: Piece::new(text), original: None, number, end, heading: false };
-        self.file.suspect = Some((held, at, parsed.record.tag.to_owned()));
+        let buffered = BufferedRecord { piece: Piece::new(text), original: None, line_number, end, is_heading: false };
+        self.file.suspect = Some(SuspectRecord { record: buffered, at, tag: parsed.record.tag.to_owned() });
     }
 
     /// Adds or skips the suspect record, given the time and the tag of the `next` one.
     fn resolve_suspect(&mut self, next: Option<(Timestamp, &str)>) {
-        let Some((held, at, tag)) = self.file.suspect.take() else { return };
+        let Some(SuspectRecord { record: buffered, at, tag }) = self.file.suspect.take() else { return };
         let is_stray = match (self.file.latest, next) {
-            (Some(before), Some((after, next_tag))) => tag == next_tag && (after - before).abs() < STRAY / 2,
+            (Some(previous_at), Some((next_at, next_tag))) => {
+                tag == next_tag && (next_at - previous_at).abs() < STRAY_THRESHOLD / 2
+            }
             (Some(other), None) | (None, Some((other, _))) => (at - other).abs() > MAX_GAP,
             (None, None) => false,
         };
         if is_stray {
-            self.file.strays.add(held.number);
-            self.file.counted.insert(held.number);
-            self.add_foreign(&held.piece.text, held.number, None);
-        } else if let Some(parsed) = &mut held.piece.parse(&self.tables, Some(at))
+            self.file.strays.add(buffered.line_number);
+            self.file.counted_lines.insert(buffered.line_number);
+            self.add_foreign(&buffered.piece.text, buffered.line_number, None);
+        } else if let Some(parsed) = &mut buffered.piece.parse(&self.tables, Some(at))
             && self.assign(parsed)
         {
             parsed.record.stamp.at = at;
-            self.add(parsed, held.number, 0);
+            self.add(parsed, buffered.line_number, 0);
         }
     }
 
     /// Offers a line that is not a known server's record to the warnings. `stamp` is its time and tag, if it has any.
-    fn add_foreign(&mut self, text: &str, number: u64, stamp: Option<(Timestamp, &str)>) {
-        let same_writer = self.file.anchor.filter(|anchor| {
-            let known = anchor.source.map_or("", |source| &self.gathered.sources[source].tag);
-            stamp.map_or_else(|| text.starts_with(known), |(_, tag)| tag == known)
+    fn add_foreign(&mut self, text: &str, line_number: u64, stamp: Option<(Timestamp, &str)>) {
+        // The line continues the latest record if it has the same tag.
+        let anchor = self.file.anchor.filter(|anchor| {
+            let anchor_tag = anchor.source.map_or("", |source| &self.collector.sources[source].tag);
+            match stamp {
+                Some((_, tag)) => tag == anchor_tag,
+                None => text.starts_with(anchor_tag),
+            }
         });
+        let at = match (stamp, self.file.anchor) {
+            (Some((at, _)), _) => at,
+            (None, Some(latest)) => latest.at,
+            (None, None) => NO_TIME,
+        };
+
         let origin = Origin {
             file: self.file.index,
-            number,
-            source: same_writer.and_then(|anchor| anchor.source),
-            writer: same_writer.map_or(UNKNOWN_WRITER, |anchor| anchor.writer),
-            at: stamp.map(|(at, _)| at).or(self.file.anchor.map(|anchor| anchor.at)).unwrap_or(NO_TIME),
+            line_number,
+            source: anchor.and_then(|anchor| anchor.source),
+            writer: anchor.map_or(UNKNOWN_WRITER, |anchor| anchor.writer),
+            at,
             is_timed: stamp.is_some() && !self.is_untimed,
         };
         if self.file.records == 0 {
             self.file.anchor = Some(origin);
         }
-        if stamp.is_none() && self.file.is_short && self.file.records > 0 && !self.file.counted.contains(&number) {
-            let timed = Piece::new(&retime::add_time(text, number));
-            if timed
-                .parse(&self.tables, None)
-                .is_some_and(|parsed| parsed.matched.is_some_and(|it| it.event.kind.sets_role()))
-            {
-                self.file.untimed.add(number);
-                self.file.counted.insert(number);
-            }
+
+        let mut is_counted = self.file.counted_lines.remove(&line_number);
+        let lacks_timestamp = stamp.is_none() && self.file.is_short && self.file.records > 0;
+        if !is_counted && lacks_timestamp && self.is_election_message(text, line_number) {
+            self.file.untimed.add(line_number);
+            is_counted = true;
         }
-        let is_counted = self.file.counted.remove(&number);
-        let is_kept = self.gathered.warnings.add(text, origin, self.file.is_short);
-        if !is_kept && !is_counted && text.contains(char::is_alphanumeric) && !servers::is_stack_trace(text) {
-            let skipped =
-                if self.file.shared.contains(&number) { &mut self.file.partly_read } else { &mut self.file.unread };
-            skipped.add(number);
+
+        let is_kept = self.collector.warnings.add(text, origin, self.file.is_short);
+        if is_kept || is_counted || !text.contains(char::is_alphanumeric) || servers::is_stack_trace(text) {
+            return;
+        }
+        if self.file.shared_lines.contains(&line_number) {
+            self.file.partly_read.add(line_number);
+        } else {
+            self.file.unread.add(line_number);
         }
     }
 
-    fn add(&mut self, Parsed { reader, record, matched, wrapped }: &mut Parsed, number: u64, section: usize) {
-        let Some(reader) = *reader else { return };
-        if std::mem::replace(&mut self.gathered.section, section) != section {
-            self.memory.forget_note();
+    /// Whether a line would show a change of role if it had a timestamp.
+    fn is_election_message(&self, text: &str, line_number: u64) -> bool {
+        let piece = Piece::new(&retime::add_time(text, line_number));
+        let matched = piece.parse(&self.tables, None).and_then(|parsed| parsed.matched);
+        matched.is_some_and(|matched| matched.event.kind.sets_role())
+    }
+
+    /// Passes a known server's record to the collector.
+    fn add(&mut self, parsed: &mut Parsed, line_number: u64, section: usize) {
+        let Parsed { format, record, matched, is_wrapped } = parsed;
+        let Some(format) = *format else { return };
+        if self.collector.section != section {
+            self.collector.section = section;
+            self.state.forget_note();
         }
-        if let Some((matched, server)) = matched.as_mut().zip(READERS[reader].server) {
-            (server.amend)(&mut self.memory, record, matched);
+
+        if let Some(matched) = matched.as_mut()
+            && let Some(server) = FORMATS[format].server
+        {
+            (server.amend)(&mut self.state, record, matched);
         }
+
+        let at = record.stamp.at;
         self.file.records += 1;
-        self.file.backwards +=
-            self.file.latest.replace(record.stamp.at).map_or(0, |at| at.cmp(&record.stamp.at) as i64);
-        self.near = Some(record.stamp.at);
-        // Some events leave out most of what their lines say.
-        let is_understood = matched.as_ref().is_some_and(|matched| match matched.event.kind {
-            EventKind::Names | EventKind::Rejected => false,
-            EventKind::Specific(_) if self.file.is_short => false,
-            EventKind::NoLeader if record.layout == Layout::Ceph => false,
-            EventKind::Unreachable if matched.event.failure == Failure::Other && warnings::is_blocking(record.text) => {
-                false
-            }
-            EventKind::Unreachable => !matched.peer.id.is_empty() || !matched.peer.address.is_empty(),
-            _ => true,
-        });
+        if let Some(previous_at) = self.file.latest.replace(at) {
+            self.file.reversal_score += (previous_at - at).signum();
+        }
+        self.reference_time = Some(at);
+
+        let is_understood =
+            matched.as_ref().is_some_and(|matched| is_fully_understood(record, matched, self.file.is_short));
         // A program that embeds a library may log at another level than the library does.
-        let is_application =
-            |event: &Event| matches!(event.kind, EventKind::Won | EventKind::Resigned) && event.term.is_none();
-        let is_library = !*wrapped || matched.as_ref().is_some_and(|matched| !is_application(&matched.event));
-        let Some(index) = self.gathered.add(self.file.index, number, reader, record, matched.take()) else { return };
-        let source = &mut self.gathered.sources[index];
-        source.has_info = source.has_info
-            || (is_library
-                && line::level(record.text).map_or(record.layout != Layout::Ceph, |(level, _)| level == Level::Info));
-        let writer = source.writer.unwrap_or(UNKNOWN_WRITER);
-        let origin = Origin {
-            file: self.file.index,
-            number,
-            source: Some(index),
-            writer,
-            at: record.stamp.at,
-            is_timed: !self.is_untimed,
+        let is_library_line =
+            !*is_wrapped || matched.as_ref().is_some_and(|matched| !is_from_application(&matched.event));
+        let Some(index) = self.collector.add(self.file.index, line_number, format, record, matched.take()) else {
+            return;
         };
+        let source = &mut self.collector.sources[index];
+        if !source.has_info && is_library_line {
+            source.has_info = is_info(record);
+        }
+
+        let writer = source.writer.unwrap_or(UNKNOWN_WRITER);
+        let origin =
+            Origin { file: self.file.index, line_number, source: Some(index), writer, at, is_timed: !self.is_untimed };
         self.file.anchor = Some(origin);
         if !is_understood {
-            self.gathered.warnings.add(record.text, origin, self.file.is_short);
+            self.collector.warnings.add(record.text, origin, self.file.is_short);
         }
     }
 
@@ -399,79 +439,198 @@ impl LineParser {
     pub fn end_file(&mut self, frame: &Frame, analysis: &mut Analysis) {
         self.resolve_suspect(None);
         let file = std::mem::take(&mut self.file);
-        let name = &analysis.files[file.index];
-        self.signature = self.signature.into_iter().chain(file.signature).min();
+        self.signature = most_specific(self.signature, file.signature);
         let guess = self.guesses.remove(&file.index);
+
         if file.records == 0 {
-            // Files of many other kinds contain the word "error".
-            let is_log = self.gathered.warnings.groups().any(|(template, group)| {
-                group.origin.file == file.index
-                    && (group.origin.is_timed || (!frame.binary && (guess.is_none() || template.level == Level::Fatal)))
-            });
-            let system = file.signature.and_then(Signature::unsupported);
-            let unsupported = system.map(|system| format!("seems to be a log of {system}, which is unsupported"));
-            if is_log && !(frame.binary && guess.is_some()) {
-                let what = unsupported.as_deref().unwrap_or("is not in a recognized format");
-                return analysis.missing.push(format!("{name} {what}; only its warnings and failures were read."));
-            }
-            self.gathered.warnings.retain(|_, origin| origin.file != file.index);
-            if let Some(guess) = guess.or(unsupported.map(|what| what + ", and it has no warnings or errors.")) {
-                return analysis.problems.push(format!("{name} {guess}"));
-            }
+            self.report_unknown_format(&file, frame, guess, analysis);
+        } else {
+            let name = &analysis.files[file.index];
+            analysis.problems.extend(file.problems(name));
+            analysis.missing.extend(file.notes(name));
         }
-        analysis.problems.extend(match file.truncated.0 {
-            _ if frame.lines == 0 => Some(format!("{name} is empty; check the command that collected it.")),
-            _ if file.records == 0 && frame.binary => {
-                Some(format!("{name} is a binary file and was skipped; provide logs as UTF-8 text."))
-            }
-            Some((number, 1)) => Some(format!("{name}:{number} is truncated, so it counts at most as a warning.")),
-            Some((number, n)) => Some(format!(
-                "{name} has {}, the first at line {number}; they count at most as warnings.",
-                count(n, "truncated line")
-            )),
-            None if file.records == 0 => {
-                let formats = READERS.map(|reader| reader.format).join(", ");
-                Some(format!(
-                    "{name} has no line in a known format ({formats}) and was skipped; if it is from one of these, use \
-                     the default format of a current version."
-                ))
-            }
-            None => None,
+    }
+
+    /// Reports a file without a record of a known server. `guess` describes what else it may be.
+    fn report_unknown_format(&mut self, file: &File, frame: &Frame, guess: Option<String>, analysis: &mut Analysis) {
+        let name = &analysis.files[file.index];
+        let system = file.signature.and_then(Signature::unsupported);
+        let unsupported = system.map(|system| format!("seems to be a log of {system}, which is unsupported"));
+
+        // Files of many other kinds contain the word "error".
+        let is_log = self.collector.warnings.groups().any(|(template, group)| {
+            let is_credible = !frame.is_binary && (guess.is_none() || template.level == Level::Fatal);
+            group.origin.file == file.index && (group.origin.is_timed || is_credible)
         });
-        if file.records == 0 {
-            return;
+        let is_known_binary = frame.is_binary && guess.is_some();
+        if is_log && !is_known_binary {
+            let description = unsupported.as_deref().unwrap_or("is not in a recognized format");
+            return analysis.missing.push(format!("{name} {description}; only its warnings and failures were read."));
         }
-        if let Some((number, n)) = file.untimed.0 {
-            let lines = count(n, "election message");
-            analysis.problems.push(format!(
-                "Skipped {lines} without a timestamp in {name}, from line {number}; open that part separately."
+
+        self.collector.warnings.retain(|_, origin| origin.file != file.index);
+        let problem = if let Some(guess) = guess {
+            format!("{name} {guess}")
+        } else if let Some(description) = unsupported {
+            format!("{name} {description}, and it has no warnings or errors.")
+        } else if frame.line_count == 0 {
+            format!("{name} is empty; check the command that collected it.")
+        } else if frame.is_binary {
+            format!("{name} is a binary file and was skipped; provide logs as UTF-8 text.")
+        } else if let Some(truncation) = file.truncation_problem(name) {
+            truncation
+        } else {
+            let formats = FORMATS.map(|format| format.name).join(", ");
+            format!(
+                "{name} has no line in a known format ({formats}) and was skipped; if it is from one of these, use \
+                 the default format of a current version."
+            )
+        };
+        analysis.problems.push(problem);
+    }
+}
+
+impl File {
+    fn truncation_problem(&self, name: &str) -> Option<String> {
+        let first_line = self.truncated.first_line;
+        match self.truncated.count {
+            0 => None,
+            1 => Some(format!("{name}:{first_line} is truncated, so it counts at most as a warning.")),
+            lines => Some(format!(
+                "{name} has {}, the first at line {first_line}; they count at most as warnings.",
+                count(lines, "truncated line")
+            )),
+        }
+    }
+
+    /// Returns one sentence for each defect that may affect the analysis.
+    fn problems(&self, name: &str) -> Vec<String> {
+        let mut problems = Vec::new();
+        if let Some(truncation) = self.truncation_problem(name) {
+            problems.push(truncation);
+        }
+        if self.untimed.count > 0 {
+            let messages = count(self.untimed.count, "election message");
+            problems.push(format!(
+                "Skipped {messages} without a timestamp in {name}, from line {}; open that part separately.",
+                self.untimed.first_line
             ));
         }
-        if file.backwards > PROBED_LINES as i64 {
-            analysis
-                .problems
-                .push(format!("{name} has its newest line first and is too long to reverse; pipe it through tac."));
+
+        if self.reversal_score > PROBED_LINES as i64 {
+            problems.push(format!("{name} has its newest line first and is too long to reverse; pipe it through tac."));
         }
-        let notes = [
-            file.unread.0.map(|unread| match unread {
-                (number, 1) => format!("{name}:{number} was not recognized and was skipped."),
-                (number, n) => format!(
-                    "{name} has {n} lines that were not recognized, the first at line {number}; they were skipped."
-                ),
-            }),
-            file.partly_read.0.map(|(number, n)| {
-                format!("Skipped an unrecognized part of {} in {name}, from line {number}.", count(n, "line"))
-            }),
-            file.strays.0.map(|(number, n)| {
-                format!(
-                    "The timeline omits {} in {name}, far from the neighbouring ones, from line {number}.",
-                    count(n, "isolated timestamp")
-                )
-            }),
-            file.is_undated.then(|| format!("{name} has only times of day; its date is assumed.")),
-            file.arranged.reversed.then(|| format!("{name} has its newest line first; it was read in reverse.")),
-            file.arranged.sorted.then(|| format!("{name} has lines out of order; they were sorted by time.")),
-        ];
-        analysis.missing.extend(notes.into_iter().flatten());
+        problems
+    }
+
+    /// Returns one sentence for each kind of line that was skipped, and for each repair.
+    fn notes(&self, name: &str) -> Vec<String> {
+        let mut notes = Vec::new();
+        let first_unread = self.unread.first_line;
+        match self.unread.count {
+            0 => {}
+            1 => notes.push(format!("{name}:{first_unread} was not recognized and was skipped.")),
+            lines => notes.push(format!(
+                "{name} has {lines} lines that were not recognized, the first at line {first_unread}; they were \
+                 skipped."
+            )),
+        }
+
+        if self.partly_read.count > 0 {
+            let lines = count(self.partly_read.count, "line");
+            notes.push(format!(
+                "Skipped an unrecognized part of {lines} in {name}, from line {}.",
+                self.partly_read.first_line
+            ));
+        }
+
+        if self.strays.count > 0 {
+            let timestamps = count(self.strays.count, "isolated timestamp");
+            notes.push(format!(
+                "The timeline omits {timestamps} in {name}, far from the neighbouring ones, from line {}.",
+                self.strays.first_line
+            ));
+        }
+
+        if self.is_undated {
+            notes.push(format!("{name} has only times of day; its date is assumed."));
+        }
+        if self.repairs.was_reversed {
+            notes.push(format!("{name} has its newest line first; it was read in reverse."));
+        }
+
+        if self.repairs.was_sorted {
+            notes.push(format!("{name} has lines out of order; they were sorted by time."));
+        }
+        notes
+    }
+}
+
+fn most_specific(signature: Option<Signature>, other: Option<Signature>) -> Option<Signature> {
+    [signature, other].into_iter().flatten().min()
+}
+
+/// Whether a program with its own log format wrote a message that any program could write.
+fn is_generic_wrapped_message(parsed: &Parsed) -> bool {
+    let Some(matched) = &parsed.matched else { return false };
+    parsed.is_wrapped && matches!(matched.event.kind, EventKind::Stopping | EventKind::Names)
+}
+
+/// Whether a text line was truncated although it ends with a line feed.
+fn is_cut_by_viewer(record: &Record, is_matched: bool) -> bool {
+    // journalctl's pager ends truncated lines with `>`.
+    if record.text.ends_with('>') && !record.tag.is_empty() && !record.text.contains('<') {
+        return true;
+    }
+    if record.layout != Layout::Hclog || !is_matched {
+        return false;
+    }
+    let unescaped_quotes = record.text.matches('"').count() - record.text.matches("\\\"").count();
+    unescaped_quotes % 2 == 1
+}
+
+/// Whether the last line of a file, which lacks its line feed, ends with a whole value.
+fn is_last_line_complete(record: &Record, matched: &Matched, term: Option<u64>, highest_term: u64) -> bool {
+    const UUID_LENGTH: usize = 36;
+
+    let last_word = record.text.rsplit([' ', '=']).next().unwrap_or_default();
+    let ends_within_term = last_word.parse().ok() == term && term.is_some_and(|term| term < highest_term / 2);
+    let ends_within_quotes = record.text.matches('"').count() % 2 == 1;
+
+    // A complete id has at least 14 digits, and a complete address has a port.
+    let members = [&matched.writer, &matched.peer, &matched.leader];
+    let ends_with_member =
+        !last_word.is_empty() && members.iter().any(|member| member.id == last_word || member.address == last_word);
+    let has_port = last_word.rsplit_once(':').is_some_and(|(_, port)| port.len() >= 4);
+    let is_etcd_id = (14..=16).contains(&last_word.len()) && !last_word.contains(['-', '.']);
+    let ends_within_member = ends_with_member && !has_port && !is_etcd_id && last_word.len() != UUID_LENGTH;
+
+    !ends_within_term && !ends_within_quotes && !ends_within_member
+}
+
+/// Whether the event has all that its line says. If not, the line may also count as a warning.
+fn is_fully_understood(record: &Record, matched: &Matched, is_short_file: bool) -> bool {
+    match matched.event.kind {
+        EventKind::Names | EventKind::Rejected => false,
+        EventKind::Specific(_) => !is_short_file,
+        EventKind::NoLeader => record.layout != Layout::Ceph,
+        EventKind::Unreachable if matched.event.failure == Failure::Other && warnings::is_blocking(record.text) => {
+            false
+        }
+        EventKind::Unreachable => !matched.peer.id.is_empty() || !matched.peer.address.is_empty(),
+        _ => true,
+    }
+}
+
+/// Whether the application, rather than its Raft library, reports this change of leadership.
+fn is_from_application(event: &Event) -> bool {
+    matches!(event.kind, EventKind::Won | EventKind::Resigned) && event.term.is_none()
+}
+
+/// Whether a record has level INFO or below. A record without a level counts as such, except in Ceph's logs.
+fn is_info(record: &Record) -> bool {
+    match line::level(record.text) {
+        Some((level, _)) => level == Level::Info,
+        None => record.layout != Layout::Ceph,
     }
 }

@@ -2,143 +2,192 @@
 
 use std::collections::BTreeMap;
 
-use super::{ASSUMED, BufferedRecord, LineParser};
+use super::{ASSUMED_TIME, BufferedRecord, LineParser};
 use crate::logs::excerpt::{self, Entry};
 use crate::logs::frame::{Frame, Framed};
 use crate::logs::paste;
 use crate::logs::retime::{self, Zones};
 use crate::logs::wrapper::Piece;
 
+impl BufferedRecord {
+    /// Replaces the text for parsing, and keeps the original for quoting.
+    fn repair(&mut self, piece: Piece) {
+        let original = std::mem::replace(&mut self.piece, piece);
+        self.original = Some(original.text);
+    }
+}
+
 impl LineParser {
-    /// Reads a short file. Unless `due` is set, returns `None` to defer a file whose year a later file may supply.
-    pub fn read_whole(&mut self, bytes: &[u8], due: bool) -> Option<Frame> {
-        let (mut frame, mut all) = (Frame::default(), Vec::<BufferedRecord>::new());
-        let (mut texts, mut places) = (Vec::new(), Vec::new());
-        let mut hold = |line: Framed| {
+    /// Reads a short file. Unless `is_last_attempt` is set, returns `None` to defer a file whose year a later file may
+    /// supply.
+    pub fn read_whole(&mut self, bytes: &[u8], is_last_attempt: bool) -> Option<Frame> {
+        let mut frame = Frame::default();
+        let mut records = Vec::<BufferedRecord>::new();
+        let mut texts = Vec::new();
+        let mut positions = Vec::new();
+        let mut buffer_line = |line: Framed| {
             texts.push(line.text.to_owned());
-            places.push((line.number, line.end));
+            positions.push((line.line_number, line.end));
         };
-        frame.push(bytes, &mut hold);
-        frame.finish(&mut hold);
+        frame.push(bytes, &mut buffer_line);
+        frame.finish(&mut buffer_line);
         self.file.is_short = true;
         retime::join_time_lines(&mut texts);
         retime::join_report_headings(&mut texts);
-        paste::unwrap(&mut texts);
-        for (text, (number, end)) in texts.iter().zip(places) {
-            all.extend(self.pieces(&Framed { text, number, end }));
+        paste::join_wrapped_lines(&mut texts);
+        for (text, (line_number, end)) in texts.iter().zip(positions) {
+            records.extend(self.pieces(&Framed { text, line_number, end }));
         }
-        self.repair_times(&mut all, due)?;
-        let dated = all.iter().find_map(|held| held.piece.parse(&self.tables, None).filter(|it| it.reader.is_some()));
-        self.near = dated.map(|parsed| parsed.record.stamp.at).or(self.near);
-        let has_time = |held: &BufferedRecord| held.piece.parse(&self.tables, Some(ASSUMED)).is_some();
-        if !due && self.near.is_none() && all.iter().any(has_time) {
+
+        self.repair_times(&mut records, is_last_attempt)?;
+
+        // Take the year from the first record of a known server that has one.
+        let dated_record = records
+            .iter()
+            .filter_map(|buffered| buffered.piece.parse(&self.tables, None))
+            .find(|parsed| parsed.format.is_some());
+        if let Some(parsed) = dated_record {
+            self.reference_time = Some(parsed.record.stamp.at);
+        }
+
+        let has_time = |buffered: &BufferedRecord| buffered.piece.parse(&self.tables, Some(ASSUMED_TIME)).is_some();
+        if !is_last_attempt && self.reference_time.is_none() && records.iter().any(has_time) {
             return None;
         }
-        self.add_all(&all);
+        self.add_all(&records);
         Some(frame)
     }
 
     /// Adds the records in chronological order, and then the other lines.
-    fn add_all(&mut self, all: &[BufferedRecord]) {
-        let (mut entries, mut breaks, mut section) = (Vec::new(), 0, 0);
+    fn add_all(&mut self, records: &[BufferedRecord]) {
+        let mut entries = Vec::new();
+        let mut breaks = 0;
+        let mut section = 0;
         // The records that no known server wrote, by line number.
-        let mut foreign = BTreeMap::new();
-        for held in all {
-            let Some(parsed) = self.parse(held) else {
-                (breaks, section) = (breaks + 1, section + usize::from(held.heading));
-                foreign.insert(held.number, (held.original.as_deref().unwrap_or(&held.piece.text), None));
+        let mut foreign_lines = BTreeMap::new();
+        for buffered in records {
+            let Some(parsed) = self.parse(buffered) else {
+                breaks += 1;
+                if buffered.is_heading {
+                    section += 1;
+                }
+                foreign_lines
+                    .insert(buffered.line_number, (buffered.original.as_deref().unwrap_or(&buffered.piece.text), None));
                 continue;
             };
             self.learn(&parsed);
-            if self.is_whole(&parsed, held.number, held.end) {
-                entries.push(Entry { parsed, number: held.number, breaks, section });
+            if self.is_whole(&parsed, buffered.line_number, buffered.end) {
+                entries.push(Entry { parsed, line_number: buffered.line_number, breaks, section });
             } else {
-                foreign.insert(held.number, (parsed.record.text, Some((parsed.record.stamp.at, parsed.record.tag))));
+                foreign_lines.insert(
+                    buffered.line_number,
+                    (parsed.record.text, Some((parsed.record.stamp.at, parsed.record.tag))),
+                );
             }
         }
+
         Zones::apply_all(&mut entries);
         let strays = retime::strays(&entries);
-        entries.retain_mut(|Entry { parsed, number, .. }| {
-            let is_stray = strays.contains(number);
+        entries.retain_mut(|Entry { parsed, line_number, .. }| {
+            let is_stray = strays.contains(line_number);
             if is_stray {
-                self.file.strays.add(*number);
-                self.file.counted.insert(*number);
+                self.file.strays.add(*line_number);
+                self.file.counted_lines.insert(*line_number);
             } else if self.assign(parsed) {
                 return true;
             }
-            foreign.insert(
-                *number,
-                (parsed.record.text, (!is_stray).then_some((parsed.record.stamp.at, parsed.record.tag))),
-            );
+            let stamp = if is_stray { None } else { Some((parsed.record.stamp.at, parsed.record.tag)) };
+            foreign_lines.insert(*line_number, (parsed.record.text, stamp));
             false
         });
-        self.file.arranged = excerpt::arrange(&mut entries);
+        self.file.repairs = excerpt::arrange(&mut entries);
         let mut anchors = BTreeMap::new();
-        for entry in &mut entries {
-            self.add(&mut entry.parsed, entry.number, entry.section);
 
-            if foreign.contains_key(&entry.number) {
-                self.file.shared.insert(entry.number);
+        for entry in &mut entries {
+            self.add(&mut entry.parsed, entry.line_number, entry.section);
+            if foreign_lines.contains_key(&entry.line_number) {
+                self.file.shared_lines.insert(entry.line_number);
             }
-            anchors.extend(self.file.anchor.map(|anchor| (entry.number, anchor)));
+            if let Some(anchor) = self.file.anchor {
+                anchors.insert(entry.line_number, anchor);
+            }
         }
-        let mut heading = 0;
-        let mut headings = all.iter().filter(|held| held.heading).map(|held| held.number).peekable();
-        for (number, (text, stamp)) in foreign {
-            while let Some(passed) = headings.next_if(|&at| at < number) {
-                heading = passed;
+
+        // Each other line continues the nearest record under the same heading.
+        let mut section_start = 0;
+        let mut headings =
+            records.iter().filter(|buffered| buffered.is_heading).map(|buffered| buffered.line_number).peekable();
+        for (line_number, (text, stamp)) in foreign_lines {
+            while let Some(heading_number) = headings.next_if(|&heading_number| heading_number < line_number) {
+                section_start = heading_number;
             }
             if !anchors.is_empty() {
-                let end = headings.peek().copied().unwrap_or(u64::MAX);
-                let nearest = anchors.range(heading..=number).next_back().or_else(|| anchors.range(number..end).next());
+                let section_end = headings.peek().copied().unwrap_or(u64::MAX);
+                let nearest = anchors
+                    .range(section_start..=line_number)
+                    .next_back()
+                    .or_else(|| anchors.range(line_number..section_end).next());
                 self.file.anchor = nearest.map(|(_, &anchor)| anchor);
             }
-            self.add_foreign(text, number, stamp);
+            self.add_foreign(text, line_number, stamp);
         }
     }
 
-    /// Rewrites the records of a short file whose known messages lack a readable timestamp. Unless `due` is set,
-    /// returns `None` to defer a file for which that depends on the other files.
-    fn repair_times(&mut self, all: &mut [BufferedRecord], due: bool) -> Option<()> {
-        let is_known = |piece: &Piece| piece.parse(&self.tables, Some(ASSUMED)).is_some_and(|it| it.matched.is_some());
-        let replace =
-            |held: &mut BufferedRecord, piece| held.original = Some(std::mem::replace(&mut held.piece, piece).text);
-        for held in &mut *all {
-            if let Some(text) = retime::separate(&held.piece.text)
-                && held.piece.parse(&self.tables, Some(ASSUMED)).is_none_or(|parsed| parsed.reader.is_none())
+    /// Rewrites the records of a short file whose known messages lack a readable timestamp. Unless
+    /// `is_last_attempt` is set, returns `None` to defer a file for which that depends on the other files.
+    fn repair_times(&mut self, records: &mut [BufferedRecord], is_last_attempt: bool) -> Option<()> {
+        let is_known = |piece: &Piece| {
+            piece.parse(&self.tables, Some(ASSUMED_TIME)).is_some_and(|parsed| parsed.matched.is_some())
+        };
+
+        // 1. Separate the timestamps that touch their neighbours.
+        for buffered in &mut *records {
+            if let Some(text) = retime::separate(&buffered.piece.text)
+                && buffered.piece.parse(&self.tables, Some(ASSUMED_TIME)).is_none_or(|parsed| parsed.format.is_none())
             {
                 let piece = Piece::new(text.trim_start());
                 if is_known(&piece) {
-                    replace(held, piece);
+                    buffered.repair(piece);
                 }
             }
         }
-        if all.iter().any(|held| is_known(&held.piece)) {
+
+        if records.iter().any(|buffered| is_known(&buffered.piece)) {
             return Some(());
         }
-        let mut near = self.near.map_or(ASSUMED, |near| near - retime::DAY / 3);
-        let mut texts: Vec<_> = all.iter().map(|held| retime::add_date(&held.piece.text, &mut near)).collect();
+
+        // 2. Add dates to times of day, or else whole timestamps that stand for line numbers.
+        let mut reference_time =
+            self.reference_time.map_or(ASSUMED_TIME, |reference_time| reference_time - retime::DAY / 3);
+        let mut texts: Vec<_> =
+            records.iter().map(|buffered| retime::add_date(&buffered.piece.text, &mut reference_time)).collect();
         let has_known = |texts: &[Option<String>]| texts.iter().flatten().any(|text| is_known(&Piece::new(text)));
         let is_undated = has_known(&texts);
         if !is_undated {
-            let is_untimed = |held: &BufferedRecord| held.piece.parse(&self.tables, Some(ASSUMED)).is_none();
-            if !all.iter().all(is_untimed) {
+            let is_untimed =
+                |buffered: &BufferedRecord| buffered.piece.parse(&self.tables, Some(ASSUMED_TIME)).is_none();
+            if !records.iter().all(is_untimed) {
                 return Some(());
             }
-            let is_line = |held: &BufferedRecord| !held.heading && !held.piece.text.is_empty();
-            texts =
-                all.iter().map(|held| is_line(held).then(|| retime::add_time(&held.piece.text, held.number))).collect();
+            for (buffered, text) in records.iter().zip(&mut texts) {
+                let is_message = !buffered.is_heading && !buffered.piece.text.is_empty();
+                *text =
+                    if is_message { Some(retime::add_time(&buffered.piece.text, buffered.line_number)) } else { None };
+            }
             // Line numbers cannot be aligned with another file.
-            if !has_known(&texts) || !self.gathered.sources.is_empty() {
+            if !has_known(&texts) || !self.collector.sources.is_empty() {
                 return Some(());
             }
         }
-        due.then_some(())?;
+
+        if !is_last_attempt {
+            return None;
+        }
         self.file.is_undated = is_undated;
         self.is_untimed |= !is_undated;
-        for (held, text) in all.iter_mut().zip(texts) {
+        for (buffered, text) in records.iter_mut().zip(texts) {
             if let Some(text) = text {
-                replace(held, Piece::new(&text));
+                buffered.repair(Piece::new(&text));
             }
         }
         Some(())

@@ -4,25 +4,26 @@
 
 use std::collections::BTreeSet;
 
-use super::end::{FAILOVER, LeadershipEnd, PROMPT};
-use super::{ParserState, Server, ServerEvent, implied, prefix, rules};
+use super::end::{LeadershipEnd, MAX_FAILOVER_TIME, MAX_PROPAGATION_TIME};
+use super::{ParserState, Server, ServerEvent, implied_event, prefix, rules};
 use crate::Cause;
-use crate::logs::cause::{Finding, finding};
+use crate::logs::cause::Finding;
+use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind, MemberIndex};
-use crate::logs::incident::MAX_READ;
+use crate::logs::incident::MAX_SCANNED;
 use crate::logs::leaders::LeaderTerm;
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::{MS, SECOND};
 use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
-pub(in crate::logs) const READER: LogFormat = LogFormat {
-    format: "Ceph monitor log",
+pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
+    name: "Ceph monitor log",
     layouts: &[Layout::Ceph],
     patterns: PATTERNS,
     member,
     members,
-    without_votes: "The logs contain no votes. Only the winner logs its quorum.",
+    no_votes_note: "The logs contain no votes. Only the winner logs its quorum.",
     disk_metric: "",
     server: Some(&Server {
         amend,
@@ -36,16 +37,19 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
         ambiguous_causes: "A monitor with a slow disk or a wrong clock calls elections, even from outside the quorum.",
         advice,
     }),
-    ..super::READER
+    ..super::DEFAULT_FORMAT
 };
 
 /// The maximum delay between the peons' timeout and that of a partitioned leader. A slow disk causes a longer delay.
-const TIMES_OUT_WITHIN: i64 = 2 * SECOND;
+const MAX_TIMEOUT_LAG: i64 = 2 * SECOND;
 /// The maximum timestamp difference for the same line in the cluster log and in a monitor's own log.
-const SAME_LINE: i64 = 10 * MS;
+const MAX_DUPLICATE_GAP: i64 = 10 * MS;
 
 /// An election round lasts at most 5 s by default. A later win belongs to an epoch whose line is missing.
 const MAX_ROUND: i64 = 8 * SECOND;
+
+/// The number of leading bytes of a pattern that identify its message.
+const PATTERN_START_LENGTH: usize = 12;
 
 #[rustfmt::skip]
 const PATTERNS: &[PatternRow] = &[
@@ -72,41 +76,44 @@ const PATTERNS: &[PatternRow] = &[
 ];
 
 /// The message of ` THREAD LEVEL text`, without the part that names its writer.
-pub(super) fn message(after: &str) -> Option<&str> {
-    let (thread, rest) = after[1..].split_once(' ')?;
+pub(super) fn message(after_stamp: &str) -> Option<&str> {
+    let (thread, rest) = after_stamp[1..].split_once(' ')?;
     let (level, text) = rest.trim_ascii_start().split_once(' ')?;
     if thread.len() < 8 || u64::from_str_radix(thread, 16).is_err() || level.parse::<i8>().is_err() {
         return None;
     }
     if let Some(rest) = text.strip_prefix("log_channel(cluster) log ") {
-        return Some(without_writer(rest.split_once(" : ").map_or(rest, |(_, matched)| matched)));
+        return Some(without_writer(rest.split_once(" : ").map_or(rest, |(_, message)| message)));
     }
-    let (first, rest) = text.split_once(' ').unwrap_or((text, ""));
-    let Some((_, role)) = first.split_once('(').filter(|(name, _)| name.starts_with("mon.") && name.contains('@'))
-    else {
-        return Some(if first.starts_with("paxos.") { rest.trim_ascii() } else { text });
+
+    let (first_word, rest) = text.split_once(' ').unwrap_or((text, ""));
+    let role = match first_word.split_once('(') {
+        Some((name, role)) if name.starts_with("mon.") && name.contains('@') => role,
+        _ if first_word.starts_with("paxos.") => return Some(rest.trim_ascii()),
+        _ => return Some(text),
     };
+
     // `mon.a@0(leader).paxos(paxos active c 1..21) text`, or `mon.a@0(leader) e1 text`.
-    let matched = rest
-        .split_once(if first.contains(".paxos(") { ") " } else { " " })
-        .map_or("", |(_, matched)| matched.trim_ascii());
-    let is_known =
-        PATTERNS.iter().any(|(_, pattern, _)| pattern.get(..12).is_some_and(|start| matched.starts_with(start)));
-    if is_known { Some(matched) } else { role.split(')').next() }
+    let separator = if first_word.contains(".paxos(") { ") " } else { " " };
+    let message = rest.split_once(separator).map_or("", |(_, message)| message.trim_ascii());
+    let mut pattern_starts = PATTERNS.iter().filter_map(|(_, pattern, _)| pattern.get(..PATTERN_START_LENGTH));
+    let is_known = pattern_starts.any(|start| message.starts_with(start));
+
+    // Any other message shows only the writer's role.
+    if is_known { Some(message) } else { role.split(')').next() }
 }
 
 /// The writer and the message of a line of the cluster log: ` mon.a (mon.0) 12 : cluster [INF] text`.
-pub(super) fn cluster_log(after: &str) -> Option<(&str, &str)> {
-    let (head, rest) = after[1..].split_once(" : cluster [")?;
+pub(super) fn cluster_log(after_stamp: &str) -> Option<(&str, &str)> {
+    let (head, rest) = after_stamp[1..].split_once(" : cluster [")?;
     Some((head.split(' ').next()?, without_writer(rest.split_once("] ")?.1)))
 }
 
-fn without_writer(matched: &str) -> &str {
-    matched
-        .split_once(' ')
-        .filter(|(first, _)| first.starts_with("mon."))
-        .map_or(matched, |(_, rest)| rest)
-        .trim_ascii()
+fn without_writer(text: &str) -> &str {
+    match text.split_once(' ') {
+        Some((writer, message)) if writer.starts_with("mon.") => message.trim_ascii(),
+        _ => text.trim_ascii(),
+    }
 }
 
 fn member(text: &str) -> Member<'_> {
@@ -127,9 +134,11 @@ fn amend<'a>(_: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>
     let event = &mut matched.event;
     if event.kind == EventKind::Specific(ServerEvent::Term) {
         // Starting an election makes the epoch odd, and winning it makes the epoch even.
-        let seen = record.message.strip_prefix("init, last seen epoch ").and_then(|rest| rest.split(',').next());
-        event.term =
-            seen.map_or(Some(0), |seen| seen.parse::<u32>().ok()).map(|seen| u64::from(seen).next_multiple_of(2) + 2);
+        let last_epoch = match record.message.strip_prefix("init, last seen epoch ") {
+            Some(rest) => rest.split(',').next().and_then(|epoch| epoch.parse::<u32>().ok()),
+            None => Some(0),
+        };
+        event.term = last_epoch.map(|epoch| u64::from(epoch).next_multiple_of(2) + 2);
     } else if event.kind == EventKind::Specific(ServerEvent::Stalled) && !record.message.contains('.') {
         // A duration without a decimal point was parsed as nanoseconds, but is in seconds.
         let seconds = record.message.rsplit(' ').nth(1).and_then(|seconds| seconds.parse::<u32>().ok());
@@ -138,127 +147,179 @@ fn amend<'a>(_: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>
 }
 
 /// Assigns an epoch to each election win, and a role to each member of the new quorum.
-fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
-    let (mut term, mut role, mut won) = (None, None::<usize>, None::<usize>);
-    let mut called = None::<usize>;
+fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
+    let mut epoch = None;
+    let mut last_role: Option<usize> = None;
+    let mut last_win: Option<usize> = None;
+    let mut last_campaign: Option<usize> = None;
     let mut round_start = 0;
-    for &n in own {
-        let at = events[n].at;
-        match events[n].kind {
+    for &index in member_events {
+        let at = events[index].at;
+        match events[index].kind {
             EventKind::Specific(ServerEvent::Term) => {
                 round_start = at;
                 // A restarted election logs only its epoch.
-                let is_told = called.is_some_and(|m| at < events[m].at + SECOND);
-                (term, events[n].kind) =
-                    (events[n].term.take(), if is_told { EventKind::Names } else { EventKind::Candidate });
+                let has_campaign_line = last_campaign.is_some_and(|line_index| at < events[line_index].at + SECOND);
+                epoch = events[index].term.take();
+                events[index].kind = if has_campaign_line { EventKind::Names } else { EventKind::Candidate };
             }
-            EventKind::Started => term = None,
+            EventKind::Started => epoch = None,
             // Each election has its own epoch. The cluster log repeats this line later, so it does not count.
-            EventKind::Candidate if events[n].text.contains("log_channel") => term = None,
+            EventKind::Candidate if events[index].text.contains("log_channel") => epoch = None,
             EventKind::Won
-                if won.is_some_and(|m| events[m].source != events[n].source && at - events[m].at < SAME_LINE) =>
+                if last_win.is_some_and(|line_index| {
+                    events[line_index].source != events[index].source && at - events[line_index].at < MAX_DUPLICATE_GAP
+                }) =>
             {
-                events[n].kind = EventKind::Names;
+                events[index].kind = EventKind::Names;
             }
             EventKind::Won => {
-                (events[n].term, won) = (term.take().filter(|_| at - round_start < MAX_ROUND), Some(n));
-                if let Some(m) = role.filter(|&m| events[m].kind == EventKind::Candidate) {
-                    events[m].term = events[n].term;
+                events[index].term = if at - round_start < MAX_ROUND { epoch } else { None };
+                epoch = None;
+                last_win = Some(index);
+                if let Some(line_index) = last_role
+                    && events[line_index].kind == EventKind::Candidate
+                {
+                    events[line_index].term = events[index].term;
                 }
-                let (quorum, line) = (std::mem::take(&mut events[n].voters), &events[n]);
-                for &peon in quorum.iter().filter(|&&member| member != line.me) {
-                    added.push(Event { peer: Some(peon), ..implied(EventKind::GotVote, line) });
-                    added.push(Event { me: peon, ..implied(EventKind::Follower, line) });
+                let quorum = std::mem::take(&mut events[index].voters);
+                let line = &events[index];
+                for &peon in quorum.iter().filter(|&&member| member != line.writer) {
+                    implied_events.push(Event { peer: Some(peon), ..implied_event(EventKind::GotVote, line) });
+                    implied_events.push(Event { writer: peon, ..implied_event(EventKind::Follower, line) });
                 }
             }
             EventKind::TimedOut => {
                 // A peon does not log its leader, so use the latest winner since the peon's last election.
-                let mut earlier = events[called.unwrap_or(0)..n].iter().rev().take(10 * MAX_READ);
-                events[n].leader =
-                    earlier.find(|e| e.kind == EventKind::Won).map(|e| e.me).filter(|&member| member != events[n].me);
+                let mut earlier_events = events[last_campaign.unwrap_or(0)..index].iter().rev().take(10 * MAX_SCANNED);
+                let last_winner = earlier_events.find(|event| event.kind == EventKind::Won).map(|win| win.writer);
+                events[index].leader = last_winner.filter(|&winner| winner != events[index].writer);
             }
-            EventKind::Specific(ServerEvent::InSync) if role.is_none_or(|m| events[m].kind != EventKind::Follower) => {
-                events[n].kind = EventKind::Follower;
+            EventKind::Specific(ServerEvent::InSync)
+                if last_role.is_none_or(|line_index| events[line_index].kind != EventKind::Follower) =>
+            {
+                events[index].kind = EventKind::Follower;
             }
             // A monitor that starts or calls an election has no quorum for a moment.
-            EventKind::NoLeader if role.is_some_and(|m| events[n].last < events[m].at + SECOND) => {
-                events[n].kind = EventKind::Names
+            EventKind::NoLeader
+                if last_role.is_some_and(|line_index| events[index].last_at < events[line_index].at + SECOND) =>
+            {
+                events[index].kind = EventKind::Names
             }
-            EventKind::Specific(ServerEvent::Leading) if role.is_some() => events[n].kind = EventKind::Names,
-            EventKind::Specific(ServerEvent::InSync) => events[n].kind = EventKind::Names,
+            EventKind::Specific(ServerEvent::Leading) if last_role.is_some() => events[index].kind = EventKind::Names,
+            EventKind::Specific(ServerEvent::InSync) => events[index].kind = EventKind::Names,
             _ => {}
         }
-        if events[n].kind.sets_role() {
-            role = Some(n);
-            called = Some(n).filter(|_| events[n].kind == EventKind::Candidate).or(called);
+
+        if events[index].kind.sets_role() {
+            last_role = Some(index);
+            if events[index].kind == EventKind::Candidate {
+                last_campaign = Some(index);
+            }
         }
     }
 }
 
 /// Rule: the monitors hold an election whenever one joins or leaves the quorum. The lowest rank wins.
 fn quorum_changed<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let quorum = |led: &LeaderTerm| -> Option<BTreeSet<MemberIndex>> {
-        let own = end.cluster.since(led.leader, led.from).take_while(|event| event.at == led.from);
-        let peons = own.filter(|event| event.kind == EventKind::GotVote).filter_map(|event| event.peer);
-        (led.line.kind == EventKind::Won).then(|| peons.chain([led.leader]).collect())
-    };
-    let (next, name) = (end.next.filter(|_| end.won.is_some())?, end.name);
-    let (old, new) = (quorum(end.led)?, quorum(next).filter(|new| new.contains(&end.leader))?);
-    let (joined, left) = (&new - &old, &old - &new);
-    let analysis = if joined.contains(&next.leader) {
+    let name = end.leader_name;
+    let (successor, _) = end.successor.zip(end.elected_at)?;
+    let old_quorum = quorum_of(end.cluster, end.leadership)?;
+    let new_quorum = quorum_of(end.cluster, successor)?;
+    if !new_quorum.contains(&end.leader) {
+        return None;
+    }
+
+    let new_members = &new_quorum - &old_quorum;
+    let lost_members = &old_quorum - &new_quorum;
+    let explanation = if new_members.contains(&successor.leader) {
         format!(
             "{} joined the quorum and took over, because the lowest rank leads. This is not a new fault.",
-            end.cluster.name(next.leader)
+            end.cluster.name(successor.leader)
         )
-    } else if !left.is_empty() {
-        format!("{name} was running, and {} dropped out of the quorum.", end.cluster.names(left.iter().copied()))
-    } else if !joined.is_empty() {
+    } else if !lost_members.is_empty() {
+        format!(
+            "{name} was running, and {} dropped out of the quorum.",
+            end.cluster.names(lost_members.iter().copied())
+        )
+    } else if !new_members.is_empty() {
         format!(
             "{} joined the quorum, so the monitors held a new election. This is not a new fault.",
-            end.cluster.names(joined)
+            end.cluster.names(new_members)
         )
     } else {
         return None;
     };
-    let timeout = end.led.own_end.filter(|own| own.kind == EventKind::SteppedDown);
-    Some(finding(Cause::QuorumChanged, left.is_empty() || timeout.is_some(), analysis, [Some(end.led.line), timeout]))
+
+    let timeout = end.leadership.end_line.filter(|end_line| end_line.kind == EventKind::SteppedDown);
+    Some(Finding::new(
+        Cause::QuorumChanged,
+        lost_members.is_empty() || timeout.is_some(),
+        explanation,
+        [Some(end.leadership.evidence), timeout],
+    ))
+}
+
+/// Returns the members that elected this leader, if its own log lists them.
+fn quorum_of(cluster: &Cluster, leadership: &LeaderTerm) -> Option<BTreeSet<MemberIndex>> {
+    if leadership.evidence.kind != EventKind::Won {
+        return None;
+    }
+    let election_events = cluster
+        .events_since(leadership.leader, leadership.started_at)
+        .take_while(|event| event.at == leadership.started_at);
+    let peons = election_events.filter(|event| event.kind == EventKind::GotVote).filter_map(|event| event.peer);
+    Some(peons.chain([leadership.leader]).collect())
 }
 
 /// Rule: the leader timed out at the same time as its peons, then stayed silent while probing.
 fn partitioned<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let own = end.led.own_end.filter(|own| own.kind == EventKind::SteppedDown && own.at <= end.over + PROMPT)?;
-    let elects = end.own(own.at).find(|event| event.kind == EventKind::Candidate);
-    let sure = end.rival().zip(end.loss).is_some_and(|(next, loss)| {
-        (loss.at - FAILOVER / 5..=loss.at + TIMES_OUT_WITHIN).contains(&own.at)
-            && elects.is_some_and(|elects| elects.at > next.from + PROMPT)
+    let step_down = end.leadership.end_line.filter(|step_down| {
+        step_down.kind == EventKind::SteppedDown && step_down.at <= end.ended_by + MAX_PROPAGATION_TIME
+    })?;
+    let campaign = end.leader_events_since(step_down.at).find(|event| event.kind == EventKind::Candidate);
+    let is_confirmed = end.rival().zip(end.loss).is_some_and(|(successor, loss)| {
+        (loss.at - MAX_FAILOVER_TIME / 5..=loss.at + MAX_TIMEOUT_LAG).contains(&step_down.at)
+            && campaign.is_some_and(|campaign| campaign.at > successor.started_at + MAX_PROPAGATION_TIME)
     });
-    let doubt = match sure {
-        true => {
-            "It reached no other monitor until after their election. The logs do not show the direction of the \
-             partition."
-        }
-        false => "A slow disk is also possible, as is a peon that stalled or exited.",
+    let doubt = if is_confirmed {
+        "It reached no other monitor until after their election. The logs do not show the direction of the \
+         partition."
+    } else {
+        "A slow disk is also possible, as is a peon that stalled or exited."
     };
-    let analysis = format!(
+
+    let explanation = format!(
         "{} was running, got no response from a peon, and stepped down at {}. {doubt}",
-        end.name,
-        of_day(own.at)
+        end.leader_name,
+        of_day(step_down.at)
     );
+
     // A monitor that calls an election immediately has reached a quorum.
-    let alone = elects.is_none_or(|elects| elects.at > own.at + SECOND);
-    Some(finding(if alone { Cause::NetworkCut } else { Cause::Unknown }, sure && alone, analysis, [Some(own), elects]))
+    let was_isolated = campaign.is_none_or(|campaign| campaign.at > step_down.at + SECOND);
+    Some(Finding::new(
+        if was_isolated { Cause::NetworkCut } else { Cause::Unknown },
+        is_confirmed && was_isolated,
+        explanation,
+        [Some(step_down), campaign],
+    ))
 }
 
 /// Rule: the leader logged no timeout during the entire election.
 fn paused<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let next = end.rival().filter(|_| end.is_logged(end.onset - SECOND, end.over))?;
-    let own = end.led.own_end.filter(|own| own.at > next.from + PROMPT && own.kind != EventKind::Started)?;
-    let analysis = format!(
+    let successor = end.rival()?;
+    if !end.is_logged(end.onset - SECOND, end.ended_by) {
+        return None;
+    }
+    let end_line = end.leadership.end_line.filter(|end_line| {
+        end_line.at > successor.started_at + MAX_PROPAGATION_TIME && end_line.kind != EventKind::Started
+    })?;
+    let explanation = format!(
         "{} logged no timeout during the election, and stepped down at {}. A slow disk is also possible.",
-        end.name,
-        of_day(own.at)
+        end.leader_name,
+        of_day(end_line.at)
     );
-    Some(finding(Cause::Paused, false, analysis, [Some(own)]))
+    Some(Finding::new(Cause::Paused, false, explanation, [Some(end_line)]))
 }
 
 fn advice(cause: Cause, name: &str) -> Option<String> {

@@ -4,57 +4,84 @@ use super::{Server, ServerEvent};
 use crate::Timestamp;
 use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
-use crate::logs::incident::{Incident, MAX_READ, SLACK};
+use crate::logs::incident::{Incident, MAX_SCANNED, TOLERANCE};
 use crate::logs::leaders::LeaderTerm;
 use crate::logs::stamp::SECOND;
 
 /// The maximum time from a fault to a new leader. Ceph needs up to 19 s, and MongoDB 23 s after a split vote.
-pub(super) const FAILOVER: i64 = 25 * SECOND;
+pub(super) const MAX_FAILOVER_TIME: i64 = 25 * SECOND;
 /// The maximum time until a connected member learns of an election.
-pub(super) const PROMPT: i64 = 500 * SECOND / 1000;
+pub(super) const MAX_PROPAGATION_TIME: i64 = SECOND / 2;
 
+/// An [`Incident`], with times that suit servers which log few steps of an election.
 pub(super) struct LeadershipEnd<'s, 'a> {
     pub server: &'static Server,
     pub incident: &'s Incident<'a>,
     pub cluster: &'a Cluster,
-    pub led: &'a LeaderTerm<'a>,
-    pub next: Option<&'a LeaderTerm<'a>>,
+    pub leadership: &'a LeaderTerm<'a>,
+    pub successor: Option<&'a LeaderTerm<'a>>,
     pub leader: MemberIndex,
-    pub name: &'a str,
+    pub leader_name: &'a str,
     /// The time of the next election, if it is known from a line other than the old leader's.
-    pub won: Option<Timestamp>,
+    pub elected_at: Option<Timestamp>,
     /// The line in which a follower loses the leader.
     pub loss: Option<&'a Event>,
     /// The time of the first symptom.
     pub onset: Timestamp,
     /// The time by which the leadership had certainly ended.
-    pub over: Timestamp,
+    pub ended_by: Timestamp,
 }
 
 impl<'s, 'a> LeadershipEnd<'s, 'a> {
     pub fn new(server: &'static Server, incident: &'s Incident<'a>) -> Self {
-        let Incident { cluster, led, next, leader, name, .. } = *incident;
-        let until = led.until.unwrap_or(incident.lost);
-        let timed =
-            |next: &&LeaderTerm| (next.line.me != leader || next.leader == leader) && next.from <= until + FAILOVER;
-        let won = next.filter(timed).map(|next| next.from);
-        let over = won.unwrap_or(until);
-        let mut end = Self { server, incident, cluster, led, next, leader, name, won, loss: None, onset: until, over };
-        let losses = end.between(until - FAILOVER, over).rev().filter(|event| {
+        let Incident { cluster, leadership, successor, leader, leader_name, .. } = *incident;
+        let ended_at = leadership.ended_at.unwrap_or(incident.lost_at);
+        let elected_at = match successor {
+            Some(successor)
+                if (successor.evidence.writer != leader || successor.leader == leader)
+                    && successor.started_at <= ended_at + MAX_FAILOVER_TIME =>
+            {
+                Some(successor.started_at)
+            }
+            _ => None,
+        };
+
+        let ended_by = elected_at.unwrap_or(ended_at);
+        let mut end = Self {
+            server,
+            incident,
+            cluster,
+            leadership,
+            successor,
+            leader,
+            leader_name,
+            elected_at,
+            loss: None,
+            onset: ended_at,
+            ended_by,
+        };
+
+        let losses = end.between(ended_at - MAX_FAILOVER_TIME, ended_by).rev().filter(|event| {
             matches!(event.kind, EventKind::TimedOut | EventKind::LostLeader)
                 && event.leader == Some(leader)
-                && event.me != leader
+                && event.writer != leader
         });
+
         // If the follower found the leader again, its timeout belongs to an earlier fault.
         let losses = losses.filter(|loss| {
-            let mut later = cluster.since(loss.me, loss.at + 1).take(MAX_READ).take_while(|event| event.at < until);
-            !later.any(|event| {
+            let mut later_events = cluster
+                .events_since(loss.writer, loss.at + 1)
+                .take(MAX_SCANNED)
+                .take_while(|event| event.at < ended_at);
+            !later_events.any(|event| {
                 matches!(event.kind, EventKind::Follows | EventKind::Follower) && event.leader == Some(leader)
             })
         });
-        end.loss = losses.clone().find(|event| next.is_some_and(|next| next.leader == event.me));
-        end.loss = end.loss.or(losses.clone().next());
-        end.onset = end.loss.map_or(until, |loss| loss.at.min(until));
+
+        let winner_loss =
+            losses.clone().find(|event| successor.is_some_and(|successor| successor.leader == event.writer));
+        end.loss = winner_loss.or(losses.clone().next());
+        end.onset = end.loss.map_or(ended_at, |loss| loss.at.min(ended_at));
         end
     }
 
@@ -64,31 +91,34 @@ impl<'s, 'a> LeadershipEnd<'s, 'a> {
         from: Timestamp,
         to: Timestamp,
     ) -> impl DoubleEndedIterator<Item = &'a Event> + Clone + use<'a> {
-        let (all, from) = (&self.cluster.events, from.max(self.led.from));
-        let end = all.partition_point(|event| event.at <= to);
-        let start =
-            all.partition_point(|event| event.at < from - MAX_MERGE_WINDOW).max(end.saturating_sub(4 * MAX_READ));
-        all[start.min(end)..end].iter().filter(move |event| event.last >= from)
+        let events = &self.cluster.events;
+        let from = from.max(self.leadership.started_at);
+        let end_index = events.partition_point(|event| event.at <= to);
+        let start_index = events
+            .partition_point(|event| event.at < from - MAX_MERGE_WINDOW)
+            .max(end_index.saturating_sub(4 * MAX_SCANNED));
+        events[start_index.min(end_index)..end_index].iter().filter(move |event| event.last_at >= from)
     }
 
     /// Returns the first event of type `kind` shortly before the end of the leadership.
     pub fn shortly_before(
         &self,
         kind: EventKind,
-        within: i64,
-        writer: impl Fn(MemberIndex) -> bool,
+        window: i64,
+        is_writer: impl Fn(MemberIndex) -> bool,
     ) -> Option<&'a Event> {
-        self.between(self.onset - within, self.over + SLACK).find(|event| event.kind == kind && writer(event.me))
+        self.between(self.onset - window, self.ended_by + TOLERANCE)
+            .find(|event| event.kind == kind && is_writer(event.writer))
     }
 
     /// Returns the leader's events starting at `from`, with no upper time limit.
-    pub fn own(&self, from: Timestamp) -> impl Iterator<Item = &'a Event> + Clone + use<'a> {
-        self.cluster.since(self.leader, from.max(self.led.from + 1)).take(MAX_READ)
+    pub fn leader_events_since(&self, from: Timestamp) -> impl Iterator<Item = &'a Event> + Clone + use<'a> {
+        self.cluster.events_since(self.leader, from.max(self.leadership.started_at + 1)).take(MAX_SCANNED)
     }
 
     /// Returns the leader's first event, starting at `from`, that shows contact with another member.
     pub fn first_contact(&self, from: Timestamp) -> Option<&'a Event> {
-        self.own(from).find(|event| match event.kind {
+        self.leader_events_since(from).find(|event| match event.kind {
             EventKind::Follows
             | EventKind::HigherTerm
             | EventKind::Reached
@@ -98,7 +128,7 @@ impl<'s, 'a> LeadershipEnd<'s, 'a> {
             EventKind::GotVote
             | EventKind::Specific(ServerEvent::HearsElection | ServerEvent::Announced | ServerEvent::Connected) => true,
             EventKind::Follower => event.leader.is_some(),
-            EventKind::Specific(ServerEvent::Term) => event.term > self.led.term && event.old_term.is_some(),
+            EventKind::Specific(ServerEvent::Term) => event.term > self.leadership.term && event.old_term.is_some(),
             EventKind::Specific(ServerEvent::Failed) => event.failure == Failure::Closed,
             _ => false,
         })
@@ -113,16 +143,17 @@ impl<'s, 'a> LeadershipEnd<'s, 'a> {
         from: Timestamp,
         to: Timestamp,
     ) -> impl Iterator<Item = &'a Event> + Clone + use<'a> {
-        let (members, leader) = (&self.cluster.members, self.leader);
+        let members = &self.cluster.members;
+        let leader = self.leader;
         let is_leader = move |peer: MemberIndex| {
-            let unknown =
+            let is_bare_address =
                 members[peer].log.is_none() && members[peer].lane.address.as_ref() == Some(&members[peer].lane.name);
-            peer == leader || (unknown && members[leader].lane.address.is_none())
+            peer == leader || (is_bare_address && members[leader].lane.address.is_none())
         };
         self.between(from, to).filter(move |event| {
             event.kind == EventKind::Unreachable
                 && event.failure == failure
-                && event.me != leader
+                && event.writer != leader
                 && event.peer.is_some_and(is_leader)
         })
     }
@@ -131,11 +162,11 @@ impl<'s, 'a> LeadershipEnd<'s, 'a> {
     pub fn is_logged(&self, from: Timestamp, to: Timestamp) -> bool {
         self.cluster.members[self.leader]
             .log
-            .is_some_and(|(first, last)| first <= from.max(self.led.from) && to <= last)
+            .is_some_and(|log| log.start <= from.max(self.leadership.started_at) && to <= log.end)
     }
 
     /// Returns the next leadership if it belongs to another member and its start time is known.
     pub fn rival(&self) -> Option<&'a LeaderTerm<'a>> {
-        self.next.filter(|next| next.leader != self.leader && self.won.is_some())
+        self.successor.filter(|successor| successor.leader != self.leader && self.elected_at.is_some())
     }
 }

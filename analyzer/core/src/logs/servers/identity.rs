@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::logs::READERS;
+use crate::logs::FORMATS;
 use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind, MemberIndex};
 use crate::logs::gather::Collector;
-use crate::logs::incident::MAX_READ;
+use crate::logs::incident::MAX_SCANNED;
 use crate::logs::stamp::SECOND;
 use crate::logs::writers::{family, resolve};
 
@@ -22,88 +22,103 @@ struct Family {
 }
 
 /// Assigns writers to these servers' sources, and addresses to the writers.
-pub(in crate::logs) fn identify(gathered: &mut Collector, files: &[String]) {
-    let readers: BTreeSet<usize> = gathered.sources.iter().map(|source| source.reader).collect();
-    for reader in readers.into_iter().filter(|&reader| READERS[reader].server.is_some()) {
-        let mut families = families(gathered, reader, files);
-        for n in 0..families.len() {
-            let (id, address) =
-                (by_exclusion(gathered, &families, n, false), by_exclusion(gathered, &families, n, true));
-            let Some(writer) = families[n].writer.or(id).or(address) else { continue };
-            families[n].writer = Some(writer);
-            let names = &mut gathered.names;
+pub(in crate::logs) fn identify(collector: &mut Collector, files: &[String]) {
+    let formats: BTreeSet<usize> = collector.sources.iter().map(|source| source.format).collect();
+    for format in formats.into_iter().filter(|&format| FORMATS[format].server.is_some()) {
+        let mut families = group_into_families(collector, format, files);
+        for index in 0..families.len() {
+            let id = by_exclusion(collector, &families, index, false);
+            let address = by_exclusion(collector, &families, index, true);
+            let Some(writer) = families[index].writer.or(id).or(address) else { continue };
+            families[index].writer = Some(writer);
+            let names = &mut collector.names;
             let has_address = names.texts[writer].contains(':') || names.addresses.keys().any(|&(_, id)| id == writer);
-            if let Some(address) = address.filter(|_| !has_address) {
-                names.addresses.insert((address, writer), gathered.sources[families[n].sources[0]].first);
+            if !has_address && let Some(address) = address {
+                names.addresses.insert((address, writer), collector.sources[families[index].sources[0]].first_at);
             }
-            for &source in &families[n].sources {
-                if gathered.sources[source].writers.is_empty() {
-                    gathered.sources[source].writers.push(writer);
+            for &source in &families[index].sources {
+                if collector.sources[source].writers.is_empty() {
+                    collector.sources[source].writers.push(writer);
                 }
             }
         }
     }
 }
 
-fn families(gathered: &Collector, reader: usize, files: &[String]) -> Vec<Family> {
-    let Collector { sources, events, names, .. } = gathered;
-    let (mut families, mut indexes, mut of_source) = (Vec::<Family>::new(), BTreeMap::new(), BTreeMap::new());
-    for (n, source) in sources.iter().enumerate().filter(|(_, source)| source.reader == reader) {
+fn group_into_families(collector: &Collector, format: usize, files: &[String]) -> Vec<Family> {
+    let Collector { sources, events, names, .. } = collector;
+    let mut families = Vec::<Family>::new();
+    let mut family_by_key = BTreeMap::new();
+    let mut family_by_source = BTreeMap::new();
+    for (source_index, source) in sources.iter().enumerate().filter(|(_, source)| source.format == format) {
         // A jump back in time may begin another member's section.
-        let index = *indexes.entry((family(source, files), source.continues)).or_insert(families.len());
+        let index = *family_by_key.entry((family(source, files), source.predecessor)).or_insert(families.len());
         families.resize_with(families.len().max(index + 1), Family::default);
-        families[index].sources.push(n);
+        families[index].sources.push(source_index);
         families[index].writer = families[index].writer.or(source.writers.first().copied());
-        of_source.insert(n, index);
+        family_by_source.insert(source_index, index);
     }
-    let mut sightings: Vec<&Event> = Vec::new();
+
+    let mut leader_reports: Vec<&Event> = Vec::new();
     for event in events.iter().filter(|event| !matches!(event.kind, EventKind::Added | EventKind::Removed)) {
-        let Some(&index) = of_source.get(&event.source) else { continue };
-        families[index]
-            .peers
-            .extend(event.peer.into_iter().chain(event.leader).map(|member| resolve(names, member, event.at)));
-        sightings.extend(
-            Some(event).filter(|e| e.leader.is_some() && matches!(e.kind, EventKind::Follows | EventKind::Follower)),
-        );
+        let Some(&index) = family_by_source.get(&event.source) else { continue };
+        for member in [event.peer, event.leader].into_iter().flatten() {
+            families[index].peers.insert(resolve(names, member, event.at));
+        }
+        if event.leader.is_some() && matches!(event.kind, EventKind::Follows | EventKind::Follower) {
+            leader_reports.push(event);
+        }
     }
-    sightings.sort_by_key(|event| event.at);
-    for won in events.iter().filter(|event| event.kind == EventKind::Won) {
-        let Some(family) = of_source.get(&won.source).map(|&index| &mut families[index]) else { continue };
-        let soon = sightings[sightings.partition_point(|event| event.at < won.at - SECOND)..].iter().take(MAX_READ);
-        let same = soon.take_while(|event| event.at < won.at + SECOND).filter(|event| {
-            event.group == won.group
-                && event.source != won.source
-                && event.term.is_none_or(|term| Some(term) == won.term)
+
+    leader_reports.sort_by_key(|event| event.at);
+
+    // The writer of an election win is the leader that the other logs name at that time.
+    for win in events.iter().filter(|event| event.kind == EventKind::Won) {
+        let Some(family) = family_by_source.get(&win.source).map(|&index| &mut families[index]) else { continue };
+        let later_reports = leader_reports[leader_reports.partition_point(|event| event.at < win.at - SECOND)..]
+            .iter()
+            .take(MAX_SCANNED);
+        let matching_reports = later_reports.take_while(|event| event.at < win.at + SECOND).filter(|event| {
+            event.group == win.group
+                && event.source != win.source
+                && event.term.is_none_or(|term| Some(term) == win.term)
         });
         // Use the last report, because a stale leader is reported before the real one.
-        let named = same.last().and_then(|event| event.leader).filter(|member| !family.peers.contains(member));
-        family.writer = family.writer.or(named);
+        let named_leader =
+            matching_reports.last().and_then(|event| event.leader).filter(|member| !family.peers.contains(member));
+        family.writer = family.writer.or(named_leader);
     }
     families.retain(|family| family.writer.is_some() || !family.peers.is_empty());
     families
 }
 
 /// Returns the only id or address that all other logs mention as a peer and this one does not. Needs two other logs.
-fn by_exclusion(gathered: &Collector, families: &[Family], n: usize, is_address: bool) -> Option<MemberIndex> {
-    let mut others = families.iter().enumerate().filter(|&(m, _)| m != n).map(|(_, family)| family);
-    let first = others.next().filter(|_| families.len() > 2)?;
-    let mut common = first.peers.iter().copied().filter(|member| {
-        gathered.names.texts[*member].contains(':') == is_address
-            && others.clone().all(|family| family.peers.contains(member) && family.writer != Some(*member))
-            && !families[n].peers.contains(member)
-    });
-    common.next().filter(|_| common.next().is_none())
+fn by_exclusion(collector: &Collector, families: &[Family], index: usize, is_address: bool) -> Option<MemberIndex> {
+    if families.len() <= 2 {
+        return None;
+    }
+    let mut others = families[..index].iter().chain(&families[index + 1..]);
+    let first_other = others.next()?;
+
+    let mut candidates = first_other.peers.clone();
+    candidates.retain(|&member| collector.names.texts[member].contains(':') == is_address);
+    candidates.retain(|member| !families[index].peers.contains(member));
+    for other in others {
+        candidates.retain(|&member| other.peers.contains(&member) && other.writer != Some(member));
+    }
+    if candidates.len() == 1 { candidates.pop_first() } else { None }
 }
 
 /// Names a member that rejoined with a new id after its file.
-pub(in crate::logs) fn name(cluster: &mut Cluster) {
-    let Some(server) = cluster.reader.server else { return };
+pub(in crate::logs) fn name_rejoined_members(cluster: &mut Cluster) {
+    let Some(server) = cluster.format.server else { return };
     let mut first_writers = BTreeMap::new();
     for event in cluster.events.iter().filter(|event| event.kind == EventKind::Started && server.named_by_files) {
-        let first = *first_writers.entry(event.source).or_insert(event.me);
-        let (file, lane) = (cluster.members[first].lane.clone(), &mut cluster.members[event.me].lane);
-        if first != event.me && file.id.is_some() && lane.id.is_none() {
-            let name = format!("{} ({})", file.name, lane.name);
+        let first_writer = *first_writers.entry(event.source).or_insert(event.writer);
+        let first_lane = cluster.members[first_writer].lane.clone();
+        let lane = &mut cluster.members[event.writer].lane;
+        if first_writer != event.writer && first_lane.id.is_some() && lane.id.is_none() {
+            let name = format!("{} ({})", first_lane.name, lane.name);
             lane.id = Some(std::mem::replace(&mut lane.name, name));
         }
     }

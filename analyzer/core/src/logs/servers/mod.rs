@@ -20,14 +20,14 @@ mod zookeeper;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-pub(super) use self::ceph::READER as CEPH;
+pub(super) use self::ceph::FORMAT as CEPH;
 use self::end::LeadershipEnd;
-pub(super) use self::mongodb::{READER as MONGODB, record as mongodb_record};
-pub(super) use self::nats::READER as NATS;
-pub(super) use self::ovsdb::READER as OVSDB;
-pub(super) use self::rabbitmq::READER as RABBITMQ;
+pub(super) use self::mongodb::{FORMAT as MONGODB, record as mongodb_record};
+pub(super) use self::nats::FORMAT as NATS;
+pub(super) use self::ovsdb::FORMAT as OVSDB;
+pub(super) use self::rabbitmq::FORMAT as RABBITMQ;
 pub(super) use self::server_event::ServerEvent;
-pub(super) use self::zookeeper::READER as ZOOKEEPER;
+pub(super) use self::zookeeper::FORMAT as ZOOKEEPER;
 use super::cause::Finding;
 use super::cluster::Cluster;
 use super::event::{Event, EventKind};
@@ -75,8 +75,8 @@ pub(super) struct Server {
 }
 
 /// Default values shared by most of these servers.
-const READER: LogFormat = LogFormat {
-    format: "",
+const DEFAULT_FORMAT: LogFormat = LogFormat {
+    name: "",
     layouts: &[],
     patterns: &[],
     member: |_| super::table::Member::default(),
@@ -88,7 +88,7 @@ const READER: LogFormat = LogFormat {
     logs_vote_requests: false,
     followers_name_leaders: false,
     logs_transfers: false,
-    without_votes: "",
+    no_votes_note: "",
     disk_metric: "",
     server: None,
 };
@@ -98,20 +98,29 @@ const READER: LogFormat = LogFormat {
 pub(super) struct ParserState {
     /// The ports that an ovsdb-server has dialed.
     peer_ports: BTreeSet<u16>,
-    /// A key and a value that one line stores for a later one.
-    note: (String, String),
+
+    note: Note,
     /// The number of each group, from 1.
     groups: BTreeMap<String, u16>,
     /// Whether any group was dropped because of `MAX_GROUPS`.
-    crowded: bool,
+    has_overflowed: bool,
     /// The first line of each Java exception, keyed by the file and line number of the failure that it explains.
     exceptions: VecDeque<((usize, u64), Box<str>)>,
+}
+
+/// A fact that one line stores for a later one.
+#[derive(Default)]
+struct Note {
+    /// The connection, collector's tag or server that the fact is about.
+    subject: String,
+    /// The id or name of a member.
+    member: String,
 }
 
 impl ParserState {
     /// Clears the note. Called when another member's lines start.
     pub fn forget_note(&mut self) {
-        self.note = Default::default();
+        self.note = Note::default();
     }
 
     /// Stores `line`, which follows the failure at line number `failure`, if it is an exception.
@@ -124,10 +133,10 @@ impl ParserState {
     }
 
     /// Attaches the stored exceptions to their failure events.
-    pub fn attach_reasons(&mut self, gathered: &mut Collector) {
+    pub fn attach_reasons(&mut self, collector: &mut Collector) {
         let exceptions: BTreeMap<_, _> = self.exceptions.drain(..).collect();
-        for event in &mut gathered.events {
-            if let Some(exception) = exceptions.get(&(gathered.sources[event.source].file, event.number)) {
+        for event in &mut collector.events {
+            if let Some(exception) = exceptions.get(&(collector.sources[event.source].file, event.line_number)) {
                 zookeeper::explain(event, exception);
             }
         }
@@ -135,37 +144,38 @@ impl ParserState {
 
     fn put_in_group(&mut self, event: &mut Event, name: &str) {
         let name = &name[..name.floor_char_boundary(MAX_GROUP_NAME)];
-        if let Some(&number) = self.groups.get(name) {
-            event.group = number;
+        if let Some(&group_id) = self.groups.get(name) {
+            event.group = group_id;
         } else if self.groups.len() < MAX_GROUPS {
             event.group = self.groups.len() as u16 + 1;
             self.groups.insert(name.to_owned(), event.group);
         } else {
-            (self.crowded, event.kind) = (true, EventKind::Names);
+            self.has_overflowed = true;
+            event.kind = EventKind::Names;
         }
     }
 }
 
-/// Parses a text line after its timestamp. `after` is the rest of `line`; its first two bytes rule out most other
+/// Parses a text line after its timestamp. `after_stamp` is the rest of `line`; its first two bytes rule out most other
 /// formats.
-pub(super) fn record<'a>(stamp: Stamp, after: &'a str, line: &'a str, tag: &'a str) -> Option<Record<'a>> {
-    let record = |layout, message| Record { layout, stamp, message, fields: Fields::Text(""), tag, text: line };
-    match after.as_bytes() {
-        [b'|', ..] => Some(record(Layout::Vlog, ovsdb::message(after)?)),
+pub(super) fn record<'a>(stamp: Stamp, after_stamp: &'a str, line: &'a str, tag: &'a str) -> Option<Record<'a>> {
+    let new_record = |layout, message| Record { layout, stamp, message, fields: Fields::Text(""), tag, text: line };
+    match after_stamp.as_bytes() {
+        [b'|', ..] => Some(new_record(Layout::Vlog, ovsdb::message(after_stamp)?)),
         [b' ', b'[', b'A'..=b'Z', _, _, b']', b' ', ..] => {
-            Some(Record { tag: nats::without_pid(tag), ..record(Layout::Nats, nats::message(after)?) })
+            Some(Record { tag: nats::without_pid(tag), ..new_record(Layout::Nats, nats::message(after_stamp)?) })
         }
-        [b' ', b'[', b'a'..=b'z', ..] if !after.starts_with(" [myid:") => {
-            Some(record(Layout::Erlang, rabbitmq::message(after)?))
+        [b' ', b'[', b'a'..=b'z', ..] if !after_stamp.starts_with(" [myid:") => {
+            Some(new_record(Layout::Erlang, rabbitmq::message(after_stamp)?))
         }
-        [b' ', b'0'..=b'9' | b'a'..=b'f', ..] => Some(record(Layout::Ceph, ceph::message(after)?)),
+        [b' ', b'0'..=b'9' | b'a'..=b'f', ..] => Some(new_record(Layout::Ceph, ceph::message(after_stamp)?)),
         [b' ', b'm', b'o', b'n', b'.', ..] => {
-            let (writer, message) = ceph::cluster_log(after)?;
-            Some(Record { tag: writer, ..record(Layout::Ceph, message) })
+            let (writer, message) = ceph::cluster_log(after_stamp)?;
+            Some(Record { tag: writer, ..new_record(Layout::Ceph, message) })
         }
         [b',', ..] | [b' ', b'-', ..] | [b' ', b'[', b'm', ..] => {
-            let (stamp, message) = zookeeper::message(stamp, after)?;
-            Some(Record { stamp, ..record(Layout::Log4j, message) })
+            let (stamp, message) = zookeeper::message(stamp, after_stamp)?;
+            Some(Record { stamp, ..new_record(Layout::Log4j, message) })
         }
         _ => None,
     }
@@ -173,16 +183,17 @@ pub(super) fn record<'a>(stamp: Stamp, after: &'a str, line: &'a str, tag: &'a s
 
 /// Parses a ZooKeeper line in Kafka's log format, which has the timestamp in brackets.
 pub(super) fn bracketed<'a>(line: &'a str, tag: &'a str) -> Option<Record<'a>> {
-    let (stamp, after) = stamp::leading(line.strip_prefix('[')?).filter(|(_, after)| after.starts_with(','))?;
-    record(stamp, after, line, tag)
+    let (stamp, after_stamp) =
+        stamp::leading(line.strip_prefix('[')?).filter(|(_, after_stamp)| after_stamp.starts_with(','))?;
+    record(stamp, after_stamp, line, tag)
 }
 
 /// Takes the writer from the prefix of a line, for the servers that write it there.
 pub(super) fn attribute_writer<'a>(record: &Record<'a>, matched: &mut Matched<'a>) {
-    if matched.me.id.is_empty() && record.layout == Layout::Log4j {
-        matched.me = zookeeper::writer(record);
-    } else if matched.me.id.is_empty() && record.layout == Layout::Ceph {
-        matched.me = ceph::writer(record);
+    if matched.writer.id.is_empty() && record.layout == Layout::Log4j {
+        matched.writer = zookeeper::writer(record);
+    } else if matched.writer.id.is_empty() && record.layout == Layout::Ceph {
+        matched.writer = ceph::writer(record);
     }
 }
 
@@ -202,14 +213,14 @@ pub(super) fn is_stack_trace(line: &str) -> bool {
 
 /// Completes the events of one group.
 pub(super) fn complete(cluster: &mut Cluster) {
-    let Some(server) = cluster.reader.server else { return };
-    let mut added = Vec::new();
+    let Some(server) = cluster.format.server else { return };
+    let mut implied_events = Vec::new();
     for member in &cluster.members {
-        (server.complete)(&mut cluster.events, &member.events, &mut added);
+        (server.complete)(&mut cluster.events, &member.events, &mut implied_events);
     }
     // The stable sort keeps each added event before the line that implies it.
-    added.retain(|event| cluster.members[event.me].log.is_some());
-    cluster.events.splice(0..0, added);
+    implied_events.retain(|event| cluster.members[event.writer].log.is_some());
+    cluster.events.splice(0..0, implied_events);
     trust_winners(cluster);
     cluster.events.retain(|event| event.kind != EventKind::Names);
     cluster.sort();
@@ -217,12 +228,20 @@ pub(super) fn complete(cluster: &mut Cluster) {
 
 /// Drops followers' lines that contradict the winner's own line, because they may pair a stale leader with a new term.
 fn trust_winners(cluster: &mut Cluster) {
-    let victories = cluster.events.iter().filter(|e| e.kind == EventKind::Won && !cluster.members[e.me].anonymous);
-    let mut winners = BTreeMap::<u64, Vec<_>>::new();
-    victories.filter_map(|e| Some((e.term?, e.me))).for_each(|(term, me)| winners.entry(term).or_default().push(me));
+    let wins = cluster
+        .events
+        .iter()
+        .filter(|event| event.kind == EventKind::Won && !cluster.members[event.writer].is_anonymous);
+    let mut winners_by_term = BTreeMap::<u64, Vec<_>>::new();
+    for win in wins {
+        if let Some(term) = win.term {
+            winners_by_term.entry(term).or_default().push(win.writer);
+        }
+    }
+
     for event in cluster.events.iter_mut().filter(|event| event.kind == EventKind::Follows) {
-        let known = event.term.and_then(|term| winners.get(&term));
-        if known.zip(event.leader).is_some_and(|(winners, leader)| !winners.contains(&leader)) {
+        let term_winners = event.term.and_then(|term| winners_by_term.get(&term));
+        if term_winners.zip(event.leader).is_some_and(|(winners_by_term, leader)| !winners_by_term.contains(&leader)) {
             event.kind = EventKind::Names;
         }
     }
@@ -248,6 +267,6 @@ fn is_listener(address: &str) -> bool {
 }
 
 /// Creates an additional event that `line` implies.
-fn implied(kind: EventKind, line: &Event) -> Event {
+fn implied_event(kind: EventKind, line: &Event) -> Event {
     Event { kind, peer: None, leader: None, voters: Box::default(), ..line.clone() }
 }

@@ -7,7 +7,7 @@ use super::end::LeadershipEnd;
 use super::rules::{self, MAX_TRANSFER_TIME};
 use super::{ParserState, Server, ServerEvent};
 use crate::Cause;
-use crate::logs::cause::{Finding, finding};
+use crate::logs::cause::Finding;
 use crate::logs::event::{Event, EventKind};
 use crate::logs::fields::Fields;
 use crate::logs::record::{Layout, Record};
@@ -15,13 +15,13 @@ use crate::logs::stamp::{self, MS, SECOND};
 use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
-pub(in crate::logs) const READER: LogFormat = LogFormat {
-    format: "MongoDB log",
+pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
+    name: "MongoDB log",
     layouts: &[Layout::Mongo],
     patterns: PATTERNS,
     member,
     members,
-    without_votes: "The logs contain no votes. Only candidates log them.",
+    no_votes_note: "The logs contain no votes. Only candidates log them.",
     disk_metric: "",
     server: Some(&Server {
         amend,
@@ -46,11 +46,13 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
         ambiguous_causes: "The cause may be a 10 s stall or a single broken link.",
         advice,
     }),
-    ..super::READER
+    ..super::DEFAULT_FORMAT
 };
 
 /// A request that took at least this long may have been blocked by a process pause.
 const LONG_WAIT: i64 = 8 * SECOND;
+/// The maximum number of events that are searched for a correction of a reported primary.
+const MAX_LOOKAHEAD: usize = 16;
 
 const TERM: (&str, &str) = ("term", "<term>");
 const HOST: (&str, &str) = ("hostAndPort", "<peer>");
@@ -107,16 +109,17 @@ fn member(text: &str) -> Member<'_> {
 }
 
 fn members(config: &str) -> Vec<Member<'_>> {
-    let listed = config.split("\"host\":").skip(1).filter_map(|rest| {
+    let members = config.split("\"host\":").skip(1).filter_map(|rest| {
         let host = rest.trim_ascii_start().strip_prefix('"')?.split('"').next()?;
-        Some(Member { learner: rest.contains("\"votes\":0"), ..member(host) })
+        Some(Member { is_learner: rest.contains("\"votes\":0"), ..member(host) })
     });
-    listed.collect()
+    members.collect()
 }
 
 /// Determines the event type from the attributes, for message ids that have several meanings.
 fn amend<'a>(_: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
-    let (attribute, event) = (|name| field(record.fields, name), &mut matched.event);
+    let attribute = |name| field(record.fields, name);
+    let event = &mut matched.event;
     event.kind = match record.message {
         // SIGUSR1 rotates the log.
         "23377" if !matches!(attribute("signal"), "2" | "15") => EventKind::Names,
@@ -147,52 +150,71 @@ fn amend<'a>(_: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>
 }
 
 /// Associates each primary with its term, and drops stale reports of a primary.
-fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
-    let (mut leading, mut followed, mut announced) = (None, None::<usize>, None::<usize>);
-    for (position, &n) in own.iter().enumerate() {
-        let (at, peer) = (events[n].at, events[n].peer);
-        match events[n].kind {
-            EventKind::Won => (leading, followed) = (Some(true), None),
-            EventKind::Started | EventKind::Candidate => (leading, followed) = (Some(false), None),
+fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
+    let mut is_primary = None;
+    let mut primary_line: Option<usize> = None;
+    let mut last_announcement: Option<usize> = None;
+    for (position, &index) in member_events.iter().enumerate() {
+        let at = events[index].at;
+        let peer = events[index].peer;
+        match events[index].kind {
+            EventKind::Won => {
+                is_primary = Some(true);
+                primary_line = None;
+            }
+            EventKind::Started | EventKind::Candidate => {
+                is_primary = Some(false);
+                primary_line = None;
+            }
             EventKind::SteppedDown
             | EventKind::HigherTerm
             | EventKind::TransferBegun
             | EventKind::Specific(ServerEvent::NotLeader) => {
-                if leading.is_none() {
-                    added.push(Event {
+                if is_primary.is_none() {
+                    implied_events.push(Event {
                         term: None,
-                        ..super::implied(EventKind::Specific(ServerEvent::Leading), &events[n])
+                        ..super::implied_event(EventKind::Specific(ServerEvent::Leading), &events[index])
                     });
                 }
-                leading = Some(events[n].kind == EventKind::TransferBegun);
-                if events[n].kind == EventKind::Specific(ServerEvent::NotLeader) {
-                    events[n].kind = EventKind::Follower;
+                is_primary = Some(events[index].kind == EventKind::TransferBegun);
+                if events[index].kind == EventKind::Specific(ServerEvent::NotLeader) {
+                    events[index].kind = EventKind::Follower;
                 }
             }
-            EventKind::Specific(ServerEvent::Announced) => announced = Some(n),
+            EventKind::Specific(ServerEvent::Announced) => last_announcement = Some(index),
             EventKind::Follower if peer.is_some() => {
-                let mut soon = own[position + 1..].iter().take(16).map(|&m| &events[m]);
-                let revoked = soon.any(|e| e.kind == EventKind::Reached && e.peer == peer && e.at < at + SECOND);
-                added.push(Event { kind: EventKind::Reached, leader: None, ..events[n].clone() });
-                if leading == Some(true) || revoked {
-                    events[n].kind = EventKind::Names;
+                // A report is stale if the peer's state changes again at once, or if this member is the primary.
+                let mut next_events =
+                    member_events[position + 1..].iter().take(MAX_LOOKAHEAD).map(|&index| &events[index]);
+                let is_revoked = next_events
+                    .any(|event| event.kind == EventKind::Reached && event.peer == peer && event.at < at + SECOND);
+                implied_events.push(Event { kind: EventKind::Reached, leader: None, ..events[index].clone() });
+                if is_primary == Some(true) || is_revoked {
+                    events[index].kind = EventKind::Names;
                     continue;
                 }
-                let is_new = followed.is_none_or(|before| events[before].leader != peer);
-                let term =
-                    announced.take().filter(|&m| is_new && at < events[m].at + SECOND).and_then(|m| events[m].term);
-                let event = &mut events[n];
-                (event.kind, event.term, event.peer) =
-                    (term.map_or(EventKind::Follower, |_| EventKind::Follows), term, None);
+
+                // The term of a new primary is in the announcement just before.
+                let is_new_primary = primary_line.is_none_or(|previous| events[previous].leader != peer);
+                let term = match last_announcement.take() {
+                    Some(announcement) if is_new_primary && at < events[announcement].at + SECOND => {
+                        events[announcement].term
+                    }
+                    _ => None,
+                };
+                let event = &mut events[index];
+                event.term = term;
+                event.peer = None;
                 if term.is_some() {
-                    added.push(super::implied(EventKind::Follower, event));
+                    event.kind = EventKind::Follows;
+                    implied_events.push(super::implied_event(EventKind::Follower, event));
                 }
-                followed = Some(n);
+                primary_line = Some(index);
             }
             EventKind::TimedOut | EventKind::TakesOver => {
-                let (leader, was) = followed.map_or((None, None), |m| (events[m].leader, events[m].term));
-                events[n].old_term = was;
-                events[n].leader = leader.filter(|_| events[n].kind == EventKind::TimedOut);
+                let leader = primary_line.and_then(|line| events[line].leader);
+                events[index].old_term = primary_line.and_then(|line| events[line].term);
+                events[index].leader = if events[index].kind == EventKind::TimedOut { leader } else { None };
             }
             _ => {}
         }
@@ -204,11 +226,19 @@ fn taken_over<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
     let winner = end.rival()?.leader;
     let reasons =
         [(ServerEvent::Outranks, "it has a higher priority"), (ServerEvent::FurtherAhead, "its log was further ahead")];
-    reasons.into_iter().find_map(|(sign, reason)| {
-        let line = end.shortly_before(EventKind::Specific(sign), MAX_TRANSFER_TIME, |member| member == winner)?;
-        let (winner, at) = (end.cluster.name(winner), of_day(line.at));
-        let analysis = format!("{winner} took over from {} at {at} because {reason}. This is expected.", end.name);
-        Some(finding(Cause::Transfer, true, analysis, [Some(line), end.led.own_end.filter(|own| own.at <= end.over)]))
+    reasons.into_iter().find_map(|(server_event, reason)| {
+        let line =
+            end.shortly_before(EventKind::Specific(server_event), MAX_TRANSFER_TIME, |member| member == winner)?;
+        let winner = end.cluster.name(winner);
+        let at = of_day(line.at);
+        let explanation =
+            format!("{winner} took over from {} at {at} because {reason}. This is expected.", end.leader_name);
+        Some(Finding::new(
+            Cause::Transfer,
+            true,
+            explanation,
+            [Some(line), end.leadership.end_line.filter(|end_line| end_line.at <= end.ended_by)],
+        ))
     })
 }
 

@@ -43,28 +43,36 @@ const PATTERNS: &[PatternRow] = &[
 
 /// Converts `TIME I REPL [context] message`, preceded by any prefix, to JSON.
 pub(in crate::logs) fn as_json(line: &str) -> Option<String> {
-    let starts = line.match_indices("20").map(|(start, _)| start).take_while(|&start| start < MAX_PREFIX);
-    let (start, end, message) = starts.into_iter().find_map(|start| {
-        let (_, after) = stamp::leading(&line[start..])?;
-        let (head, message) = after.split_once("] ")?;
-        let (component, _) = head.strip_prefix(' ')?.strip_prefix(['F', 'E', 'W', 'I', 'D'])?.split_once(" [")?;
-        let is_name =
-            component.starts_with(' ') && component.bytes().all(|b| b.is_ascii_uppercase() || b" _-".contains(&b));
-        is_name.then_some((start, line.len() - after.len(), message))
-    })?;
-    let found = PATTERNS.iter().find_map(|&(id, pattern, implied)| Some((id, attributes(pattern, message, implied)?)));
-    let (id, attributes) = found.unwrap_or(("0", Map::new()));
-    let (prefix, time, attributes) = (&line[..start], &line[start..end], Value::from(attributes));
+    let mut starts = line.match_indices("20").map(|(start, _)| start).take_while(|&start| start < MAX_PREFIX);
+    let (start, (time, message)) = starts.find_map(|start| Some((start, split_record(&line[start..])?)))?;
+    let matched =
+        PATTERNS.iter().find_map(|&(id, pattern, implied)| Some((id, match_attributes(pattern, message, implied)?)));
+    let (id, attributes) = matched.unwrap_or(("0", Map::new()));
+
+    let prefix = &line[..start];
+    let attributes = Value::from(attributes);
     Some(format!("{prefix}{{\"t\":{{\"$date\":\"{time}\"}},\"id\":{id},\"attr\":{attributes}}}"))
 }
 
-fn attributes(pattern: &str, message: &str, implied: Option<(&str, &str)>) -> Option<Map<String, Value>> {
+/// Returns the time and the message of `TIME I REPL [context] message`.
+fn split_record(text: &str) -> Option<(&str, &str)> {
+    let (_, after_time) = stamp::leading(text)?;
+    let time = &text[..text.len() - after_time.len()];
+    let (head, message) = after_time.split_once("] ")?;
+    let after_level = head.strip_prefix(' ')?.strip_prefix(['F', 'E', 'W', 'I', 'D'])?;
+    let (component, _) = after_level.split_once(" [")?;
+    let is_component =
+        component.starts_with(' ') && component.bytes().all(|byte| byte.is_ascii_uppercase() || b" _-".contains(&byte));
+    is_component.then_some((time, message))
+}
+
+fn match_attributes(pattern: &str, message: &str, implied: Option<(&str, &str)>) -> Option<Map<String, Value>> {
     let mut parts = pattern.split('{');
     let mut rest = message.strip_prefix(parts.next()?)?;
     let mut attributes = Map::from_iter(implied.map(|(key, value)| (key.to_owned(), value.into())));
-    for (key, words) in parts.filter_map(|part| part.split_once('}')) {
-        let value;
-        (value, rest) = if words.is_empty() { (rest, "") } else { rest.split_once(words)? };
+    for (key, literal) in parts.filter_map(|part| part.split_once('}')) {
+        let (value, remainder) = if literal.is_empty() { (rest, "") } else { rest.split_once(literal)? };
+        rest = remainder;
         attributes.insert(key.to_owned(), value.trim_end_matches(';').into());
     }
     Some(attributes)

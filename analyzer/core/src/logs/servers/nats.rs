@@ -2,23 +2,23 @@
 //!
 //! No line contains a term, a vote or a candidate. The leader of a stream or a consumer is logged only by the winner.
 
-use super::end::{LeadershipEnd, PROMPT};
-use super::{ParserState, Server, implied, is_listener, prefix, rules};
+use super::end::{LeadershipEnd, MAX_PROPAGATION_TIME};
+use super::{Note, ParserState, Server, implied_event, is_listener, prefix, rules};
 use crate::Cause;
-use crate::logs::cause::{Finding, finding};
+use crate::logs::cause::Finding;
 use crate::logs::event::{Event, EventKind, Failure};
-use crate::logs::incident::{MAX_READ, SLACK};
+use crate::logs::incident::{MAX_SCANNED, TOLERANCE};
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::{MS, SECOND};
 use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
-pub(in crate::logs) const READER: LogFormat = LogFormat {
-    format: "NATS log",
+pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
+    name: "NATS log",
     layouts: &[Layout::Nats],
     patterns: PATTERNS,
     member,
-    without_votes: "Votes and terms are not shown. NATS logs them only at level DEBUG.",
+    no_votes_note: "Votes and terms are not shown. NATS logs them only at level DEBUG.",
     disk_metric: "",
     server: Some(&Server {
         amend,
@@ -32,14 +32,16 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
                      with a higher term.",
         advice,
     }),
-    ..super::READER
+    ..super::DEFAULT_FORMAT
 };
 
 /// A leader steps down at most 20 s after a partition, and the others need at least 3 s to elect a new one.
-const GIVES_UP_WITHIN: i64 = 17 * SECOND;
+const MAX_STEP_DOWN_DELAY: i64 = 17 * SECOND;
 
 /// A server may announce one election twice. Losing the leadership and winning it again takes longer than this.
-const REPEATS_WITHIN: i64 = 10 * MS;
+const MAX_DUPLICATE_GAP: i64 = 10 * MS;
+/// The number of a member's events that are searched for its removal, starting at the line that names a new leader.
+const MAX_LOOKAHEAD: usize = 8;
 
 #[rustfmt::skip]
 const PATTERNS: &[PatternRow] = &[
@@ -65,13 +67,14 @@ const PATTERNS: &[PatternRow] = &[
 ];
 
 /// Returns the text of ` [INF] text`, without any leading route.
-pub(super) fn message(after: &str) -> Option<&str> {
-    let (level, text) = (after.get(2..5)?, after.get(7..)?.trim_ascii());
+pub(super) fn message(after_stamp: &str) -> Option<&str> {
+    let level = after_stamp.get(2..5)?;
+    let text = after_stamp.get(7..)?.trim_ascii();
     // The old logger of HashiCorp's servers has `[ERR] raft: text`.
-    let is_hashicorps = level == "ERR" && text.split(' ').next().is_some_and(|word| word.ends_with(':'));
-    let matched =
-        text.split_once(" - rid:").and_then(|(_, rest)| rest.split_once(" - ")).map_or(text, |(_, matched)| matched);
-    (matches!(level, "INF" | "WRN" | "ERR" | "FTL" | "DBG" | "TRC") && !is_hashicorps).then_some(matched)
+    let is_from_hashicorp = level == "ERR" && text.split(' ').next().is_some_and(|word| word.ends_with(':'));
+    let message =
+        text.split_once(" - rid:").and_then(|(_, rest)| rest.split_once(" - ")).map_or(text, |(_, message)| message);
+    (matches!(level, "INF" | "WRN" | "ERR" | "FTL" | "DBG" | "TRC") && !is_from_hashicorp).then_some(message)
 }
 
 /// Strips the process id, which starts every line and is not part of the collector's tag.
@@ -90,19 +93,22 @@ fn member(text: &str) -> Member<'_> {
     Member { id: text.split('/').next().unwrap_or_default().into(), ..Member::default() }
 }
 
-/// Assigns groups and members. `memory.note` holds the collector's tag and the server name of the latest start.
-fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
-    let (message, event) = (record.message, &mut matched.event);
+/// Assigns groups and members. `state.note` holds the collector's tag and the server name of the latest start.
+fn amend<'a>(state: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
+    let message = record.message;
+    let event = &mut matched.event;
     if message.contains("metadata leader") || message.ends_with("meta leader") {
-        memory.put_in_group(event, "the metadata group");
-    } else if let Some((before, rest)) = message.split_once(" '").filter(|_| message.starts_with("JetStream cluster")) {
+        state.put_in_group(event, "the metadata group");
+    } else if message.starts_with("JetStream cluster")
+        && let Some((before, rest)) = message.split_once(" '")
+    {
         let kind = if before.contains("consumer") { "consumer" } else { "stream" };
-        memory.put_in_group(event, &format!("{kind} {}", rest.rsplit_once('\'').map_or(rest, |(name, _)| name)));
-    } else if !matched.me.id.is_empty() {
-        memory.note = (record.tag.to_owned(), matched.me.id.to_string());
-    } else if !matched.me.address.is_empty() {
-        let (tag, name) = std::mem::take(&mut memory.note);
-        matched.me = if tag == record.tag && !name.is_empty() {
+        state.put_in_group(event, &format!("{kind} {}", rest.rsplit_once('\'').map_or(rest, |(name, _)| name)));
+    } else if !matched.writer.id.is_empty() {
+        state.note = Note { subject: record.tag.to_owned(), member: matched.writer.id.to_string() };
+    } else if !matched.writer.address.is_empty() {
+        let Note { subject: tag, member: name } = std::mem::take(&mut state.note);
+        matched.writer = if tag == record.tag && !name.is_empty() {
             Member { id: name.into(), ..member(message.rsplit(' ').next().unwrap_or_default()) }
         } else {
             Member::default()
@@ -116,6 +122,7 @@ fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matche
             event.failure = Failure::TimedOut;
         }
     }
+
     if matches!(event.kind, EventKind::Reached | EventKind::Unreachable) && matched.peer.address.is_empty() {
         let is_misconfigured = matches!(event.failure, Failure::ClusterId | Failure::Certificate);
         event.kind = if is_misconfigured { EventKind::Rejected } else { EventKind::Names };
@@ -123,41 +130,62 @@ fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matche
 }
 
 /// Distinguishes a leader's lines from a follower's, and drops the unconfirmed successor that a removed leader names.
-fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
-    let (mut won, mut followed) = (None::<usize>, None);
-    for (position, &n) in own.iter().enumerate() {
-        let at = events[n].at;
-        match events[n].kind {
-            EventKind::Won if won.is_some_and(|m| at - events[m].at < REPEATS_WITHIN) => {
-                events[n].kind = EventKind::Names;
+fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
+    let mut last_win: Option<usize> = None;
+    let mut current_leader = None;
+    for (position, &index) in member_events.iter().enumerate() {
+        let at = events[index].at;
+        match events[index].kind {
+            EventKind::Won if last_win.is_some_and(|win| at - events[win].at < MAX_DUPLICATE_GAP) => {
+                events[index].kind = EventKind::Names;
             }
-            EventKind::Won => (won, followed) = (Some(n), None),
-            EventKind::Started => (won, followed) = (None, None),
+            EventKind::Won => {
+                last_win = Some(index);
+                current_leader = None;
+            }
+            EventKind::Started => {
+                last_win = None;
+                current_leader = None;
+            }
             EventKind::Follower => {
-                let mut soon = own[position..].iter().take(8).map(|&m| &events[m]);
-                if soon.any(|event| event.kind == EventKind::RemovedSelf && event.at < at + SECOND) {
-                    events[n].kind = EventKind::Names;
+                let mut next_events = member_events[position..].iter().take(MAX_LOOKAHEAD).map(|&index| &events[index]);
+                if next_events.any(|event| event.kind == EventKind::RemovedSelf && event.at < at + SECOND) {
+                    events[index].kind = EventKind::Names;
                 } else {
                     // An excerpt may end before the line of the removal.
-                    events[n].leader.take_if(|_| won.is_some() && position + 1 == own.len());
-                    (won, followed) = (None, events[n].leader);
+                    let is_last_event = position + 1 == member_events.len();
+                    if last_win.is_some() && is_last_event {
+                        events[index].leader = None;
+                    }
+                    last_win = None;
+                    current_leader = events[index].leader;
                 }
             }
-            EventKind::LostLeader if won.take().is_some() => events[n].kind = EventKind::Follower,
+            EventKind::LostLeader if last_win.is_some() => {
+                last_win = None;
+                events[index].kind = EventKind::Follower;
+            }
             EventKind::LostLeader => {
                 // A server repeats this line with each failed election.
-                let previous = own[..position].iter().rev().take(MAX_READ).map(|&m| &events[m]).find(|e| e.group != 0);
+                let previous = member_events[..position]
+                    .iter()
+                    .rev()
+                    .take(MAX_SCANNED)
+                    .map(|&index| &events[index])
+                    .find(|event| event.group != 0);
                 if previous.is_none_or(|previous| previous.kind != EventKind::NoLeader) {
-                    added.push(Event { leader: followed.take(), ..events[n].clone() });
+                    implied_events.push(Event { leader: current_leader.take(), ..events[index].clone() });
                 }
-                events[n].kind = EventKind::NoLeader;
+                events[index].kind = EventKind::NoLeader;
             }
             EventKind::NoLeader => {
                 // A stream leader logs nothing when it transfers leadership, and may lose its quorum much later.
-                let successor =
-                    |m: usize| events[m + 1..n].iter().take(10 * MAX_READ).find(|event| event.kind == EventKind::Won);
-                if won.take().is_some_and(|m| successor(m).is_none_or(|next| at < next.at + GIVES_UP_WITHIN)) {
-                    added.push(implied(EventKind::SteppedDown, &events[n]));
+                if let Some(win) = last_win.take() {
+                    let mut events_since_win = events[win + 1..index].iter().take(10 * MAX_SCANNED);
+                    let successor_win = events_since_win.find(|event| event.kind == EventKind::Won);
+                    if successor_win.is_none_or(|successor_win| at < successor_win.at + MAX_STEP_DOWN_DELAY) {
+                        implied_events.push(implied_event(EventKind::SteppedDown, &events[index]));
+                    }
                 }
             }
             _ => {}
@@ -167,36 +195,41 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
 
 /// Rule: guesses the cause from when the leader stepped down, either long after or just before its successor won.
 fn gave_up<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let own = end.led.own_end.filter(|own| matches!(own.kind, EventKind::SteppedDown | EventKind::Follower))?;
-    let (name, at) = (end.name, of_day(own.at));
-    let heard = end.first_contact(own.at).filter(|heard| heard.at < own.at + SECOND);
-    let late = end.rival().map(|next| own.at - next.from);
-    let (cause, analysis) = match late {
-        Some(PROMPT..) if heard.is_some() => (
+    let end_line = end
+        .leadership
+        .end_line
+        .filter(|end_line| matches!(end_line.kind, EventKind::SteppedDown | EventKind::Follower))?;
+    let name = end.leader_name;
+    let at = of_day(end_line.at);
+    let contact = end.first_contact(end_line.at).filter(|contact| contact.at < end_line.at + SECOND);
+    let delay = end.rival().map(|successor| end_line.at - successor.started_at);
+    let (cause, explanation) = match delay {
+        Some(MAX_PROPAGATION_TIME..) if contact.is_some() => (
             Cause::Paused,
             format!(
                 "{name} noticed nothing until {at}, and then immediately learned of the new leader. A brief \
                  partition is also possible."
             ),
         ),
-        Some(PROMPT..=GIVES_UP_WITHIN) => (
+        Some(MAX_PROPAGATION_TIME..=MAX_STEP_DOWN_DELAY) => (
             Cause::NetworkCut,
             format!(
                 "{name} stepped down at {at}, after the election, and heard from no leader. A pause is also possible."
             ),
         ),
-        _ if own.kind == EventKind::SteppedDown => {
+        _ if end_line.kind == EventKind::SteppedDown => {
             (Cause::Unknown, format!("{name} had no quorum at {at}. The recognized lines do not establish why."))
         }
-        Some(late) if late > -PROMPT && late <= SLACK => match alone(end, own) {
-            Some(alone) => {
-                let (other, since) = (end.cluster.name(alone.me), of_day(alone.at));
-                let analysis = format!(
+        Some(delay) if delay > -MAX_PROPAGATION_TIME && delay <= TOLERANCE => match leaderless_peer(end, end_line) {
+            Some(complaint) => {
+                let other = end.cluster.name(complaint.writer);
+                let since = of_day(complaint.at);
+                let explanation = format!(
                     "{name} stepped down at {at}. {other} had been without a leader since {since}, and probably \
                      rejoined with a higher term."
                 );
-                let found = finding(Cause::Disrupted, false, analysis, [Some(alone), Some(own)]);
-                return Some(Finding { suspect: Some(alone.me), ..found });
+                let finding = Finding::new(Cause::Disrupted, false, explanation, [Some(complaint), Some(end_line)]);
+                return Some(Finding { suspect: Some(complaint.writer), ..finding });
             }
             None => (
                 Cause::Transfer,
@@ -208,16 +241,17 @@ fn gave_up<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
         },
         _ => return None,
     };
-    Some(finding(cause, false, analysis, [Some(own), heard]))
+    Some(Finding::new(cause, false, explanation, [Some(end_line), contact]))
 }
 
 /// Returns the line from which another member had been without a leader when the leader stepped down.
-fn alone<'a>(end: &LeadershipEnd<'_, 'a>, own: &Event) -> Option<&'a Event> {
+fn leaderless_peer<'a>(end: &LeadershipEnd<'_, 'a>, end_line: &Event) -> Option<&'a Event> {
     (0..end.cluster.members.len()).filter(|&member| member != end.leader).find_map(|member| {
-        let mut earlier = end.cluster.before(member, own.at - PROMPT).take(MAX_READ);
-        earlier
+        let mut earlier_events =
+            end.cluster.events_before(member, end_line.at - MAX_PROPAGATION_TIME).take(MAX_SCANNED);
+        earlier_events
             .find(|event| event.group != 0)
-            .filter(|event| event.kind == EventKind::NoLeader && event.at > end.led.from)
+            .filter(|event| event.kind == EventKind::NoLeader && event.at > end.leadership.started_at)
     })
 }
 

@@ -2,23 +2,23 @@
 //!
 //! The server logs neither votes nor step-downs, and it rate-limits lines about elections.
 
-use super::end::{FAILOVER, LeadershipEnd};
-use super::{ParserState, Server, ServerEvent, implied, is_listener, prefix, rules};
+use super::end::{LeadershipEnd, MAX_FAILOVER_TIME};
+use super::{Note, ParserState, Server, ServerEvent, implied_event, is_listener, prefix, rules};
 use crate::Cause;
-use crate::logs::cause::{Finding, finding};
+use crate::logs::cause::Finding;
 use crate::logs::event::{Event, EventKind, Failure};
-use crate::logs::incident::SLACK;
+use crate::logs::incident::TOLERANCE;
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::SECOND;
 use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
-pub(in crate::logs) const READER: LogFormat = LogFormat {
-    format: "ovsdb-server log",
+pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
+    name: "ovsdb-server log",
     layouts: &[Layout::Vlog],
     patterns: PATTERNS,
     member,
-    without_votes: "The logs contain no votes. ovsdb-server does not log them at level INFO.",
+    no_votes_note: "The logs contain no votes. ovsdb-server does not log them at level INFO.",
     disk_metric: "the \"Unreasonably long poll interval\" warnings",
     server: Some(&Server {
         amend,
@@ -43,13 +43,18 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
         ambiguous_causes: "The cause may be a brief stall or packet loss.",
         advice,
     }),
-    ..super::READER
+    ..super::DEFAULT_FORMAT
 };
 
 /// At startup, a single server logs its first election less than this long before its id.
-const STARTING: i64 = SECOND / 2;
+const MAX_STARTUP_GAP: i64 = SECOND / 2;
 /// The time within which a joining server applies old membership changes.
-const REPLAY: i64 = 10 * SECOND;
+const MAX_REPLAY_TIME: i64 = 10 * SECOND;
+
+/// The signals that request a shutdown.
+const SIGHUP: u64 = 1;
+const SIGINT: u64 = 2;
+const SIGTERM: u64 = 15;
 
 /// OVN's default ports for the northbound and southbound databases.
 const CLIENT_PORTS: [u16; 2] = [6641, 6642];
@@ -92,12 +97,15 @@ const PATTERNS: &[PatternRow] = &[
 ];
 
 /// Returns the text of `|00032|raft|INFO|text`, without any leading address.
-pub(super) fn message(after: &str) -> Option<&str> {
-    let mut parts = after.splitn(5, '|').skip(1);
+pub(super) fn message(after_stamp: &str) -> Option<&str> {
+    let mut parts = after_stamp.splitn(5, '|').skip(1);
     parts.next()?.parse::<u64>().ok()?;
     let text = parts.nth(2)?;
-    let addressed = text.starts_with("tcp:") || text.starts_with("ssl:");
-    Some(text.split_once(": ").filter(|_| addressed).map_or(text, |(_, message)| message))
+    let has_address = text.starts_with("tcp:") || text.starts_with("ssl:");
+    match text.split_once(": ") {
+        Some((_, message)) if has_address => Some(message),
+        _ => Some(text),
+    }
 }
 
 /// An id of four hex digits, or `tcp:ADDRESS`.
@@ -114,26 +122,28 @@ fn port(connection: &str) -> Option<u16> {
     connection.trim_end_matches([':', ' ']).rsplit(':').next()?.parse().ok()
 }
 
-fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
-    let (prefix, event) = (prefix(record), &mut matched.event);
+fn amend<'a>(state: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
+    let prefix = prefix(record);
+    let event = &mut matched.event;
     let connection = prefix.rsplit('|').next().unwrap_or_default();
     match event.kind {
         // For an incoming connection, the server id is logged in one line and the address in the next.
-        EventKind::Names if matched.peer.id.is_empty() && memory.note.0 == connection => {
-            matched.peer.id = memory.note.1.clone().into()
+        EventKind::Names if matched.peer.id.is_empty() && state.note.subject == connection => {
+            matched.peer.id = state.note.member.clone().into()
         }
         EventKind::Names if !matched.peer.id.is_empty() => {
-            memory.note = (connection.to_owned(), matched.peer.id.to_string());
+            state.note = Note { subject: connection.to_owned(), member: matched.peer.id.to_string() };
             matched.peer.address = member(connection).address;
         }
         EventKind::Reached | EventKind::Unreachable => {
             matched.peer = member(connection);
             let port = port(connection).filter(|port| !CLIENT_PORTS.contains(port));
-            if event.kind == EventKind::Reached || record.message.starts_with("connection attempt") {
-                memory.peer_ports.extend(port);
+            let is_outgoing = event.kind == EventKind::Reached || record.message.starts_with("connection attempt");
+            if is_outgoing && let Some(port) = port {
+                state.peer_ports.insert(port);
             }
             // The address of an incoming connection has a source port, which NAT may have taken from any range.
-            if !port.is_some_and(|port| CLUSTER_PORTS.contains(&port) || memory.peer_ports.contains(&port)) {
+            if !port.is_some_and(|port| CLUSTER_PORTS.contains(&port) || state.peer_ports.contains(&port)) {
                 matched.peer = Member::default();
             }
             if matched.peer.address.is_empty() {
@@ -143,52 +153,75 @@ fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matche
         EventKind::Specific(ServerEvent::Stalled) if prefix.contains("(log_fsync") => event.kind = EventKind::SlowSync,
         EventKind::Specific(ServerEvent::Stalled) if !prefix.contains("|timeval|") => event.kind = EventKind::Names,
         // A crash is logged as a signal too.
-        EventKind::Stopping if !matches!(event.index.take(), Some(1 | 2 | 15)) => event.kind = EventKind::Names,
+        EventKind::Stopping => {
+            let signal = event.index.take();
+            if !matches!(signal, Some(SIGHUP | SIGINT | SIGTERM)) {
+                event.kind = EventKind::Names;
+            }
+        }
         _ => {}
     }
 }
 
 /// Adds the step-downs and the lost leaders that the lines imply.
-fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
-    let (mut leading, mut followed, mut started) = (None, None::<usize>, None);
-    for (position, &n) in own.iter().enumerate() {
-        let at = events[n].at;
-        match events[n].kind {
+fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
+    let mut is_leader = None;
+    let mut leader_line: Option<usize> = None;
+    let mut started_at = None;
+    for (position, &index) in member_events.iter().enumerate() {
+        let at = events[index].at;
+        match events[index].kind {
             EventKind::Started => {
-                let mut earlier = own[position.saturating_sub(3)..position].iter().map(|&m| &events[m]);
-                let first =
-                    earlier.find(|e| (e.kind.is_campaign() || e.kind == EventKind::Won) && at - e.at < STARTING);
-                match first.map(|first| first.at) {
-                    Some(first) => (events[n].at, events[n].last) = (first - 1, first - 1),
-                    None => (leading, followed) = (Some(false), None),
+                let mut earlier_events =
+                    member_events[position.saturating_sub(3)..position].iter().map(|&index| &events[index]);
+                let first_election = earlier_events.find(|event| {
+                    (event.kind.is_campaign() || event.kind == EventKind::Won) && at - event.at < MAX_STARTUP_GAP
+                });
+                match first_election.map(|first_election| first_election.at) {
+                    Some(first_election) => {
+                        events[index].at = first_election - 1;
+                        events[index].last_at = first_election - 1;
+                    }
+                    None => {
+                        is_leader = Some(false);
+                        leader_line = None;
+                    }
                 }
-                started = Some(at);
+                started_at = Some(at);
             }
-            EventKind::Added | EventKind::Removed if started.is_some_and(|started| at < started + REPLAY) => {
-                events[n].kind = EventKind::Names;
+            EventKind::Added | EventKind::Removed
+                if started_at.is_some_and(|started_at| at < started_at + MAX_REPLAY_TIME) =>
+            {
+                events[index].kind = EventKind::Names;
             }
-            EventKind::Won => (leading, followed) = (Some(true), None),
+            EventKind::Won => {
+                is_leader = Some(true);
+                leader_line = None;
+            }
             EventKind::Follows => {
-                added.push(implied(EventKind::Follower, &events[n]));
-                (leading, followed) = (Some(false), Some(n));
+                implied_events.push(implied_event(EventKind::Follower, &events[index]));
+                is_leader = Some(false);
+                leader_line = Some(index);
             }
-            EventKind::TakesOver => followed = None,
-            EventKind::TransferBegun | EventKind::Specific(ServerEvent::HearsElection) if leading.is_none() => {
-                added.push(implied(EventKind::Specific(ServerEvent::Leading), &events[n]));
-                leading = Some(true);
+            EventKind::TakesOver => leader_line = None,
+            EventKind::TransferBegun | EventKind::Specific(ServerEvent::HearsElection) if is_leader.is_none() => {
+                implied_events.push(implied_event(EventKind::Specific(ServerEvent::Leading), &events[index]));
+                is_leader = Some(true);
             }
-            EventKind::Specific(ServerEvent::NotLeader) if leading == Some(true) => {
-                (events[n].kind, leading) = (EventKind::Follower, Some(false));
+            EventKind::Specific(ServerEvent::NotLeader) if is_leader == Some(true) => {
+                events[index].kind = EventKind::Follower;
+                is_leader = Some(false);
             }
             EventKind::PreCandidate | EventKind::Candidate => {
-                let cause = |kind| Event { term: None, old_term: None, ..implied(kind, &events[n]) };
-                if leading.replace(false) == Some(true) {
-                    added.push(cause(EventKind::SteppedDown));
-                } else if let Some(m) = followed.take() {
-                    added.push(Event {
-                        leader: events[m].leader,
-                        old_term: events[m].term,
-                        ..cause(EventKind::TimedOut)
+                let implied_cause = |kind| Event { term: None, old_term: None, ..implied_event(kind, &events[index]) };
+                let was_leader = is_leader.replace(false) == Some(true);
+                if was_leader {
+                    implied_events.push(implied_cause(EventKind::SteppedDown));
+                } else if let Some(line) = leader_line.take() {
+                    implied_events.push(Event {
+                        leader: events[line].leader,
+                        old_term: events[line].term,
+                        ..implied_cause(EventKind::TimedOut)
                     });
                 }
             }
@@ -199,32 +232,40 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
 
 /// Rule: an isolated member rejoined with a higher term and rejected the leader, forcing it to step down.
 fn disrupted<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let (name, term) = (end.name, end.led.term?);
-    let own = end.led.own_end.filter(|own| own.kind == EventKind::Follower && own.term.is_none() && own.at <= end.over);
-    let at = own.map_or(end.over, |own| own.at + SLACK);
-    let refuses = |e: &&Event| {
-        e.kind == EventKind::Specific(ServerEvent::Ahead) && (e.peer, e.old_term) == (Some(end.leader), Some(term))
+    let name = end.leader_name;
+    let term = end.leadership.term?;
+    let end_line = end.leadership.end_line.filter(|end_line| {
+        end_line.kind == EventKind::Follower && end_line.term.is_none() && end_line.at <= end.ended_by
+    });
+    let at = end_line.map_or(end.ended_by, |end_line| end_line.at + TOLERANCE);
+    let is_rejection = |event: &&Event| {
+        event.kind == EventKind::Specific(ServerEvent::Ahead)
+            && (event.peer, event.old_term) == (Some(end.leader), Some(term))
     };
-    let ahead = end.between(end.onset - FAILOVER, at).find(refuses);
+
+    let rejection = end.between(end.onset - MAX_FAILOVER_TIME, at).find(is_rejection);
     // An ordinary election raises the term by one, and a split vote by two.
-    let jump = ahead.map_or(end.next.and_then(|next| next.term), |ahead| ahead.term)?.saturating_sub(term);
-    let analysis = match (ahead, own) {
-        (Some(ahead), _) if jump > 1 || own.is_some() => format!(
+    let term_increase =
+        rejection.map_or(end.successor.and_then(|next| next.term), |rejection| rejection.term)?.saturating_sub(term);
+    let explanation = match (rejection, end_line) {
+        (Some(rejection), _) if term_increase > 1 || end_line.is_some() => format!(
             "{} rejected {name} at {} because it had reached term {} while isolated.",
-            end.cluster.name(ahead.me),
-            of_day(ahead.at),
-            term + jump
+            end.cluster.name(rejection.writer),
+            of_day(rejection.at),
+            term + term_increase
         ),
-        (None, Some(own)) if jump > 1 => {
+        (None, Some(end_line)) if term_increase > 1 => {
             format!(
                 "{name} was no longer leader at {}, before any election was won: it received a higher term.",
-                of_day(own.at)
+                of_day(end_line.at)
             )
         }
         _ => return None,
     };
-    let found = finding(Cause::Disrupted, ahead.is_some() && jump > 2, analysis, [ahead, own]);
-    Some(Finding { suspect: ahead.map(|ahead| ahead.me), ..found })
+
+    let finding =
+        Finding::new(Cause::Disrupted, rejection.is_some() && term_increase > 2, explanation, [rejection, end_line]);
+    Some(Finding { suspect: rejection.map(|rejection| rejection.writer), ..finding })
 }
 
 fn advice(cause: Cause, name: &str) -> Option<String> {

@@ -2,23 +2,23 @@
 //!
 //! Candidates are not logged, and a leader never steps down on its own, so a pause and a partition look the same.
 
-use super::end::{FAILOVER, LeadershipEnd};
+use super::end::{LeadershipEnd, MAX_FAILOVER_TIME};
 use super::rules::{self, MAX_TRANSFER_TIME};
-use super::{ParserState, Server, ServerEvent, implied, prefix};
+use super::{ParserState, Server, ServerEvent, implied_event, prefix};
 use crate::Cause;
-use crate::logs::cause::{Finding, finding};
+use crate::logs::cause::Finding;
 use crate::logs::event::{Event, EventKind, Failure};
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::SECOND;
 use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
-pub(in crate::logs) const READER: LogFormat = LogFormat {
-    format: "RabbitMQ log",
+pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
+    name: "RabbitMQ log",
     layouts: &[Layout::Erlang],
     patterns: PATTERNS,
     member,
-    without_votes: "The logs contain no votes. Only voters log them.",
+    no_votes_note: "The logs contain no votes. Only voters log them.",
     disk_metric: "",
     server: Some(&Server {
         amend,
@@ -40,12 +40,12 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
         ambiguous_causes: "The logs cannot distinguish a pause from a partition shorter than 45 s.",
         advice,
     }),
-    ..super::READER
+    ..super::DEFAULT_FORMAT
 };
 
 const METADATA: &str = "RabbitMQ metadata store";
 /// How long a voter may keep naming a leader that it has lost.
-const STALE: i64 = 5 * SECOND;
+const MAX_STALE_TIME: i64 = 5 * SECOND;
 
 #[rustfmt::skip]
 const PATTERNS: &[PatternRow] = &[
@@ -73,16 +73,24 @@ const PATTERNS: &[PatternRow] = &[
 ];
 
 /// Returns the text of ` [info] <0.1.0> text`, without any leading group.
-pub(super) fn message(after: &str) -> Option<&str> {
-    let (pid, text) = after.split_once("] <")?.1.split_once('>')?;
+pub(super) fn message(after_stamp: &str) -> Option<&str> {
+    let (_, after_level) = after_stamp.split_once("] <")?;
+    let (pid, text) = after_level.split_once('>')?;
+    if !pid.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
+        return None;
+    }
     let text = text.trim_ascii();
-    let matched = match text.strip_prefix("queue '") {
-        Some(rest) => {
-            rest.split_once("' in vhost '").and_then(|(_, rest)| rest.split_once("': ")).map(|(_, matched)| matched)
-        }
-        None => text.strip_prefix(METADATA).and_then(|rest| rest.strip_prefix(": ")),
+    Some(strip_group(text).unwrap_or(text))
+}
+
+/// Strips the name of a queue or of the metadata store.
+fn strip_group(text: &str) -> Option<&str> {
+    let Some(after_queue) = text.strip_prefix("queue '") else {
+        return text.strip_prefix(METADATA)?.strip_prefix(": ");
     };
-    pid.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.').then_some(matched.unwrap_or(text))
+    let (_, after_vhost) = after_queue.split_once("' in vhost '")?;
+    let (_, message) = after_vhost.split_once("': ")?;
+    Some(message)
 }
 
 /// A node, or `{'%2F_orders',rabbit@m1}`.
@@ -91,13 +99,13 @@ fn member(text: &str) -> Member<'_> {
     Member { id: if node.contains('@') { node } else { "" }.into(), ..Member::default() }
 }
 
-fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
+fn amend<'a>(state: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
     let group = prefix(record).split_once("> ").map_or("", |(_, group)| group.trim_ascii().trim_end_matches(':'));
     match matched.event.kind {
-        EventKind::Started => matched.me = member(record.message.rsplit(['/', '\\']).next().unwrap_or_default()),
-        EventKind::Specific(ServerEvent::Joins) => memory.put_in_group(&mut matched.event, "the metadata store"),
-        _ if group == METADATA => memory.put_in_group(&mut matched.event, "the metadata store"),
-        _ if !group.is_empty() => memory.put_in_group(&mut matched.event, group),
+        EventKind::Started => matched.writer = member(record.message.rsplit(['/', '\\']).next().unwrap_or_default()),
+        EventKind::Specific(ServerEvent::Joins) => state.put_in_group(&mut matched.event, "the metadata store"),
+        _ if group == METADATA => state.put_in_group(&mut matched.event, "the metadata store"),
+        _ if !group.is_empty() => state.put_in_group(&mut matched.event, group),
         _ => {}
     }
     if matched.event.kind == EventKind::HigherTerm {
@@ -105,64 +113,88 @@ fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matche
     }
 }
 
+/// Returns up to `2 * radius + 1` of `member_events`, starting `radius` before `position` or at the first event.
+fn around(member_events: &[usize], position: usize, radius: usize) -> impl Iterator<Item = &usize> {
+    member_events[position.saturating_sub(radius)..].iter().take(2 * radius + 1)
+}
+
 /// Identifies lost leaders. Drops stale reports of them, and the terms that a node led before it joined the cluster.
-fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
-    let (mut followed, mut lost, mut alone) = (None::<usize>, None::<usize>, Vec::new());
+fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
+    let mut leader_line: Option<usize> = None;
+    let mut last_loss: Option<usize> = None;
+    let mut solitary_wins = Vec::<usize>::new();
     let mut has_role = false;
-    for (position, &n) in own.iter().enumerate() {
-        let (kind, at) = (events[n].kind, events[n].at);
+    for (position, &index) in member_events.iter().enumerate() {
+        let kind = events[index].kind;
+        let at = events[index].at;
         match kind {
             EventKind::Won => {
-                followed = None;
-                alone.push(n);
+                leader_line = None;
+                solitary_wins.push(index);
             }
-            EventKind::Started => (followed, lost) = (None, None),
+            EventKind::Started => {
+                leader_line = None;
+                last_loss = None;
+            }
             EventKind::Specific(ServerEvent::Joins) => {
-                alone.drain(..).for_each(|m: usize| events[m].kind = EventKind::Names)
+                for win in solitary_wins.drain(..) {
+                    events[win].kind = EventKind::Names;
+                }
             }
-            EventKind::Voted => alone.clear(),
+            EventKind::Voted => solitary_wins.clear(),
             EventKind::Follows => {
-                alone.clear();
-                let line = &events[n];
-                let is_lost = lost.is_some_and(|m| events[m].leader == line.leader && at < events[m].at + STALE);
-                let mut near = own[position.saturating_sub(4)..].iter().take(9).map(|&m| &events[m]);
+                solitary_wins.clear();
+                let line = &events[index];
+                let is_stale = last_loss
+                    .is_some_and(|loss| events[loss].leader == line.leader && at < events[loss].at + MAX_STALE_TIME);
+                let mut nearby_events = around(member_events, position, 4).map(|&index| &events[index]);
                 // Between its vote and the correct line, a voter logs its old leader with the new term.
-                let is_corrected = near.any(|other| match other.kind {
+                let is_corrected = nearby_events.any(|other| match other.kind {
                     EventKind::Follows => other.at > at && other.term == line.term && other.leader != line.leader,
                     EventKind::Voted => {
                         other.term == line.term
                             && other.peer != line.leader
-                            && lost.is_some_and(|m| events[m].leader.is_none())
+                            && last_loss.is_some_and(|loss| events[loss].leader.is_none())
                     }
                     _ => false,
                 });
-                if is_lost || is_corrected {
-                    events[n].kind = EventKind::Names;
+                if is_stale || is_corrected {
+                    events[index].kind = EventKind::Names;
                 } else {
-                    added.push(implied(EventKind::Follower, line));
-                    followed = Some(n);
+                    implied_events.push(implied_event(EventKind::Follower, line));
+                    leader_line = Some(index);
                 }
             }
             EventKind::LostLeader | EventKind::Specific(ServerEvent::LeaderStopped | ServerEvent::LeaderLeft) => {
-                if let Some(m) = followed.take() {
-                    (events[n].leader, events[n].old_term) = (events[m].leader, events[m].term);
-                } else if lost.is_some_and(|m| at < events[m].at + STALE) {
-                    events[n].kind = EventKind::Names;
+                if let Some(line) = leader_line.take() {
+                    events[index].leader = events[line].leader;
+                    events[index].old_term = events[line].term;
+                } else if last_loss.is_some_and(|loss| at < events[loss].at + MAX_STALE_TIME) {
+                    events[index].kind = EventKind::Names;
                     continue;
                 } else {
                     // In an excerpt, the node that went down at that moment was the leader.
-                    let mut near = own[position.saturating_sub(2)..].iter().take(5).map(|&m| &events[m]);
-                    let down = near.find(|e| e.kind == EventKind::Unreachable && (e.at - at).abs() < SECOND / 2);
-                    (events[n].leader, events[n].old_term) = (down.and_then(|down| down.peer), None);
+                    let mut nearby_events = around(member_events, position, 2).map(|&index| &events[index]);
+                    let node_down = nearby_events
+                        .find(|event| event.kind == EventKind::Unreachable && (event.at - at).abs() < SECOND / 2);
+                    events[index].leader = node_down.and_then(|node_down| node_down.peer);
+                    events[index].old_term = None;
                 }
-                lost = Some(n);
-                added.push(Event { at: at + 1, last: at + 1, ..implied(EventKind::NoLeader, &events[n]) });
+                last_loss = Some(index);
+                implied_events.push(Event {
+                    at: at + 1,
+                    last_at: at + 1,
+                    ..implied_event(EventKind::NoLeader, &events[index])
+                });
                 if kind != EventKind::LostLeader {
-                    added.push(Event { kind: EventKind::LostLeader, ..events[n].clone() });
+                    implied_events.push(Event { kind: EventKind::LostLeader, ..events[index].clone() });
                 }
             }
             EventKind::HigherTerm | EventKind::Follower | EventKind::RemovedSelf if !has_role => {
-                added.push(Event { term: None, ..implied(EventKind::Specific(ServerEvent::Leading), &events[n]) });
+                implied_events.push(Event {
+                    term: None,
+                    ..implied_event(EventKind::Specific(ServerEvent::Leading), &events[index])
+                });
             }
             _ => {}
         }
@@ -171,10 +203,11 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
 }
 
 fn drained<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let line =
-        end.shortly_before(EventKind::Specific(ServerEvent::Draining), FAILOVER, |member| member == end.leader)?;
-    let analysis = format!("{} was drained for maintenance at {} and gave up leadership.", end.name, of_day(line.at));
-    Some(finding(Cause::Transfer, true, analysis, [Some(line), end.loss]))
+    let line = end
+        .shortly_before(EventKind::Specific(ServerEvent::Draining), MAX_FAILOVER_TIME, |member| member == end.leader)?;
+    let explanation =
+        format!("{} was drained for maintenance at {} and gave up leadership.", end.leader_name, of_day(line.at));
+    Some(Finding::new(Cause::Transfer, true, explanation, [Some(line), end.loss]))
 }
 
 /// Rule: each follower monitors the leader's process and logs its exit reason.
@@ -183,23 +216,30 @@ fn monitored<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
         (ServerEvent::LeaderStopped, Cause::Shutdown, "was stopped, by either a shutdown or a drain of its node"),
         (ServerEvent::LeaderLeft, Cause::ConfigurationChange, "exited normally, which suggests that it was removed"),
     ];
-    reasons.into_iter().find_map(|(sign, cause, reason)| {
-        let line = end.shortly_before(EventKind::Specific(sign), MAX_TRANSFER_TIME, |member| member != end.leader)?;
-        let (witness, at) = (end.cluster.name(line.me), of_day(line.at));
-        let analysis = format!("{witness} saw at {at} that the group's process on {} {reason}.", end.name);
-        Some(finding(cause, false, analysis, [Some(line)]))
+    reasons.into_iter().find_map(|(server_event, cause, reason)| {
+        let line =
+            end.shortly_before(EventKind::Specific(server_event), MAX_TRANSFER_TIME, |member| member != end.leader)?;
+        let witness = end.cluster.name(line.writer);
+        let at = of_day(line.at);
+        let explanation = format!("{witness} saw at {at} that the group's process on {} {reason}.", end.leader_name);
+        Some(Finding::new(cause, false, explanation, [Some(line)]))
     })
 }
 
 /// Rule: a leader whose peer connection timed out long before it saw the new term was running, not paused.
 fn partitioned<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let own = end.led.own_end.filter(|own| own.kind == EventKind::HigherTerm)?;
-    let mut alone = end.own(end.rival()?.from).take_while(|event| event.at < own.at - STALE);
-    let timeout = alone.find(|event| event.kind == EventKind::Unreachable && event.failure == Failure::TimedOut)?;
-    let (at, heard) = (of_day(timeout.at), of_day(own.at));
-    let analysis =
-        format!("{} was running, lost a peer at {at}, and learned of the new term only at {heard}.", end.name);
-    Some(finding(Cause::NetworkCut, false, analysis, [Some(timeout), Some(own)]))
+    let end_line = end.leadership.end_line.filter(|end_line| end_line.kind == EventKind::HigherTerm)?;
+    let mut isolated_events =
+        end.leader_events_since(end.rival()?.started_at).take_while(|event| event.at < end_line.at - MAX_STALE_TIME);
+    let timeout =
+        isolated_events.find(|event| event.kind == EventKind::Unreachable && event.failure == Failure::TimedOut)?;
+    let at = of_day(timeout.at);
+    let learned_at = of_day(end_line.at);
+    let explanation = format!(
+        "{} was running, lost a peer at {at}, and learned of the new term only at {learned_at}.",
+        end.leader_name
+    );
+    Some(Finding::new(Cause::NetworkCut, false, explanation, [Some(timeout), Some(end_line)]))
 }
 
 fn advice(cause: Cause, name: &str) -> Option<String> {

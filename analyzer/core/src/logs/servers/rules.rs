@@ -1,293 +1,415 @@
 //! Diagnosis rules shared by several of these servers.
 //!
-//! Each server lists the rules that its logs support. A finding is `sure` only if the logs rule out similar causes.
+//! Each server lists the rules that its logs support. A finding is confirmed only if the logs rule out similar causes.
 //! `docs/reference/systems.md` describes the rules for users.
 
 use super::ServerEvent;
-use super::end::{FAILOVER, LeadershipEnd, PROMPT};
-use crate::Cause;
-use crate::logs::cause::{Finding, UNEXPLAINED, finding};
+use super::end::{LeadershipEnd, MAX_FAILOVER_TIME, MAX_PROPAGATION_TIME};
+use crate::logs::cause::{FaultPeriod, Finding, UNEXPLAINED};
 use crate::logs::event::{Event, EventKind, Failure, MemberIndex};
-use crate::logs::incident::SLACK;
+use crate::logs::incident::TOLERANCE;
 use crate::logs::stamp::SECOND;
 use crate::time::{duration, of_day};
+use crate::{Cause, Timestamp};
 
 /// The maximum duration of a leadership transfer.
 pub(super) const MAX_TRANSFER_TIME: i64 = 2 * SECOND;
 
 /// The longest heartbeat interval, which is MongoDB's. A connected leader learns of an election with its next
 /// heartbeat.
-const HEARTBEAT: i64 = 2 * SECOND;
+const MAX_HEARTBEAT_INTERVAL: i64 = 2 * SECOND;
 
 /// Rule: the leader was removed from the cluster.
 pub(super) fn removed<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let line = end.between(end.onset - FAILOVER, end.over + MAX_TRANSFER_TIME).find(|event| match event.kind {
-        EventKind::RemovedSelf => event.me == end.leader && event.at <= end.over + SLACK,
-        EventKind::Removed => event.peer == Some(end.leader),
-        _ => false,
-    })?;
+    let line =
+        end.between(end.onset - MAX_FAILOVER_TIME, end.ended_by + MAX_TRANSFER_TIME).find(|event| {
+            match event.kind {
+                EventKind::RemovedSelf => event.writer == end.leader && event.at <= end.ended_by + TOLERANCE,
+                EventKind::Removed => event.peer == Some(end.leader),
+                _ => false,
+            }
+        })?;
     // An operator may also remove a leader that has just failed.
-    let sure = line.at <= end.onset + SLACK;
-    let analysis = format!("A configuration change removed {} at {}.", end.name, of_day(line.at));
-    Some(finding(Cause::ConfigurationChange, sure, analysis, [Some(line)]))
+    let is_confirmed = line.at <= end.onset + TOLERANCE;
+    let explanation = format!("A configuration change removed {} at {}.", end.leader_name, of_day(line.at));
+    Some(Finding::new(Cause::ConfigurationChange, is_confirmed, explanation, [Some(line)]))
 }
 
 /// Rule: the leader was shut down.
 pub(super) fn stopped<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let stop =
-        end.own(end.led.from).take_while(|e| e.at <= end.onset + SLACK).find(|e| e.kind == EventKind::Stopping)?;
-    let handed = end.shortly_before(EventKind::Transferring, MAX_TRANSFER_TIME, |member| member == end.leader);
-    let how = if handed.is_some() { " and transferred leadership" } else { "" };
-    let back = end.own(stop.at).find(|event| event.kind == EventKind::Started);
-    let again = back.map(|back| format!(" It restarted {} later.", duration(back.at - stop.at)));
-    let analysis =
-        format!("{} began shutting down at {}{how}.{}", end.name, of_day(stop.at), again.unwrap_or_default());
-    Some(finding(Cause::Shutdown, true, analysis, [Some(stop), handed, back]))
+    let stop = end
+        .leader_events_since(end.leadership.started_at)
+        .take_while(|event| event.at <= end.onset + TOLERANCE)
+        .find(|event| event.kind == EventKind::Stopping)?;
+    let transfer = end.shortly_before(EventKind::Transferring, MAX_TRANSFER_TIME, |member| member == end.leader);
+    let transfer_note = if transfer.is_some() { " and transferred leadership" } else { "" };
+    let restart = end.leader_events_since(stop.at).find(|event| event.kind == EventKind::Started);
+    let restart_note = restart.map(|restart| format!(" It restarted {} later.", duration(restart.at - stop.at)));
+    let explanation = format!(
+        "{} began shutting down at {}{transfer_note}.{}",
+        end.leader_name,
+        of_day(stop.at),
+        restart_note.unwrap_or_default()
+    );
+    Some(Finding::new(Cause::Shutdown, true, explanation, [Some(stop), transfer, restart]))
 }
 
 /// Rule: the leader transferred leadership, or the winner was told to take over.
 pub(super) fn transferred<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let (name, own) = (end.name, |member| member == end.leader);
-    let winner = |member| end.next.is_some_and(|next| next.leader == member) && member != end.leader;
-    let asked = end.shortly_before(EventKind::TransferBegun, MAX_TRANSFER_TIME, own);
-    let handed = end.shortly_before(EventKind::Transferring, MAX_TRANSFER_TIME, own);
-    let taken = end.shortly_before(EventKind::TakesOver, MAX_TRANSFER_TIME, winner);
-    let line = asked.or(handed).or(taken)?;
-    let mut analysis = match taken.map(|taken| taken.me).or(handed.and_then(|handed| handed.peer)) {
-        Some(to) => format!("{name} transferred leadership to {} at {}.", end.cluster.name(to), of_day(line.at)),
+    let name = end.leader_name;
+    let is_leader = |member| member == end.leader;
+    let is_winner = |member| end.successor.is_some_and(|successor| successor.leader == member) && member != end.leader;
+    let request = end.shortly_before(EventKind::TransferBegun, MAX_TRANSFER_TIME, is_leader);
+    let transfer = end.shortly_before(EventKind::Transferring, MAX_TRANSFER_TIME, is_leader);
+    let takeover = end.shortly_before(EventKind::TakesOver, MAX_TRANSFER_TIME, is_winner);
+    let line = request.or(transfer).or(takeover)?;
+    let mut explanation = match takeover.map(|takeover| takeover.writer).or(transfer.and_then(|transfer| transfer.peer))
+    {
+        Some(target) => {
+            format!("{name} transferred leadership to {} at {}.", end.cluster.name(target), of_day(line.at))
+        }
         None => format!("{name} began to transfer leadership at {}.", of_day(line.at)),
     };
-    if asked.is_some_and(|asked| asked.text.contains("to write a snapshot")) {
-        analysis += " It does this automatically before it writes a snapshot. This is expected.";
+
+    if request.is_some_and(|request| request.text.contains("to write a snapshot")) {
+        explanation += " It does this automatically before it writes a snapshot. This is expected.";
     }
-    let closed = end.failures(Failure::Closed, line.at - SLACK, line.at + SECOND).next();
-    if closed.is_some() {
-        analysis += " Its connections closed immediately, so it was probably shutting down.";
+    let closure = end.failures(Failure::Closed, line.at - TOLERANCE, line.at + SECOND).next();
+    if closure.is_some() {
+        explanation += " Its connections closed immediately, so it was probably shutting down.";
     }
-    let followed = taken.is_some() || end.rival().is_some_and(|next| next.from < line.at + MAX_TRANSFER_TIME);
-    let sure = asked.is_some() || (followed && end.is_logged(line.at - SECOND, line.at));
-    if !sure {
-        analysis +=
+
+    let has_completed =
+        takeover.is_some() || end.rival().is_some_and(|successor| successor.started_at < line.at + MAX_TRANSFER_TIME);
+    let is_confirmed = request.is_some() || (has_completed && end.is_logged(line.at - SECOND, line.at));
+    if !is_confirmed {
+        explanation +=
             " A leader may also do this when it is stopped or removed; the lines that would confirm this are missing.";
     }
-    Some(finding(Cause::Transfer, sure, analysis, [asked, handed, taken, closed]))
+    Some(Finding::new(Cause::Transfer, is_confirmed, explanation, [request, transfer, takeover, closure]))
 }
 
 /// Rule: the peers found their connections to the leader closed, and its own log ends abruptly.
 pub(super) fn process_ended<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let after = |at| end.own(at - SLACK).find(|event| event.kind == EventKind::Started || event.at > at + PROMPT);
-    let is_last = |closed: &&Event| match after(closed.at) {
-        Some(event) => event.kind == EventKind::Started,
-        None => {
-            let mut later = end.between(closed.at, end.over + SECOND + PROMPT);
-            let is_back = |e: &Event| e.kind == EventKind::Reached && e.peer == closed.peer && e.last > closed.at;
-            !end.is_logged(closed.at, closed.at + SECOND) && !later.any(is_back)
-        }
-    };
     // An address of an unknown member counts only if it keeps failing until the leader change.
-    let is_current = |closed: &&Event| closed.peer == Some(end.leader) || closed.last > end.onset - MAX_TRANSFER_TIME;
-    let refused =
-        end.failures(Failure::Closed, end.onset - FAILOVER, end.over + PROMPT).filter(is_current).find(is_last);
-    let closed = refused.or(end.loss.filter(|loss| loss.failure == Failure::Closed).filter(is_last))?;
-    let (name, witness, start) = (end.name, end.cluster.name(closed.me), after(closed.at));
-    let peer = closed.peer.unwrap_or(end.leader);
-    let logged = start.is_some() && end.is_logged(closed.at - SECOND, closed.at);
+    let is_current =
+        |closure: &Event| closure.peer == Some(end.leader) || closure.last_at > end.onset - MAX_TRANSFER_TIME;
+    let mut closures =
+        end.failures(Failure::Closed, end.onset - MAX_FAILOVER_TIME, end.ended_by + MAX_PROPAGATION_TIME);
+    let refusal = closures.find(|closure| is_current(closure) && is_final(end, closure));
+    let closed_loss = end.loss.filter(|loss| loss.failure == Failure::Closed && is_final(end, loss));
+    let closure = refusal.or(closed_loss)?;
+    let peer = closure.peer.unwrap_or(end.leader);
+    let restart = next_sign_of_life(end, closure.at);
+
+    let has_pattern = |kind: EventKind| end.cluster.format.patterns.iter().any(|&(row_kind, ..)| row_kind == kind);
     // If the server never logs a shutdown, the leader's log cannot rule one out.
-    let logs_stop = end.cluster.reader.patterns.iter().any(|sentence| sentence.0 == EventKind::Stopping);
+    let logs_shutdown = has_pattern(EventKind::Stopping);
+    let is_logged = restart.is_some() && end.is_logged(closure.at - SECOND, closure.at);
     // A normal election waits for a timeout. An immediate one may be a transfer that only the winner logs.
-    let logs_takeover = end.cluster.reader.patterns.iter().any(|sentence| sentence.0 == EventKind::TakesOver);
-    let at_once = (end.loss.is_none() || (logs_takeover && !end.server.has_groups))
-        && end.won.is_some_and(|won| won < closed.at + SLACK);
-    let sure = peer == end.leader && !at_once && (logged || (!logs_stop && refused.is_some()));
-    let log = match (logs_stop, logged) {
-        _ if at_once => "The election followed immediately, so it may have transferred leadership first.",
-        (false, _) => "This server does not log signals, so a graceful shutdown looks like a kill.",
-        (true, true) => "Its own log ends abruptly without a shutdown.",
-        (true, false) => "Without its log up to its restart, a graceful shutdown cannot be ruled out.",
+    let may_hide_transfer = end.loss.is_none() || (has_pattern(EventKind::TakesOver) && !end.server.has_groups);
+    let may_have_transferred =
+        may_hide_transfer && end.elected_at.is_some_and(|elected_at| elected_at < closure.at + TOLERANCE);
+    let is_confirmed =
+        peer == end.leader && !may_have_transferred && (is_logged || (!logs_shutdown && refusal.is_some()));
+
+    let log_note = if may_have_transferred {
+        "The election followed immediately, so it may have transferred leadership first."
+    } else if !logs_shutdown {
+        "This server does not log signals, so a graceful shutdown looks like a kill."
+    } else if is_logged {
+        "Its own log ends abruptly without a shutdown."
+    } else {
+        "Without its log up to its restart, a graceful shutdown cannot be ruled out."
     };
-    let back = start.map(|start| format!(" It restarted at {}.", of_day(start.at))).unwrap_or_default();
-    let to = if peer == end.leader { "it" } else { end.cluster.name(peer) };
-    let at = of_day(closed.at);
-    let analysis = format!(
-        "The process of {name} ended: {witness} found its connection to {to} closed or refused at {at}. {log}{back}"
+
+    let witness = end.cluster.name(closure.writer);
+    let target = if peer == end.leader { "it" } else { end.cluster.name(peer) };
+    let mut explanation = format!(
+        "The process of {} ended: {witness} found its connection to {target} closed or refused at {}. {log_note}",
+        end.leader_name,
+        of_day(closure.at)
     );
-    let fault = Some((closed.at.clamp(end.led.from, end.onset.max(end.led.from)), closed.at, String::new()));
-    Some(Finding { fault, ..finding(Cause::ProcessEnded, sure, analysis, [Some(closed), start]) })
+    if let Some(restart) = restart {
+        explanation += &format!(" It restarted at {}.", of_day(restart.at));
+    }
+
+    let exited_at = closure.at.min(end.onset).max(end.leadership.started_at);
+    let fault = Some(FaultPeriod { start: exited_at, end: closure.at, label: String::new() });
+    Some(Finding { fault, ..Finding::new(Cause::ProcessEnded, is_confirmed, explanation, [Some(closure), restart]) })
+}
+
+/// Returns the leader's first event that is a start around `at`, or that comes clearly after `at`.
+fn next_sign_of_life<'a>(end: &LeadershipEnd<'_, 'a>, at: Timestamp) -> Option<&'a Event> {
+    end.leader_events_since(at - TOLERANCE)
+        .find(|event| event.kind == EventKind::Started || event.at > at + MAX_PROPAGATION_TIME)
+}
+
+/// Whether nothing shows that the leader's process outlived the `closure` of a connection.
+fn is_final(end: &LeadershipEnd, closure: &Event) -> bool {
+    if let Some(event) = next_sign_of_life(end, closure.at) {
+        return event.kind == EventKind::Started;
+    }
+    let mut later_events = end.between(closure.at, end.ended_by + SECOND + MAX_PROPAGATION_TIME);
+    let has_reconnected = later_events
+        .any(|event| event.kind == EventKind::Reached && event.peer == closure.peer && event.last_at > closure.at);
+    !end.is_logged(closure.at, closure.at + SECOND) && !has_reconnected
 }
 
 /// Rule: the leader's log ends abruptly and resumes with a start. A crashed host does not close its connections.
 pub(super) fn restarted<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let early = end.led.own_end.filter(|own| own.kind == EventKind::Started && own.at <= end.over);
-    // A log with many groups may not mention one of them for a long time, so a later start proves nothing.
-    let late = || end.own(end.onset - SLACK).next().filter(|e| e.kind == EventKind::Started && !end.server.has_groups);
-    let start = early.or_else(late).filter(|_| end.is_logged(end.onset - SECOND, end.onset))?;
-    let sure =
-        early.is_some() && end.next.is_some_and(|next| next.line.kind == EventKind::Won) && !end.server.has_groups;
-    let doubt = if sure { "" } else { ": its process or its host died, or it hung and was killed later" };
-    let analysis = format!(
+    if !end.is_logged(end.onset - SECOND, end.onset) {
+        return None;
+    }
+    let early_restart =
+        end.leadership.end_line.filter(|line| line.kind == EventKind::Started && line.at <= end.ended_by);
+    let restart = match early_restart {
+        Some(restart) => restart,
+        // A log with many groups may not mention one of them for a long time, so a later start proves nothing.
+        None if end.server.has_groups => return None,
+        None => {
+            end.leader_events_since(end.onset - TOLERANCE).next().filter(|event| event.kind == EventKind::Started)?
+        }
+    };
+
+    let is_conclusive = early_restart.is_some()
+        && end.successor.is_some_and(|successor| successor.evidence.kind == EventKind::Won)
+        && !end.server.has_groups;
+    let doubt = if is_conclusive { "" } else { ": its process or its host died, or it hung and was killed later" };
+    let explanation = format!(
         "The log of {} ends abruptly without a shutdown{doubt}. It restarted at {}.",
-        end.name,
-        of_day(start.at)
+        end.leader_name,
+        of_day(restart.at)
     );
-    Some(finding(Cause::ProcessEnded, sure && end.won.is_some(), analysis, [Some(start)]))
+    Some(Finding::new(Cause::ProcessEnded, is_conclusive && end.elected_at.is_some(), explanation, [Some(restart)]))
 }
 
 /// Rule: the leader logged a stall that covers the time at which the followers lost it.
 pub(super) fn stalled<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let woke = end.own(end.onset - PROMPT).next()?;
-    let mut waking = end.own(woke.at).take_while(|event| event.at <= woke.at + SECOND);
-    let stall = waking
-        .find(|e| e.kind == EventKind::Specific(ServerEvent::Stalled) && e.at - e.duration <= end.onset - PROMPT)?;
-    let (took, until) = (duration(stall.duration), of_day(stall.at));
-    let analysis = format!(
-        "{} stalled for up to {took}, until {until}. The cause may be a pause, high load or a slow disk.",
-        end.name
+    let resumption = end.leader_events_since(end.onset - MAX_PROPAGATION_TIME).next()?;
+    let mut first_events =
+        end.leader_events_since(resumption.at).take_while(|event| event.at <= resumption.at + SECOND);
+    let stall = first_events.find(|event| {
+        event.kind == EventKind::Specific(ServerEvent::Stalled)
+            && event.at - event.duration <= end.onset - MAX_PROPAGATION_TIME
+    })?;
+    let took = duration(stall.duration);
+    let stall_end = of_day(stall.at);
+    let explanation = format!(
+        "{} stalled for up to {took}, until {stall_end}. The cause may be a pause, high load or a slow disk.",
+        end.leader_name
     );
-    let fault = Some(((stall.at - stall.duration).max(end.led.from), stall.at, format!("stalled for up to {took}")));
-    Some(Finding { fault, ..finding(Cause::Paused, false, analysis, [Some(stall)]) })
+
+    let start = (stall.at - stall.duration).max(end.leadership.started_at);
+    let fault = Some(FaultPeriod { start, end: stall.at, label: format!("stalled for up to {took}") });
+    Some(Finding { fault, ..Finding::new(Cause::Paused, false, explanation, [Some(stall)]) })
 }
 
 /// Rule: the leader stepped down because at least half of the members had exited.
 pub(super) fn quorum_lost<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let own = end.led.own_end.filter(|own| own.kind == EventKind::SteppedDown)?;
-    end.rival().is_none_or(|next| next.from > own.at + end.server.notices_within_us).then_some(())?;
-    let lines = || end.between(own.at - FAILOVER, own.at + SECOND).filter(|event| event.me == end.leader);
-    let gone = |member: MemberIndex| {
-        let last =
-            lines().rfind(|e| e.peer == Some(member) && matches!(e.kind, EventKind::Unreachable | EventKind::Reached));
-        last.filter(|last| last.kind == EventKind::Unreachable && last.failure == Failure::Closed)
+    let step_down = end.leadership.end_line.filter(|step_down| step_down.kind == EventKind::SteppedDown)?;
+    let had_quorum_elsewhere =
+        end.rival().is_some_and(|rival| rival.started_at <= step_down.at + end.server.notices_within_us);
+    if had_quorum_elsewhere {
+        return None;
+    }
+
+    let leader_events = || {
+        end.between(step_down.at - MAX_FAILOVER_TIME, step_down.at + SECOND).filter(|event| event.writer == end.leader)
     };
-    let gone: Vec<&Event> = (0..end.cluster.members.len()).filter_map(gone).collect();
-    let listed = end.cluster.before(end.leader, own.at).find(|event| event.kind == EventKind::Voters);
-    let voters = listed.map_or(end.cluster.members.len(), |event| event.voters.len());
-    let names = end.cluster.names(gone.iter().filter_map(|event| event.peer));
-    let analysis = format!(
+    let final_closure = |member: MemberIndex| {
+        let last_contact = leader_events().rfind(|event| {
+            event.peer == Some(member) && matches!(event.kind, EventKind::Unreachable | EventKind::Reached)
+        });
+        last_contact.filter(|last_contact| {
+            last_contact.kind == EventKind::Unreachable && last_contact.failure == Failure::Closed
+        })
+    };
+
+    let closures: Vec<&Event> = (0..end.cluster.members.len()).filter_map(final_closure).collect();
+    let voter_list = end.cluster.events_before(end.leader, step_down.at).find(|event| event.kind == EventKind::Voters);
+    let voter_count = voter_list.map_or(end.cluster.members.len(), |event| event.voters.len());
+    if closures.is_empty() || 2 * closures.len() < voter_count {
+        return None;
+    }
+
+    let names = end.cluster.names(closures.iter().filter_map(|event| event.peer));
+    let explanation = format!(
         "{} stepped down at {} without a quorum: its connections to {names} were closed or refused.",
-        end.name,
-        of_day(own.at)
+        end.leader_name,
+        of_day(step_down.at)
     );
-    (!gone.is_empty() && 2 * gone.len() >= voters)
-        .then(|| finding(Cause::QuorumLost, listed.is_some(), analysis, gone.into_iter().chain([own]).map(Some)))
+    let evidence = closures.into_iter().chain([step_down]).map(Some);
+    Some(Finding::new(Cause::QuorumLost, voter_list.is_some(), explanation, evidence))
 }
 
 /// Returns the leader's own lines about a timeout or a lost quorum around the leader change.
-fn troubles<'a>(end: &LeadershipEnd<'_, 'a>, until: i64) -> impl Iterator<Item = &'a Event> + use<'a> {
-    let own_end = end.led.own_end;
+fn troubles<'a>(end: &LeadershipEnd<'_, 'a>, deadline: i64) -> impl Iterator<Item = &'a Event> + use<'a> {
+    let end_line = end.leadership.end_line;
     let is_trouble = move |event: &&Event| match event.kind {
         EventKind::Unreachable | EventKind::Specific(ServerEvent::Failed) => event.failure == Failure::TimedOut,
-        EventKind::SteppedDown => own_end.is_some_and(|own| own.at == event.at),
+        EventKind::SteppedDown => end_line.is_some_and(|line| line.at == event.at),
         _ => false,
     };
-    end.own(end.onset - PROMPT).take_while(move |event| event.at <= until).filter(is_trouble)
+    end.leader_events_since(end.onset - MAX_PROPAGATION_TIME)
+        .take_while(move |event| event.at <= deadline)
+        .filter(is_trouble)
 }
 
 /// Rule: one-way partition. The leader learned of the election immediately, yet connections timed out.
 pub(super) fn one_way_partition<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let (won, soon) = (end.rival()?.from, end.server.notices_within_us);
-    let heard = end.first_contact(end.onset - SLACK).filter(|heard| heard.at <= won + soon.min(HEARTBEAT + PROMPT))?;
-    let woke = end
-        .own(heard.at)
-        .take_while(|e| e.at < heard.at + SECOND)
-        .any(|e| e.kind == EventKind::Specific(ServerEvent::Waited));
+    let elected_at = end.rival()?.started_at;
+    let detection_time = end.server.notices_within_us;
+    let contact = end.first_contact(end.onset - TOLERANCE).filter(|contact| {
+        contact.at <= elected_at + detection_time.min(MAX_HEARTBEAT_INTERVAL + MAX_PROPAGATION_TIME)
+    })?;
+    let has_just_resumed = end
+        .leader_events_since(contact.at)
+        .take_while(|event| event.at < contact.at + SECOND)
+        .any(|event| event.kind == EventKind::Specific(ServerEvent::Waited));
+
+    if has_just_resumed {
+        return None;
+    }
+
     // A leader that has just resumed also learns of the election, but then the peers reconnect to it.
     let is_lasting = |failure: &&Event| {
-        let mut later = end.between(failure.at, failure.at.max(heard.at) + SECOND + PROMPT);
-        !later.any(|e| {
-            e.kind == EventKind::Reached && (e.me, e.peer) == (failure.me, failure.peer) && e.last > failure.at
+        let mut later_events = end.between(failure.at, failure.at.max(contact.at) + SECOND + MAX_PROPAGATION_TIME);
+        !later_events.any(|event| {
+            event.kind == EventKind::Reached
+                && (event.writer, event.peer) == (failure.writer, failure.peer)
+                && event.last_at > failure.at
         })
     };
-    let theirs = end.failures(Failure::TimedOut, end.onset - FAILOVER / 2, won + 2 * soon).find(is_lasting);
-    let own = troubles(end, won + soon).find(|event| event.kind != EventKind::SteppedDown).filter(is_lasting);
-    let timeout = theirs.or(own).filter(|_| !woke)?;
-    let analysis = format!(
+
+    let peer_timeout = end
+        .failures(Failure::TimedOut, end.onset - MAX_FAILOVER_TIME / 2, elected_at + 2 * detection_time)
+        .find(is_lasting);
+    let leader_timeout = troubles(end, elected_at + detection_time)
+        .find(|event| event.kind != EventKind::SteppedDown)
+        .filter(is_lasting);
+    let timeout = peer_timeout.or(leader_timeout)?;
+    let explanation = format!(
         "{} was running and saw the election at {}, but its messages did not reach the others. A connection of {} \
          timed out at {}.",
-        end.name,
-        of_day(heard.at),
-        end.cluster.name(timeout.me),
+        end.leader_name,
+        of_day(contact.at),
+        end.cluster.name(timeout.writer),
         of_day(timeout.at),
     );
+
     // A partition that has just healed looks the same at first.
-    let mut later = end.failures(Failure::TimedOut, heard.at + SECOND, won + 2 * soon).filter(is_lasting);
-    let alone = end.own(heard.at + SECOND).take_while(|event| event.at < won + 2 * soon);
-    let sure = end.next.is_some_and(|next| next.line.kind == EventKind::Won)
-        && (later.next().is_some() || alone.into_iter().any(|event| event.kind == EventKind::NoLeader));
-    Some(finding(Cause::OneWayCut, sure, analysis, [Some(heard), Some(timeout)]))
+    let mut later_events =
+        end.failures(Failure::TimedOut, contact.at + SECOND, elected_at + 2 * detection_time).filter(is_lasting);
+    let mut leader_events =
+        end.leader_events_since(contact.at + SECOND).take_while(|event| event.at < elected_at + 2 * detection_time);
+    let is_confirmed = end.successor.is_some_and(|successor| successor.evidence.kind == EventKind::Won)
+        && (later_events.next().is_some() || leader_events.any(|event| event.kind == EventKind::NoLeader));
+    Some(Finding::new(Cause::OneWayCut, is_confirmed, explanation, [Some(contact), Some(timeout)]))
 }
 
 /// Rule: the leader was running but had no contact with its peers. After a pause it would hear from them immediately.
 pub(super) fn partitioned<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let heard = end.first_contact(end.onset - SLACK);
-    let trouble = troubles(end, end.over + FAILOVER).next()?;
-    heard.is_none_or(|heard| heard.at > trouble.at + SECOND).then_some(())?;
-    let soon = end.server.notices_within_us;
-    let apart = end.rival().filter(|next| {
-        (next.from - trouble.at).abs() <= 2 * soon
-            && trouble.at <= next.from + soon
-            && heard.is_none_or(|heard| heard.at > next.from + PROMPT)
-            && end.is_logged(trouble.at, trouble.at.max(next.from) + SECOND)
+    let contact = end.first_contact(end.onset - TOLERANCE);
+    let trouble = troubles(end, end.ended_by + MAX_FAILOVER_TIME).next()?;
+    if contact.is_some_and(|contact| contact.at <= trouble.at + SECOND) {
+        return None;
+    }
+    let detection_time = end.server.notices_within_us;
+    let unseen_rival = end.rival().filter(|rival| {
+        (rival.started_at - trouble.at).abs() <= 2 * detection_time
+            && trouble.at <= rival.started_at + detection_time
+            && contact.is_none_or(|contact| contact.at > rival.started_at + MAX_PROPAGATION_TIME)
+            && end.is_logged(trouble.at, trouble.at.max(rival.started_at) + SECOND)
     });
-    let stepped = end.led.own_end.filter(|own| own.kind == EventKind::SteppedDown && own.at <= trouble.at + 2 * soon);
+
+    let step_down = end
+        .leadership
+        .end_line
+        .filter(|line| line.kind == EventKind::SteppedDown && line.at <= trouble.at + 2 * detection_time);
     // Losing one follower does not cost a leader its quorum.
-    stepped.or(apart.map(|_| trouble))?;
-    let noticed = match stepped {
-        Some(own) => format!("lost contact with a quorum, and stepped down at {}", of_day(own.at)),
+    if step_down.is_none() && unseen_rival.is_none() {
+        return None;
+    }
+
+    let symptom = match step_down {
+        Some(line) => format!("lost contact with a quorum, and stepped down at {}", of_day(line.at)),
         None => format!("and its connection timed out at {}", of_day(trouble.at)),
     };
-    let doubt = match apart {
+    let doubt = match unseen_rival {
         Some(_) => "It did not see the others' election. The logs do not show the direction of the partition.",
         None => "The others may also have stalled or exited.",
     };
-    let theirs = end.failures(Failure::TimedOut, end.onset - soon, end.over + 2 * soon).next();
-    let analysis = format!("{} was running, {noticed}. {doubt}", end.name);
-    Some(finding(Cause::NetworkCut, apart.is_some(), analysis, [Some(trouble), stepped, theirs]))
+    let peer_timeout =
+        end.failures(Failure::TimedOut, end.onset - detection_time, end.ended_by + 2 * detection_time).next();
+    let explanation = format!("{} was running, {symptom}. {doubt}", end.leader_name);
+    Some(Finding::new(Cause::NetworkCut, unseen_rival.is_some(), explanation, [Some(trouble), step_down, peer_timeout]))
 }
 
 /// Rule: the leader was paused. It noticed nothing, then heard from its peers as soon as it resumed logging.
 pub(super) fn paused<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let (next, woke) = (end.rival()?, end.own(end.onset - SLACK).next()?);
-    let heard = end.first_contact(woke.at).filter(|heard| heard.at <= woke.at + SECOND)?;
-    let waited = end
-        .own(woke.at)
-        .take_while(|e| e.at < woke.at + SECOND)
-        .find(|e| e.kind == EventKind::Specific(ServerEvent::Waited));
-    if woke.kind == EventKind::Started || (woke.at <= next.from + PROMPT && waited.is_none()) {
+    let rival = end.rival()?;
+    let resumption = end.leader_events_since(end.onset - TOLERANCE).next()?;
+    let contact = end.first_contact(resumption.at).filter(|contact| contact.at <= resumption.at + SECOND)?;
+    let blocked_request = end
+        .leader_events_since(resumption.at)
+        .take_while(|event| event.at < resumption.at + SECOND)
+        .find(|event| event.kind == EventKind::Specific(ServerEvent::Waited));
+    if resumption.kind == EventKind::Started
+        || (resumption.at <= rival.started_at + MAX_PROPAGATION_TIME && blocked_request.is_none())
+    {
         return None;
     }
-    let sure = woke.at > next.from + end.server.notices_within_us && end.is_logged(end.onset - SECOND, woke.at);
-    let doubt = match sure {
-        true => "A running but partitioned leader would have noticed sooner.",
-        false => "A brief partition is also possible.",
+
+    let is_confirmed = resumption.at > rival.started_at + end.server.notices_within_us
+        && end.is_logged(end.onset - SECOND, resumption.at);
+    let doubt = if is_confirmed {
+        "A running but partitioned leader would have noticed sooner."
+    } else {
+        "A brief partition is also possible."
     };
-    let analysis = format!(
+    let explanation = format!(
         "{} logged no sign of the leader change until {}, when it heard from the others. {doubt}",
-        end.name,
-        of_day(woke.at)
+        end.leader_name,
+        of_day(resumption.at)
     );
-    let fault = sure.then(|| (end.onset, woke.at, "silent".to_owned()));
-    Some(Finding { fault, ..finding(Cause::Paused, sure, analysis, [Some(woke), Some(heard), waited]) })
+
+    let mut finding =
+        Finding::new(Cause::Paused, is_confirmed, explanation, [Some(resumption), Some(contact), blocked_request]);
+    if is_confirmed {
+        finding.fault = Some(FaultPeriod { start: end.onset, end: resumption.at, label: "silent".to_owned() });
+    }
+    Some(finding)
 }
 
+/// Explains why no rule applies.
 pub(super) fn unknown<'a>(end: &LeadershipEnd<'_, 'a>) -> Finding<'a> {
-    let (name, heard) = (end.name, end.first_contact(end.onset - SLACK));
-    let analysis = match end.rival() {
+    let name = end.leader_name;
+    let contact = end.first_contact(end.onset - TOLERANCE);
+    let explanation = match end.rival() {
         _ if end.cluster.is_excerpt() => UNEXPLAINED.to_owned(),
         _ if !end.incident.has_log() => format!(
             "The log of {name} is missing for this period. The others cannot distinguish a pause, a slow disk, a \
              partition and a host failure."
         ),
-        _ if end.own(end.onset - SLACK).next().is_none() && !end.is_logged(end.onset, end.over) => {
+        _ if end.leader_events_since(end.onset - TOLERANCE).next().is_none()
+            && !end.is_logged(end.onset, end.ended_by) =>
+        {
             format!(
                 "The log of {name} ends before the leader change. Its host may have failed, or the process may be hung."
             )
         }
-        Some(next) if heard.is_some_and(|heard| heard.at <= next.from + SLACK) => format!(
+        Some(rival) if contact.is_some_and(|contact| contact.at <= rival.started_at + TOLERANCE) => format!(
             "{name} was running and saw the election immediately. The logs do not show why {} started it; a \
              single broken link can cause this.",
-            end.cluster.name(next.leader)
+            end.cluster.name(rival.leader)
         ),
         _ => format!("{UNEXPLAINED} {}", end.server.ambiguous_causes),
     };
-    let own = end.led.own_end.filter(|own| own.at < end.over + 2 * FAILOVER && own.kind != EventKind::Won);
-    finding(Cause::Unknown, false, analysis, [end.loss, own])
+
+    let end_line = end
+        .leadership
+        .end_line
+        .filter(|end_line| end_line.at < end.ended_by + 2 * MAX_FAILOVER_TIME && end_line.kind != EventKind::Won);
+    Finding::new(Cause::Unknown, false, explanation, [end.loss, end_line])
 }

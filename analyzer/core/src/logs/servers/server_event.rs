@@ -5,7 +5,8 @@ use crate::logs::event::{Event, Priority};
 use crate::logs::stamp::SECOND;
 use crate::time::{count, duration};
 
-/// A server-specific event type. "The member" is `me`, the writer. Each variant names the other fields that it sets.
+/// A server-specific event type. "The member" is the event's `writer`. Each variant names the other fields that it
+/// sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::logs) enum ServerEvent {
     /// The member's term is `term`. For Ceph, this is the epoch that its election would produce.
@@ -18,13 +19,13 @@ pub(in crate::logs) enum ServerEvent {
     InSync,
     /// The member closed its connection to `leader`, with which it was in sync.
     Disconnected,
-    /// The member is, or was until now, leader of term `was`.
+    /// The member is, or was until now, leader of term `old_term`.
     Leading,
     /// The member is leader and has noticed an election.
     HearsElection,
     /// The member is not the leader, although it may have been until now.
     NotLeader,
-    /// In `term`, the member rejected `peer`, the leader of term `was`.
+    /// In `term`, the member rejected `peer`, the leader of term `old_term`.
     Ahead,
     /// The member campaigns because it has a higher priority.
     Outranks,
@@ -75,25 +76,31 @@ impl ServerEvent {
     }
 
     /// Returns the mark kind and text for an event, or `None` if the timeline does not show it.
-    pub fn sentence(self, event: &Event, me: &str, peer: &str) -> Option<(MarkKind, String)> {
+    pub fn sentence(self, event: &Event, writer: &str, peer: &str) -> Option<(MarkKind, String)> {
         let took = duration(event.duration);
         Some(match self {
-            Self::HearsElection => (MarkKind::Election, format!("{me} received a vote request while it was leader.")),
-            Self::Ahead => (MarkKind::Election, format!("{me} had a higher term and rejected the leader {peer}.")),
-            Self::Outranks => (MarkKind::Election, format!("{me} started an election because of its higher priority.")),
-            Self::FurtherAhead => (MarkKind::Election, format!("{me} started an election because its log was ahead.")),
-            Self::Stalled => (MarkKind::Slow, format!("{me} stalled for up to {took}.")),
-            Self::Waited => (MarkKind::Slow, format!("A request on {me} took {took}.")),
-            Self::Reconfigured => (MarkKind::Members, format!("{me} learned of a new configuration.")),
-            Self::Draining => (MarkKind::Process, format!("{me} went into maintenance.")),
+            Self::HearsElection => {
+                (MarkKind::Election, format!("{writer} received a vote request while it was leader."))
+            }
+            Self::Ahead => (MarkKind::Election, format!("{writer} had a higher term and rejected the leader {peer}.")),
+            Self::Outranks => {
+                (MarkKind::Election, format!("{writer} started an election because of its higher priority."))
+            }
+            Self::FurtherAhead => {
+                (MarkKind::Election, format!("{writer} started an election because its log was ahead."))
+            }
+            Self::Stalled => (MarkKind::Slow, format!("{writer} stalled for up to {took}.")),
+            Self::Waited => (MarkKind::Slow, format!("A request on {writer} took {took}.")),
+            Self::Reconfigured => (MarkKind::Members, format!("{writer} learned of a new configuration.")),
+            Self::Draining => (MarkKind::Process, format!("{writer} went into maintenance.")),
             Self::RolledBack => {
-                let lost = count(usize::try_from(event.index?).ok()?, "operation");
-                (MarkKind::Step, format!("{me} rolled back {lost}."))
+                let operations = count(usize::try_from(event.index?).ok()?, "operation");
+                (MarkKind::Step, format!("{writer} rolled back {operations}."))
             }
             Self::Term | Self::Announced | Self::Connected | Self::InSync | Self::Disconnected => return None,
             Self::Leading | Self::NotLeader | Self::Failed => return None,
             Self::ChannelBroken => return None,
-            Self::Elected => (MarkKind::Election, format!("{me} considered itself elected.")),
+            Self::Elected => (MarkKind::Election, format!("{writer} considered itself elected.")),
             // Its sentence depends on earlier events, so `build` writes it.
             Self::Following => return None,
             Self::LeaderStopped | Self::LeaderLeft | Self::Joins => return None,

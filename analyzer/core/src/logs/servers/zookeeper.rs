@@ -7,22 +7,22 @@ use std::borrow::Cow;
 
 use super::end::LeadershipEnd;
 use super::rules::{self, MAX_TRANSFER_TIME};
-use super::{ParserState, Server, ServerEvent, implied, is_listener, prefix};
+use super::{Note, ParserState, Server, ServerEvent, implied_event, is_listener, prefix};
 use crate::Cause;
-use crate::logs::cause::{Finding, finding};
+use crate::logs::cause::Finding;
 use crate::logs::event::{Event, EventKind, Failure};
-use crate::logs::incident::MAX_READ;
+use crate::logs::incident::MAX_SCANNED;
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::{MS, SECOND, Stamp};
 use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
-pub(in crate::logs) const READER: LogFormat = LogFormat {
-    format: "ZooKeeper log",
+pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
+    name: "ZooKeeper log",
     layouts: &[Layout::Log4j],
     patterns: PATTERNS,
     member,
-    without_votes: "Votes are not shown, because a ZooKeeper server changes its vote until all agree.",
+    no_votes_note: "Votes are not shown, because a ZooKeeper server changes its vote until all agree.",
     disk_metric: "the \"fsync-ing the write ahead log\" warnings",
     server: Some(&Server {
         amend,
@@ -45,7 +45,7 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
         ambiguous_causes: "The cause may be a stall of syncLimit ticks or packet loss.",
         advice,
     }),
-    ..super::READER
+    ..super::DEFAULT_FORMAT
 };
 
 #[rustfmt::skip]
@@ -81,16 +81,21 @@ const PATTERNS: &[PatternRow] = &[
 ];
 
 /// The message of `,131 [myid:] - INFO  [THREAD@1549] - message`, or of Kafka's `,131] INFO message (LOGGER)`.
-pub(super) fn message(mut stamp: Stamp, mut after: &str) -> Option<(Stamp, &str)> {
-    if let Some(rest) = after.strip_prefix(',') {
-        let ms = rest.get(..3)?.parse::<u16>().ok()?;
-        (stamp, after) = (Stamp { at: stamp.at + i64::from(ms) * MS, coarse: false, ..stamp }, &rest[3..]);
+pub(super) fn message(mut stamp: Stamp, mut after_stamp: &str) -> Option<(Stamp, &str)> {
+    if let Some(rest) = after_stamp.strip_prefix(',') {
+        let millis = rest.get(..3)?.parse::<u16>().ok()?;
+        stamp = Stamp { at: stamp.at + i64::from(millis) * MS, is_coarse: false, ..stamp };
+        after_stamp = &rest[3..];
     }
-    if let Some((matched, _)) = after.rsplit_once(" (org.apache.zookeeper.") {
-        return Some((stamp, matched.trim_start_matches([']', ' ']).split_once(' ')?.1.trim_ascii()));
+    if let Some((level_and_message, _)) = after_stamp.rsplit_once(" (org.apache.zookeeper.") {
+        return Some((stamp, level_and_message.trim_start_matches([']', ' ']).split_once(' ')?.1.trim_ascii()));
     }
-    let level = after.split_once(" - ").filter(|(head, _)| head.is_empty() || head.starts_with(" [myid:"))?.1;
-    let (thread, message) = level.split_once("] -")?;
+
+    let (head, after_id) = after_stamp.split_once(" - ")?;
+    if !head.is_empty() && !head.starts_with(" [myid:") {
+        return None;
+    }
+    let (thread, message) = after_id.split_once("] -")?;
     thread.contains('@').then_some((stamp, message.trim_ascii()))
 }
 
@@ -103,7 +108,7 @@ pub(super) fn exception(line: &str) -> Option<&str> {
 /// Sets a failure event's reason from the exception on the following line.
 pub(super) fn explain(event: &mut Event, exception: &str) {
     event.failure = Failure::of(exception);
-    event.refused = exception.contains("refused");
+    event.is_refused = exception.contains("refused");
     event.text = format!("{} {exception}", event.text).into();
     if exception.contains("changes proposed in reconfig") {
         event.kind = EventKind::Specific(ServerEvent::Reconfigured);
@@ -112,7 +117,7 @@ pub(super) fn explain(event: &mut Event, exception: &str) {
 
 /// Takes the writer from the name of the thread, or from the field `myid`.
 pub(super) fn writer<'a>(record: &Record<'a>) -> Member<'a> {
-    let ids = [value(record.text, "[myid="), value(prefix(record), "[myid:")];
+    let ids = [word_after(record.text, "[myid="), word_after(prefix(record), "[myid:")];
     member(ids.into_iter().find(|id| !id.is_empty()).unwrap_or_default())
 }
 
@@ -130,44 +135,55 @@ fn member(text: &str) -> Member<'_> {
 }
 
 /// The letters and digits that follow `key`.
-fn value<'a>(text: &'a str, key: &str) -> &'a str {
+fn word_after<'a>(text: &'a str, key: &str) -> &'a str {
     let rest = text.split_once(key).map_or("", |(_, rest)| rest);
     rest.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default()
 }
 
-fn hex(text: &str, key: &str) -> Option<u64> {
-    u64::from_str_radix(value(text, key).strip_prefix("0x")?, 16).ok()
+fn hex_after(text: &str, key: &str) -> Option<u64> {
+    u64::from_str_radix(word_after(text, key).strip_prefix("0x")?, 16).ok()
 }
 
-/// Extracts epochs and votes. `memory.note` holds the id of the voting server and the id that it votes for.
-fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
-    let (message, event, (voter, choice)) = (record.message, &mut matched.event, &mut memory.note);
-    let is_voter = matched.me.id.is_empty() || matched.me.id == *voter;
+fn epoch_of(zxid: u64) -> u64 {
+    zxid >> 32
+}
+
+/// Extracts epochs and votes. `state.note` holds the id of the voting server and the id that it votes for.
+fn amend<'a>(state: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
+    let message = record.message;
+    let event = &mut matched.event;
+    let Note { subject: voter, member: choice } = &mut state.note;
+    let is_voter = matched.writer.id.is_empty() || matched.writer.id == *voter;
     match event.kind {
-        EventKind::Won => event.term = hex(message, "zxid: ").map(|zxid| zxid >> 32),
-        EventKind::Specific(ServerEvent::Term) => event.term = hex(message, "zxid ").map(|zxid| zxid >> 32),
+        EventKind::Won => event.term = hex_after(message, "zxid: ").map(epoch_of),
+        EventKind::Specific(ServerEvent::Term) => event.term = hex_after(message, "zxid ").map(epoch_of),
         EventKind::Specific(ServerEvent::Stalled) => {
             event.duration = event.index.take().map_or(0, |ms| i64::from(ms as u32) * MS)
         }
-        EventKind::Candidate => (*voter, *choice) = (matched.me.id.to_string(), String::new()),
+        EventKind::Candidate => {
+            *voter = matched.writer.id.to_string();
+            *choice = String::new();
+        }
         EventKind::Specific(ServerEvent::Connected) if is_voter && choice != voter => {
             matched.leader.id = std::mem::take(choice).into()
         }
         EventKind::Names if !matched.leader.id.is_empty() => {
-            (*voter, *choice) = (matched.me.id.to_string(), matched.leader.id.to_string())
+            *voter = matched.writer.id.to_string();
+            *choice = matched.leader.id.to_string();
         }
         EventKind::Names => {
-            let (from, vote) = (member(value(message, "n.sid:")).id, member(value(message, "n.leader:")).id);
-            match (value(message, "my state:"), value(message, "n.state:")) {
-                ("LEADING", "LOOKING") if from != matched.me.id => {
+            let sender = member(word_after(message, "n.sid:")).id;
+            let vote = member(word_after(message, "n.leader:")).id;
+            match (word_after(message, "my state:"), word_after(message, "n.state:")) {
+                ("LEADING", "LOOKING") if sender != matched.writer.id => {
                     event.kind = EventKind::Specific(ServerEvent::HearsElection)
                 }
                 ("LOOKING", "LEADING") if is_voter => *choice = vote.into_owned(),
-                ("LOOKING", "LOOKING") if is_voter && from == *voter => {
+                ("LOOKING", "LOOKING") if is_voter && sender == *voter => {
                     // A server first votes for itself, with the epoch that it last followed.
-                    if choice.is_empty() && vote == from {
-                        (event.kind, event.term) =
-                            (EventKind::Specific(ServerEvent::Term), hex(message, "n.peerEpoch:"));
+                    if choice.is_empty() && vote == sender {
+                        event.kind = EventKind::Specific(ServerEvent::Term);
+                        event.term = hex_after(message, "n.peerEpoch:");
                     }
                     *choice = vote.into_owned();
                 }
@@ -179,80 +195,103 @@ fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matche
 }
 
 /// Assigns a leader and an epoch to each follower event.
-fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
-    let (mut connected, mut following, mut lost) = (None, None::<usize>, None::<usize>);
-    let (mut has_role, mut reconfigured) = (false, false);
-    let mut elected = None;
-    for &n in own {
+fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
+    let mut connected_leader = None;
+    let mut leader_line: Option<usize> = None;
+    let mut last_loss: Option<usize> = None;
+    let mut has_role = false;
+    let mut is_reconfigured = false;
+    let mut pending_win = None;
+
+    for &index in member_events {
         // An elected server that never finds a quorum starts another election.
-        if events[n].kind == EventKind::Specific(ServerEvent::Elected) {
-            elected = elected.or(Some(n));
-        } else if events[n].kind.sets_role() || events[n].kind == EventKind::Specific(ServerEvent::NotLeader) {
-            elected = None;
+        if events[index].kind == EventKind::Specific(ServerEvent::Elected) {
+            pending_win = pending_win.or(Some(index));
+        } else if events[index].kind.sets_role() || events[index].kind == EventKind::Specific(ServerEvent::NotLeader) {
+            pending_win = None;
         }
-        match events[n].kind {
-            EventKind::Specific(ServerEvent::Failed) if events[n].peer.is_some() => {
-                events[n].kind = EventKind::Unreachable
+
+        match events[index].kind {
+            EventKind::Specific(ServerEvent::Failed) if events[index].peer.is_some() => {
+                events[index].kind = EventKind::Unreachable
             }
             EventKind::Specific(ServerEvent::HearsElection | ServerEvent::Failed) if !has_role => {
-                added.push(implied(EventKind::Specific(ServerEvent::Leading), &events[n]));
+                implied_events.push(implied_event(EventKind::Specific(ServerEvent::Leading), &events[index]));
                 has_role = true;
             }
             EventKind::Started | EventKind::Won => {
-                (connected, following, lost, reconfigured) = (None, None, None, false)
+                connected_leader = None;
+                leader_line = None;
+                last_loss = None;
+                is_reconfigured = false;
             }
             EventKind::Specific(ServerEvent::Connected) => {
-                (connected, following, lost) = (events[n].leader, None, None)
+                connected_leader = events[index].leader;
+                leader_line = None;
+                last_loss = None;
             }
-            EventKind::Specific(ServerEvent::InSync) if connected.is_some() => {
-                (events[n].kind, events[n].leader) = (EventKind::Follower, connected.take());
-                following = Some(n);
+            EventKind::Specific(ServerEvent::InSync) if connected_leader.is_some() => {
+                events[index].kind = EventKind::Follower;
+                events[index].leader = connected_leader.take();
+                leader_line = Some(index);
             }
             EventKind::LostLeader => {
-                events[n].leader = following.and_then(|m| events[m].leader);
-                events[n].old_term = following.and_then(|m| events[m].term);
-                (connected, lost) = (None, Some(n));
+                events[index].leader = leader_line.and_then(|line| events[line].leader);
+                events[index].old_term = leader_line.and_then(|line| events[line].term);
+                connected_leader = None;
+                last_loss = Some(index);
             }
             EventKind::Specific(ServerEvent::Disconnected) => {
-                if let Some(m) = lost {
-                    events[m].leader = events[m].leader.or(events[n].leader);
+                if let Some(loss) = last_loss {
+                    events[loss].leader = events[loss].leader.or(events[index].leader);
                 }
             }
             EventKind::Specific(ServerEvent::Term) => {
-                let term = events[n].term;
-                if let Some(m) = following.filter(|&m| events[m].term.is_none() && term.is_some()) {
-                    (events[m].kind, events[m].term) = (EventKind::Follows, term);
-                    added.push(implied(EventKind::Follower, &events[m]));
+                let term = events[index].term;
+                if let Some(line) = leader_line
+                    && events[line].term.is_none()
+                    && term.is_some()
+                {
+                    events[line].kind = EventKind::Follows;
+                    events[line].term = term;
+                    implied_events.push(implied_event(EventKind::Follower, &events[line]));
                 }
-                if let Some(m) = lost.take() {
-                    events[m].old_term = term;
+                if let Some(loss) = last_loss.take() {
+                    events[loss].old_term = term;
                 }
-                events[n].kind = EventKind::Names;
+                events[index].kind = EventKind::Names;
             }
-            EventKind::Specific(ServerEvent::Reconfigured) => reconfigured = true,
+            EventKind::Specific(ServerEvent::Reconfigured) => is_reconfigured = true,
             // The same message is logged after a reconfiguration, when no quorum was lost.
-            EventKind::SteppedDown if reconfigured => events[n].kind = EventKind::Follower,
+            EventKind::SteppedDown if is_reconfigured => events[index].kind = EventKind::Follower,
             _ => {}
         }
-        has_role |= events[n].kind.sets_role();
+        has_role |= events[index].kind.sets_role();
     }
+
     // If two servers consider themselves elected at once, only a later line shows which one has a quorum.
-    let has_rival = |n: usize| {
-        let mut nearby = events.iter().skip(n.saturating_sub(MAX_READ)).take(2 * MAX_READ);
-        nearby.any(|other| {
-            other.kind == events[n].kind && other.me != events[n].me && (other.at - events[n].at).abs() < SECOND
+    let has_rival = |index: usize| {
+        let mut nearby_events = events.iter().skip(index.saturating_sub(MAX_SCANNED)).take(2 * MAX_SCANNED);
+        nearby_events.any(|other| {
+            other.kind == events[index].kind
+                && other.writer != events[index].writer
+                && (other.at - events[index].at).abs() < SECOND
         })
     };
-    if let Some(n) = elected.filter(|&n| !has_rival(n)) {
-        events[n].kind = EventKind::Won;
+
+    if let Some(index) = pending_win
+        && !has_rival(index)
+    {
+        events[index].kind = EventKind::Won;
     }
 }
 
 fn reconfigured<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
     let line =
         end.shortly_before(EventKind::Specific(ServerEvent::Reconfigured), MAX_TRANSFER_TIME + SECOND, |_| true)?;
-    let analysis = format!("A reconfiguration at {} removed {} or changed its address.", of_day(line.at), end.name);
-    Some(finding(Cause::ConfigurationChange, true, analysis, [Some(line)]))
+    let explanation =
+        format!("A reconfiguration at {} removed {} or changed its address.", of_day(line.at), end.leader_name);
+    Some(Finding::new(Cause::ConfigurationChange, true, explanation, [Some(line)]))
 }
 
 fn advice(cause: Cause, name: &str) -> Option<String> {

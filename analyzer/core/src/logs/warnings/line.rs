@@ -5,6 +5,8 @@ use crate::logs::fields::Fields;
 
 /// The number of bytes searched for a level, which fits a collector's prefix, two timestamps and a thread name.
 const MAX_HEAD: usize = 200;
+/// An upper bound on the length of the timestamp and the thread id that precede Ceph's level.
+const MAX_CEPH_HEAD: usize = 48;
 
 /// The spellings of each level. The numbers are those of pino and bunyan. Levels below INFO count as INFO.
 const LEVELS: [(Level, &[&str]); 4] = [
@@ -29,53 +31,60 @@ pub(in crate::logs) fn level(line: &str) -> Option<(Level, &str)> {
         return Some((Level::Info, line));
     }
     let bytes = line.as_bytes();
-    let mut at = 0;
-    while at < bytes.len().min(MAX_HEAD) {
-        if bytes[at..].starts_with(b"{\"") {
-            let (_, name) = Fields::Json(&line[at..]).find(|(key, _)| LEVEL_KEYS.contains(key))?;
-            return Some((named(name)?, &line[at..]));
+    let mut offset = 0;
+    while offset < bytes.len().min(MAX_HEAD) {
+        if bytes[offset..].starts_with(b"{\"") {
+            let (_, name) = Fields::Json(&line[offset..]).find(|(key, _)| LEVEL_KEYS.contains(key))?;
+            return Some((parse_level(name)?, &line[offset..]));
         }
-        let length = bytes[at..].iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
+        let length = bytes[offset..].iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
         if length > 0 {
-            let (before, rest) = line.split_at(at);
+            let (before, rest) = line.split_at(offset);
             let (word, after) = rest.split_at(length);
             if is_delimited(before, word, after)
-                && let Some(level) = named(word)
+                && let Some(level) = parse_level(word)
             {
                 return Some((level, after));
             }
         }
-        at += length.max(1);
+        offset += length.max(1);
     }
+
     // Ceph's levels are numbers, and a Rust panic has none.
-    let ceph = line.split_once(" -1 ").filter(|(head, _)| head.starts_with("20") && head.len() < 48);
-    let panic = || line.find("panicked at ").map(|at| (Level::Error, &line[at..]));
-    ceph.map(|(_, rest)| (Level::Error, rest)).or_else(panic)
+    if let Some((head, message)) = line.split_once(" -1 ")
+        && head.starts_with("20")
+        && head.len() < MAX_CEPH_HEAD
+    {
+        return Some((Level::Error, message));
+    }
+    let panic_start = line.find("panicked at ")?;
+    Some((Level::Error, &line[panic_start..]))
 }
 
 /// Returns the level that `word` spells, in either case.
-pub(in crate::logs) fn named(word: &str) -> Option<Level> {
+pub(in crate::logs) fn parse_level(word: &str) -> Option<Level> {
     LEVELS.iter().find(|(_, names)| names.iter().any(|name| name.eq_ignore_ascii_case(word))).map(|&(level, _)| level)
 }
 
 /// Whether `word` is set off as a level is, rather than being part of a sentence or a name.
 fn is_delimited(before: &str, word: &str, after: &str) -> bool {
     let is_upper = word.bytes().all(|byte| byte.is_ascii_uppercase());
-    let starts = before.is_empty() || before.ends_with([' ', '\t']);
+    let starts_word = before.is_empty() || before.ends_with([' ', '\t']);
     let follows_time = || {
         let previous = before.split_whitespace().next_back().unwrap_or_default();
-        starts && previous.starts_with(|c: char| c.is_ascii_digit()) && previous.matches(':').count() >= 2
+        starts_word && previous.starts_with(|c: char| c.is_ascii_digit()) && previous.matches(':').count() >= 2
     };
     let is_enclosed = before.ends_with(['[', '<', '|', '\t']) && after.starts_with([']', '>', '|', '\t']);
     if word.len() == 1 {
         let rest = after.trim_start_matches(|c: char| c.is_ascii_digit());
-        let is_klog = starts && after.len() - rest.len() >= 4 && rest.as_bytes().get(3) == Some(&b':');
+        let is_klog = starts_word && after.len() - rest.len() >= 4 && rest.as_bytes().get(3) == Some(&b':');
         return is_upper
-            && (is_klog || (starts && after.starts_with(" | ")) || (after.starts_with(' ') && follows_time()));
+            && (is_klog || (starts_word && after.starts_with(" | ")) || (after.starts_with(' ') && follows_time()));
     }
+
     let is_name = before.ends_with(['_', '.', '/']) || after.starts_with(['_', '=', '.', '/']);
     let is_first = || before.is_empty() || before.trim_end().ends_with([':', '|']) || follows_time();
-    let is_label = (after.starts_with([':', '\t']) || after.starts_with(" error:")) && starts && is_first();
+    let is_label = (after.starts_with([':', '\t']) || after.starts_with(" error:")) && starts_word && is_first();
     let is_prose = || before.contains(char::is_alphabetic) && !before.contains([':', '[', '|', '=', '\t']);
     let is_value = || ["level=", "level=\"", "lvl="].iter().any(|key| before.ends_with(key));
     !is_name
@@ -86,22 +95,44 @@ fn is_delimited(before: &str, word: &str, after: &str) -> bool {
             || (after.starts_with(' ') && follows_time()))
 }
 
-/// Returns the message in `text`, and the error if that is a separate field.
-pub(super) fn message(text: &str) -> [&str; 2] {
-    let is_json = text.starts_with("{\"");
-    let logfmt = || text.find(" msg=").map(|at| Fields::Text(&text[at..]));
-    let Some(fields) = is_json.then_some(Fields::Json(text)).or_else(logfmt) else {
-        return [without_decoration(text), ""];
+/// The message of a line.
+#[derive(Clone, Copy)]
+pub(super) struct Message<'a> {
+    pub text: &'a str,
+    /// The error, if that is a separate field. Otherwise empty.
+    pub error: &'a str,
+}
+
+impl<'a> Message<'a> {
+    pub fn new(text: &'a str) -> Self {
+        Self { text, error: "" }
+    }
+
+    /// Returns the text, followed by any error.
+    pub fn join(self) -> String {
+        if self.error.is_empty() { self.text.to_owned() } else { [self.text, ": ", self.error].concat() }
+    }
+}
+
+/// Returns the message in `text`.
+pub(super) fn message(text: &str) -> Message<'_> {
+    let fields = if text.starts_with("{\"") {
+        Fields::Json(text)
+    } else if let Some(start) = text.find(" msg=") {
+        Fields::Text(&text[start..])
+    } else {
+        return Message::new(without_decoration(text));
     };
-    let mut parts = [text, ""];
+
+    let mut message = Message::new(text);
     for (key, value) in fields {
         if MESSAGE_KEYS.contains(&key) {
-            parts[0] = value;
+            message.text = value;
         } else if ERROR_KEYS.contains(&key) {
-            parts[1] = value;
+            message.error = value;
         }
     }
-    parts
+    message
 }
 
 /// Skips timestamps, thread names, source locations and separators.
@@ -109,12 +140,21 @@ fn without_decoration(text: &str) -> &str {
     if let Some((_, rest)) = text.strip_prefix(" REPORT====").and_then(|time| time.split_once("===")) {
         return rest.trim_start();
     }
-    let mut rest = text.split_once("] - ").filter(|(thread, _)| thread.contains('@')).map_or(text, |(_, rest)| rest);
-    if let Some((_, after)) =
-        rest.split_once("]: ").filter(|(journal, _)| has_clock(journal) && journal.split_whitespace().count() <= 5)
+
+    let mut rest = text;
+    if let Some((thread, after)) = rest.split_once("] - ")
+        && thread.contains('@')
     {
         rest = after;
     }
+
+    if let Some((journal_prefix, after)) = rest.split_once("]: ")
+        && has_clock(journal_prefix)
+        && journal_prefix.split_whitespace().count() <= 5
+    {
+        rest = after;
+    }
+
     loop {
         rest = rest.trim_start_matches([' ', '\t', ']', '>', '|', ':', '-']);
         let Some((word, after)) = rest.split_once([' ', '\t']) else { return rest };
@@ -147,18 +187,18 @@ pub(super) fn reports_failure(line: &str) -> bool {
         "mismatch",
         "not ready",
     ];
-    has_any(line, WORDS) || super::condition::find(line).is_some()
+    contains_any(line, WORDS) || super::condition::find(line).is_some()
 }
 
 /// Whether a message is about replication or membership, rather than about a client or another subsystem.
 pub(super) fn is_about_consensus(message: &str) -> bool {
-    has_any(
+    contains_any(
         message,
         &["raft", "peer", "leader", "quorum", "vote", "election", "member ", "snapshot", "heartbeat", "replic"],
     )
 }
 
-fn has_any(text: &str, words: &[&str]) -> bool {
+fn contains_any(text: &str, words: &[&str]) -> bool {
     let text = text.to_ascii_lowercase();
     words.iter().any(|word| text.contains(word))
 }
@@ -196,8 +236,8 @@ mod tests {
             ("[INFO] it broke", Level::Info),
             ("Jan 02 03:04:05 oak etcd[7]: panic: it broke", Level::Fatal),
         ] {
-            let (found, rest) = level(line).expect(line);
-            assert_eq!((found, message(rest)[0]), (expected, "it broke"), "{line}");
+            let (parsed_level, rest) = level(line).expect(line);
+            assert_eq!((parsed_level, message(rest).text), (expected, "it broke"), "{line}");
         }
     }
 

@@ -44,7 +44,7 @@ pub(super) const NO_TIME: Timestamp = 0;
 #[derive(Clone, Copy)]
 pub(super) struct Origin {
     pub file: usize,
-    pub number: u64,
+    pub line_number: u64,
     /// `None` if no known server wrote the line.
     pub source: Option<usize>,
     pub writer: MemberIndex,
@@ -58,14 +58,14 @@ pub(super) struct Group {
     pub template: usize,
     pub origin: Origin,
     pub count: u64,
-    pub first: Event,
-    pub last: Event,
+    pub first_line: Event,
+    pub last_line: Event,
 }
 
 #[derive(Default)]
 pub(super) struct Warnings {
     templates: Templates,
-    /// By file, source and template.
+
     groups: BTreeMap<GroupKey, Group>,
     /// The first line of each burst. Sorted by time once [`Self::visit`] has run.
     bursts: Vec<(GroupKey, Event)>,
@@ -73,17 +73,22 @@ pub(super) struct Warnings {
     dropped: usize,
 }
 
-type GroupKey = (usize, Option<usize>, usize);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct GroupKey {
+    file: usize,
+    source: Option<usize>,
+    template: usize,
+}
 
 impl Warnings {
     /// Keeps `text` if it is a warning or worse, and returns whether it did. If `is_thorough` is set, also keeps other
     /// lines that report a failure.
     pub fn add(&mut self, text: &str, origin: Origin, is_thorough: bool) -> bool {
         let (level, rest) = match line::level(text) {
-            Some((Level::Info, rest)) if !is_thorough || !line::reports_failure(line::message(rest)[0]) => {
+            Some((Level::Info, rest)) if !is_thorough || !line::reports_failure(line::message(rest).text) => {
                 return false;
             }
-            Some(stated) => stated,
+            Some(level_and_rest) => level_and_rest,
             None if line::is_exception(text)
                 || ((origin.is_timed || line::has_clock(text)) && line::reports_failure(text)) =>
             {
@@ -92,33 +97,37 @@ impl Warnings {
             None if states_condition(text, origin, is_thorough) => (Level::Unstated, text),
             None => return false,
         };
+
         // Open vSwitch logs its rate limit at the level of the lines that it suppresses.
         if rest.trim().is_empty() || rest.trim_end().ends_with("due to excessive rate") {
             return false;
         }
         let template = self.templates.index(level, line::message(rest));
         let is_severe = self.templates.all[template].is_blocking();
-        let key = (origin.file, origin.source, template);
-        if self.groups.len() >= MAX_GROUPS * (1 + usize::from(is_severe)) && !self.groups.contains_key(&key) {
+        let key = GroupKey { file: origin.file, source: origin.source, template };
+        let max_groups = if is_severe { 2 * MAX_GROUPS } else { MAX_GROUPS };
+        if self.groups.len() >= max_groups && !self.groups.contains_key(&key) {
             self.dropped += 1;
             return true;
         }
+
         let event = Event {
-            me: origin.writer,
-            number: origin.number,
+            writer: origin.writer,
+            line_number: origin.line_number,
             // The cause of an error is often at the end of a long line.
             text: shorten(text, if is_severe || is_thorough { 2 * MAX_QUOTE } else { MAX_QUOTE }).into(),
             ..Event::new(EventKind::Names, origin.at)
         };
-        let new = || Group { template, origin, count: 0, first: event.clone(), last: event.clone() };
-        let group = self.groups.entry(key).or_insert_with(new);
-        if group.count == 0 || level == Level::Fatal || event.at - group.last.at > BURST_GAP {
+        let new_group = || Group { template, origin, count: 0, first_line: event.clone(), last_line: event.clone() };
+        let group = self.groups.entry(key).or_insert_with(new_group);
+        if group.count == 0 || level == Level::Fatal || event.at - group.last_line.at > BURST_GAP {
             self.bursts.push((key, event.clone()));
         }
+
         group.count += 1;
-        group.last = event;
+        group.last_line = event;
         if self.bursts.len() > MAX_BURSTS {
-            self.bursts.sort_by_key(|(key, line)| Reverse((self.templates.all[key.2].level, line.at)));
+            self.bursts.sort_by_key(|(key, line)| Reverse((self.templates.all[key.template].level, line.at)));
             self.bursts.truncate(MAX_BURSTS / 2);
         }
         true
@@ -140,21 +149,21 @@ impl Warnings {
 
     /// Calls `change` with each stored line, its file and its source.
     pub fn visit(&mut self, change: &mut dyn FnMut(&mut Event, usize, Option<usize>)) {
-        for (&(file, source, _), group) in &mut self.groups {
-            change(&mut group.first, file, source);
-            change(&mut group.last, file, source);
+        for (key, group) in &mut self.groups {
+            change(&mut group.first_line, key.file, key.source);
+            change(&mut group.last_line, key.file, key.source);
         }
-        for ((file, source, _), line) in &mut self.bursts {
-            change(line, *file, *source);
+        for (key, line) in &mut self.bursts {
+            change(line, key.file, key.source);
         }
         self.bursts.sort_by_key(|(_, line)| line.at);
     }
 
     /// Returns the first line of each burst that starts in `from..=until`, with its template and its group.
     pub fn between(&self, from: Timestamp, until: Timestamp) -> impl Iterator<Item = (&Template, &Group, &Event)> {
-        let later = &self.bursts[self.bursts.partition_point(|(_, line)| line.at < from)..];
-        let within = later.iter().take_while(move |(_, line)| line.at <= until);
-        within.filter_map(|(key, line)| Some((&self.templates.all[key.2], self.groups.get(key)?, line)))
+        let later_bursts = &self.bursts[self.bursts.partition_point(|(_, line)| line.at < from)..];
+        let bursts_in_range = later_bursts.iter().take_while(move |(_, line)| line.at <= until);
+        bursts_in_range.filter_map(|(key, line)| Some((&self.templates.all[key.template], self.groups.get(key)?, line)))
     }
 
     /// Returns the most severe lines that start a burst in `from..=until`, one per template.
@@ -190,7 +199,7 @@ pub(super) fn is_blocking(line: &str) -> bool {
 /// Returns the message of a line, for quoting within a sentence.
 pub(super) fn message(event: &Event) -> String {
     let rest = line::level(&event.text).map_or(&*event.text, |(_, rest)| rest);
-    let message = template::join(line::message(rest));
+    let message = line::message(rest).join();
     if message.len() <= MAX_MESSAGE {
         return message;
     }
@@ -205,31 +214,34 @@ pub(super) fn list(cluster: &Cluster, quotes: &mut Quotes, analysis: &mut Analys
     for group in warnings.groups.values() {
         by_template.entry(group.template).or_default().push(group);
     }
-    let total = |groups: &[&Group]| groups.iter().map(|group| group.count).sum::<u64>();
-    let mut ranked = BTreeSet::new();
+    let line_count = |groups: &[&Group]| groups.iter().map(|group| group.count).sum::<u64>();
+    let mut ranked_templates = BTreeSet::new();
     for (&index, groups) in &by_template {
-        ranked.insert((warnings.templates.all[index].rank(), Reverse(total(groups)), index));
+        ranked_templates.insert((warnings.templates.all[index].rank(), Reverse(line_count(groups)), index));
     }
-    let mut unlisted = warnings.dropped;
-    for (Reverse((.., level)), Reverse(count), index) in ranked {
-        let groups = &by_template[&index];
-        let first = groups.iter().map(|group| &group.first).min_by_key(|line| line.at);
-        let last = groups.iter().map(|group| &group.last).max_by_key(|line| line.at);
-        let Some(first) = first.filter(|_| analysis.warnings.len() < MAX_LISTED) else {
-            unlisted += count as usize;
+
+    let mut unlisted_lines = warnings.dropped;
+    for (Reverse((.., level)), Reverse(count), index) in ranked_templates {
+        if analysis.warnings.len() >= MAX_LISTED {
+            unlisted_lines += count as usize;
             continue;
-        };
+        }
+        let groups = &by_template[&index];
+        let first = groups.iter().map(|group| &group.first_line).min_by_key(|line| line.at);
+        let last = groups.iter().map(|group| &group.last_line).max_by_key(|line| line.at);
+        let Some(first) = first else { continue };
         analysis.warnings.push(Warning {
             level,
             template: warnings.templates.all[index].words.join(" "),
             example: message(first),
             count,
             has_passed: groups.iter().all(|group| has_passed(cluster, &warnings.templates.all[index], group)),
-            lines: quotes.all([first].into_iter().chain(last)),
+            lines: quotes.all([Some(first), last].into_iter().flatten()),
         });
     }
-    if unlisted > 0 {
-        let lines = count(unlisted, "line");
+
+    if unlisted_lines > 0 {
+        let lines = count(unlisted_lines, "line");
         analysis.missing.push(format!("The list of warnings omits {lines} of the rarer kinds; open a shorter period."));
     }
 }

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use super::{NO_TIME, message};
 use crate::logs::build::{Quotes, lane};
-use crate::logs::cluster::{Cluster, Member, WRITER, is_name};
+use crate::logs::cluster::{Cluster, Member, UNNAMED_WRITER, is_name};
 use crate::logs::gather::{Collector, MAX_MEMBERS};
 use crate::logs::retime::LINE_STEP;
-use crate::logs::{READERS, impairments, writers};
+use crate::logs::{FORMATS, impairments, writers};
 use crate::{Analysis, Lane, Level, Mark, MarkKind, Timestamp};
 
 /// The entry in [`Analysis::formats`] for such logs.
-pub(crate) const FORMAT: &str = "warnings and errors only";
+pub(crate) const FORMAT_NAME: &str = "warnings and errors only";
 
 /// The maximum number of marks, which are the latest bursts.
 const MAX_MARKS: usize = 1000;
@@ -60,23 +60,27 @@ const SYSTEMS: &[(&str, bool, &[&str])] = &[
 
 /// A system that a line seems to come from. The least value is the most specific guess.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::logs) struct Signature(usize);
+pub(in crate::logs) struct Signature {
+    /// An index into [`SYSTEMS`].
+    system: usize,
+}
 
 impl Signature {
     pub fn of(line: &str) -> Option<Self> {
-        SYSTEMS.iter().position(|(_, _, parts)| parts.iter().any(|part| line.contains(part))).map(Self)
+        let system = SYSTEMS.iter().position(|(_, _, markers)| markers.iter().any(|marker| line.contains(marker)))?;
+        Some(Self { system })
     }
 
     /// Returns the system's name, unless it is supported.
     pub fn unsupported(self) -> Option<&'static str> {
-        let (name, is_supported, _) = SYSTEMS[self.0];
-        (!is_supported).then_some(name)
+        let (name, is_supported, _) = SYSTEMS[self.system];
+        if is_supported { None } else { Some(name) }
     }
 }
 
 /// Fills in `analysis`, or adds a problem if there are no warnings either. Returns whether the lines have no times.
-pub(in crate::logs) fn build(gathered: Collector, signature: Option<Signature>, analysis: &mut Analysis) -> bool {
-    let subject = match signature.map(|signature| SYSTEMS[signature.0]) {
+pub(in crate::logs) fn build(collector: Collector, signature: Option<Signature>, analysis: &mut Analysis) -> bool {
+    let subject = match signature.map(|signature| SYSTEMS[signature.system]) {
         Some((name, false, _)) => format!("This seems to be a log of {name}, which is unsupported"),
         // The same words occur in the logs of a system's clients.
         Some((name, true, _)) => format!("The lines seem to concern {name}, but no election message was recognized"),
@@ -84,23 +88,25 @@ pub(in crate::logs) fn build(gathered: Collector, signature: Option<Signature>, 
     };
     let is_unsupported = signature.and_then(Signature::unsupported).is_some();
     let advice = "Collect the whole logs of all members for the time of the incident, at level INFO.";
-    if gathered.warnings.groups.is_empty() {
-        if is_unsupported && !gathered.sources.is_empty() {
+    if collector.warnings.groups.is_empty() {
+        if is_unsupported && !collector.sources.is_empty() {
             analysis.problems.push(format!("{subject}, and it has no warnings or errors."));
-        } else if !gathered.sources.is_empty() {
+        } else if !collector.sources.is_empty() {
             analysis.problems.push(format!("No Raft events, warnings or errors were recognized. {advice}"));
         }
         return false;
     }
-    let cluster = assemble(gathered, analysis);
+
+    let cluster = assemble(collector, analysis);
     let mut quotes = Quotes::new(&cluster);
-    analysis.formats.push(FORMAT.to_owned());
+    analysis.formats.push(FORMAT_NAME.to_owned());
     analysis.coverage = format!("{subject}. Only warnings and failures are summarized.");
     analysis.lanes = cluster.members.iter().map(|member| member.lane.clone()).collect();
     let bursts = cluster.warnings.between(Timestamp::MIN, Timestamp::MAX);
+
     for (template, _, line) in bursts.skip(cluster.warnings.bursts.len().saturating_sub(MAX_MARKS)) {
         analysis.marks.push(Mark {
-            lane: (line.me < cluster.members.len()).then(|| lane(line.me)),
+            lane: if line.writer < cluster.members.len() { Some(lane(line.writer)) } else { None },
             at: line.at,
             kind: if template.level == Level::Fatal { MarkKind::Process } else { MarkKind::Step },
             text: message(line),
@@ -108,14 +114,15 @@ pub(in crate::logs) fn build(gathered: Collector, signature: Option<Signature>, 
             lines: quotes.all([line]),
         });
     }
-    let times = || cluster.warnings.groups().flat_map(|(_, group)| [group.first.at, group.last.at]);
+
+    let times = || cluster.warnings.groups().flat_map(|(_, group)| [group.first_line.at, group.last_line.at]);
     analysis.begin = times().min().unwrap_or_default();
     analysis.end = times().max().unwrap_or_default();
     impairments::add(&cluster, &[], &mut quotes, analysis);
     super::list(&cluster, &mut quotes, analysis);
     analysis.lines = quotes.lines;
     if analysis.impairments.is_empty() && cluster.warnings.has_uninterpreted(Level::Error) {
-        impairments::AFTER_ERRORS.clone_into(&mut analysis.to_settle);
+        impairments::UNEXPLAINED_ERROR_ADVICE.clone_into(&mut analysis.to_settle);
     } else if !is_unsupported && analysis.impairments.is_empty() {
         advice.clone_into(&mut analysis.to_settle);
     }
@@ -124,18 +131,18 @@ pub(in crate::logs) fn build(gathered: Collector, signature: Option<Signature>, 
 
 /// Returns a cluster without events, with one member per file and tag.
 fn assemble(Collector { mut warnings, sources, .. }: Collector, analysis: &Analysis) -> Cluster {
-    let times = warnings.groups().flat_map(|(_, group)| [group.first.at, group.last.at]);
+    let times = warnings.groups().flat_map(|(_, group)| [group.first_line.at, group.last_line.at]);
     let begin = times.filter(|&at| at != NO_TIME).min();
     let mut members = Vec::new();
     let mut indexes = BTreeMap::new();
     warnings.visit(&mut |line, file, source| {
-        let tag = source.map_or("", |source| writers::family(&sources[source], &analysis.files).1);
+        let (_, tag, _) = source.map(|source| writers::family(&sources[source], &analysis.files)).unwrap_or_default();
         line.source = file;
         if line.at == NO_TIME {
-            line.at = begin.unwrap_or(line.number as i64 * LINE_STEP);
+            line.at = begin.unwrap_or(line.line_number as i64 * LINE_STEP);
         }
-        line.me = *indexes.entry((file, tag)).or_insert_with(|| {
-            let untagged = if analysis.files.len() > 1 { &analysis.files[file] } else { WRITER };
+        line.writer = *indexes.entry((file, tag)).or_insert_with(|| {
+            let untagged = if analysis.files.len() > 1 { &analysis.files[file] } else { UNNAMED_WRITER };
             let name = if is_name(tag) { tag } else { untagged }.to_owned();
             members.push(Member { lane: Lane { name, ..Lane::default() }, ..Member::default() });
             members.len() - 1
@@ -143,5 +150,5 @@ fn assemble(Collector { mut warnings, sources, .. }: Collector, analysis: &Analy
     });
     members.truncate(MAX_MEMBERS);
     let files = (0..analysis.files.len()).collect();
-    Cluster { members, warnings, files, is_untimed: begin.is_none(), ..Cluster::empty(READERS[0]) }
+    Cluster { members, warnings, files, is_untimed: begin.is_none(), ..Cluster::empty(FORMATS[0]) }
 }

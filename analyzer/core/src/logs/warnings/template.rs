@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::condition::{self, Condition, Weight};
-use super::line;
+use super::line::{self, Message};
 use crate::Level;
 
 const WILDCARD: &str = "<*>";
@@ -65,14 +65,16 @@ pub(in crate::logs) struct Templates {
 
 impl Templates {
     /// Returns the index of the template for a message and its error.
-    pub fn index(&mut self, level: Level, parts: [&str; 2]) -> usize {
+    pub(super) fn index(&mut self, level: Level, message: Message) -> usize {
         self.cache.resize(CACHE_SLOTS, None);
-        let hash = fingerprint(level, parts);
+        let hash = fingerprint(level, message);
         let slot = (hash >> 32) as usize % CACHE_SLOTS;
-        if let Some((_, index)) = self.cache[slot].filter(|&(cached, _)| cached == hash) {
+        if let Some((cached_hash, index)) = self.cache[slot]
+            && cached_hash == hash
+        {
             return index;
         }
-        let message = join(parts);
+        let message = message.join();
         let words: Vec<&str> = message.split_ascii_whitespace().take(MAX_WORDS).map(masked).collect();
         let index = self.insert(level, condition::find(&message), &words);
         self.cache[slot] = Some((hash, index));
@@ -83,13 +85,16 @@ impl Templates {
         let class = (level, condition.map(|condition| condition.description));
         let key = (class, words.len(), words.first().copied().unwrap_or_default().to_owned());
         let equal_words = |index: usize| self.all[index].words.iter().zip(words).filter(|(a, b)| a == b).count();
-        let best = self.leaves.get(&key).into_iter().flatten().map(|&index| (equal_words(index), index)).max();
-        if let Some((_, index)) = best.filter(|&(equal, _)| 100 * equal >= MIN_SIMILARITY * words.len()) {
-            for (known, _) in self.all[index].words.iter_mut().zip(words).filter(|(a, b)| a != b) {
-                WILDCARD.clone_into(known);
+        let best_match = self.leaves.get(&key).into_iter().flatten().map(|&index| (equal_words(index), index)).max();
+        if let Some((equal_count, index)) = best_match
+            && 100 * equal_count >= MIN_SIMILARITY * words.len()
+        {
+            for (template_word, _) in self.all[index].words.iter_mut().zip(words).filter(|(a, b)| a != b) {
+                WILDCARD.clone_into(template_word);
             }
             return index;
         }
+
         let count = self.counts.entry(class).or_default();
         if *count >= MAX_TEMPLATES && words != [WILDCARD] {
             return self.insert(level, condition, &[WILDCARD]);
@@ -107,20 +112,18 @@ impl Templates {
     }
 }
 
-/// Joins a message and its error.
-pub(super) fn join([message, error]: [&str; 2]) -> String {
-    [message, if error.is_empty() { "" } else { ": " }, error].concat()
-}
-
 fn masked(word: &str) -> &str {
     if word.len() > MAX_WORD || word.bytes().any(|byte| byte.is_ascii_digit()) { WILDCARD } else { word }
 }
 
 /// The FNV-1a hash of a message without its digits.
-fn fingerprint(level: Level, parts: [&str; 2]) -> u64 {
-    let bytes = parts.into_iter().flat_map(str::bytes).filter(|byte| !byte.is_ascii_digit());
-    let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    bytes.fold(step(0xcbf2_9ce4_8422_2325, level as u8), step)
+fn fingerprint(level: Level, message: Message) -> u64 {
+    const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const FNV_PRIME: u64 = 0x0100_0000_01b3;
+
+    let bytes = message.text.bytes().chain(message.error.bytes()).filter(|byte| !byte.is_ascii_digit());
+    let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME);
+    bytes.fold(step(FNV_OFFSET_BASIS, level as u8), step)
 }
 
 #[cfg(test)]
@@ -131,19 +134,19 @@ mod tests {
     fn similar_messages_share_a_template() {
         let mut templates = Templates::default();
         let messages = ["lease 7 of ann has expired", "lease 9f of bob has expired", "lease 7 was never granted here"];
-        assert_eq!(messages.map(|message| templates.index(Level::Warning, [message, ""])), [0, 0, 1]);
+        assert_eq!(messages.map(|message| templates.index(Level::Warning, Message::new(message))), [0, 0, 1]);
         assert_eq!(templates.all[0].words.join(" "), "lease <*> of <*> has expired");
     }
 
     #[test]
     fn distinct_messages_are_bounded_and_hide_no_condition() {
         let mut templates = Templates::default();
-        for n in 0..3 * MAX_TEMPLATES {
-            let word: String = n.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect();
-            templates.index(Level::Warning, [&word, ""]);
+        for index in 0..3 * MAX_TEMPLATES {
+            let word: String = index.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect();
+            templates.index(Level::Warning, Message::new(&word));
         }
         assert_eq!(templates.all.len(), MAX_TEMPLATES + 1);
-        let index = templates.index(Level::Warning, ["write failed", "no space left on device"]);
+        let index = templates.index(Level::Warning, Message { text: "write failed", error: "no space left on device" });
         assert_eq!(templates.all[index].words[0], "write");
     }
 }

@@ -9,7 +9,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Blocking,
         description: "a full disk",
         phrases: &["no space left on device", "enospc", "disk quota exceeded", "not enough space on the disk"],
-        next: "Free or add space on that volume, then restart the member unless it recovers by itself.",
+        advice: "Free or add space on that volume, then restart the member unless it recovers by itself.",
     },
     Condition {
         cause: Cause::QuotaReached,
@@ -22,7 +22,7 @@ pub(super) const ALL: &[Condition] = &[
             "exceeded backend quota",
             "etcdserver: no space",
         ],
-        next: "Writes fail until the alarm is cleared. Compact and defragment the database or raise \
+        advice: "Writes fail until the alarm is cleared. Compact and defragment the database or raise \
                --quota-backend-bytes, then run `etcdctl alarm disarm`.",
     },
     Condition {
@@ -30,28 +30,28 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Blocking,
         description: "a storage error",
         phrases: &["input/output error", "read-only file system"],
-        next: "Check the disk and the file system of that host (journalctl -k).",
+        advice: "Check the disk and the file system of that host (journalctl -k).",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Blocking,
         description: "a lack of memory",
         phrases: &["out of memory", "outofmemoryerror", "cannot allocate memory"],
-        next: "Check the memory limit of the process, and what else uses memory on that host.",
+        advice: "Check the memory limit of the process, and what else uses memory on that host.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Blocking,
         description: "a lack of file descriptors",
         phrases: &["too many open files"],
-        next: "Raise the limit on open files, and look for clients that leak connections.",
+        advice: "Raise the limit on open files, and look for clients that leak connections.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Blocking,
         description: "that its log lacks entries that it should have",
         phrases: &["raft log corrupted, truncated, or lost", "is out of range ["],
-        next: "Keep a copy of the data directory. If the others have a quorum, remove this member and add it again \
+        advice: "Keep a copy of the data directory. If the others have a quorum, remove this member and add it again \
                with an empty directory; otherwise restore a backup.",
     },
     Condition {
@@ -80,7 +80,7 @@ pub(super) const ALL: &[Condition] = &[
             "checksum_validation_failure",
             "crc_check_failure",
         ],
-        next: "Keep a copy of the data directory, and check the disk. If the member does not recover, rebuild its \
+        advice: "Keep a copy of the data directory, and check the disk. If the member does not recover, rebuild its \
                data from the others if they have a quorum, or else from a backup.",
     },
     Condition {
@@ -88,14 +88,14 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Blocking,
         description: "that it was removed from the cluster",
         phrases: &["has been permanently removed", "must have been removed"],
-        next: "Find out who removed it. To bring it back, add it as a new member with an empty data directory.",
+        advice: "Find out who removed it. To bring it back, add it as a new member with an empty data directory.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Blocking,
         description: "that the cluster already knows this member",
         phrases: &["has already been bootstrapped"],
-        next: "If its data directory is empty, remove the member, add it again, and start it with \
+        advice: "If its data directory is empty, remove the member, add it again, and start it with \
                --initial-cluster-state=existing.",
     },
     Condition {
@@ -103,7 +103,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Blocking,
         description: "that it is behind",
         phrases: &["falling behind", "is not current with"],
-        next: "If this lasts beyond startup, check its connection to the leader, its disk and CPU, and its earlier \
+        advice: "If this lasts beyond startup, check its connection to the leader, its disk and CPU, and its earlier \
                lines for an entry or a snapshot that it could not apply.",
     },
     Condition {
@@ -111,7 +111,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Blocking,
         description: "that a sync source no longer has the oplog entries that it needs",
         phrases: &["too stale to "],
-        next: "Unless another member still has those entries, resynchronize this one. A larger oplog allows a longer \
+        advice: "Unless another member still has those entries, resynchronize this one. A larger oplog allows a longer \
                outage.",
     },
     Condition {
@@ -119,7 +119,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Blocking,
         description: "that it cannot roll back its diverged writes",
         phrases: &["unrecoverablerollbackerror"],
-        next: "Its history differs from that of the primary. Keep a copy of its data, then resynchronize the \
+        advice: "Its history differs from that of the primary. Keep a copy of its data, then resynchronize the \
                member.",
     },
 ];

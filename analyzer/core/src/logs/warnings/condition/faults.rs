@@ -28,7 +28,7 @@ pub(super) const ALL: &[Condition] = &[
             "crasher:",
             "=supervisor report",
         ],
-        next: "Search the issue tracker of that version for the error and the top of its stack trace. If the crash \
+        advice: "Search the issue tracker of that version for the error and the top of its stack trace. If the crash \
                repeats at every start, keep a copy of the data directory before any repair.",
     },
     Condition {
@@ -42,7 +42,7 @@ pub(super) const ALL: &[Condition] = &[
             "failed to send database snapshot",
             "failed to be sent out",
         ],
-        next: "A follower that needs this snapshot cannot catch up. Read the error in the logs of both sender and \
+        advice: "A follower that needs this snapshot cannot catch up. Read the error in the logs of both sender and \
                receiver.",
     },
     Condition {
@@ -50,7 +50,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "a different cluster id",
         phrases: &["cluster id mismatch", "inconsistent_cluster_id", "inconsistentclusterid"],
-        next: "The two ends belong to different clusters. Look for a member that was bootstrapped separately or has \
+        advice: "The two ends belong to different clusters. Look for a member that was bootstrapped separately or has \
                an old data directory, and for another cluster that still uses this address.",
     },
     Condition {
@@ -69,7 +69,7 @@ pub(super) const ALL: &[Condition] = &[
             "does not match any of dnsnames",
             "private key does not match",
         ],
-        next: "Check the certificates on both ends: their validity dates, host names, keys and CA.",
+        advice: "Check the certificates on both ends: their validity dates, host names, keys and CA.",
     },
     Condition {
         cause: Cause::LoggedError,
@@ -83,7 +83,7 @@ pub(super) const ALL: &[Condition] = &[
             "notsslrecordexception",
             "tls: oversized record",
         ],
-        next: "Compare the URL scheme and the TLS settings on both ends. The other end may be a client or a health \
+        advice: "Compare the URL scheme and the TLS settings on both ends. The other end may be a client or a health \
                check.",
     },
     Condition {
@@ -99,14 +99,14 @@ pub(super) const ALL: &[Condition] = &[
             "from disallowed node",
             "handle_auth_bad_method",
         ],
-        next: "Check that both ends have the same key, cookie or credentials.",
+        advice: "Check that both ends have the same key, cookie or credentials.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Fault,
         description: "that the other end aborted a TLS handshake",
         phrases: &["remote error: tls: internal error"],
-        next: "That end is reachable, and its log has the reason. A Vault node does this while it is sealed or has \
+        advice: "That end is reachable, and its log has the reason. A Vault node does this while it is sealed or has \
                not finished joining.",
     },
     Condition {
@@ -123,7 +123,7 @@ pub(super) const ALL: &[Condition] = &[
             "failed to resolve address",
             "server misbehaving",
         ],
-        next: "Check that the peer is running, since container platforms drop the name of a stopped one. Then check \
+        advice: "Check that the peer is running, since container platforms drop the name of a stopped one. Then check \
                its DNS record and the resolver.",
     },
     Condition {
@@ -131,7 +131,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that it cannot use an address",
         phrases: &["address already in use", "cannot assign requested address", "couldn't bind to", "bindexception"],
-        next: "For a listen address, check that it belongs to this host and that its port is free. For an outgoing \
+        advice: "For a listen address, check that it belongs to this host and that its port is free. For an outgoing \
                connection, check the address family and the supply of local ports.",
     },
     Condition {
@@ -139,7 +139,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that a Vault node is sealed",
         phrases: &["vault is sealed"],
-        next: "A sealed node takes no part in the cluster, and cannot admit new members. Check `vault status` on \
+        advice: "A sealed node takes no part in the cluster, and cannot admit new members. Check `vault status` on \
                each node.",
     },
     Condition {
@@ -147,14 +147,14 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "a clock offset",
         phrases: &["clock skew", "clock drift", "clock difference", "in the future, clocks not synchronized"],
-        next: "Check time synchronization on all members.",
+        advice: "Check time synchronization on all members.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Fault,
         description: "a permission error",
         phrases: &["permission denied", "access is denied", "eacces"],
-        next: "Check the permissions of what the line names, the user or token of the process, and whether the \
+        advice: "Check the permissions of what the line names, the user or token of the process, and whether the \
                platform allows that operation.",
     },
     Condition {
@@ -162,7 +162,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "a missing file or socket",
         phrases: &["no such file or directory"],
-        next: "Check that the path exists, that its volume is mounted, and that nothing deletes files there.",
+        advice: "Check that the path exists, that its volume is mounted, and that nothing deletes files there.",
     },
     Condition {
         cause: Cause::LoggedError,
@@ -178,7 +178,7 @@ pub(super) const ALL: &[Condition] = &[
             "failed to commit logs",
             "wrong index, ae is",
         ],
-        next: "Read the earlier lines of that group for the reason, and look for a fix in later releases. If the \
+        advice: "Read the earlier lines of that group for the reason, and look for a fix in later releases. If the \
                replica does not recover, keep a copy of its data. Then rebuild it from the other replicas if there \
                are any and they have a quorum, or else from a backup.",
     },
@@ -191,14 +191,14 @@ pub(super) const ALL: &[Condition] = &[
             "error applying jetstream cluster entries",
             "resetting stream cluster state",
         ],
-        next: "Look for the reason in the lines about that group. Then compare that replica with the leader.",
+        advice: "Look for the reason in the lines about that group. Then compare that replica with the leader.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Fault,
         description: "that a linearizable read was not confirmed in time",
         phrases: &["waiting for read index response", "waiting for readindex response"],
-        next: "Such a read needs a leader that hears from a quorum. Check that there is one, then disk latency and \
+        advice: "Such a read needs a leader that hears from a quorum. Check that there is one, then disk latency and \
                the network between the members.",
     },
     Condition {
@@ -214,7 +214,7 @@ pub(super) const ALL: &[Condition] = &[
             "reactor stalled",
             "took too long",
         ],
-        next: "A stall that exceeds the election timeout can cause elections. Check disk latency, CPU load and \
+        advice: "A stall that exceeds the election timeout can cause elections. Check disk latency, CPU load and \
                memory pressure on that host.",
     },
     Condition {
@@ -222,7 +222,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "a length that exceeds a limit",
         phrases: &["unreasonable length", "larger than max", "request is too large"],
-        next: "The data is either too large or not what the reader expects. If it is valid, raise the limit on all \
+        advice: "The data is either too large or not what the reader expects. If it is valid, raise the limit on all \
                members; in ZooKeeper that is `jute.maxbuffer`.",
     },
     Condition {
@@ -230,7 +230,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "a partial partition",
         phrases: &["partial partition detected"],
-        next: "One node cannot reach a peer that another node can. Check the network between those two, and whether \
+        advice: "One node cannot reach a peer that another node can. Check the network between those two, and whether \
                either was paused.",
     },
     Condition {
@@ -238,7 +238,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that Mnesia was partitioned",
         phrases: &["running_partitioned_network", "starting_partitioned_network"],
-        next: "The nodes lost contact, and their data may differ. Check `rabbitmqctl cluster_status` on each side, \
+        advice: "The nodes lost contact, and their data may differ. Check `rabbitmqctl cluster_status` on each side, \
                and look for a network fault or a paused node.",
     },
     Condition {
@@ -246,7 +246,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that it timed out waiting for its Mnesia tables",
         phrases: &["timeout_waiting_for_tables"],
-        next: "A restarted node waits for the peers that stopped after it. Start all nodes, and check that they can \
+        advice: "A restarted node waits for the peers that stopped after it. Start all nodes, and check that they can \
                reach each other.",
     },
     Condition {
@@ -254,7 +254,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that gossip works over TCP but not over UDP",
         phrases: &["network may be misconfigured"],
-        next: "Check that UDP is allowed on the gossip port in both directions. If this is occasional, look for \
+        advice: "Check that UDP is allowed on the gossip port in both directions. If this is occasional, look for \
                packet loss or CPU starvation.",
     },
     Condition {
@@ -262,7 +262,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that a client has seen a later transaction than this server",
         phrases: &["has seen zxid"],
-        next: "The server is behind, or the ensemble has lost data. Compare the zxid that `srvr` reports on every \
+        advice: "The server is behind, or the ensemble has lost data. Compare the zxid that `srvr` reports on every \
                member.",
     },
     Condition {
@@ -270,14 +270,14 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that it did not join because it has data of a cluster",
         phrases: &["raft state already exists"],
-        next: "Check which cluster that data belongs to. To join another, back up and clear the data directory.",
+        advice: "Check which cluster that data belongs to. To join another, back up and clear the data directory.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Fault,
         description: "that the other end of a connection reads too slowly",
         phrases: &["slow consumer detected"],
-        next: "Check the load on that end and the network to it. On a route (`rid`), this also delays Raft \
+        advice: "Check the load on that end and the network to it. On a route (`rid`), this also delays Raft \
                messages.",
     },
     Condition {
@@ -285,7 +285,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that JetStream has disabled itself",
         phrases: &["out of resources, will be disabled"],
-        next: "A storage error does this. Read the lines before it, and check that the store directory is writable \
+        advice: "A storage error does this. Read the lines before it, and check that the store directory is writable \
                and has space.",
     },
     Condition {
@@ -293,7 +293,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "a memory alarm",
         phrases: &["memory resource limit alarm set", "vm_memory_high_watermark set"],
-        next: "Publishers are blocked until it clears. Check what uses the memory on that node.",
+        advice: "Publishers are blocked until it clears. Check what uses the memory on that node.",
     },
     Condition {
         cause: Cause::LoggedError,
@@ -305,14 +305,14 @@ pub(super) const ALL: &[Condition] = &[
             "low on available space",
             "levels of available storage",
         ],
-        next: "Free or add disk space, or lower the server's limit if it is set too high.",
+        advice: "Free or add disk space, or lower the server's limit if it is set too high.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Fault,
         description: "that a service exited with a failure",
         phrases: &["/failure", "code=killed", "code=dumped"],
-        next: "Unless it was being stopped, the process crashed or was killed. Read its last lines, and the kernel \
+        advice: "Unless it was being stopped, the process crashed or was killed. Read its last lines, and the kernel \
                log.",
     },
     Condition {
@@ -320,7 +320,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that no address in the configuration leads to itself",
         phrases: &["no host described in new configuration", "maps to this node"],
-        next: "A member must reach itself at its configured host and port. Check for a changed host name, then DNS \
+        advice: "A member must reach itself at its configured host and port. Check for a changed host name, then DNS \
                and `bindIp`.",
     },
     Condition {
@@ -328,21 +328,21 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that --initial-cluster does not match the running cluster",
         phrases: &["member count is unequal", "unmatched member"],
-        next: "Run `etcdctl member add` first, and start the member with the values that it prints.",
+        advice: "Run `etcdctl member add` first, and start the member with the values that it prints.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Fault,
         description: "that several servers are in bootstrap mode",
         phrases: &["both in bootstrap mode", "both running in bootstrap mode"],
-        next: "Each may have formed its own cluster. Compare their leaders, and use `bootstrap_expect` instead.",
+        advice: "Each may have formed its own cluster. Compare their leaders, and use `bootstrap_expect` instead.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Fault,
         description: "that gossip has no address for a server",
         phrases: &["could not find address for server id"],
-        next: "Compare the Raft peers with the servers that are alive.",
+        advice: "Compare the Raft peers with the servers that are alive.",
     },
     Condition {
         cause: Cause::LoggedError,
@@ -365,7 +365,7 @@ pub(super) const ALL: &[Condition] = &[
             "misrouted message",
             "as it is not in ",
         ],
-        next: "Compare the ids and addresses in the member lists of all members.",
+        advice: "Compare the ids and addresses in the member lists of all members.",
     },
     Condition {
         cause: Cause::LoggedError,
@@ -378,7 +378,7 @@ pub(super) const ALL: &[Condition] = &[
             "name conflict for",
             "with duplicate id",
         ],
-        next: "Two nodes share it, or one node has changed its address. Compare the member list with the current \
+        advice: "Two nodes share it, or one node has changed its address. Compare the member list with the current \
                addresses.",
     },
     Condition {
@@ -386,7 +386,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that at least one monitor is outside the quorum",
         phrases: &["(out of quorum)", "mons down"],
-        next: "Check that the missing monitors are running, and that the others can reach them on ports 3300 and \
+        advice: "Check that the missing monitors are running, and that the others can reach them on ports 3300 and \
                6789.",
     },
     Condition {
@@ -394,7 +394,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that a database server has lost contact with its cluster",
         phrases: &["is disconnected from cluster"],
-        next: "That server is reachable, but has no leader or no quorum. Run `ovs-appctl -t SOCKET \
+        advice: "That server is reachable, but has no leader or no quorum. Run `ovs-appctl -t SOCKET \
                cluster/status DATABASE` there.",
     },
     Condition {
@@ -402,21 +402,21 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "that a server is shutting down",
         phrases: &["shutdowninprogress"],
-        next: "That server cannot vote. Check that a majority of the voters is still running.",
+        advice: "That server cannot vote. Check that a majority of the voters is still running.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Fault,
         description: "that the other end of a connection did not respond to a probe",
         phrases: &["no response to inactivity probe"],
-        next: "Check both ends for an outage or overload, any network between them, and the probe interval.",
+        advice: "Check both ends for an outage or overload, any network between them, and the probe interval.",
     },
     Condition {
         cause: Cause::LoggedError,
         weight: Weight::Fault,
         description: "that it has accepted a later epoch than the leader's",
         phrases: &["is less than accepted epoch", "is less than our epoch", "epoch of leader is lower"],
-        next: "Compare the epochs of all members (`acceptedEpoch`, or else the last zxid). This one may be left from \
+        advice: "Compare the epochs of all members (`acceptedEpoch`, or else the last zxid). This one may be left from \
                a failed election, or the others may have lost data.",
     },
     Condition {
@@ -424,7 +424,7 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: REFUSED,
         phrases: &["connection refused", "econnrefused", "actively refused"],
-        next: "Nothing accepted connections at that address. Check that the address is right and that the server \
+        advice: "Nothing accepted connections at that address. Check that the address is right and that the server \
                there is running, and read its log.",
     },
     Condition {
@@ -445,7 +445,7 @@ pub(super) const ALL: &[Condition] = &[
             "noroutetohost",
             "net_tick_timeout",
         ],
-        next: "Check that the other end is running and that neither end is overloaded, then the network between \
+        advice: "Check that the other end is running and that neither end is overloaded, then the network between \
                them.",
     },
     Condition {
@@ -453,6 +453,6 @@ pub(super) const ALL: &[Condition] = &[
         weight: Weight::Fault,
         description: "a failed snapshot",
         phrases: &["failed to take snapshot", "failed to save snapshot", "failed to create snapshot"],
-        next: "Start from the reason at the end of that message. Log compaction and catch-up both need snapshots.",
+        advice: "Start from the reason at the end of that message. Log compaction and catch-up both need snapshots.",
     },
 ];

@@ -16,7 +16,7 @@ pub(in crate::logs) struct Condition {
     pub description: &'static str,
     /// Parts of a message, in lower case.
     phrases: &'static [&'static str],
-    pub next: &'static str,
+    pub advice: &'static str,
 }
 
 /// The subject of a condition, which determines the events that end it.
