@@ -10,7 +10,7 @@ use crate::{Analysis, Axis, Check, LaneId, LaneKind, Leadership, LineId, MarkKin
 use serde_json::{Map, Value};
 
 use super::draft::{Draft, number};
-use super::itf::{entries, fields, items, show};
+use super::itf::{entries, fields, format_value, items};
 use super::raft_checks::ElectionSafety;
 use super::raft_trace::{EventLocation, role};
 use super::reader::Document;
@@ -49,54 +49,82 @@ pub(crate) struct State<'a> {
     pub(crate) action: Option<(String, Vec<(String, String)>)>,
 }
 
+/// Builds the analysis of a behaviour.
 pub(crate) fn draw(document: &Document, behaviour: &Behaviour<'_>) -> Result<Analysis, String> {
     let mut draft = Draft::new(std::slice::from_ref(document), Axis::Step);
-    behaviour.damaged.iter().for_each(|text| draft.skip(text));
-    if behaviour.damaged.is_empty() && !Json.values(&document.text).next().is_some_and(|all| Json.is_closed(all)) {
+    for text in &behaviour.damaged {
+        draft.skip(text);
+    }
+    let is_closed = Json.values(&document.text).next().is_some_and(|trace| Json.is_closed(trace));
+    if behaviour.damaged.is_empty() && !is_closed {
         let text = format!("{} is truncated, so its last states or its loop may be missing.", document.name);
         draft.analysis.problems.push(text);
     }
-    let nodes = behaviour.states.first().map(|first| nodes(&variables(first))).unwrap_or_default();
-    let nodes = nodes.into_iter().map(|name| (name.clone(), draft.lane(&name, LaneKind::Member))).collect();
-    let mut picture = Builder { draft, nodes, roles: BTreeMap::new(), messages: BTreeMap::new(), safety: None };
-    behaviour.states.iter().for_each(|state| picture.on_state(state));
-    let Builder { mut draft, roles, safety, .. } = picture;
+
+    let mut lanes = BTreeMap::new();
+    if let Some(first_state) = behaviour.states.first() {
+        for name in infer_nodes(&variables(first_state)) {
+            let lane = draft.lane(&name, LaneKind::Member);
+            lanes.insert(name, lane);
+        }
+    }
+
+    let mut builder = Builder { draft, nodes: lanes, roles: BTreeMap::new(), messages: BTreeMap::new(), safety: None };
+    for state in &behaviour.states {
+        builder.on_state(state);
+    }
+    let Builder { mut draft, roles, safety, .. } = builder;
+
     // The last state lasts one step, as the others do.
     let end = behaviour.states.last().map_or(0, |last| last.number.saturating_add(1));
-    roles.values().for_each(|(span, _)| draft.analysis.spans[*span].until = end);
-    if let Some((back, text)) = behaviour.lasso {
-        let line = draft.quote(text);
-        draft.mark(None, end, MarkKind::Step, &format!("Back to state {back}: the behaviour repeats forever."), line);
+    for role in roles.values() {
+        draft.analysis.spans[role.span].until = end;
     }
-    safety.into_iter().for_each(|safety| safety.finish(&mut draft));
-    let result = own_result(behaviour, &mut draft);
+    if let Some((loop_start, text)) = behaviour.lasso {
+        let line = draft.quote(text);
+        draft.mark(
+            None,
+            end,
+            MarkKind::Step,
+            &format!("Back to state {loop_start}: the behaviour repeats forever."),
+            line,
+        );
+    }
+
+    if let Some(safety) = safety {
+        safety.finish(&mut draft);
+    }
+    let result = tool_result(behaviour, &mut draft);
     draft.analysis.checks.push(result);
     draft.finish()
 }
 
 /// Returns the result of the tool that wrote the file. Neither format names the checked property.
-fn own_result(behaviour: &Behaviour<'_>, draft: &mut Draft<'_>) -> Check {
-    let unknown = behaviour.status.map(|status| {
+fn tool_result(behaviour: &Behaviour<'_>, draft: &mut Draft<'_>) -> Check {
+    let unknown_status = behaviour.status.map(|status| {
         let status = status.replace(char::is_control, " ");
         format!("The status \"{status:.40}\" is not a known verdict. See the output of the tool that wrote the file.")
     });
     let text = match behaviour.is_counterexample {
         Some(true) => "The file is the model checker's counterexample. Only the checker's output names the property.",
         Some(false) => "The file's status says that its tool found no violation in this run.",
-        None => unknown.as_deref().unwrap_or(
+        None => unknown_status.as_deref().unwrap_or(
             "The file does not say whether it is a counterexample. See the output of the tool that wrote it.",
         ),
     };
+
     // A truncated file ends before its violation.
     let is_whole = behaviour.damaged.is_empty() && draft.analysis.problems.is_empty();
-    let last = behaviour.states.last().filter(|_| behaviour.is_counterexample == Some(true) && is_whole);
-    Check {
-        name: COUNTEREXAMPLE.into(),
-        holds: behaviour.is_counterexample.map(|is| !is),
-        text: text.into(),
-        at: last.map(|state| state.number),
-        lines: last.map(|state| draft.quote(state.text)).into_iter().collect(),
+    let holds = behaviour.is_counterexample.map(|is_counterexample| !is_counterexample);
+    let mut check = Check { name: COUNTEREXAMPLE.into(), holds, text: text.into(), at: None, lines: Vec::new() };
+    if holds == Some(false)
+        && is_whole
+        && let Some(last_state) = behaviour.states.last()
+    {
+        check.at = Some(last_state.number);
+        check.lines.push(draft.quote(last_state.text));
     }
+    check
 }
 
 /// Returns the variables of a state. A record that contains functions is flattened into one variable per field.
@@ -108,43 +136,67 @@ fn variables<'a>(state: &'a State<'_>) -> Vec<(String, &'a Value)> {
         let is_unique = state.variables.keys().filter(|other| other.rsplit("::").next() == Some(short)).count() == 1;
         let name = if is_unique { short } else { name };
         let is_function = |value: &Value| value.get("#map").is_some();
-        match fields(value).filter(|fields| fields.values().any(is_function) && !fields.values().all(is_function)) {
-            Some(fields) => variables.extend(fields.iter().map(|(field, value)| (format!("{name}.{field}"), value))),
-            None => variables.push((name.to_owned(), value)),
+        match fields(value) {
+            Some(fields) if fields.values().any(is_function) && !fields.values().all(is_function) => {
+                variables.extend(fields.iter().map(|(field, value)| (format!("{name}.{field}"), value)));
+            }
+            _ => variables.push((name.to_owned(), value)),
         }
     }
     variables
 }
 
-fn nodes(variables: &[(String, &Value)]) -> Vec<String> {
-    let has_role = |value: &Value| {
-        let is_role = |value: &Value| role_of(value).is_some();
-        is_role(value) || fields(value).is_some_and(|fields| fields.values().any(is_role))
-    };
-    // Per domain: whether it has roles, whether it is certainly a function's domain, and how many variables use it.
-    let mut domains: BTreeMap<BTreeSet<String>, (bool, bool, usize)> = BTreeMap::new();
+/// The evidence that a set of keys is the set of nodes, the strongest first.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct DomainScore {
+    has_roles: bool,
+    variable_count: usize,
+    /// Whether the keys certainly are the domain of a function.
+    is_function: bool,
+}
+
+/// Infers the names of the nodes from the variables of one state.
+fn infer_nodes(variables: &[(String, &Value)]) -> BTreeSet<String> {
+    let is_role = |value: &Value| role_of(value).is_some();
+    let has_role = |value: &Value| is_role(value) || fields(value).is_some_and(|fields| fields.values().any(is_role));
+
+    let mut scores: BTreeMap<BTreeSet<String>, DomainScore> = BTreeMap::new();
     for (_, value) in variables {
         let entries = entries(value);
-        let is_numbered = entries.iter().all(|(key, _)| key.ends_with(|sign: char| sign.is_ascii_digit()));
-        let score = domains.entry(entries.iter().map(|(key, _)| key.clone()).collect()).or_default();
-        score.0 |= entries.iter().all(|(_, value)| has_role(value));
-        score.1 |= value.get("#map").is_some() || (is_numbered && !value.is_array());
-        score.2 += 1;
+        let is_numbered = entries.iter().all(|(key, _)| key.ends_with(|c: char| c.is_ascii_digit()));
+        let score = scores.entry(entries.iter().map(|(key, _)| key.clone()).collect()).or_default();
+        score.has_roles |= entries.iter().all(|(_, value)| has_role(value));
+        score.is_function |= value.get("#map").is_some() || (is_numbered && !value.is_array());
+        score.variable_count += 1;
     }
-    domains.retain(|domain, (has_roles, is_sure, count)| !domain.is_empty() && (*has_roles || *is_sure || *count > 1));
-    let best = domains.into_iter().max_by_key(|(_, (has_roles, is_sure, count))| (*has_roles, *count, *is_sure));
-    best.map(|(domain, _)| domain.into_iter().collect()).unwrap_or_default()
+
+    scores.retain(|domain, score| {
+        !domain.is_empty() && (score.has_roles || score.is_function || score.variable_count > 1)
+    });
+    let best = scores.into_iter().max_by(|(_, a), (_, b)| a.cmp(b));
+    best.map(|(domain, _)| domain).unwrap_or_default()
 }
 
 fn role_of(value: &Value) -> Option<SpanKind> {
     role(value.get("tag").unwrap_or(value).as_str()?.trim_end_matches("_OF_ROLE"))
 }
 
+fn is_term_name(path: &str) -> bool {
+    let name = path.rsplit('.').next().unwrap_or(path);
+    TERMS.contains(&name.to_lowercase().replace('_', "").as_str())
+}
+
+/// A node's role, as indexes into `Analysis::spans` and `Analysis::leaders`.
+#[derive(Clone, Copy)]
+struct CurrentRole {
+    span: usize,
+    leadership: Option<usize>,
+}
+
 struct Builder<'a> {
     draft: Draft<'a>,
     nodes: BTreeMap<String, LaneId>,
-    /// Each node's current role and leadership, as indexes into `Analysis::spans` and `Analysis::leaders`.
-    roles: BTreeMap<LaneId, (usize, Option<usize>)>,
+    roles: BTreeMap<LaneId, CurrentRole>,
     /// The messages of the last state, as indexes into `Analysis::arrows`.
     messages: BTreeMap<String, usize>,
     /// `None` until a node has a role and a term.
@@ -153,87 +205,107 @@ struct Builder<'a> {
 
 impl Builder<'_> {
     fn on_state(&mut self, state: &State<'_>) {
-        let (at, line) = (state.number, self.draft.quote(state.text));
+        let at = state.number;
+        let line = self.draft.quote(state.text);
         let variables = variables(state);
-        let mut own: BTreeMap<LaneId, Vec<(String, &Value)>> = BTreeMap::new();
+        let mut variables_by_node: BTreeMap<LaneId, Vec<(String, &Value)>> = BTreeMap::new();
         for (name, value) in &variables {
             let entries = entries(value);
             // A growing sequence may have as many items as there are nodes by coincidence, so keep it global.
-            let was_whole = self.draft.has_value(None, name);
-            if was_whole
-                || entries.is_empty()
-                || !entries.iter().map(|it| &it.0).collect::<BTreeSet<_>>().into_iter().eq(self.nodes.keys())
-            {
-                self.draft.value(None, at, name, show(value));
+            let was_global = self.draft.has_value(None, name);
+            let keys: BTreeSet<&String> = entries.iter().map(|(key, _)| key).collect();
+            let is_per_node = !keys.is_empty() && keys.into_iter().eq(self.nodes.keys());
+            if was_global || !is_per_node {
+                self.draft.value(None, at, name, format_value(value));
                 continue;
             }
             for (node, value) in entries {
-                let own = own.entry(self.nodes[&node]).or_default();
+                let node_variables = variables_by_node.entry(self.nodes[&node]).or_default();
                 match fields(value) {
-                    Some(fields) => own.extend(fields.iter().map(|(field, value)| (format!("{name}.{field}"), value))),
-                    None => own.push((name.clone(), value)),
+                    Some(fields) => {
+                        node_variables.extend(fields.iter().map(|(field, value)| (format!("{name}.{field}"), value)))
+                    }
+                    None => node_variables.push((name.clone(), value)),
                 }
             }
         }
-        for (lane, variables) in own {
-            variables.iter().for_each(|(name, value)| self.draft.value(Some(lane), at, name, show(value)));
+
+        for (lane, variables) in variables_by_node {
+            for (name, value) in variables.iter() {
+                self.draft.value(Some(lane), at, name, format_value(value));
+            }
             self.follow_role(EventLocation { lane, at, line }, &variables);
         }
+
         self.follow_messages(at, line, &variables);
         let (name, arguments) = state.action.clone().unwrap_or_else(|| (format!("State {at}"), Vec::new()));
-        let mut named = arguments.iter().filter_map(|(_, value)| self.nodes.get(value));
-        let lane = named.next().filter(|first| named.all(|other| other == *first)).copied();
+        // The step belongs to a node if its arguments name only that one.
+        let named_nodes: BTreeSet<LaneId> =
+            arguments.iter().filter_map(|(_, value)| self.nodes.get(value)).copied().collect();
+        let lane = if named_nodes.len() == 1 { named_nodes.first().copied() } else { None };
         let arguments: Vec<_> = arguments.iter().map(|(name, value)| format!("{name} = {value}")).collect();
         let text = if arguments.is_empty() { name } else { format!("{name}({})", arguments.join(", ")) };
         self.draft.mark(lane, at, MarkKind::Step, &text, line);
     }
 
-    fn follow_role(&mut self, index: EventLocation, variables: &[(String, &Value)]) {
-        let EventLocation { lane, at, line } = index;
-        let is_term =
-            |name: &str| TERMS.contains(&&*name.rsplit('.').next().unwrap_or(name).to_lowercase().replace('_', ""));
-        let term = variables.iter().find(|(name, _)| is_term(name));
-        let term = term.and_then(|(_, value)| number(value.get("#bigint").unwrap_or(value)));
-        let known = self.roles.get(&lane).copied();
-        let kind = variables.iter().find_map(|(_, value)| role_of(value));
-        let Some(kind) = kind.or(known.map(|_| SpanKind::Unknown)) else { return };
+    fn follow_role(&mut self, location: EventLocation, variables: &[(String, &Value)]) {
+        let EventLocation { lane, at, line } = location;
+        let term_variable = variables.iter().find(|(name, _)| is_term_name(name));
+        let term = term_variable.and_then(|(_, value)| number(value.get("#bigint").unwrap_or(value)));
+        let old_role = self.roles.get(&lane).copied();
+        let kind = match variables.iter().find_map(|(_, value)| role_of(value)) {
+            Some(kind) => kind,
+            None if old_role.is_some() => SpanKind::Unknown,
+            None => return,
+        };
+
+        let is_leader = kind == SpanKind::Leader;
+
         if let Some(term) = term {
             let safety = self.safety.get_or_insert_default();
-            (kind == SpanKind::Leader).then(|| safety.on_leader(&self.draft, index, term));
+            if is_leader {
+                safety.on_leader(&self.draft, location, term);
+            }
         }
+
         let Analysis { spans, leaders, .. } = &mut self.draft.analysis;
-        if let Some((span, leadership)) = known {
-            if (spans[span].kind, spans[span].term) == (kind, term) {
+        if let Some(old_role) = old_role {
+            let span = &mut spans[old_role.span];
+            if span.kind == kind && span.term == term {
                 return;
             }
-            spans[span].until = at;
-            leadership.into_iter().for_each(|leadership| leaders[leadership].until = Some(at));
+            span.until = at;
+            if let Some(leadership) = old_role.leadership {
+                leaders[leadership].until = Some(at);
+            }
         }
-        self.roles.insert(lane, (spans.len(), (kind == SpanKind::Leader).then_some(leaders.len())));
+
+        self.roles.insert(lane, CurrentRole { span: spans.len(), leadership: is_leader.then_some(leaders.len()) });
         spans.push(Span { lane, from: at, until: at, kind, term, text: String::new(), lines: vec![line] });
-        if kind == SpanKind::Leader {
+        if is_leader {
             leaders.push(Leadership { term, leader: lane, from: at, until: None, lines: vec![line], ending: None });
         }
     }
 
     /// Tracks messages: each is sent in the state in which it appears and received in the state in which it disappears.
     fn follow_messages(&mut self, at: Timestamp, line: LineId, variables: &[(String, &Value)]) {
-        let mut before = std::mem::take(&mut self.messages);
+        let mut previous_messages = std::mem::take(&mut self.messages);
         for (name, message) in variables.iter().flat_map(|(name, value)| items(value).map(move |item| (name, item))) {
-            let field = |names: &[&str]| names.iter().find_map(|name| message.get(name)).map(show);
+            let field = |names: &[&str]| names.iter().find_map(|name| message.get(name)).map(format_value);
             let node = |names| self.nodes.get(&field(names)?).copied();
             let Some((from, to)) = node(&SENDERS).zip(node(&RECEIVERS)).filter(|(from, to)| from != to) else {
                 continue;
             };
             let key = format!("{name} {message}");
-            let known = before.remove(&key).or_else(|| self.messages.get(&key).copied());
-            self.messages.insert(key, known.unwrap_or(self.draft.analysis.arrows.len()));
-            if known.is_none() {
+            let known_arrow = previous_messages.remove(&key).or_else(|| self.messages.get(&key).copied());
+            self.messages.insert(key, known_arrow.unwrap_or(self.draft.analysis.arrows.len()));
+            if known_arrow.is_none() {
                 self.draft.arrow((from, at), (to, None), &field(&KINDS).unwrap_or_else(|| name.clone()), vec![line]);
             }
         }
-        for gone in before.into_values() {
-            let arrow = &mut self.draft.analysis.arrows[gone];
+
+        for index in previous_messages.into_values() {
+            let arrow = &mut self.draft.analysis.arrows[index];
             arrow.received = Some(at);
             arrow.lines.push(line);
         }

@@ -53,11 +53,17 @@ enum Omission {
     Malformed,
 }
 
+/// The lines that were skipped for one reason.
+struct SkippedLines {
+    count: u64,
+    first_line: u64,
+}
+
 #[derive(Default)]
 struct Script<'a> {
     /// CCF's names for `n1`, `n2` and so on.
     nodes: Vec<&'a str>,
-    first_voters: usize,
+    initial_voters: usize,
     /// Pairs of time (ms) and TOML text. Empty text is a placeholder for a hold, whose length is only known later.
     steps: Vec<(u64, String)>,
     /// The end time of each hold, keyed by its start time.
@@ -72,23 +78,25 @@ struct Script<'a> {
     /// The leader according to the script's assertions. Cleared when another node times out.
     sole_leader: Option<String>,
     /// The node that timed out last.
-    rival: Option<String>,
+    last_timed_out: Option<String>,
     /// Whether new nodes start with pre-vote disabled. The driver's default was off in November 2025 and is now on.
     lacks_pre_vote: bool,
     /// The nodes that started with pre-vote enabled.
     pre_voters: BTreeSet<String>,
     /// The `pre_voters` that have timed out. The two implementations diverge once their requests are delivered.
-    asking: BTreeSet<String>,
+    pre_candidates: BTreeSet<String>,
     /// If set, the reason why assertions no longer apply.
-    differs: Option<&'static str>,
+    divergence: Option<&'static str>,
 }
 
 pub(crate) fn translate(document: &Document) -> Result<Converted, String> {
     let name = &document.name;
     let mut script = Script::default();
-    let mut omitted: BTreeMap<(&str, &str), (u64, u64)> = BTreeMap::new();
+    // By command and reason.
+    let mut omitted: BTreeMap<(&str, &str), SkippedLines> = BTreeMap::new();
     let mut comments = Vec::new();
     script.hold();
+
     for (number, line) in (1..).zip(document.text.lines().take_while(|line| !line.starts_with("===="))) {
         let line = line.split('#').next().unwrap_or_default().trim();
         let words: Vec<_> = line.split(',').map(str::trim).collect();
@@ -97,8 +105,8 @@ pub(crate) fn translate(document: &Document) -> Result<Converted, String> {
         match script.command(words[0], &words[1..]) {
             Ok(()) if line.is_empty() => continue,
             Ok(()) => {}
-            Err(Omission::NoCounterpart(why)) => {
-                omitted.entry((words[0], why)).or_insert((0, number)).0 += 1;
+            Err(Omission::NoCounterpart(reason)) => {
+                omitted.entry((words[0], reason)).or_insert(SkippedLines { count: 0, first_line: number }).count += 1;
                 comment += " (skipped)";
             }
             Err(Omission::Malformed) => {
@@ -107,6 +115,7 @@ pub(crate) fn translate(document: &Document) -> Result<Converted, String> {
                 ));
             }
         }
+
         comments.push((index, comment));
         if script.now_ms > MAX_RUN_MS || script.nodes.len() > MAX_NODES || comments.len() as u64 > MAX_RUN_MS {
             return Err(format!(
@@ -115,29 +124,32 @@ pub(crate) fn translate(document: &Document) -> Result<Converted, String> {
             ));
         }
     }
-    if script.first_voters == 0 {
+
+    if script.initial_voters == 0 {
         return Err(format!("{name} does not start any node; begin it with start_node or nodes."));
     }
-    let note = |((command, why), (count, first)): ((&str, &str), (u64, u64))| {
-        format!("Skipped {} ({count} ×, first at line {first}): {why}.", quoted(command))
-    };
-    let notes: Vec<_> = omitted.into_iter().map(note).chain([DIFFERENCES.to_owned()]).collect();
+
+    let mut notes = Vec::new();
+    for ((command, reason), SkippedLines { count, first_line }) in omitted {
+        notes.push(format!("Skipped {} ({count} ×, first at line {first_line}): {reason}.", quoted(command)));
+    }
+    notes.push(DIFFERENCES.to_owned());
     Ok(Converted { text: script.toml(name, &notes, comments), notes })
 }
 
 impl<'a> Script<'a> {
     fn command(&mut self, command: &str, arguments: &[&'a str]) -> Result<(), Omission> {
         match (command, arguments) {
-            ("start_node" | "nodes", [_, ..]) if self.first_voters == 0 => {
+            ("start_node" | "nodes", [_, ..]) if self.initial_voters == 0 => {
                 self.start(command == "start_node", arguments)
             }
-            ("create_new_node", [name]) => drop(self.create(name)),
+            ("create_new_node", [name]) => {
+                self.create(name);
+            }
             ("trust_node" | "trust_nodes", [term, names @ ..]) => self.change_voters(term, names, &[])?,
             ("swap_node", [term, old, new]) => self.change_voters(term, &[new], &[old])?,
             ("swap_nodes", [term, words @ ..]) => {
-                let after = |word| words.iter().copied().skip_while(move |it| *it != word).skip(1);
-                let group = |word| after(word).take_while(|it| !["in", "out"].contains(it)).collect::<Vec<_>>();
-                self.change_voters(term, &group("in"), &group("out"))?;
+                self.change_voters(term, &names_after(words, "in"), &names_after(words, "out"))?;
             }
             ("replicate_new_configuration", [term, names @ ..]) => {
                 let old: Vec<_> = self.nodes.iter().copied().filter(|name| !names.contains(name)).collect();
@@ -148,10 +160,10 @@ impl<'a> Script<'a> {
                 let leader = self.leader(term)?;
                 self.step(format!("propose = {{ to = {leader}, set = {{ key = \"x\", value = {} }} }}", quoted(data)));
             }
-            ("periodic_one", [name, ms]) => self.pass_time(&[self.node(name)?], ms)?,
-            ("periodic_all", [ms]) => self.pass_time(&Vec::from_iter(self.voters.clone()), ms)?,
-            ("connect" | "reconnect", [one, other]) => self.link("mend", &self.node(one)?, &self.node(other)?),
-            ("disconnect", [one, other]) => self.link("cut", &self.node(one)?, &self.node(other)?),
+            ("periodic_one", [name, ms]) => self.advance_clocks(&[self.node(name)?], ms)?,
+            ("periodic_all", [ms]) => self.advance_clocks(&Vec::from_iter(self.voters.clone()), ms)?,
+            ("connect" | "reconnect", [first, second]) => self.link("mend", &self.node(first)?, &self.node(second)?),
+            ("disconnect", [first, second]) => self.link("cut", &self.node(first)?, &self.node(second)?),
             ("reconnect_node", [name]) => self.link("mend", &self.node(name)?, "\"rest\""),
             ("disconnect_node", [name]) => self.link("cut", &self.node(name)?, "\"rest\""),
             ("dispatch_all", []) => self.flow(),
@@ -160,7 +172,9 @@ impl<'a> Script<'a> {
             ("drop_pending", [_]) | ("drop_pending_to", [_, _]) => self.messages("drop", arguments)?,
             ("loop_until_sync", []) => {
                 self.step("heal = true".into());
-                (0..3).for_each(|_| self.flow());
+                for _ in 0..3 {
+                    self.flow();
+                }
                 self.expect("agree = true")?;
             }
             ("assert_state_sync", []) => self.expect("agree = true")?,
@@ -172,22 +186,22 @@ impl<'a> Script<'a> {
                 self.expect_role(name, &role.to_lowercase())?;
             }
             ("pre_vote_enabled", ["true"]) => {
-                self.differs = Some(AFTER_PRE_VOTE);
-                return Err(Omission::NoCounterpart(reason(command)));
+                self.divergence = Some(AFTER_PRE_VOTE);
+                return Err(Omission::NoCounterpart(omission_reason(command)));
             }
             ("pre_vote_enabled", ["false"]) => self.lacks_pre_vote = true,
             // These commands only print output.
             ("" | "state_one" | "state_all" | "summarise_log" | "summarise_logs_all" | "summarise_messages", _) => {}
-            _ => return Err(Omission::NoCounterpart(reason(command))),
+            _ => return Err(Omission::NoCounterpart(omission_reason(command))),
         }
         Ok(())
     }
 
     /// Creates the initial nodes. `start_node` makes its node the leader; `nodes` creates disconnected followers.
-    fn start(&mut self, leads: bool, names: &[&'a str]) {
+    fn start(&mut self, first_leads: bool, names: &[&'a str]) {
         self.voters = names.iter().map(|name| self.create(name)).collect();
-        self.first_voters = self.nodes.len();
-        if leads {
+        self.initial_voters = self.nodes.len();
+        if first_leads {
             self.step("timeout = \"n1\"".into());
             self.sole_leader = self.voters.first().cloned();
             self.open_session();
@@ -199,7 +213,11 @@ impl<'a> Script<'a> {
     fn create(&mut self, name: &'a str) -> String {
         if !self.nodes.contains(&name) && self.nodes.len() <= MAX_NODES {
             self.nodes.push(name);
-            self.pre_voters.extend(self.node(name).ok().filter(|_| !self.lacks_pre_vote));
+            if !self.lacks_pre_vote
+                && let Ok(node) = self.node(name)
+            {
+                self.pre_voters.insert(node);
+            }
         }
         self.node(name).unwrap_or_default()
     }
@@ -224,7 +242,8 @@ impl<'a> Script<'a> {
 
     /// Opens the client session once. This requires a commit, so messages are delivered in the meantime.
     fn open_session(&mut self) {
-        if !std::mem::replace(&mut self.has_session, true) {
+        if !self.has_session {
+            self.has_session = true;
             self.flow_with("propose = { to = \"foremost\", get = \"x\" }".into());
         }
     }
@@ -235,14 +254,24 @@ impl<'a> Script<'a> {
         let mut leaving = leaving.iter().map(|name| self.node(name)).collect::<Result<Vec<_>, _>>()?;
         joining.retain(|node| self.voters.insert(node.clone()));
         leaving.retain(|node| self.voters.remove(node));
-        self.differs = self.differs.or((!leaving.is_empty()).then_some(AFTER_RETIREMENT));
-        let list =
-            |key: &str, nodes: &[String]| (!nodes.is_empty()).then(|| format!(", {key} = [{}]", nodes.join(", ")));
-        if let Some(add) = list("add", &joining) {
-            joining.iter().for_each(|node| self.link("mend", node, "\"rest\""));
-            self.flow_with(format!("members = {{ to = {leader}{add} }}"));
+        if !leaving.is_empty() {
+            self.divergence.get_or_insert(AFTER_RETIREMENT);
         }
-        let change: String = [list("promote", &joining), list("remove", &leaving)].into_iter().flatten().collect();
+
+        // New nodes join as learners first.
+        let mut change = String::new();
+        if !joining.is_empty() {
+            for node in &joining {
+                self.link("mend", node, "\"rest\"");
+            }
+            let nodes = joining.join(", ");
+            self.flow_with(format!("members = {{ to = {leader}, add = [{nodes}] }}"));
+            change += &format!(", promote = [{nodes}]");
+        }
+
+        if !leaving.is_empty() {
+            change += &format!(", remove = [{}]", leaving.join(", "));
+        }
         if !change.is_empty() {
             self.step(format!("members = {{ to = {leader}{change} }}"));
         }
@@ -250,7 +279,7 @@ impl<'a> Script<'a> {
     }
 
     /// Advances the nodes' clocks. A node times out once the election timeout has elapsed since the last dispatch.
-    fn pass_time(&mut self, nodes: &[String], ms: &str) -> Result<(), Omission> {
+    fn advance_clocks(&mut self, nodes: &[String], ms: &str) -> Result<(), Omission> {
         let ms = u64::from(ms.parse::<u32>().map_err(|_| Omission::Malformed)?);
         self.now_ms += ms;
         for node in nodes {
@@ -261,10 +290,10 @@ impl<'a> Script<'a> {
             if silence >= ELECTION_MS {
                 self.step(format!("timeout = {node}"));
                 if self.pre_voters.contains(node) && self.sole_leader.as_ref() != Some(node) {
-                    self.asking.insert(node.clone());
+                    self.pre_candidates.insert(node.clone());
                 }
                 self.sole_leader.take_if(|leader| leader != node);
-                self.rival = Some(node.clone());
+                self.last_timed_out = Some(node.clone());
             } else {
                 self.silence_ms.insert(node.clone(), silence);
             }
@@ -272,42 +301,48 @@ impl<'a> Script<'a> {
         Ok(())
     }
 
-    fn link(&mut self, verb: &str, one: &str, other: &str) {
-        self.step(format!("{verb} = {{ between = {one}, and = {other} }}"));
+    fn link(&mut self, verb: &str, first: &str, second: &str) {
+        self.step(format!("{verb} = {{ between = {first}, and = {second} }}"));
     }
 
     /// Delivers or drops the held messages: all, those of a sender, or those from a sender to a receiver.
     fn messages(&mut self, verb: &str, names: &[&str]) -> Result<(), Omission> {
-        self.after_timeouts();
+        self.note_pre_vote_divergence();
         let end = |index: usize| names.get(index).map_or(Ok("\"all\"".into()), |name| self.node(name));
         self.step(format!("{verb} = {{ from = {}, to = {} }}", end(0)?, end(1)?));
         Ok(())
     }
 
-    /// Records the divergence once a node in `asking` has sent requests: CCF sends pre-votes, but we send RequestVote.
-    fn after_timeouts(&mut self) {
-        self.differs = self.differs.or((!self.asking.is_empty()).then_some(AFTER_PRE_VOTE));
+    /// Records the divergence once a node in `pre_candidates` has sent requests: CCF sends pre-votes, but we send
+    /// RequestVote.
+    fn note_pre_vote_divergence(&mut self) {
+        if !self.pre_candidates.is_empty() {
+            self.divergence.get_or_insert(AFTER_PRE_VOTE);
+        }
     }
 
     fn expect_role(&mut self, name: &str, role: &str) -> Result<(), Omission> {
         let node = self.node(name)?;
-        if role == "candidate" && self.differs.is_none() && self.asking.contains(&node) {
+        if role == "candidate" && self.divergence.is_none() && self.pre_candidates.contains(&node) {
             // Becoming a candidate before any response implies that the script targets a driver without pre-vote.
             self.lacks_pre_vote = true;
             self.pre_voters.clear();
-            self.asking.clear();
+            self.pre_candidates.clear();
         }
+
         if role == "leader" {
-            self.sole_leader = self.sole_leader.take().or_else(|| self.rival.take_if(|rival| *rival == node));
+            if self.sole_leader.is_none() && self.last_timed_out.as_ref() == Some(&node) {
+                self.sole_leader = self.last_timed_out.take();
+            }
         } else if self.sole_leader.as_ref() == Some(&node) {
-            self.differs.get_or_insert(AFTER_STEP_DOWN);
+            self.divergence.get_or_insert(AFTER_STEP_DOWN);
         }
         self.expect(&format!("role = {{ node = {node}, is = \"{role}\" }}"))
     }
 
     fn expect(&mut self, fact: &str) -> Result<(), Omission> {
-        if let Some(why) = self.differs {
-            return Err(Omission::NoCounterpart(why));
+        if let Some(reason) = self.divergence {
+            return Err(Omission::NoCounterpart(reason));
         }
         self.step(format!("expect = {{ {fact} }}"));
         Ok(())
@@ -324,7 +359,7 @@ impl<'a> Script<'a> {
 
     /// Ends the hold, delivers the held messages, and lets messages flow for `FLOW_MS`. Runs `step` during that time.
     fn flow_with(&mut self, step: String) {
-        self.after_timeouts();
+        self.note_pre_vote_divergence();
         self.end_hold();
         self.step("deliver = { from = \"all\", to = \"all\" }".into());
         if !step.is_empty() {
@@ -341,33 +376,39 @@ impl<'a> Script<'a> {
     }
 
     fn end_hold(&mut self) {
-        self.holds.last_entry().into_iter().for_each(|mut hold| *hold.get_mut() = self.now_ms);
+        if let Some(mut hold) = self.holds.last_entry() {
+            *hold.get_mut() = self.now_ms;
+        }
     }
 
     fn toml(mut self, name: &str, notes: &[String], comments: Vec<(usize, String)>) -> String {
         self.end_hold();
         let names: Vec<_> = (1..).zip(&self.nodes).map(|(node, name)| format!("n{node} is node {name}")).collect();
-        let about = format!("Translated from a CCF scenario: {}.", names.join(", "));
+        let description = format!("Translated from a CCF scenario: {}.", names.join(", "));
         let mut toml: String = notes.iter().map(|note| ["# ", note, "\n"].concat()).collect();
-        let _ = writeln!(toml, "name = {}\nabout = {}\nprotocol = \"raft\"", quoted(name), quoted(&about));
-        let _ = writeln!(toml, "nodes = {}\nvoters = {}", self.nodes.len(), self.first_voters);
+        let _ = writeln!(toml, "name = {}\nabout = {}\nprotocol = \"raft\"", quoted(name), quoted(&description));
+        let _ = writeln!(toml, "nodes = {}\nvoters = {}", self.nodes.len(), self.initial_voters);
         let _ = writeln!(toml, "until = \"{}ms\"\n{SETTINGS}", self.now_ms + 1);
         let mut comments = comments.into_iter().peekable();
+
         for (index, (at, step)) in self.steps.iter().enumerate() {
-            while let Some((_, comment)) = comments.next_if(|(first, _)| *first <= index) {
+            while let Some((_, comment)) = comments.next_if(|(first_step, _)| *first_step <= index) {
                 let _ = writeln!(toml, "{comment}");
             }
             // A hold lasts until just before the step after its end.
-            let hold = self.holds.get(at).map(|until| (until - at) * 1_000 + 999);
-            let hold = hold.map(|us| format!("hold = {{ from = \"all\", to = \"all\", for = \"{us}us\" }}"));
+            let hold = self.holds.get(at).map(|end_ms| (end_ms - at) * 1_000 + 999);
+            let hold = hold.map(|micros| format!("hold = {{ from = \"all\", to = \"all\", for = \"{micros}us\" }}"));
             let _ = writeln!(toml, "[[step]]\nat = \"{at}ms\"\n{}\n", hold.as_ref().unwrap_or(step));
         }
-        comments.for_each(|(_, comment)| toml += &(comment + "\n"));
+
+        for (_, comment) in comments {
+            let _ = writeln!(toml, "{comment}");
+        }
         toml + "[[expect]]\nalways = true\ninvariant = \"any\"\n"
     }
 }
 
-fn reason(command: &str) -> &'static str {
+fn omission_reason(command: &str) -> &'static str {
     match command {
         "emit_signature" => "Quorumscope commits without signatures",
         "assert_commit_idx" | "assert_config" | "assert_absent_config" => {
@@ -379,4 +420,10 @@ fn reason(command: &str) -> &'static str {
         "shuffle_one" | "shuffle_all" => "scenarios cannot reorder held messages",
         _ => "this command is not supported with these arguments",
     }
+}
+
+/// Returns the words between `keyword` and the next `in` or `out`.
+fn names_after<'a>(words: &[&'a str], keyword: &str) -> Vec<&'a str> {
+    let after_keyword = words.iter().copied().skip_while(|word| *word != keyword).skip(1);
+    after_keyword.take_while(|word| !matches!(*word, "in" | "out")).collect()
 }

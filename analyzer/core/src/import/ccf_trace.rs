@@ -4,10 +4,10 @@
 //! function runs, so a change only becomes visible in the member's next event.
 
 use crate::time::wall_time;
-use crate::{Analysis, Axis, SpanKind};
+use crate::{Analysis, Axis, SpanKind, Timestamp};
 use serde_json::Value;
 
-use super::draft::{number, plain};
+use super::draft::{number, unquoted};
 use super::raft_trace::{self, Action, Event, Message, MessageKind};
 use super::reader::Document;
 
@@ -22,28 +22,41 @@ pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
         let state = &message["state"];
         let function = message["function"].as_str()?;
         let event = Event {
-            member: plain(state.get("node_id")?),
+            member: unquoted(state.get("node_id")?),
             // A node that has not joined, or has retired, has the role `None`.
             role: raft_trace::role(state["leadership_state"].as_str()?).unwrap_or(SpanKind::Unknown),
             term: Some(number(&state["current_view"])?),
             last_index: number(&state["last_idx"])?,
             commit: number(&state["commit_idx"])?,
-            action: act(function, message, traces_votes),
+            action: parse_action(function, message, traces_votes),
         };
-        let step = number(&line["h_ts"]).map(|step| (Axis::Step, step));
-        Some((event, step.or_else(|| Some((Axis::Wall, wall_time(line["h_ts"].as_str()?)?)))))
+        Some((event, parse_time(&line["h_ts"])))
     })
 }
 
-fn act(function: &str, event: &Value, traces_votes: bool) -> Action {
-    let message = |name: &str, peer: &Value| {
-        let packet = &event["packet"];
-        let is_pre_vote = packet["election_type"] == "PreVote";
-        let vote = number(&packet["term"]).filter(|_| name == "request_vote_response" && !is_pre_vote);
-        let kind = vote.filter(|_| packet["vote_granted"] == true).map_or(MessageKind::Other, MessageKind::Vote);
-        let content = if name.ends_with("vote_response") && !traces_votes { String::new() } else { packet.to_string() };
-        Message { peer: plain(peer), name: name.to_owned(), content, kind }
+fn parse_time(time: &Value) -> Option<(Axis, Timestamp)> {
+    match number(time) {
+        Some(step) => Some((Axis::Step, step)),
+        None => Some((Axis::Wall, wall_time(time.as_str()?)?)),
+    }
+}
+
+fn parse_message(name: &str, peer: &Value, packet: &Value, traces_votes: bool) -> Message {
+    let grants_vote =
+        name == "request_vote_response" && packet["election_type"] != "PreVote" && packet["vote_granted"] == true;
+    let kind = match number(&packet["term"]) {
+        Some(term) if grants_vote => MessageKind::Vote(term),
+        _ => MessageKind::Other,
     };
+
+    // The sending of such a response is inferred, so its content is unknown there.
+    let is_inferred = name.ends_with("vote_response") && !traces_votes;
+    let content = if is_inferred { String::new() } else { packet.to_string() };
+    Message { peer: unquoted(peer), name: name.to_owned(), content, kind }
+}
+
+fn parse_action(function: &str, event: &Value, traces_votes: bool) -> Action {
+    let message = |name: &str, peer: &Value| parse_message(name, peer, &event["packet"], traces_votes);
     match (function.split_once('_'), event.get("to_node_id"), event.get("from_node_id")) {
         (Some(("send", name)), Some(to), _) => Action::Send(message(name, to)),
         (Some(("recv", name @ ("request_vote" | "request_pre_vote"))), _, Some(from)) if !traces_votes => {

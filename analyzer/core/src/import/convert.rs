@@ -78,8 +78,48 @@ fn names(targets: &[Target]) -> String {
 /// Fails if the input cannot be read or if `target` cannot represent it.
 pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertError> {
     let document = input.only_document();
-    // The target that preserves more of this format than a conversion through `Analysis` would.
-    let direct = document.and_then(|document| match document.format {
+    let direct = document.and_then(|document| direct_target(document.format));
+    if direct == Some(target)
+        && let Some(document) = document
+    {
+        let mut converted = convert_directly(document, target).map_err(ConvertError::Input)?;
+        converted.notes.extend_from_slice(input.problems());
+        return Ok(converted);
+    }
+
+    let can_be_analyzed =
+        document.is_none_or(|document| !matches!(document.format, Format::CcfScenario | Format::OwnTrace));
+    let analysis = input.finish();
+    if can_be_analyzed && analysis.lanes.is_empty() && analysis.values.is_empty() {
+        let problem = analysis.problems.into_iter().next();
+        return Err(ConvertError::Input(problem.unwrap_or_else(|| "The input contains nothing to convert.".into())));
+    }
+
+    let mut possible = Vec::new();
+    if can_be_analyzed {
+        possible.push(Target::Analysis);
+    }
+    if !analysis.arrows.is_empty() {
+        possible.push(Target::ShiViz);
+    }
+
+    if let Some(direct) = direct {
+        possible.push(direct);
+    }
+    if !possible.contains(&target) {
+        return Err(ConvertError::CannotHold { target, possible });
+    }
+
+    let text = match target {
+        Target::ShiViz => shiviz_writer::write(&analysis),
+        _ => serde_json::to_string(&analysis).map_err(|error| error.to_string()),
+    };
+    Ok(Converted { text: text.map_err(ConvertError::Input)?, notes: analysis.problems })
+}
+
+/// Returns the target that preserves more of `format` than a conversion through an analysis would.
+fn direct_target(format: Format) -> Option<Target> {
+    match format {
         Format::Jepsen => Some(Target::Porcupine),
         Format::Porcupine => Some(Target::Jepsen),
         Format::Tlc => Some(Target::Itf),
@@ -93,31 +133,11 @@ pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertEr
         | Format::Itf
         | Format::Journal
         | Format::OwnScenario => None,
-    });
-    if let Some(document) = document.filter(|_| direct == Some(target)) {
-        let mut converted = directly(document, target).map_err(ConvertError::Input)?;
-        converted.notes.extend_from_slice(input.problems());
-        return Ok(converted);
     }
-    let opens = document.is_none_or(|document| !matches!(document.format, Format::CcfScenario | Format::OwnTrace));
-    let analysis = input.finish();
-    if opens && analysis.lanes.is_empty() && analysis.values.is_empty() {
-        let problem = analysis.problems.into_iter().next();
-        return Err(ConvertError::Input(problem.unwrap_or_else(|| "The input contains nothing to convert.".into())));
-    }
-    let possible = [opens.then_some(Target::Analysis), (!analysis.arrows.is_empty()).then_some(Target::ShiViz), direct];
-    if !possible.contains(&Some(target)) {
-        return Err(ConvertError::CannotHold { target, possible: possible.into_iter().flatten().collect() });
-    }
-    let text = match target {
-        Target::ShiViz => shiviz_writer::write(&analysis),
-        _ => serde_json::to_string(&analysis).map_err(|error| error.to_string()),
-    };
-    Ok(Converted { text: text.map_err(ConvertError::Input)?, notes: analysis.problems })
 }
 
 /// Converts a document to the dedicated target of its format.
-fn directly(document: &Document, target: Target) -> Result<Converted, String> {
+fn convert_directly(document: &Document, target: Target) -> Result<Converted, String> {
     let name = &document.name;
     let (text, analysis, note) = match target {
         Target::Scenario => return ccf_scenario::translate(document),
@@ -144,5 +164,8 @@ fn directly(document: &Document, target: Target) -> Result<Converted, String> {
             (shiviz_writer::write(&analysis)?, analysis, "Only the messages between nodes are written.")
         }
     };
-    Ok(Converted { text, notes: analysis.problems.into_iter().chain([note.to_owned()]).collect() })
+
+    let mut notes = analysis.problems;
+    notes.push(note.to_owned());
+    Ok(Converted { text, notes })
 }

@@ -28,23 +28,28 @@ pub(crate) struct Draft<'a> {
     lanes: BTreeMap<String, LaneId>,
     /// The current value of each variable.
     values: BTreeMap<(Option<LaneId>, String), String>,
-    /// For each document, the number of unparsable parts and the line number of the first.
-    unread: Vec<(u64, u64)>,
+    /// The unparsable parts of each document.
+    skipped: Vec<SkippedParts>,
+}
+
+#[derive(Clone, Default)]
+struct SkippedParts {
+    count: u64,
+    first_line: u64,
 }
 
 impl<'a> Draft<'a> {
     pub(crate) fn new(documents: &'a [Document], axis: Axis) -> Self {
         let formats = documents.iter().take(1).map(|document| document.format.name().to_owned()).collect();
         let files = documents.iter().map(|document| document.name.clone()).collect();
-        let count = |before: &mut usize, block| Some(std::mem::replace(before, *before + newlines(block)));
-        let index = |document: &'a Document| document.text.as_bytes().chunks(BLOCK_BYTES).scan(0, count).collect();
+
         Self {
             analysis: Analysis { formats, axis, files, ..Analysis::default() },
             documents,
-            lines_before: documents.iter().map(index).collect(),
+            lines_before: documents.iter().map(|document| lines_before_blocks(&document.text)).collect(),
             lanes: BTreeMap::new(),
             values: BTreeMap::new(),
-            unread: vec![(0, 0); documents.len()],
+            skipped: vec![SkippedParts::default(); documents.len()],
         }
     }
 
@@ -54,7 +59,7 @@ impl<'a> Draft<'a> {
             return *lane;
         }
         let lane = LaneId(self.analysis.lanes.len() as u32);
-        self.analysis.lanes.push(Lane { name: cut(name), kind, ..Lane::default() });
+        self.analysis.lanes.push(Lane { name: truncated(name), kind, ..Lane::default() });
         self.lanes.insert(name.to_owned(), lane);
         lane
     }
@@ -65,11 +70,12 @@ impl<'a> Draft<'a> {
 
     /// Returns the file index and line number at which `slice` starts. `slice` should point into a document.
     fn locate(&self, slice: &str) -> (usize, u64) {
-        let holds = |document: &Document| document.text.as_bytes().as_ptr_range().contains(&slice.as_ptr());
-        let Some(file) = self.documents.iter().position(holds) else { return (0, 1) };
+        let contains_slice = |document: &Document| document.text.as_bytes().as_ptr_range().contains(&slice.as_ptr());
+        let Some(file) = self.documents.iter().position(contains_slice) else { return (0, 1) };
         let offset = slice.as_ptr().addr() - self.documents[file].text.as_ptr().addr();
-        let within = newlines(&self.documents[file].text.as_bytes()[offset - offset % BLOCK_BYTES..offset]);
-        (file, (self.lines_before[file][offset / BLOCK_BYTES] + within) as u64 + 1)
+        let lines_in_block =
+            count_newlines(&self.documents[file].text.as_bytes()[offset - offset % BLOCK_BYTES..offset]);
+        (file, (self.lines_before[file][offset / BLOCK_BYTES] + lines_in_block) as u64 + 1)
     }
 
     /// Quotes a slice of a document. Two values on one line get separate ids so that each can be highlighted alone.
@@ -77,9 +83,9 @@ impl<'a> Draft<'a> {
         let (file, number) = self.locate(slice);
         let text = if slice.contains('\n') {
             let lines = slice.lines().map(str::trim).take(MAX_TEXT_BYTES);
-            cut(&lines.collect::<Vec<_>>().join(" "))
+            truncated(&lines.collect::<Vec<_>>().join(" "))
         } else {
-            cut(slice)
+            truncated(slice)
         };
         self.analysis.lines.push(Line { file: file as u32, number, text });
         LineId(self.analysis.lines.len() as u32 - 1)
@@ -88,9 +94,11 @@ impl<'a> Draft<'a> {
     /// Records an unparsable slice. All such slices of a file are reported in one message.
     pub(crate) fn skip(&mut self, slice: &str) {
         let (file, number) = self.locate(slice);
-        let (count, first) = &mut self.unread[file];
-        *first = if *count == 0 { number } else { number.min(*first) };
-        *count += 1;
+        let skipped = &mut self.skipped[file];
+        if skipped.count == 0 || number < skipped.first_line {
+            skipped.first_line = number;
+        }
+        skipped.count += 1;
     }
 
     pub(crate) fn span(
@@ -101,12 +109,13 @@ impl<'a> Draft<'a> {
         text: &str,
         lines: Vec<LineId>,
     ) {
-        let (from, until) = (times.0, times.1.max(times.0));
-        self.analysis.spans.push(Span { lane, from, until, kind, term: None, text: cut(text), lines });
+        let (from, end) = times;
+        let until = end.max(from);
+        self.analysis.spans.push(Span { lane, from, until, kind, term: None, text: truncated(text), lines });
     }
 
     pub(crate) fn mark(&mut self, lane: Option<LaneId>, at: Timestamp, kind: MarkKind, text: &str, line: LineId) {
-        self.analysis.marks.push(Mark { lane, at, kind, text: cut(text), count: 1, lines: vec![line] });
+        self.analysis.marks.push(Mark { lane, at, kind, text: truncated(text), count: 1, lines: vec![line] });
     }
 
     pub(crate) fn arrow(
@@ -116,15 +125,16 @@ impl<'a> Draft<'a> {
         text: &str,
         lines: Vec<LineId>,
     ) {
-        let ((from, sent), (to, received)) = (from, to);
-        self.analysis.arrows.push(Arrow { from, to, sent, received, is_lost: false, text: cut(text), lines });
+        let (from, sent) = from;
+        let (to, received) = to;
+        self.analysis.arrows.push(Arrow { from, to, sent, received, is_lost: false, text: truncated(text), lines });
     }
 
     /// Records a value if it differs from the variable's previous value.
     pub(crate) fn value(&mut self, lane: Option<LaneId>, at: Timestamp, name: &str, value: String) {
         let key = (lane, name.to_owned());
         if self.values.get(&key) != Some(&value) {
-            self.analysis.values.push(Value { lane, at, name: cut(name), value: cut(&value) });
+            self.analysis.values.push(Value { lane, at, name: truncated(name), value: truncated(&value) });
             self.values.insert(key, value);
         }
     }
@@ -133,9 +143,10 @@ impl<'a> Draft<'a> {
         self.values.contains_key(&(lane, name.to_owned()))
     }
 
-    /// Records the result of a check. `holds` is the text to use if there is no violation.
-    pub(crate) fn check(&mut self, name: &str, holds: &str, violation: Option<Violation>) {
-        let check = Check { name: name.into(), holds: Some(true), text: holds.into(), at: None, lines: Vec::new() };
+    /// Records the result of a check. `success_text` is the text to use if there is no violation.
+    pub(crate) fn check(&mut self, name: &str, success_text: &str, violation: Option<Violation>) {
+        let check =
+            Check { name: name.into(), holds: Some(true), text: success_text.into(), at: None, lines: Vec::new() };
         self.analysis.checks.push(match violation {
             Some(Violation { at, text, lines }) => Check { holds: Some(false), text, at: Some(at), lines, ..check },
             None => check,
@@ -145,28 +156,36 @@ impl<'a> Draft<'a> {
     /// Returns the finished analysis, or an error message if it is empty or has too many lanes.
     pub(crate) fn finish(self) -> Result<Analysis, String> {
         let mut analysis = self.analysis;
-        let (files, format) = (analysis.files.join(", "), analysis.formats.concat());
+        let files = analysis.files.join(", ");
+        let format = analysis.formats.concat();
         if analysis.lanes.len() > MAX_LANES {
             return Err(format!("{files} needs more than {MAX_LANES} lanes; open a smaller part."));
         }
+
         if analysis.lanes.is_empty() && analysis.values.is_empty() {
             return Err(format!("{files} ({format}) contains no readable entries; check that the file is complete."));
         }
-        for (file, (count, first)) in analysis.files.iter().zip(self.unread) {
-            analysis.problems.extend(match count {
-                0 => None,
-                1 => Some(format!("Skipped line {first} of {file}, which is truncated or corrupt.")),
-                _ => Some(format!("Skipped {count} unreadable entries of {file}, the first at line {first}.")),
-            });
+
+        for (file, SkippedParts { count, first_line }) in analysis.files.iter().zip(self.skipped) {
+            let problem = match count {
+                0 => continue,
+                1 => format!("Skipped line {first_line} of {file}, which is truncated or corrupt."),
+                _ => format!("Skipped {count} unreadable entries of {file}, the first at line {first_line}."),
+            };
+            analysis.problems.push(problem);
         }
-        let mut times = Vec::new();
+
+        let mut times: Vec<Timestamp> = Vec::new();
         merge::each_time(&mut analysis, |at| {
             *at = (*at).clamp(-MAX_AT, MAX_AT);
             times.push(*at);
         });
+
         // The first two are the begin and end of the analysis itself.
-        let times = || times.iter().skip(2).copied();
-        (analysis.begin, analysis.end) = (times().min().unwrap_or(0), times().max().unwrap_or(0));
+        let event_times = &times[2..];
+        analysis.begin = event_times.iter().copied().min().unwrap_or(0);
+        analysis.end = event_times.iter().copied().max().unwrap_or(0);
+
         // Shorter names first: n2 comes before n10.
         merge::order_lanes(&mut analysis, |name| (name.len(), name.to_owned()));
         merge::sort(&mut analysis);
@@ -181,12 +200,23 @@ pub(crate) struct Violation {
     pub(crate) lines: Vec<LineId>,
 }
 
-fn newlines(bytes: &[u8]) -> usize {
+fn count_newlines(bytes: &[u8]) -> usize {
     bytes.iter().filter(|byte| **byte == b'\n').count()
 }
 
+/// Returns the number of newlines before each block of `text`.
+fn lines_before_blocks(text: &str) -> Vec<usize> {
+    let mut counts = Vec::new();
+    let mut total = 0;
+    for block in text.as_bytes().chunks(BLOCK_BYTES) {
+        counts.push(total);
+        total += count_newlines(block);
+    }
+    counts
+}
+
 /// Truncates `text` to `MAX_TEXT_BYTES`, appending an ellipsis if anything was removed.
-pub(crate) fn cut(text: &str) -> String {
+pub(crate) fn truncated(text: &str) -> String {
     match text.floor_char_boundary(MAX_TEXT_BYTES) {
         end if end < text.len() => format!("{}…", &text[..end]),
         _ => text.to_owned(),
@@ -194,11 +224,11 @@ pub(crate) fn cut(text: &str) -> String {
 }
 
 /// Returns a JSON string without its quotes, or any other value as JSON text.
-pub(crate) fn plain(value: &serde_json::Value) -> String {
+pub(crate) fn unquoted(value: &serde_json::Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// Parses an integer that is encoded as a JSON number or string.
 pub(crate) fn number<N: std::str::FromStr>(value: &serde_json::Value) -> Option<N> {
-    plain(value).parse().ok()
+    unquoted(value).parse().ok()
 }

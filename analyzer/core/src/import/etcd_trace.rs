@@ -4,62 +4,67 @@ use crate::time::wall_time;
 use crate::{Analysis, Axis, Timestamp};
 use serde_json::Value;
 
-use super::draft::{number, plain};
+use super::draft::{number, unquoted};
 use super::raft_trace::{self, Action, Event, Message, MessageKind};
 use super::reader::Document;
 
 /// Reads the files of one cluster together, because each member may write its own.
 pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
     // Members between their `InitState` and their first `BecomeFollower`.
-    let mut starting = std::collections::BTreeSet::new();
+    let mut starting_members = std::collections::BTreeSet::new();
     let is_event = |line: &str| line.contains("\"nid\"");
     let mut analysis = raft_trace::read(documents, is_event, |line| {
         let event = line.get("event").unwrap_or(line);
-        let (name, member) = (event["name"].as_str()?, plain(event.get("nid")?));
+        let name = event["name"].as_str()?;
+        let member = unquoted(event.get("nid")?);
         let term: u64 = number(&event["state"]["term"])?;
         // A starting member reports term 0 until it has loaded its state.
         if name == "InitState" {
-            starting.insert(member.clone());
+            starting_members.insert(member.clone());
         } else if term > 0 || name != "ApplyConfChange" {
-            starting.remove(&member);
+            starting_members.remove(&member);
         }
         let event = Event {
             role: raft_trace::role(event["role"].as_str()?)?,
-            term: (term > 0 || !starting.contains(&member)).then_some(term),
+            term: if term == 0 && starting_members.contains(&member) { None } else { Some(term) },
             last_index: number(&event["log"])?,
             commit: number(&event["state"]["commit"])?,
-            action: act(name, event)?,
+            action: parse_action(name, event)?,
             member,
         };
-        Some((event, time(&line["ts"]).map(|at| (Axis::Wall, at))))
+        Some((event, parse_time(&line["ts"]).map(|at| (Axis::Wall, at))))
     })?;
     analysis.missing.push("State traces omit pre-vote messages and do not distinguish learners from voters.".into());
     Ok(analysis)
 }
 
 /// Parses a zap timestamp, which is either fractional seconds or a date.
-fn time(ts: &Value) -> Option<Timestamp> {
-    ts.as_f64().map(|seconds| (seconds * 1e6).round() as Timestamp).or_else(|| wall_time(ts.as_str()?))
+fn parse_time(time: &Value) -> Option<Timestamp> {
+    match time.as_f64() {
+        Some(seconds) => Some((seconds * 1e6).round() as Timestamp),
+        None => wall_time(time.as_str()?),
+    }
 }
 
-fn act(name: &str, event: &Value) -> Option<Action> {
+fn parse_action(name: &str, event: &Value) -> Option<Action> {
     Some(match (name, event["prop"]["cc"]["newconf"].as_array()) {
         ("InitState", _) => Action::Start,
-        ("ApplyConfChange", Some(voters)) => Action::Voters(voters.iter().map(plain).collect::<Vec<_>>().join(", ")),
-        _ if name.starts_with("Send") => Action::Send(message(&event["msg"], "to")?),
-        _ if name.starts_with("Receive") => Action::Receive(message(&event["msg"], "from")?),
+        ("ApplyConfChange", Some(voters)) => Action::Voters(voters.iter().map(unquoted).collect::<Vec<_>>().join(", ")),
+        _ if name.starts_with("Send") => Action::Send(parse_message(&event["msg"], "to")?),
+        _ if name.starts_with("Receive") => Action::Receive(parse_message(&event["msg"], "from")?),
         _ => Action::Other,
     })
 }
 
 /// Parses a message. Its kind comes from `type`, because snapshots and heartbeats are traced as append events.
-fn message(message: &Value, peer: &str) -> Option<Message> {
+fn parse_message(message: &Value, peer: &str) -> Option<Message> {
     let name = message["type"].as_str()?;
     let kind = match name {
         "MsgVoteResp" if message["reject"] == false => MessageKind::Vote(number(&message["term"])?),
         "MsgSnap" => MessageKind::Snapshot,
         _ => MessageKind::Other,
     };
-    let content = ["term", "entries", "logTerm", "index", "commit", "reject"].map(|key| plain(&message[key])).join(" ");
-    Some(Message { peer: plain(message.get(peer)?), name: name.to_owned(), content, kind })
+    let content =
+        ["term", "entries", "logTerm", "index", "commit", "reject"].map(|key| unquoted(&message[key])).join(" ");
+    Some(Message { peer: unquoted(message.get(peer)?), name: name.to_owned(), content, kind })
 }

@@ -62,6 +62,7 @@ impl Format {
         if first.starts_with(['[', '(']) {
             first = Edn.items(first).next()?;
         }
+
         let is_operation = |notation: &Notation| {
             let is_call = notation.field(first, "type").is_some_and(|kind| bare(kind) == "invoke");
             is_call || ["process", "f"].iter().all(|key| notation.field(first, key).is_some())
@@ -69,6 +70,7 @@ impl Format {
         if [Edn, Json].iter().any(is_operation) {
             return Some(Self::Jepsen);
         }
+
         Json.fields(text).find_map(|(key, value)| match key {
             "quorumscope_trace" => Some(Self::OwnTrace),
             "quorumscope_journal" => Some(Self::Journal),
@@ -85,14 +87,14 @@ impl Format {
 
     /// Detects the format from a single line, because trace lines may be interleaved with other log lines.
     fn of_line(line: &str) -> Option<Self> {
-        let has = |text| line.contains(text);
-        if has("\"nid\"") && has("\"role\"") {
+        let contains = |text| line.contains(text);
+        if contains("\"nid\"") && contains("\"role\"") {
             Some(Self::EtcdTrace)
-        } else if has("\"raft_trace\"") {
+        } else if contains("\"raft_trace\"") {
             Some(Self::CcfTrace)
-        } else if has("(?<clock>") {
+        } else if contains("(?<clock>") {
             Some(Self::ShiViz)
-        } else if JEPSEN_MARKERS.into_iter().any(has) {
+        } else if JEPSEN_MARKERS.into_iter().any(contains) {
             Some(Self::Jepsen)
         } else {
             None
@@ -116,12 +118,12 @@ impl Format {
 /// Whether an analysis comes only from traces, histories and counterexamples.
 pub(crate) fn has_no_log(analysis: &Analysis) -> bool {
     use Format::{CcfTrace, EtcdTrace, Itf, Jepsen, Journal, Otlp, Porcupine, ShiViz, Tlc};
-    let drawn = [EtcdTrace, CcfTrace, Otlp, Jepsen, Porcupine, ShiViz, Itf, Tlc, Journal].map(Format::name);
-    !analysis.formats.is_empty() && analysis.formats.iter().all(|format| drawn.contains(&format.as_str()))
+    let other_formats = [EtcdTrace, CcfTrace, Otlp, Jepsen, Porcupine, ShiViz, Itf, Tlc, Journal].map(Format::name);
+    !analysis.formats.is_empty() && analysis.formats.iter().all(|format| other_formats.contains(&format.as_str()))
 }
 
 /// Whether `line` is a host followed by its vector clock, such as `n1 {"n1":1}`.
 pub(crate) fn is_clock_line(line: &str) -> bool {
-    let own = line.split_once(' ').and_then(|(host, clock)| Json.field(clock, host));
-    own.is_some_and(|count| count.parse::<u64>().is_ok())
+    let own_entry = line.split_once(' ').and_then(|(host, clock)| Json.field(clock, host));
+    own_entry.is_some_and(|count| count.parse::<u64>().is_ok())
 }

@@ -77,11 +77,21 @@ const MARKERS: &[(&[&str], (&str, &str))] = &[
 
 /// Returns the guess as a message to be prefixed with the file name.
 pub(crate) fn guess(head: &[u8]) -> Option<String> {
-    let magic = MAGIC.iter().find(|(at, bytes, ..)| head.get(*at..).is_some_and(|rest| rest.starts_with(bytes)));
     let text = String::from_utf8_lossy(head);
-    let signed = || MARKERS.iter().find(|(signs, _)| signs.iter().all(|sign| text.contains(sign))).map(|(_, it)| *it);
-    let (kind, step) = magic.map(|(.., kind, step)| (*kind, *step)).or_else(signed).or_else(|| by_shape(&text))?;
-    Some(format!("seems to be {kind}; {step}."))
+    let (kind, advice) = by_magic(head).or_else(|| by_markers(&text)).or_else(|| by_shape(&text))?;
+    Some(format!("seems to be {kind}; {advice}."))
+}
+
+fn by_magic(head: &[u8]) -> Option<(&'static str, &'static str)> {
+    let has_magic = |offset: usize, magic: &[u8]| head.get(offset..).is_some_and(|rest| rest.starts_with(magic));
+    let &(_, _, kind, advice) = MAGIC.iter().find(|&&(offset, magic, ..)| has_magic(offset, magic))?;
+    Some((kind, advice))
+}
+
+fn by_markers(text: &str) -> Option<(&'static str, &'static str)> {
+    let &(_, kind_and_advice) =
+        MARKERS.iter().find(|(markers, _)| markers.iter().all(|marker| text.contains(marker)))?;
+    Some(kind_and_advice)
 }
 
 /// Recognizes data that cannot be a log: EDN, or a single JSON value that spans all lines.
@@ -91,8 +101,8 @@ fn by_shape(text: &str) -> Option<(&'static str, &'static str)> {
         return Some(("EDN, but not a Jepsen history", "give each operation a :process, a :type and an :f"));
     }
     let is_json = text.trim_start_matches(['[', '{', ' ', '\n', '\r', '\t']).starts_with('"');
-    let is_one = Json.first(text).is_some_and(|(value, rest)| rest.is_empty() && value.contains('\n'));
-    (is_json && is_one).then_some((
+    let is_single_value = Json.first(text).is_some_and(|(value, rest)| rest.is_empty() && value.contains('\n'));
+    (is_json && is_single_value).then_some((
         "a JSON document in an unknown format",
         "if it contains log records, write one per line, for example with `jq -c '.[]'`",
     ))

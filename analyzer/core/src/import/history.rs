@@ -2,7 +2,7 @@
 
 use crate::{Check, LaneId, LineId, SpanKind, Timestamp};
 
-use super::draft::{Draft, cut};
+use super::draft::{Draft, truncated};
 use super::linearizability;
 
 /// One operation of a client.
@@ -22,9 +22,14 @@ pub(crate) struct Operation {
 }
 
 impl Operation {
+    /// Returns the lines of the invocation and of the response.
     pub(crate) fn lines(&self) -> Vec<LineId> {
-        let mut lines: Vec<_> = [self.call].iter().chain(&self.response).map(|point| point.line).collect();
-        lines.dedup();
+        let mut lines = vec![self.call.line];
+        if let Some(response) = self.response
+            && response.line != self.call.line
+        {
+            lines.push(response.line);
+        }
         lines
     }
 
@@ -81,21 +86,24 @@ pub(crate) struct History<'a> {
 impl<'a> History<'a> {
     /// Returns the time of the last invocation or response.
     pub(crate) fn end(&self) -> Timestamp {
-        self.operations.iter().map(|it| it.response.unwrap_or(it.call).at).max().unwrap_or(0)
+        self.operations.iter().map(|operation| operation.response.unwrap_or(operation.call).at).max().unwrap_or(0)
     }
 
     /// Adds the operations to the draft and checks linearizability. `caller` is the format's term for a client.
     pub(crate) fn draw(mut self, caller: &str) -> Draft<'a> {
         let end = self.end();
-        self.operations.iter().for_each(|operation| operation.draw(&mut self.draft, end));
+        for operation in &self.operations {
+            operation.draw(&mut self.draft, end);
+        }
         match self.operations.iter().find(|operation| operation.action.is_none()) {
-            Some(other) => {
+            Some(unsupported) => {
                 let text = format!(
                     "The history was not checked: \"{}\" is not a register read, write or compare-and-set. Use a \
                      checker that supports this workload, such as Elle or Porcupine.",
-                    cut(&other.text)
+                    truncated(&unsupported.text)
                 );
-                let (name, lines) = (linearizability::NAME.into(), other.lines());
+                let name = linearizability::NAME.into();
+                let lines = unsupported.lines();
                 self.draft.analysis.checks.insert(0, Check { name, holds: None, text, at: None, lines });
             }
             None if self.operations.is_empty() => {}

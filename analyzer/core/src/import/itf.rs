@@ -3,11 +3,10 @@
 //! Values are kept as JSON. The `itf` crate is not used because it rejects files without `#meta` and does not keep line
 //! numbers. The JSON parser rejects nesting deeper than 128 levels, which bounds the recursion here.
 
-use crate::Timestamp;
 use serde_json::{Map, Value, json};
 
 use super::behaviour::{Behaviour, State};
-use super::draft::plain;
+use super::draft::unquoted;
 use super::reader::Document;
 use super::slices::Notation::Json;
 use super::slices::bare;
@@ -19,6 +18,7 @@ pub(crate) fn read(document: &Document) -> Behaviour<'_> {
         status: meta(trace, "status"),
         ..Behaviour::default()
     };
+
     for (number, text) in (0..).zip(Json.list(trace, "states")) {
         let Ok(mut variables) = serde_json::from_str::<Map<String, Value>>(text) else {
             behaviour.damaged.push(text);
@@ -28,9 +28,9 @@ pub(crate) fn read(document: &Document) -> Behaviour<'_> {
         // Quint stores the action and its nondeterministic picks as variables. An unused pick is `None`.
         let picks = variables.remove("mbt::nondetPicks").unwrap_or_default();
         let picks = picks.as_object().into_iter().flatten().filter(|(_, pick)| pick["tag"] == "Some");
-        let picks = picks.map(|(name, pick)| (name.clone(), show(&pick["value"]))).collect();
+        let picks = picks.map(|(name, pick)| (name.clone(), format_value(&pick["value"]))).collect();
         let action = variables.remove("mbt::actionTaken").or_else(|| meta.get("action").cloned());
-        behaviour.states.push(State { number, text, variables, action: action.map(|name| (plain(&name), picks)) });
+        behaviour.states.push(State { number, text, variables, action: action.map(|name| (unquoted(&name), picks)) });
     }
     behaviour.lasso = Json.field(trace, "loop").and_then(|text| Some((text.parse().ok()?, text)));
     behaviour
@@ -44,7 +44,8 @@ fn is_counterexample(trace: &str, path: &str) -> Option<bool> {
         // `quint test` writes "failed" and "passed". An "observed" run has reached a wanted state without a violation.
         Some("violation" | "failed") => Some(true),
         Some("ok" | "passed" | "observed") => Some(false),
-        _ => (is_named && meta(trace, "description").is_some_and(|text| text.contains("Apalache"))).then_some(true),
+        _ if is_named && meta(trace, "description").is_some_and(|text| text.contains("Apalache")) => Some(true),
+        _ => None,
     }
 }
 
@@ -55,7 +56,9 @@ fn meta<'a>(trace: &'a str, key: &str) -> Option<&'a str> {
 pub(crate) fn write(behaviour: &Behaviour<'_>, source: &str) -> String {
     let state = |(index, state): (usize, &State<'_>)| {
         let mut meta = json!({ "index": index });
-        state.action.iter().for_each(|(name, _)| meta["action"] = name.as_str().into());
+        if let Some((name, _)) = &state.action {
+            meta["action"] = name.as_str().into();
+        }
         Value::Object([("#meta".to_owned(), meta)].into_iter().chain(state.variables.clone()).collect())
     };
     let mut trace = json!({
@@ -63,30 +66,36 @@ pub(crate) fn write(behaviour: &Behaviour<'_>, source: &str) -> String {
         "vars": behaviour.states.iter().take(1).flat_map(|state| state.variables.keys()).collect::<Vec<_>>(),
         "states": behaviour.states.iter().enumerate().map(state).collect::<Vec<_>>(),
     });
+
     if behaviour.is_counterexample == Some(true) {
         trace["#meta"]["status"] = "violation".into();
     }
-    let index = |number: Timestamp| behaviour.states.iter().position(|state| state.number == number);
-    behaviour.lasso.and_then(|(back, _)| index(back)).into_iter().for_each(|index| trace["loop"] = index.into());
+    if let Some((loop_start, _)) = behaviour.lasso
+        && let Some(index) = behaviour.states.iter().position(|state| state.number == loop_start)
+    {
+        trace["loop"] = index.into();
+    }
     trace.to_string()
 }
 
 /// The fields of a record.
 pub(crate) fn fields(value: &Value) -> Option<&Map<String, Value>> {
-    let is_variant = value.get("tag").is_some() && value.get("value").is_some();
-    value
-        .as_object()
-        .filter(|fields| !is_variant && !fields.is_empty() && !fields.keys().any(|key| key.starts_with('#')))
+    let fields = value.as_object()?;
+    let is_variant = fields.contains_key("tag") && fields.contains_key("value");
+    let is_builtin_type = fields.keys().any(|key| key.starts_with('#'));
+    if is_variant || is_builtin_type || fields.is_empty() { None } else { Some(fields) }
 }
 
 /// Returns the key-value pairs of a value that may be a function: a map, a record or a 1-based sequence.
 pub(crate) fn entries(value: &Value) -> Vec<(String, &Value)> {
-    match (value["#map"].as_array(), fields(value), value.as_array()) {
-        (Some(pairs), ..) => pairs.iter().map(|pair| (show(&pair[0]), &pair[1])).collect(),
-        (_, Some(fields), _) => fields.iter().map(|(key, value)| (key.clone(), value)).collect(),
-        (.., items) => {
-            (1..).zip(items.into_iter().flatten()).map(|(key, item): (u64, _)| (key.to_string(), item)).collect()
-        }
+    if let Some(pairs) = value["#map"].as_array() {
+        pairs.iter().map(|pair| (format_value(&pair[0]), &pair[1])).collect()
+    } else if let Some(fields) = fields(value) {
+        fields.iter().map(|(key, value)| (key.clone(), value)).collect()
+    } else if let Some(items) = value.as_array() {
+        items.iter().enumerate().map(|(index, item)| ((index + 1).to_string(), item)).collect()
+    } else {
+        Vec::new()
     }
 }
 
@@ -97,23 +106,24 @@ pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Formats a value for display.
-pub(crate) fn show(value: &Value) -> String {
-    let list = |items: &Value| items.as_array().into_iter().flatten().map(show).collect::<Vec<_>>().join(", ");
-    let pairs = |sign: &str| {
-        let pairs: Vec<_> = entries(value).iter().map(|(key, value)| format!("{key}{sign}{}", show(value))).collect();
+pub(crate) fn format_value(value: &Value) -> String {
+    let list = |items: &Value| items.as_array().into_iter().flatten().map(format_value).collect::<Vec<_>>().join(", ");
+    let pairs = |separator: &str| {
+        let pairs: Vec<_> =
+            entries(value).iter().map(|(key, value)| format!("{key}{separator}{}", format_value(value))).collect();
         format!("{{{}}}", pairs.join(", "))
     };
     let Some(object) = value.as_object() else {
-        return if value.is_array() { format!("[{}]", list(value)) } else { plain(value) };
+        return if value.is_array() { format!("[{}]", list(value)) } else { unquoted(value) };
     };
     match object.iter().next().map(|(key, inner)| (key.as_str(), inner)) {
-        Some(("#bigint" | "#unserializable", inner)) => plain(inner),
+        Some(("#bigint" | "#unserializable", inner)) => unquoted(inner),
         Some(("#set", items)) => format!("{{{}}}", list(items)),
         Some(("#tup", items)) => format!("({})", list(items)),
         Some(("#map", _)) => pairs(" → "),
-        Some(("tag", tag)) if fields(value).is_none() => match show(&value["value"]).as_str() {
-            "()" | "{}" | "U_OF_UNIT" => plain(tag),
-            inner => format!("{}({inner})", plain(tag)),
+        Some(("tag", tag)) if fields(value).is_none() => match format_value(&value["value"]).as_str() {
+            "()" | "{}" | "U_OF_UNIT" => unquoted(tag),
+            inner => format!("{}({inner})", unquoted(tag)),
         },
         _ => pairs(": "),
     }

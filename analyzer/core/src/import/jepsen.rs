@@ -33,73 +33,112 @@ struct Entry<'a> {
     wall: Option<Timestamp>,
 }
 
+/// The contents of one file.
+#[derive(Default)]
+struct ParsedFile<'a> {
+    entries: Vec<Entry<'a>>,
+    /// The parts that could not be parsed.
+    damaged: Vec<&'a str>,
+}
+
+impl ParsedFile<'_> {
+    fn wall_start(&self) -> Option<Timestamp> {
+        self.entries.first()?.wall
+    }
+}
+
+/// An entry, and its position in the history.
+#[derive(Clone, Copy)]
+struct LocatedEntry<'a> {
+    entry: Entry<'a>,
+    point: Point,
+}
+
 /// Reads histories. If a test's log and its `history.edn` contain the same operations, the log supplies the wall time.
 pub(crate) fn read(documents: &[Document], start: Option<Timestamp>) -> Vec<Result<Analysis, String>> {
-    let mut files: Vec<_> = documents.iter().map(|document| (document, entries(&document.text))).collect();
-    files.sort_by_key(|(_, (entries, _))| entries.first().map(|it| (it.elapsed.is_some(), it.wall.is_some())));
+    let mut files: Vec<_> = documents.iter().map(|document| (document, parse_file(&document.text))).collect();
+    // The last file is read first: the one with the most precise times.
+    files.sort_by_key(|(_, file)| file.entries.first().map(|entry| (entry.elapsed.is_some(), entry.wall.is_some())));
+
     let mut analyses = Vec::new();
-    while let Some((document, (entries, damaged))) = files.pop() {
-        if let Some(rejection) = rejection(&document.name, &entries, &damaged) {
+    while let Some((document, file)) = files.pop() {
+        if let Some(rejection) = rejection(&document.name, &file.entries, &file.damaged) {
             analyses.push(Err(rejection));
             continue;
         }
-        let is_copy = |other: &[Entry<'_>]| !other.is_empty() && calls(other) == calls(&entries);
-        let copies: Vec<_> = files.extract_if(.., |(_, (other, _))| is_copy(other)).collect();
-        let logged = copies.iter().map(|(_, (other, _))| other).chain([&entries]).find_map(|all| all.first()?.wall);
-        let analysis = history(document, &entries, &damaged).draw("process").finish().map(|mut analysis| {
-            let first = entries.first().and_then(|entry| entry.elapsed).unwrap_or(0);
-            if let (Axis::Elapsed, None, Some(wall)) = (analysis.axis, start, logged) {
-                merge::to_wall_time(&mut analysis, wall - first);
-                analysis.missing.push("Jepsen's log has no time zone; UTC is assumed.".into());
-            }
-            analysis
-        });
-        analyses.push(analysis);
+
+        let is_copy =
+            |other: &ParsedFile<'_>| !other.entries.is_empty() && calls(&other.entries) == calls(&file.entries);
+        let copies: Vec<_> = files.extract_if(.., |(_, other)| is_copy(other)).collect();
+        let wall_start = copies.iter().find_map(|(_, copy)| copy.wall_start()).or(file.wall_start());
+
+        let mut result = build_history(document, &file.entries, &file.damaged).draw("process").finish();
+        if let Ok(analysis) = &mut result
+            && analysis.axis == Axis::Elapsed
+            && start.is_none()
+            && let Some(wall_start) = wall_start
+        {
+            let elapsed_start = file.entries.first().and_then(|entry| entry.elapsed).unwrap_or(0);
+            merge::to_wall_time(analysis, wall_start - elapsed_start);
+            analysis.missing.push("Jepsen's log has no time zone; UTC is assumed.".into());
+        }
+        analyses.push(result);
     }
     analyses
 }
 
 /// The operations of one file.
 pub(crate) fn operations(document: &Document) -> History<'_> {
-    let (entries, damaged) = entries(&document.text);
-    history(document, &entries, &damaged)
+    let ParsedFile { entries, damaged } = parse_file(&document.text);
+    build_history(document, &entries, &damaged)
 }
 
 /// Returns the invocations of all processes, sorted because threads write their log lines in no fixed order.
 fn calls<'a>(entries: &[Entry<'a>]) -> Vec<(&'a str, &'a str)> {
-    let mut calls: Vec<_> = entries.iter().filter(|it| it.outcome.is_none()).map(|it| (it.process, it.f)).collect();
+    let mut calls: Vec<_> =
+        entries.iter().filter(|entry| entry.outcome.is_none()).map(|entry| (entry.process, entry.f)).collect();
     calls.sort_unstable();
     calls
 }
 
-/// Returns the entries of a file and the parts that could not be parsed.
-fn entries(text: &str) -> (Vec<Entry<'_>>, Vec<&str>) {
-    let (mut entries, mut damaged) = (Vec::new(), Vec::new());
+/// Parses a history or a log.
+fn parse_file(text: &str) -> ParsedFile<'_> {
     let first = Edn.values(text).next().unwrap_or_default();
     let is_list = first.starts_with(['[', '(']) && Edn.items(first).next().is_some_and(|item| item.starts_with('{'));
     if !is_list && !first.starts_with('{') {
-        return (text.lines().filter_map(logged).collect(), damaged);
+        return ParsedFile { entries: text.lines().filter_map(parse_log_line).collect(), damaged: Vec::new() };
     }
+
     let is_json = first.trim_start_matches(['[', '{', ' ', '\n', '\t']).starts_with('"');
     let notation = if is_json { Json } else { Edn };
-    let mut rest = if is_list { &text[first.as_ptr().addr() - text.as_ptr().addr() + 1..] } else { text };
-    // A truncated map swallows the following maps. Parse the remainder line by line to keep the running time linear.
+    let mut rest = text;
+    if is_list {
+        let opening_bracket = first.as_ptr().addr() - text.as_ptr().addr();
+        rest = &text[opening_bracket + 1..];
+    }
+
+    let mut file = ParsedFile::default();
     while let Some((map, after)) = notation.first(rest) {
-        match entry(notation, map) {
-            Some(entry) => entries.push(entry),
+        match parse_map(notation, map) {
+            Some(entry) => file.entries.push(entry),
+            // A truncated map swallows the following maps. Parse it line by line to keep the running time linear.
             None if after.is_empty() && map.contains('\n') => {
                 for line in map.lines().filter_map(|line| notation.values(line).next()) {
-                    entry(notation, line).map_or_else(|| damaged.push(line), |entry| entries.push(entry));
+                    match parse_map(notation, line) {
+                        Some(entry) => file.entries.push(entry),
+                        None => file.damaged.push(line),
+                    }
                 }
             }
-            None => damaged.push(map),
+            None => file.damaged.push(map),
         }
         rest = after;
     }
-    (entries, damaged)
+    file
 }
 
-fn outcome(word: &str) -> Option<Option<Outcome>> {
+/// Parses the value of `:type`. The inner `None` is an invocation.
+fn parse_type(word: &str) -> Option<Option<Outcome>> {
     match bare(word) {
         "invoke" => Some(None),
         "ok" => Some(Some(Outcome::Done)),
@@ -109,7 +148,7 @@ fn outcome(word: &str) -> Option<Option<Outcome>> {
     }
 }
 
-fn entry(notation: Notation, map: &str) -> Option<Entry<'_>> {
+fn parse_map(notation: Notation, map: &str) -> Option<Entry<'_>> {
     let fields: BTreeMap<_, _> = notation.fields(map).collect();
     let field = |key| fields.get(key).copied();
     if !notation.is_closed(map) {
@@ -118,7 +157,7 @@ fn entry(notation: Notation, map: &str) -> Option<Entry<'_>> {
     Some(Entry {
         text: map,
         process: bare(field("process")?),
-        outcome: outcome(field("type")?)?,
+        outcome: parse_type(field("type")?)?,
         // Elle's transactions may omit `:f`.
         f: field("f").map(bare).or_else(|| is_transaction(notation, field("value")?).then_some(TRANSACTION))?,
         key: field("key"),
@@ -135,7 +174,8 @@ fn is_transaction(notation: Notation, value: &str) -> bool {
 
 /// Returns an error message if the file looks like a history but lacks a required key or has no invocations.
 fn rejection(name: &str, entries: &[Entry<'_>], damaged: &[&str]) -> Option<String> {
-    if let Some(first) = damaged.first().filter(|_| entries.is_empty()) {
+    if entries.is_empty() {
+        let first = damaged.first()?;
         let notation = if first.trim_start_matches(['{', ' ', '\n']).starts_with('"') { Json } else { Edn };
         let lacks = |key: &&str| notation.is_closed(first) && notation.field(first, key).is_none();
         let key = ["process", "type", "f"].into_iter().find(lacks)?;
@@ -143,117 +183,150 @@ fn rejection(name: &str, entries: &[Entry<'_>], damaged: &[&str]) -> Option<Stri
             "{name} seems to be a Jepsen history, but :{key} is missing; give each entry a :process, a :type and an :f."
         ));
     }
-    let is_answer = |entry: &Entry<'_>| entry.outcome.is_some() && entry.process.parse::<u64>().is_ok();
-    (!entries.is_empty() && entries.iter().all(is_answer)).then(|| {
-        format!("{name} seems to be a Jepsen history, but it has no :invoke entries; open the complete history.")
-    })
+
+    let is_completion = |entry: &Entry<'_>| entry.outcome.is_some() && entry.process.parse::<u64>().is_ok();
+    if !entries.iter().all(is_completion) {
+        return None;
+    }
+    Some(format!("{name} seems to be a Jepsen history, but it has no :invoke entries; open the complete history."))
 }
 
 /// Parses a log line. The logger name is followed by process, type, function and value, or by a map in older logs.
-fn logged(line: &str) -> Option<Entry<'_>> {
-    let wall = wall_time(line.trim_start_matches("INFO [")).or_else(|| wall_time(line.split_once('[')?.1));
-    if let Some(entry) = line.find("{:").and_then(|at| entry(Edn, Edn.first(&line[at..])?.0)) {
+fn parse_log_line(line: &str) -> Option<Entry<'_>> {
+    let wall = wall_time(line.trim_start_matches("INFO [")).or_else(|| {
+        let (_, after_bracket) = line.split_once('[')?;
+        wall_time(after_bracket)
+    });
+    if let Some(map_start) = line.find("{:")
+        && let Some((map, _)) = Edn.first(&line[map_start..])
+        && let Some(entry) = parse_map(Edn, map)
+    {
         return Some(Entry { wall, text: line, ..entry });
     }
-    let (at, _) = line.match_indices(':').find(|(at, _)| {
-        let word = line[*at..].split(char::is_whitespace).next().unwrap_or_default();
-        outcome(word).is_some() && line[..*at].ends_with(char::is_whitespace)
+
+    let (type_start, _) = line.match_indices(':').find(|&(offset, _)| {
+        let word = line[offset..].split(char::is_whitespace).next().unwrap_or_default();
+        parse_type(word).is_some() && line[..offset].ends_with(char::is_whitespace)
     })?;
-    let process = line[..at].split_whitespace().next_back()?;
-    let mut values = Edn.values(&line[at..]);
-    let (outcome, f, value) = (outcome(values.next()?)?, bare(values.next()?), values.next().unwrap_or(NIL));
-    let entry = Entry { text: line, process: bare(process), outcome, f, key: None, value, elapsed: None, wall };
-    (process.parse::<u64>().is_ok() || process.starts_with(':')).then_some(entry)
+    let process = line[..type_start].split_whitespace().next_back()?;
+    if process.parse::<u64>().is_err() && !process.starts_with(':') {
+        return None;
+    }
+
+    let mut values = Edn.values(&line[type_start..]);
+    let outcome = parse_type(values.next()?)?;
+    let f = bare(values.next()?);
+    let value = values.next().unwrap_or(NIL);
+    Some(Entry { text: line, process: bare(process), outcome, f, key: None, value, elapsed: None, wall })
 }
 
-fn history<'a>(document: &'a Document, entries: &[Entry<'_>], damaged: &[&str]) -> History<'a> {
+fn build_history<'a>(document: &'a Document, entries: &[Entry<'_>], damaged: &[&str]) -> History<'a> {
     let first_wall = entries.first().and_then(|entry| entry.wall);
     let time = |entry: &Entry<'_>| entry.elapsed.or_else(|| Some(entry.wall? - first_wall?));
     let has_time = entries.iter().all(|entry| time(entry).is_some());
     let mut draft = Draft::new(std::slice::from_ref(document), if has_time { Axis::Elapsed } else { Axis::Step });
-    damaged.iter().for_each(|part| draft.skip(part));
-    let (mut pairs, mut faults, mut open) = (Vec::<Pair<'_>>::new(), Vec::new(), BTreeMap::new());
-    for (order, entry) in (0..).zip(entries) {
-        let at = time(entry).filter(|_| has_time).unwrap_or(order as Timestamp);
-        let point = Point { order, at, line: draft.quote(entry.text) };
-        match (entry.process.parse::<u64>(), entry.outcome) {
-            (Err(_), _) => faults.push((entry, point)),
-            (Ok(process), None) => {
-                open.insert(process, pairs.len());
-                pairs.push(Pair { process, call: (*entry, point), response: None });
-            }
-            (Ok(process), Some(_)) => match open.remove(&process).filter(|call| pairs[*call].call.0.f == entry.f) {
-                Some(call) => pairs[call].response = Some((*entry, point)),
-                None => draft.skip(entry.text),
-            },
+    for part in damaged {
+        draft.skip(part);
+    }
+
+    // Pair each completion with the pending invocation of its process.
+    let mut pairs: Vec<Pair<'_>> = Vec::new();
+    let mut nemesis_entries = Vec::new();
+    let mut pending_calls = BTreeMap::<u64, usize>::new();
+    let mut is_complete = damaged.is_empty();
+    for (order, &entry) in (0_u64..).zip(entries) {
+        let at = match time(&entry) {
+            Some(at) if has_time => at,
+            _ => order as Timestamp,
+        };
+        let located = LocatedEntry { entry, point: Point { order, at, line: draft.quote(entry.text) } };
+        let Ok(process) = entry.process.parse::<u64>() else {
+            nemesis_entries.push(located);
+            continue;
+        };
+
+        if entry.outcome.is_none() {
+            pending_calls.insert(process, pairs.len());
+            pairs.push(Pair { process, call: located, response: None });
+        } else if let Some(index) = pending_calls.remove(&process)
+            && pairs[index].call.entry.f == entry.f
+        {
+            pairs[index].response = Some(located);
+        } else {
+            draft.skip(entry.text);
+            is_complete = false;
         }
     }
-    let is_complete =
-        damaged.is_empty() && entries.len() == faults.len() + pairs.iter().map(Pair::entries).sum::<usize>();
-    let (threads, wraps) = (threads(&pairs), wraps(&pairs));
-    let operations = pairs.iter().map(|pair| pair.operation(&mut draft, threads, wraps)).collect();
+
+    let thread_count = infer_thread_count(&pairs);
+    let wrapper_count = wrapper_depth(&pairs);
+    let operations = pairs.iter().map(|pair| pair.operation(&mut draft, thread_count, wrapper_count)).collect();
     let mut history = History { draft, operations, is_complete };
     let end = history.end();
-    draw_faults(&mut history.draft, &faults, end);
+    draw_faults(&mut history.draft, &nemesis_entries, end);
     history
 }
 
 /// A client's invocation and its completion.
 struct Pair<'a> {
     process: u64,
-    call: (Entry<'a>, Point),
-    response: Option<(Entry<'a>, Point)>,
+    call: LocatedEntry<'a>,
+    response: Option<LocatedEntry<'a>>,
 }
 
 impl<'a> Pair<'a> {
-    fn entries(&self) -> usize {
-        1 + usize::from(self.response.is_some())
-    }
-
     fn outcome(&self) -> Outcome {
-        self.response.and_then(|(response, _)| response.outcome).unwrap_or(Outcome::Unknown)
+        self.response.and_then(|response| response.entry.outcome).unwrap_or(Outcome::Unknown)
     }
 
     /// Returns the value of an `:ok` completion, or else of the invocation. Other completions may carry an error.
     fn value(&self) -> &'a str {
-        self.response.filter(|_| self.outcome() == Outcome::Done).unwrap_or(self.call).0.value
+        match self.response {
+            Some(response) if self.outcome() == Outcome::Done => response.entry.value,
+            _ => self.call.entry.value,
+        }
     }
 
-    fn operation(&self, draft: &mut Draft<'_>, threads: u64, wraps: usize) -> Operation {
-        let Entry { f, mut key, .. } = self.call.0;
+    fn operation(&self, draft: &mut Draft<'_>, thread_count: u64, wrapper_count: usize) -> Operation {
+        let Entry { f, mut key, .. } = self.call.entry;
         let is_read = matches!(f, "read" | "get" | "r");
         // For a write, use the invocation's value regardless of what the completion echoes.
-        let mut value = if is_read { self.value() } else { self.call.0.value };
-        for depth in 0..wraps {
-            let (first, second) = pair(value).unwrap_or((NIL, value));
-            (key, value) = (if depth == 0 { Some(first) } else { key }, second);
+        let mut value = if is_read { self.value() } else { self.call.entry.value };
+        for depth in 0..wrapper_count {
+            let (first, second) = split_pair(value).unwrap_or((NIL, value));
+            if depth == 0 {
+                key = Some(first);
+            }
+            value = second;
         }
+
         let action = match f {
             _ if is_read => atom(value).map(Action::Read),
             "write" | "put" | "w" => atom(value).map(Action::Write),
-            "cas" => pair(value).and_then(|(from, to)| Some(Action::Cas(atom(from)?, atom(to)?))),
+            "cas" => split_pair(value).and_then(|(from, to)| Some(Action::Cas(atom(from)?, atom(to)?))),
             _ => None,
         };
-        let shown = match &action {
+        let arguments = match &action {
             Some(Action::Read(_)) if self.outcome() != Outcome::Done => String::new(),
             Some(Action::Read(value) | Action::Write(value)) => format!(" {value}"),
             Some(Action::Cas(from, to)) => format!(" {from} → {to}"),
             None => format!(" {}", self.value()),
         };
+
         Operation {
-            lane: draft.lane(&format!("client {}", self.process % threads), LaneKind::Client),
+            lane: draft.lane(&format!("client {}", self.process % thread_count), LaneKind::Client),
             process: self.process,
-            text: key.map_or(format!("{f}{shown}"), |key| format!("{f}{shown} (key {key})")),
+            text: key.map_or(format!("{f}{arguments}"), |key| format!("{f}{arguments} (key {key})")),
             key: key.map(str::to_owned),
             action,
             outcome: self.outcome(),
-            call: self.call.1,
-            response: self.response.map(|(_, point)| point),
+            call: self.call.point,
+            response: self.response.map(|response| response.point),
         }
     }
 }
 
-fn pair(value: &str) -> Option<(&str, &str)> {
+fn split_pair(value: &str) -> Option<(&str, &str)> {
     let mut items = Edn.items(value);
     let pair = (items.next()?, items.next()?);
     (items.next().is_none() && !value.starts_with('{')).then_some(pair)
@@ -261,70 +334,108 @@ fn pair(value: &str) -> Option<(&str, &str)> {
 
 /// Returns `value` if it is a scalar. Collections are not compared because equal ones may be printed differently.
 fn atom(value: &str) -> Option<String> {
-    (!value.starts_with(['[', '(', '{'])).then(|| if value == "null" { NIL } else { value }.to_owned())
+    if value.starts_with(['[', '(', '{']) {
+        return None;
+    }
+    let value = if value == "null" { NIL } else { value };
+    Some(value.to_owned())
 }
 
 /// Returns how many pairs wrap the value of every invocation: 1 for `[key value]`, 2 for `[key [version value]]`.
-fn wraps(pairs: &[Pair<'_>]) -> usize {
-    let depth = |Pair { call: (call, _), .. }: &Pair<'_>| {
-        let values = std::iter::successors(Some(call.value), |value| Some(pair(value)?.1));
-        values.take(4).count().saturating_sub(1 + usize::from(call.f == "cas"))
+fn wrapper_depth(pairs: &[Pair<'_>]) -> usize {
+    const MAX_WRAPPERS: usize = 2;
+
+    let wrappers_around = |call: Entry<'_>| {
+        let mut depth: usize = 0;
+        let mut value = call.value;
+        while depth <= MAX_WRAPPERS
+            && let Some((_, inner)) = split_pair(value)
+        {
+            depth += 1;
+            value = inner;
+        }
+        match call.f {
+            TRANSACTION => 0,
+            // The innermost pair holds the expected value and the new one.
+            "cas" => depth.saturating_sub(1),
+            _ => depth,
+        }
     };
-    pairs.iter().map(|pair| if pair.call.0.f == TRANSACTION { 0 } else { depth(pair) }).min().unwrap_or(0).min(2)
+    pairs.iter().map(|pair| wrappers_around(pair.call.entry)).min().unwrap_or(0).min(MAX_WRAPPERS)
 }
 
 /// Infers the number of threads. After an unknown outcome, Jepsen adds this number to the thread's process id.
-fn threads(pairs: &[Pair<'_>]) -> u64 {
-    let fits = |threads: &u64| {
-        let mut last: BTreeMap<u64, &Pair<'_>> = BTreeMap::new();
-        pairs.iter().all(|pair| {
-            last.insert(pair.process % threads, pair).is_none_or(|before| {
-                let has_ended = before.response.is_some_and(|(_, response)| response.order < pair.call.1.order);
-                before.process == pair.process || (has_ended && before.outcome() == Outcome::Unknown)
-            })
-        })
-    };
-    (1..=MAX_LANES as u64).find(fits).unwrap_or(u64::MAX)
+fn infer_thread_count(pairs: &[Pair<'_>]) -> u64 {
+    (1..=MAX_LANES as u64).find(|&thread_count| fits_thread_count(pairs, thread_count)).unwrap_or(u64::MAX)
+}
+
+/// Whether, with this many threads, each thread changes its process id only after an unknown outcome.
+fn fits_thread_count(pairs: &[Pair<'_>], thread_count: u64) -> bool {
+    let mut latest_by_thread: BTreeMap<u64, &Pair<'_>> = BTreeMap::new();
+    for pair in pairs {
+        let Some(previous) = latest_by_thread.insert(pair.process % thread_count, pair) else { continue };
+        let has_ended = previous.response.is_some_and(|response| response.point.order < pair.call.point.order);
+        let has_retired = has_ended && previous.outcome() == Outcome::Unknown;
+        if previous.process != pair.process && !has_retired {
+            return false;
+        }
+    }
+    true
+}
+
+/// A fault that the nemesis has started and not yet ended.
+struct ActiveFault {
+    start: Timestamp,
+    text: String,
+    line: LineId,
 }
 
 /// Adds a mark for each nemesis action, and a span from the action that starts a fault to the one that ends it.
-fn draw_faults(draft: &mut Draft<'_>, entries: &[(&Entry<'_>, Point)], end: Timestamp) {
-    let mut lasting: BTreeMap<&str, (Timestamp, String, LineId)> = BTreeMap::new();
-    let mut called = BTreeSet::new();
-    for (entry, Point { at, line, .. }) in entries {
-        let (f, lane) = (entry.f, draft.lane(entry.process, LaneKind::Faults));
-        let text = if entry.value == NIL { f.to_owned() } else { format!("{f} {}", entry.value) };
-        draft.mark(Some(lane), *at, MarkKind::Step, &text, *line);
+fn draw_faults(draft: &mut Draft<'_>, entries: &[LocatedEntry<'_>], end: Timestamp) {
+    let mut active_faults: BTreeMap<&str, ActiveFault> = BTreeMap::new();
+    let mut pending_action = None;
+    for &LocatedEntry { entry, point: Point { at, line, .. } } in entries {
+        let action = entry.f;
+        let lane = draft.lane(entry.process, LaneKind::Faults);
+        let text = if entry.value == NIL { action.to_owned() } else { format!("{action} {}", entry.value) };
+        draft.mark(Some(lane), at, MarkKind::Step, &text, line);
+
         // Each action is recorded twice: on invocation and on completion.
-        if called.remove(f) {
+        if pending_action == Some(action) {
+            pending_action = None;
             continue;
         }
-        called = BTreeSet::from([f]);
-        let ended: Vec<_> = lasting.extract_if(.., |fault, _| ends(f, fault)).collect();
-        for (_, (from, text, first)) in &ended {
-            draft.span(lane, (*from, *at), SpanKind::Fault, text, vec![*first, *line]);
+        pending_action = Some(action);
+
+        let ended_faults: Vec<_> = active_faults.extract_if(.., |fault, _| ends_fault(action, fault)).collect();
+        for (_, fault) in &ended_faults {
+            draft.span(lane, (fault.start, at), SpanKind::Fault, &fault.text, vec![fault.line, line]);
         }
-        let begins = ["start", "kill", "pause", "partition"].iter().any(|word| f.starts_with(word));
-        if begins && ended.is_empty() && lasting.len() < MAX_LANES {
-            lasting.entry(f).or_insert((*at, text, *line));
+        let starts_fault = ["start", "kill", "pause", "partition"].iter().any(|word| action.starts_with(word));
+        if starts_fault && ended_faults.is_empty() && active_faults.len() < MAX_LANES {
+            active_faults.entry(action).or_insert(ActiveFault { start: at, text, line });
         }
     }
+
     // If the history has kills, a bare `start` restarts nodes and is not a fault.
-    let kills = entries.iter().any(|(entry, _)| entry.f.starts_with("kill"));
-    for (_, (from, text, line)) in lasting.into_iter().filter(|(f, _)| !(kills && *f == "start")) {
-        let lane = draft.lane(entries[0].0.process, LaneKind::Faults);
-        draft.span(lane, (from, end), SpanKind::Fault, &text, vec![line]);
+    if entries.iter().any(|located| located.entry.f.starts_with("kill")) {
+        active_faults.remove("start");
+    }
+    for fault in active_faults.into_values() {
+        let lane = draft.lane(entries[0].entry.process, LaneKind::Faults);
+        draft.span(lane, (fault.start, end), SpanKind::Fault, &fault.text, vec![fault.line]);
     }
 }
 
-/// Whether the action `f` ends the fault that the action `fault` began.
-fn ends(f: &str, fault: &str) -> bool {
-    let pairs = [("stop", "start"), ("start", "kill"), ("restart", "kill"), ("resume", "pause")];
-    let is_pair =
-        |(end, begin): (&str, &str)| f.strip_prefix(end).is_some_and(|it| fault.strip_prefix(begin) == Some(it));
-    pairs.into_iter().any(is_pair)
-        || f == "recover"
-        || (f.starts_with("heal") || f.starts_with("stop-partition")) && fault.contains("partition")
+/// Whether `action` ends the fault that the action `fault` began.
+fn ends_fault(action: &str, fault: &str) -> bool {
+    let opposites = [("stop", "start"), ("start", "kill"), ("restart", "kill"), ("resume", "pause")];
+    let is_opposite = opposites
+        .iter()
+        .any(|&(end, begin)| action.strip_prefix(end).is_some_and(|target| fault.strip_prefix(begin) == Some(target)));
+    let heals_partition =
+        (action.starts_with("heal") || action.starts_with("stop-partition")) && fault.contains("partition");
+    is_opposite || heals_partition || action == "recover"
 }
 
 /// Serializes register operations as an EDN history. Returns `None` if there is any other kind of operation.
@@ -332,25 +443,33 @@ pub(crate) fn write(history: &History<'_>) -> Option<String> {
     let mut points = Vec::new();
     for (id, operation) in history.operations.iter().enumerate() {
         points.push((operation.call, id, None));
-        points.extend(operation.response.map(|response| (response, id, Some(operation.outcome))));
+        if let Some(response) = operation.response {
+            points.push((response, id, Some(operation.outcome)));
+        }
     }
+
     points.sort_by_key(|(point, ..)| point.order);
     // A process has at most one pending invocation and retires after an unknown outcome; its client then takes a new
     // id.
-    let clients = history.operations.iter().map(|it| it.process).max()?.checked_add(1)?;
-    let (mut busy, mut processes, mut text) = (BTreeSet::new(), BTreeMap::new(), String::new());
+    let clients = history.operations.iter().map(|operation| operation.process).max()?.checked_add(1)?;
+    let mut busy_processes = BTreeSet::<u64>::new();
+    let mut process_by_operation = BTreeMap::new();
+    let mut text = String::new();
+
     for (index, (point, id, outcome)) in points.into_iter().enumerate() {
         let operation = &history.operations[id];
-        let mut numbers = std::iter::successors(Some(operation.process), |number| number.checked_add(clients));
-        let process = *processes.entry(id).or_insert_with(|| numbers.find(|number| busy.insert(*number)).unwrap_or(0));
+        let process = *process_by_operation
+            .entry(id)
+            .or_insert_with(|| claim_process_id(&mut busy_processes, operation.process, clients));
         let kind = match outcome {
             None => "invoke",
             Some(Outcome::Done) => "ok",
             Some(Outcome::Failed) => "fail",
             Some(Outcome::Unknown) => "info",
         };
+
         if matches!(outcome, Some(Outcome::Done | Outcome::Failed)) {
-            busy.remove(&process);
+            busy_processes.remove(&process);
         }
         let (f, value) = match operation.action.as_ref()? {
             Action::Read(value) => ("read", if outcome == Some(Outcome::Done) { value } else { NIL }.to_owned()),
@@ -363,4 +482,14 @@ pub(crate) fn write(history: &History<'_>) -> Option<String> {
         let _ = writeln!(text, "{{:index {index}{time}, :type :{kind}, :process {process}, :f :{f}, :value {value}}}");
     }
     Some(text)
+}
+
+/// Returns the first id among `client`, `client + client_count` and so on that is not busy, and marks it as busy.
+fn claim_process_id(busy_processes: &mut BTreeSet<u64>, client: u64, client_count: u64) -> u64 {
+    let mut process = client;
+    while !busy_processes.insert(process) {
+        let Some(next_process) = process.checked_add(client_count) else { return 0 };
+        process = next_process;
+    }
+    process
 }

@@ -18,7 +18,7 @@ use quorumscope_core::machine::kv;
 use quorumscope_core::types::{ClientId, RequestNumber, Time};
 use quorumscope_lab::check::linearizable::{self, History, Verdict};
 
-use super::draft::cut;
+use super::draft::truncated;
 use super::history::{Action, NIL, Operation, Outcome};
 
 pub(crate) const NAME: &str = "linearizability";
@@ -67,17 +67,27 @@ pub(crate) fn check_from(operations: &[Operation], caller: &str, initial_values:
     for operation in operations.iter().filter(|operation| operation.outcome != Outcome::Failed) {
         registers.entry(&operation.key).or_default().push(operation);
     }
-    let seen: BTreeSet<_> = registers.values().flatten().filter_map(|operation| expected(operation)).collect();
-    let mut best = None;
-    for initial in initial_values.iter().copied().filter(|initial| *initial == NIL || seen.contains(initial)) {
+    let observed_values: BTreeSet<_> =
+        registers.values().flatten().filter_map(|operation| expected(operation)).collect();
+
+    // Try further initial values only while the violation may depend on that choice.
+    let mut best: Option<(Finding, &str)> = None;
+    for initial_value in initial_values
+        .iter()
+        .copied()
+        .filter(|initial_value| *initial_value == NIL || observed_values.contains(initial_value))
+    {
         let finding =
-            registers.values().map(|register| check_register(register, initial)).min().unwrap_or(Finding::Holds);
-        best = best.filter(|(best, _)| *best >= finding).or(Some((finding, initial)));
+            registers.values().map(|register| check_register(register, initial_value)).min().unwrap_or(Finding::Holds);
+        if best.is_none_or(|(best_finding, _)| finding > best_finding) {
+            best = Some((finding, initial_value));
+        }
         if !matches!(finding, Finding::Fails { from_any_start: false, .. }) {
             break;
         }
     }
-    let (finding, initial) = best.unwrap_or((Finding::Holds, NIL));
+
+    let (finding, initial_value) = best.unwrap_or((Finding::Holds, NIL));
     let count: usize = registers.values().map(Vec::len).sum();
     let mut check = Check { name: NAME.into(), holds: None, text: String::new(), at: None, lines: vec![] };
     match finding {
@@ -91,15 +101,14 @@ pub(crate) fn check_from(operations: &[Operation], caller: &str, initial_values:
         Finding::Fails { order, is_first, .. } => {
             check.holds = Some(false);
             explain(&mut check, operations, order, caller);
-            check.text += if is_first {
-                ""
-            } else {
-                " An earlier response may also be invalid: the search reached its step limit."
-            };
+            if !is_first {
+                check.text += " An earlier response may also be invalid: the search reached its step limit.";
+            }
         }
     }
-    if initial != NIL {
-        check.text += &format!(" This assumes that each register is initially {initial}.");
+
+    if initial_value != NIL {
+        check.text += &format!(" This assumes that each register is initially {initial_value}.");
     }
     check
 }
@@ -123,7 +132,10 @@ pub(super) fn written(operation: &Operation) -> Option<&str> {
 
 /// Returns the position of the operation's response, if it succeeded.
 fn response_order(operation: &Operation) -> Option<u64> {
-    operation.response.filter(|_| operation.outcome == Outcome::Done).map(|response| response.order)
+    match operation.response {
+        Some(response) if operation.outcome == Outcome::Done => Some(response.order),
+        _ => None,
+    }
 }
 
 fn check_register(register: &[&Operation], initial: &str) -> Finding {
@@ -131,33 +143,44 @@ fn check_register(register: &[&Operation], initial: &str) -> Finding {
         let history = encode(register, initial, anchor, through);
         linearizable::check(&history, steps.min(MAX_STEPS_PER_OPERATION * history.len()))
     };
-    let whole = |through| search(None, through, MAX_STEPS);
+    let search_prefix = |through| search(None, through, MAX_STEPS);
     let mut responses: Vec<u64> = register.iter().filter_map(|operation| response_order(operation)).collect();
     responses.sort_unstable();
-    let Some(&last) = responses.last() else { return Finding::Holds };
-    let up_to = |order: u64| &responses[..responses.partition_point(|response| *response <= order)];
+    let Some(&last_response) = responses.last() else { return Finding::Holds };
+    let responses_up_to = |order: u64| &responses[..responses.partition_point(|response| *response <= order)];
+
     // A failing search costs far more than a successful one, so look for a violation in short windows first.
     let writes = register
         .iter()
         .copied()
-        .filter(|it| matches!(it.action, Some(Action::Write(_))) && response_order(it).is_some());
+        .filter(|operation| matches!(operation.action, Some(Action::Write(_))) && response_order(operation).is_some());
     let anchors: Vec<_> = [None].into_iter().chain(writes.step_by(WINDOW_WRITES).skip(1).map(Some)).collect();
     let mut suspect = None;
+
     for (index, anchor) in anchors.iter().enumerate() {
-        let end = anchors.get(index + 2).and_then(|later| response_order((*later)?)).unwrap_or(last);
-        let window = |through| search(*anchor, through, MAX_WINDOW_STEPS);
-        match window(end) {
+        let end =
+            anchors.get(index + 2).and_then(|later_anchor| response_order((*later_anchor)?)).unwrap_or(last_response);
+        let search_window = |through| search(*anchor, through, MAX_WINDOW_STEPS);
+        match search_window(end) {
             Verdict::Linearizable => continue,
-            Verdict::NotLinearizable(_) => suspect = Some((first_failure(up_to(end), window).0, anchor.is_some())),
+            Verdict::NotLinearizable(_) => {
+                let (order, _) = first_failure(responses_up_to(end), search_window);
+                suspect = Some((order, anchor.is_some()));
+            }
             Verdict::Undecided => {}
         }
         break;
     }
+
     // The history before the suspect must be linearizable; otherwise the first violation is earlier.
-    let rest = suspect.map_or(&responses[..], |(order, _)| up_to(order).split_last().map_or(&[], |(_, before)| before));
-    match (rest.last().map_or(Verdict::Linearizable, |through| whole(*through)), suspect) {
+    let mut earlier_responses = &responses[..];
+    if let Some((order, _)) = suspect {
+        earlier_responses = &earlier_responses[..responses_up_to(order).len().saturating_sub(1)];
+    }
+    let prefix_verdict = earlier_responses.last().map_or(Verdict::Linearizable, |through| search_prefix(*through));
+    match (prefix_verdict, suspect) {
         (Verdict::NotLinearizable(_), _) => {
-            let (order, is_first) = first_failure(rest, whole);
+            let (order, is_first) = first_failure(earlier_responses, search_prefix);
             Finding::Fails { order, is_first, from_any_start: false }
         }
         (verdict, Some((order, from_any_start))) => {
@@ -171,16 +194,17 @@ fn check_register(register: &[&Operation], initial: &str) -> Finding {
 /// Bisects `responses`, whose last element is known to fail. This is valid because every prefix of a linearizable
 /// history is linearizable. Returns the earliest failure found and whether it is certainly the first.
 fn first_failure(responses: &[u64], verdict: impl Fn(u64) -> Verdict) -> (u64, bool) {
-    let (mut from, mut failing) = (0, responses.len() - 1);
-    while from < failing {
-        let middle = usize::midpoint(from, failing);
+    let mut low = 0;
+    let mut high = responses.len() - 1;
+    while low < high {
+        let middle = usize::midpoint(low, high);
         match verdict(responses[middle]) {
-            Verdict::Linearizable => from = middle + 1,
-            Verdict::NotLinearizable(_) => failing = middle,
+            Verdict::Linearizable => low = middle + 1,
+            Verdict::NotLinearizable(_) => high = middle,
             Verdict::Undecided => break,
         }
     }
-    (responses[failing], from == failing)
+    (responses[high], low == high)
 }
 
 /// Encodes one register's history for the checker, up to the response at `through`. Later responses count as unknown.
@@ -188,38 +212,52 @@ fn first_failure(responses: &[u64], verdict: impl Fn(u64) -> Verdict) -> (u64, b
 /// If `anchor` (a successful write) is given, encodes only a window: operations before that write are omitted, and
 /// those concurrent with it may observe any value. Every linearization of the full history thus yields one of the
 /// window.
-fn encode(register: &[&Operation], initial: &str, anchor: Option<&Operation>, through: u64) -> History {
-    let is_before =
-        |it: &Operation| anchor.zip(response_order(it)).is_some_and(|(anchor, end)| end < anchor.call.order);
-    let overlaps = |it: &Operation| {
-        anchor.is_some_and(|anchor| anchor.call.order != it.call.order && Some(it.call.order) < response_order(anchor))
+fn encode(register: &[&Operation], initial_value: &str, anchor: Option<&Operation>, through: u64) -> History {
+    let precedes_anchor = |operation: &Operation| {
+        anchor.zip(response_order(operation)).is_some_and(|(anchor, end)| end < anchor.call.order)
     };
-    let register: Vec<_> =
-        register.iter().take_while(|it| it.call.order <= through).filter(|it| !is_before(it)).collect();
-    let mut points = Vec::new();
-    for (id, operation) in (1..).zip(&register) {
+    let overlaps_anchor = |operation: &Operation| {
+        anchor.is_some_and(|anchor| {
+            anchor.call.order != operation.call.order && Some(operation.call.order) < response_order(anchor)
+        })
+    };
+    let register: Vec<_> = register
+        .iter()
+        .copied()
+        .take_while(|operation| operation.call.order <= through)
+        .filter(|operation| !precedes_anchor(operation))
+        .collect();
+
+    let mut steps = Vec::new();
+    for (id, &operation) in (1..).zip(&register) {
         let response = response_order(operation).filter(|order| *order <= through);
-        points.push((operation.call.order, false, id, response.is_some(), operation));
-        points.extend(response.map(|order| (order, true, id, true, operation)));
+        let call = Step { order: operation.call.order, is_response: false, id, is_done: response.is_some(), operation };
+        steps.push(call);
+        if let Some(order) = response {
+            steps.push(Step { order, is_response: true, ..call });
+        }
     }
-    points.sort_by_key(|(order, is_answer, ..)| (*order, *is_answer));
-    let seen: BTreeSet<_> = register.iter().filter_map(|operation| expected(operation)).collect();
+
+    steps.sort_by_key(|step| (step.order, step.is_response));
+    let observed_values: BTreeSet<_> = register.iter().filter_map(|operation| expected(operation)).collect();
     let mut store = Store::default();
-    store.call(0, Some(initial));
+    store.call(0, Some(initial_value));
     store.respond(0, NIL);
-    let mut unknown = Vec::new();
-    for (_, is_answer, id, is_done, operation) in points {
+    let mut unresolved_cas = Vec::new();
+
+    for Step { is_response, id, is_done, operation, .. } in steps {
         // No value begins with a space.
         let token = format!(" {id}");
         let action = match &operation.action {
-            Some(Action::Read(_)) if overlaps(operation) => None,
-            Some(Action::Cas(_, to)) if overlaps(operation) && response_order(operation).is_some() => {
+            Some(Action::Read(_)) if overlaps_anchor(operation) => None,
+            Some(Action::Cas(_, to)) if overlaps_anchor(operation) && response_order(operation).is_some() => {
                 Some(Action::Write(to.clone()))
             }
             action => action.clone(),
         };
-        match (&action, is_answer, is_done) {
-            (Some(Action::Read(found) | Action::Cas(found, _)), true, _) => store.respond(id, found),
+
+        match (&action, is_response, is_done) {
+            (Some(Action::Read(observed) | Action::Cas(observed, _)), true, _) => store.respond(id, observed),
             (Some(Action::Write(_)), true, _) => store.respond(id, &token),
             (Some(Action::Read(_)), false, true) => store.call(id, None),
             (Some(Action::Write(value)), false, true) => {
@@ -228,23 +266,37 @@ fn encode(register: &[&Operation], initial: &str, anchor: Option<&Operation>, th
             }
             (Some(Action::Write(value)), false, false) => store.call_without_response(value),
             (Some(Action::Cas(_, to)), false, true) => store.call(id, Some(to)),
-            (Some(Action::Cas(from, to)), false, false) if from != to && seen.contains(to.as_str()) => {
+            (Some(Action::Cas(from, to)), false, false) if from != to && observed_values.contains(to.as_str()) => {
                 store.call(id, Some(to));
-                unknown.push((id, from.clone()));
+                unresolved_cas.push((id, from.clone()));
             }
             (Some(Action::Read(_) | Action::Cas(..)), false, false) | (None, ..) => {}
         }
     }
-    for (id, from) in unknown {
+
+    for (id, from) in unresolved_cas {
         store.call_without_response(&from);
         store.respond(id, &from);
     }
-    store.0
+    store.history
+}
+
+/// The invocation or the response of an operation.
+#[derive(Clone, Copy)]
+struct Step<'a> {
+    order: u64,
+    is_response: bool,
+    id: u64,
+    /// Whether the operation succeeds within the encoded part of the history.
+    is_done: bool,
+    operation: &'a Operation,
 }
 
 /// The checker's history of one key.
 #[derive(Default)]
-struct Store(History);
+struct Store {
+    history: History,
+}
 
 impl Store {
     /// Invokes a write of the given value, or a read if `write` is `None`.
@@ -255,15 +307,15 @@ impl Store {
             Some(NIL) => kv::Operation::Delete { key },
             Some(value) => kv::Operation::Set { key, value: value.to_owned() },
         };
-        self.0.invoke(Time(0), ClientId(1), RequestNumber(id), AnyCommand::Kv(operation));
+        self.history.invoke(Time(0), ClientId(1), RequestNumber(id), AnyCommand::Kv(operation));
     }
 
     fn call_without_response(&mut self, write: &str) {
         self.call(u64::MAX, Some(write));
     }
 
-    fn respond(&mut self, id: u64, found: &str) {
-        self.0.respond(Time(0), ClientId(1), RequestNumber(id), (found != NIL).then_some(found));
+    fn respond(&mut self, id: u64, observed: &str) {
+        self.history.respond(Time(0), ClientId(1), RequestNumber(id), (observed != NIL).then_some(observed));
     }
 }
 
@@ -271,29 +323,46 @@ impl Store {
 /// the concurrent operations.
 fn explain(check: &mut Check, operations: &[Operation], order: u64, caller: &str) {
     let Some(culprit) = operations.iter().find(|operation| response_order(operation) == Some(order)) else { return };
-    let others = || operations.iter().filter(|it| it.key == culprit.key && response_order(it) != Some(order));
+    let others = || {
+        operations.iter().filter(|operation| operation.key == culprit.key && response_order(operation) != Some(order))
+    };
     let is_write = |operation: &&Operation| !matches!(operation.action, Some(Action::Read(_)));
-    let before = others().filter(is_write).filter(|it| response_order(it).is_some_and(|end| end < culprit.call.order));
-    let last_write = before.max_by_key(|write| response_order(write));
-    let overlaps =
-        |it: &&Operation| it.call.order < order && response_order(it).is_some_and(|end| end > culprit.call.order);
+    let earlier_writes = others()
+        .filter(is_write)
+        .filter(|operation| response_order(operation).is_some_and(|end| end < culprit.call.order));
+    let last_write = earlier_writes.max_by_key(|write| response_order(write));
+    let overlaps = |operation: &&Operation| {
+        operation.call.order < order && response_order(operation).is_some_and(|end| end > culprit.call.order)
+    };
     check.at = culprit.response.map(|response| response.at);
-    check.text = format!("No linearization explains \"{}\" by {caller} {}.", cut(&culprit.text), culprit.process);
+    check.text = format!("No linearization explains \"{}\" by {caller} {}.", truncated(&culprit.text), culprit.process);
     if let Some(write) = last_write {
-        let (text, process) = (cut(&write.text), write.process);
+        let text = truncated(&write.text);
+        let process = write.process;
         check.text += &format!(" The last write that completed before it began is \"{text}\" by {caller} {process}.");
     }
-    let mut sources = others().filter(|it| written(it).is_some_and(|value| expected(culprit) == Some(value)));
+
     // If several operations write the value, none of them is decisive.
-    let source = sources.next().filter(|_| sources.next().is_none());
-    let is_source = |it: &&Operation| source.is_some_and(|source| source.call.order == it.call.order);
-    if let Some(write) = source.filter(|_| !last_write.as_ref().is_some_and(is_source)) {
-        let failed = if write.outcome == Outcome::Failed { ", which was reported to have no effect" } else { "" };
-        let text = cut(&write.text);
-        check.text +=
-            &format!(" The only write of the observed value is \"{text}\" by {caller} {}{failed}.", write.process);
+    let sources: Vec<&Operation> =
+        others().filter(|operation| written(operation).is_some_and(|value| expected(culprit) == Some(value))).collect();
+    let source = if let [only] = sources[..] { Some(only) } else { None };
+    let is_source = |operation: &Operation| source.is_some_and(|source| source.call.order == operation.call.order);
+    if let Some(write) = source
+        && !last_write.is_some_and(is_source)
+    {
+        let failure_note = if write.outcome == Outcome::Failed { ", which was reported to have no effect" } else { "" };
+        let text = truncated(&write.text);
+        check.text += &format!(
+            " The only write of the observed value is \"{text}\" by {caller} {}{failure_note}.",
+            write.process
+        );
     }
+
     let context = last_write.into_iter().chain(others().filter(overlaps).take(MAX_QUOTED));
-    let quoted = [culprit].into_iter().chain(context.filter(|it| !is_source(it))).chain(source);
-    check.lines = quoted.flat_map(Operation::lines).collect();
+    let mut quoted = vec![culprit];
+    quoted.extend(context.filter(|operation| !is_source(operation)));
+    if let Some(source) = source {
+        quoted.push(source);
+    }
+    check.lines = quoted.into_iter().flat_map(Operation::lines).collect();
 }

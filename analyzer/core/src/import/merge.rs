@@ -13,37 +13,40 @@ pub(crate) fn merge(analyses: Vec<Analysis>, history_start: Option<Timestamp>) -
     let (mut analyses, empty): (Vec<_>, Vec<_>) =
         analyses.into_iter().partition(|analysis| !analysis.lanes.is_empty() || !analysis.values.is_empty());
     if let Some(start) = history_start {
-        analyses
-            .iter_mut()
-            .filter(|analysis| analysis.axis == Axis::Elapsed)
-            .for_each(|analysis| to_wall_time(analysis, start));
+        for analysis in analyses.iter_mut().filter(|analysis| analysis.axis == Axis::Elapsed) {
+            to_wall_time(analysis, start);
+        }
     }
+
     analyses.sort_by_key(|analysis| {
         (crate::report::is_summary_only(analysis), analysis.axis != Axis::Wall, analysis.axis != Axis::Elapsed)
     });
-    let (mut analyses, mut empty) = (analyses.into_iter(), empty.into_iter());
-    let mut whole = analyses.next().or_else(|| empty.next()).unwrap_or_default();
+    let mut analyses = analyses.into_iter();
+    let mut empty = empty.into_iter();
+    let mut merged = analyses.next().or_else(|| empty.next()).unwrap_or_default();
+
     for mut analysis in analyses {
-        let (name, first) = (analysis.files.join(", "), whole.files.first().cloned().unwrap_or_default());
-        if whole.axis != Axis::Wall || analysis.axis == Axis::Step {
-            whole
+        let name = analysis.files.join(", ");
+        let first = merged.files.first().cloned().unwrap_or_default();
+        if merged.axis != Axis::Wall || analysis.axis == Axis::Step {
+            merged
                 .problems
                 .push(format!("Skipped {name}: its times cannot be aligned with {first}; open it separately."));
             continue;
         }
         if analysis.axis == Axis::Elapsed {
-            to_wall_time(&mut analysis, whole.begin);
-            whole.missing.push(format!(
+            to_wall_time(&mut analysis, merged.begin);
+            merged.missing.push(format!(
                 "{name} has only relative times, so it is aligned with the start of {first}; set its start time \
                  with --history-start."
             ));
-        } else if analysis.begin > whole.end || analysis.end < whole.begin {
-            whole.missing.push(format!("{name} and {first} cover different times; check their dates and time zones."));
+        } else if analysis.begin > merged.end || analysis.end < merged.begin {
+            merged.missing.push(format!("{name} and {first} cover different times; check their dates and time zones."));
         }
-        absorb(&mut whole, analysis);
+        absorb(&mut merged, analysis);
     }
-    whole.problems.extend(empty.flat_map(|analysis| analysis.problems));
-    whole
+    merged.problems.extend(empty.flat_map(|analysis| analysis.problems));
+    merged
 }
 
 /// Converts an analysis from elapsed time to wall-clock time, mapping time 0 to `start`.
@@ -52,45 +55,51 @@ pub(crate) fn to_wall_time(analysis: &mut Analysis, start: Timestamp) {
     analysis.axis = Axis::Wall;
 }
 
-fn absorb(whole: &mut Analysis, mut part: Analysis) {
+/// Adds `part` to `merged`. A member that both have keeps one lane.
+fn absorb(merged: &mut Analysis, mut part: Analysis) {
     let mut lanes = Vec::new();
     for lane in std::mem::take(&mut part.lanes) {
-        let is_same = |known: &crate::Lane| known.kind == LaneKind::Member && *known == lane;
-        let index = whole.lanes.iter().position(is_same).unwrap_or(whole.lanes.len());
-        if index == whole.lanes.len() {
-            whole.lanes.push(lane);
+        let is_same = |known_lane: &crate::Lane| known_lane.kind == LaneKind::Member && *known_lane == lane;
+        let index = merged.lanes.iter().position(is_same).unwrap_or(merged.lanes.len());
+        if index == merged.lanes.len() {
+            merged.lanes.push(lane);
         }
         lanes.push(LaneId(index as u32));
     }
+
     each_lane(&mut part, |lane| *lane = lanes[lane.0 as usize]);
-    each_line(&mut part, |line| line.0 += whole.lines.len() as u32);
-    part.lines.iter_mut().for_each(|line| line.file += whole.files.len() as u32);
-    part.formats.retain(|format| !whole.formats.contains(format));
-    (whole.begin, whole.end) = (whole.begin.min(part.begin), whole.end.max(part.end));
-    whole.formats.extend(part.formats);
-    whole.files.extend(part.files);
-    whole.leaders.extend(part.leaders);
-    whole.leaderless = whole.leaderless.take().or(part.leaderless);
-    if whole.to_settle.is_empty() {
-        whole.to_settle = part.to_settle;
+    each_line(&mut part, |line| line.0 += merged.lines.len() as u32);
+    for line in &mut part.lines {
+        line.file += merged.files.len() as u32;
     }
-    if whole.coverage.is_empty() {
-        whole.coverage = part.coverage;
+    part.formats.retain(|format| !merged.formats.contains(format));
+    merged.begin = merged.begin.min(part.begin);
+    merged.end = merged.end.max(part.end);
+    merged.formats.extend(part.formats);
+    merged.files.extend(part.files);
+    merged.leaders.extend(part.leaders);
+    merged.leaderless = merged.leaderless.take().or(part.leaderless);
+    if merged.to_settle.is_empty() {
+        merged.to_settle = part.to_settle;
     }
-    whole.impairments.extend(part.impairments);
-    whole.warnings.extend(part.warnings);
-    whole.other_groups.extend(part.other_groups);
-    whole.spans.extend(part.spans);
-    whole.marks.extend(part.marks);
-    whole.arrows.extend(part.arrows);
-    whole.values.extend(part.values);
-    whole.stderr.extend(part.stderr);
-    whole.checks.extend(part.checks);
-    whole.missing.extend(part.missing);
-    whole.problems.extend(part.problems);
-    whole.lines.extend(part.lines);
-    order_lanes(whole, |_| ());
-    sort(whole);
+
+    if merged.coverage.is_empty() {
+        merged.coverage = part.coverage;
+    }
+    merged.impairments.extend(part.impairments);
+    merged.warnings.extend(part.warnings);
+    merged.other_groups.extend(part.other_groups);
+    merged.spans.extend(part.spans);
+    merged.marks.extend(part.marks);
+    merged.arrows.extend(part.arrows);
+    merged.values.extend(part.values);
+    merged.stderr.extend(part.stderr);
+    merged.checks.extend(part.checks);
+    merged.missing.extend(part.missing);
+    merged.problems.extend(part.problems);
+    merged.lines.extend(part.lines);
+    order_lanes(merged, |_| ());
+    sort(merged);
 }
 
 /// Sorts lanes by kind (clients, faults, members), then by `key` applied to their names.
@@ -118,44 +127,118 @@ pub(crate) fn sort(analysis: &mut Analysis) {
     analysis.values.sort_by_key(|value| value.at);
 }
 
+/// Calls `visit` with every lane id in the analysis.
 pub(crate) fn each_lane(analysis: &mut Analysis, mut visit: impl FnMut(&mut LaneId)) {
-    analysis.leaders.iter_mut().for_each(|leadership| visit(&mut leadership.leader));
-    analysis.leaderless.iter_mut().flat_map(|it| &mut it.facts).for_each(|fact| visit(&mut fact.lane));
-    for ending in analysis.leaders.iter_mut().filter_map(|leadership| leadership.ending.as_mut()) {
-        ending.sides.iter_mut().flatten().for_each(&mut visit);
+    for leadership in &mut analysis.leaders {
+        visit(&mut leadership.leader);
+        if let Some(ending) = &mut leadership.ending {
+            visit_all(ending.sides.iter_mut().flatten(), &mut visit);
+        }
+    }
+
+    if let Some(leaderless) = &mut analysis.leaderless {
+        for fact in &mut leaderless.facts {
+            visit(&mut fact.lane);
+        }
     }
     for impairment in &mut analysis.impairments {
-        impairment.sides.iter_mut().flatten().chain(&mut impairment.lane).for_each(&mut visit);
+        visit_all(impairment.sides.iter_mut().flatten(), &mut visit);
+        visit_all(&mut impairment.lane, &mut visit);
     }
-    analysis.spans.iter_mut().for_each(|span| visit(&mut span.lane));
-    analysis.marks.iter_mut().chain(&mut analysis.stderr).filter_map(|mark| mark.lane.as_mut()).for_each(&mut visit);
-    analysis.arrows.iter_mut().flat_map(|arrow| [&mut arrow.from, &mut arrow.to]).for_each(&mut visit);
-    analysis.values.iter_mut().filter_map(|value| value.lane.as_mut()).for_each(visit);
+
+    for span in &mut analysis.spans {
+        visit(&mut span.lane);
+    }
+    for mark in analysis.marks.iter_mut().chain(&mut analysis.stderr) {
+        visit_all(&mut mark.lane, &mut visit);
+    }
+
+    for arrow in &mut analysis.arrows {
+        visit(&mut arrow.from);
+        visit(&mut arrow.to);
+    }
+    for value in &mut analysis.values {
+        visit_all(&mut value.lane, &mut visit);
+    }
 }
 
+/// Calls `visit` with every line id in the analysis.
 pub(crate) fn each_line(analysis: &mut Analysis, mut visit: impl FnMut(&mut LineId)) {
     for leadership in &mut analysis.leaders {
-        let ending = leadership.ending.iter_mut().flat_map(|ending| ending.lines.iter_mut().chain(&mut ending.nearby));
-        leadership.lines.iter_mut().chain(ending).for_each(&mut visit);
+        visit_all(&mut leadership.lines, &mut visit);
+        if let Some(ending) = &mut leadership.ending {
+            visit_all(&mut ending.lines, &mut visit);
+            visit_all(&mut ending.nearby, &mut visit);
+        }
     }
-    analysis.leaderless.iter_mut().flat_map(|it| &mut it.facts).flat_map(|fact| &mut fact.lines).for_each(&mut visit);
-    analysis.impairments.iter_mut().flat_map(|impairment| &mut impairment.lines).for_each(&mut visit);
-    analysis.warnings.iter_mut().flat_map(|warning| &mut warning.lines).for_each(&mut visit);
-    analysis.spans.iter_mut().flat_map(|span| &mut span.lines).for_each(&mut visit);
-    analysis.marks.iter_mut().chain(&mut analysis.stderr).flat_map(|mark| &mut mark.lines).for_each(&mut visit);
-    analysis.arrows.iter_mut().flat_map(|arrow| &mut arrow.lines).for_each(&mut visit);
-    analysis.checks.iter_mut().flat_map(|check| &mut check.lines).for_each(visit);
+
+    if let Some(leaderless) = &mut analysis.leaderless {
+        for fact in &mut leaderless.facts {
+            visit_all(&mut fact.lines, &mut visit);
+        }
+    }
+    for impairment in &mut analysis.impairments {
+        visit_all(&mut impairment.lines, &mut visit);
+    }
+
+    for warning in &mut analysis.warnings {
+        visit_all(&mut warning.lines, &mut visit);
+    }
+    for span in &mut analysis.spans {
+        visit_all(&mut span.lines, &mut visit);
+    }
+
+    for mark in analysis.marks.iter_mut().chain(&mut analysis.stderr) {
+        visit_all(&mut mark.lines, &mut visit);
+    }
+    for arrow in &mut analysis.arrows {
+        visit_all(&mut arrow.lines, &mut visit);
+    }
+
+    for check in &mut analysis.checks {
+        visit_all(&mut check.lines, &mut visit);
+    }
 }
 
+/// Calls `visit` with every timestamp in the analysis, starting with its `begin` and its `end`.
 pub(crate) fn each_time(analysis: &mut Analysis, mut visit: impl FnMut(&mut Timestamp)) {
     visit(&mut analysis.begin);
     visit(&mut analysis.end);
-    analysis.impairments.iter_mut().map(|impairment| &mut impairment.at).for_each(&mut visit);
-    analysis.leaders.iter_mut().flat_map(|it| it.until.iter_mut().chain([&mut it.from])).for_each(&mut visit);
-    analysis.leaderless.iter_mut().for_each(|leaderless| visit(&mut leaderless.since));
-    analysis.spans.iter_mut().flat_map(|span| [&mut span.from, &mut span.until]).for_each(&mut visit);
-    analysis.marks.iter_mut().chain(&mut analysis.stderr).for_each(|mark| visit(&mut mark.at));
-    analysis.arrows.iter_mut().flat_map(|it| it.received.iter_mut().chain([&mut it.sent])).for_each(&mut visit);
-    analysis.values.iter_mut().for_each(|value| visit(&mut value.at));
-    analysis.checks.iter_mut().filter_map(|check| check.at.as_mut()).for_each(visit);
+    for impairment in &mut analysis.impairments {
+        visit(&mut impairment.at);
+    }
+    for leadership in &mut analysis.leaders {
+        visit(&mut leadership.from);
+        visit_all(&mut leadership.until, &mut visit);
+    }
+
+    if let Some(leaderless) = &mut analysis.leaderless {
+        visit(&mut leaderless.since);
+    }
+    for span in &mut analysis.spans {
+        visit(&mut span.from);
+        visit(&mut span.until);
+    }
+
+    for mark in analysis.marks.iter_mut().chain(&mut analysis.stderr) {
+        visit(&mut mark.at);
+    }
+    for arrow in &mut analysis.arrows {
+        visit(&mut arrow.sent);
+        visit_all(&mut arrow.received, &mut visit);
+    }
+
+    for value in &mut analysis.values {
+        visit(&mut value.at);
+    }
+    for check in &mut analysis.checks {
+        visit_all(&mut check.at, &mut visit);
+    }
+}
+
+/// Calls `visit` with each item of a list or an option.
+fn visit_all<'a, T: 'a>(items: impl IntoIterator<Item = &'a mut T>, visit: &mut dyn FnMut(&mut T)) {
+    for item in items {
+        visit(item);
+    }
 }

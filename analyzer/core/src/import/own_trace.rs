@@ -8,7 +8,7 @@ use crate::{Analysis, Axis, LaneKind, Timestamp};
 use quorumscope_lab::trace::{Problem, VERSION};
 use serde_json::Value;
 
-use super::draft::{Draft, number, plain};
+use super::draft::{Draft, number, unquoted};
 use super::reader::Document;
 
 pub(crate) fn read(document: &Document) -> Result<Analysis, String> {
@@ -23,10 +23,10 @@ pub(crate) fn read(document: &Document) -> Result<Analysis, String> {
             continue;
         };
         if let Some(sent) = record["body"].get("Sent") {
-            let [from, to] =
-                [&record["node"], &sent["to"]].map(|node| draft.lane(&format!("n{node}"), LaneKind::Member));
+            let from = draft.lane(&format!("n{}", record["node"]), LaneKind::Member);
+            let to = draft.lane(&format!("n{}", sent["to"]), LaneKind::Member);
             arrows.insert(record["id"].to_string(), draft.analysis.arrows.len());
-            draft.arrow((from, at), (to, None), &variant(&sent["message"]), Vec::new());
+            draft.arrow((from, at), (to, None), &variant_name(&sent["message"]), Vec::new());
         } else if let Some(arrow) = arrows.get(&record["body"]["Delivered"]["message"].to_string()) {
             draft.analysis.arrows[*arrow].received.get_or_insert(at);
         }
@@ -51,15 +51,17 @@ fn check_header(document: &Document) -> Result<(), Problem> {
 }
 
 /// Returns the innermost variant name in a message: `AppendEntries` in `{"Raft":{"AppendEntries":{…}}}`.
-fn variant(message: &Value) -> String {
+fn variant_name(message: &Value) -> String {
     let is_variant = |name: &str| name.starts_with(char::is_uppercase);
     let mut name = "message".to_owned();
     let mut inner = message;
     while let Some(fields) = inner.as_object() {
-        let named = fields.iter().find(|(key, _)| is_variant(key));
-        let Some((key, value)) = named.or_else(|| fields.iter().find(|(key, _)| *key == "body")) else { return name };
+        let variant_field = fields.iter().find(|(key, _)| is_variant(key));
+        let Some((key, value)) = variant_field.or_else(|| fields.iter().find(|(key, _)| *key == "body")) else {
+            return name;
+        };
         name.clone_from(key);
         inner = value;
     }
-    if inner.as_str().is_some_and(is_variant) { plain(inner) } else { name }
+    if inner.as_str().is_some_and(is_variant) { unquoted(inner) } else { name }
 }

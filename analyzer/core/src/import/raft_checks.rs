@@ -23,7 +23,7 @@ impl ElectionSafety {
         let first = *self.leaders.entry(term).or_insert(location);
         if first.lane != location.lane {
             let text = format!("{} and {} both lead term {term}.", draft.name(first.lane), draft.name(location.lane));
-            note(&mut self.violation, first.line, location, text);
+            record_violation(&mut self.violation, first.line, location, text);
         }
     }
 
@@ -37,8 +37,8 @@ pub(crate) struct Checks {
     members: BTreeMap<LaneId, MonotonicState>,
     election_safety: ElectionSafety,
     second_vote: Option<Violation>,
-    term_falls: Option<Violation>,
-    commit_falls: Option<Violation>,
+    term_regression: Option<Violation>,
+    commit_regression: Option<Violation>,
     commit_beyond_log: Option<Violation>,
 }
 
@@ -61,66 +61,75 @@ struct Vote {
 impl Checks {
     pub(crate) fn on_event(&mut self, draft: &Draft<'_>, location: EventLocation, event: &Event) {
         let Event { member: name, commit, last_index, .. } = event;
-        let promises = self.members.entry(location.lane).or_default();
+        let state = self.members.entry(location.lane).or_default();
         if let Action::Start = event.action {
-            (promises.term, promises.commit) = (promises.delivered_term, None);
-            promises.votes.retain(|_, vote| vote.is_delivered);
+            state.term = state.delivered_term;
+            state.commit = None;
+            state.votes.retain(|_, vote| vote.is_delivered);
         }
+
         if let Some(term) = event.term {
-            if let Some((before, line)) = promises.term.replace((term, location.line)).filter(|it| it.0 > term) {
-                note(
-                    &mut self.term_falls,
-                    line,
-                    location,
-                    format!("The term of {name} decreases from {before} to {term}."),
-                );
+            let previous = state.term.replace((term, location.line));
+            if let Some((old_value, line)) = previous
+                && old_value > term
+            {
+                let text = format!("The term of {name} decreases from {old_value} to {term}.");
+                record_violation(&mut self.term_regression, line, location, text);
             }
             if event.role == SpanKind::Leader {
                 self.election_safety.on_leader(draft, location, term);
             }
         }
-        if let Some((before, line)) = promises.commit.replace((*commit, location.line)).filter(|it| it.0 > *commit) {
-            let text = format!("The commit index of {name} decreases from {before} to {commit} without a restart.");
-            note(&mut self.commit_falls, line, location, text);
+
+        let previous = state.commit.replace((*commit, location.line));
+        if let Some((old_value, line)) = previous
+            && old_value > *commit
+        {
+            let text = format!("The commit index of {name} decreases from {old_value} to {commit} without a restart.");
+            record_violation(&mut self.commit_regression, line, location, text);
         }
+
         if commit > last_index {
             let text = format!("{name} has committed index {commit}, but its log ends at {last_index}.");
-            note(&mut self.commit_beyond_log, location.line, location, text);
+            record_violation(&mut self.commit_beyond_log, location.line, location, text);
         }
     }
 
     pub(crate) fn on_vote(&mut self, draft: &Draft<'_>, location: EventLocation, term: u64, candidate: LaneId) {
         let votes = &mut self.members.entry(location.lane).or_default().votes;
-        let first = votes.entry(term).or_insert(Vote { candidate, line: location.line, is_delivered: false });
-        if first.candidate != candidate {
-            let [voter, one, other] = [location.lane, first.candidate, candidate].map(|lane| draft.name(lane));
-            let text = format!("{voter} votes for {one} and for {other} in term {term}.");
-            note(&mut self.second_vote, first.line, location, text);
+        let first_vote = votes.entry(term).or_insert(Vote { candidate, line: location.line, is_delivered: false });
+        if first_vote.candidate != candidate {
+            let [voter, first_choice, second_choice] =
+                [location.lane, first_vote.candidate, candidate].map(|lane| draft.name(lane));
+            let text = format!("{voter} votes for {first_choice} and for {second_choice} in term {term}.");
+            record_violation(&mut self.second_vote, first_vote.line, location, text);
         }
     }
 
     /// Records the delivery of a message that was sent at `sent` in `term`.
     pub(crate) fn on_delivery(&mut self, sent: EventLocation, term: Option<u64>, kind: MessageKind) {
-        let promises = self.members.entry(sent.lane).or_default();
-        promises.delivered_term = promises.delivered_term.max(term.map(|term| (term, sent.line)));
-        if let MessageKind::Vote(term) = kind {
-            promises.votes.entry(term).and_modify(|vote| vote.is_delivered = true);
+        let state = self.members.entry(sent.lane).or_default();
+        state.delivered_term = state.delivered_term.max(term.map(|term| (term, sent.line)));
+        if let MessageKind::Vote(term) = kind
+            && let Some(vote) = state.votes.get_mut(&term)
+        {
+            vote.is_delivered = true;
         }
     }
 
     pub(crate) fn finish(self, draft: &mut Draft<'_>) {
         self.election_safety.finish(draft);
-        if self.members.values().any(|promises| !promises.votes.is_empty()) || self.second_vote.is_some() {
+        if self.members.values().any(|state| !state.votes.is_empty()) || self.second_vote.is_some() {
             draft.check("vote uniqueness", "No member votes for two candidates in one term.", self.second_vote);
         }
-        draft.check("term monotonicity", "No member goes back to a lower term.", self.term_falls);
-        draft.check("commit monotonicity", "No commit index decreases without a restart.", self.commit_falls);
+        draft.check("term monotonicity", "No member goes back to a lower term.", self.term_regression);
+        draft.check("commit monotonicity", "No commit index decreases without a restart.", self.commit_regression);
         draft.check("commit bounds", "No member commits beyond its log.", self.commit_beyond_log);
     }
 }
 
 /// Records that the event at `location` contradicts the line `earlier`, unless a violation is already recorded.
-fn note(violation: &mut Option<Violation>, earlier: LineId, location: EventLocation, text: String) {
+fn record_violation(violation: &mut Option<Violation>, earlier: LineId, location: EventLocation, text: String) {
     let mut lines = vec![earlier, location.line];
     lines.dedup();
     violation.get_or_insert(Violation { at: location.at, text, lines });

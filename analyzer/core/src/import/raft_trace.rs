@@ -79,22 +79,35 @@ pub(crate) fn read(
             draft.skip(line);
         }
     }
-    let axis = events.first().and_then(|(_, time, _)| Some((*time)?.0));
-    let axis = axis.filter(|axis| events.iter().all(|(_, time, _)| time.is_some_and(|time| time.0 == *axis)));
-    draft.analysis.axis = axis.unwrap_or(Axis::Step);
+
+    // Use the timestamps only if all events have them, in the same unit.
+    let first_axis = events.first().and_then(|(_, time, _)| time.map(|(axis, _)| axis));
+    let is_timed = events.iter().all(|(_, time, _)| time.is_some_and(|(axis, _)| Some(axis) == first_axis));
+    draft.analysis.axis = match first_axis {
+        Some(axis) if is_timed => axis,
+        _ => Axis::Step,
+    };
+
     // A member's own events keep their order, even if its clock jumps back.
-    let mut latest = BTreeMap::new();
-    let mut placed = Vec::new();
+    let mut latest_times = BTreeMap::<LaneId, Timestamp>::new();
+    let mut located_events = Vec::new();
     for (step, (event, time, line)) in (1..).zip(events) {
         let lane = draft.lane(&event.member, LaneKind::Member);
-        let at = time.filter(|_| axis.is_some()).map_or(step, |time| time.1);
-        let at = *latest.entry(lane).and_modify(|latest: &mut Timestamp| *latest = at.max(*latest)).or_insert(at);
-        placed.push((EventLocation { lane, at, line: draft.quote(line) }, event));
+        let stated_at: Timestamp = match time {
+            Some((_, at)) if is_timed => at,
+            _ => step,
+        };
+        let at = latest_times.get(&lane).map_or(stated_at, |&latest| latest.max(stated_at));
+        latest_times.insert(lane, at);
+        located_events.push((EventLocation { lane, at, line: draft.quote(line) }, event));
     }
-    placed.sort_by_key(|(location, _)| location.at);
-    let end = placed.last().map_or(0, |(location, _)| location.at);
+
+    located_events.sort_by_key(|(location, _)| location.at);
+    let end = located_events.last().map_or(0, |(location, _)| location.at);
     let mut trace = Trace { draft, members: BTreeMap::new(), links: BTreeMap::new(), checks: Checks::default() };
-    placed.into_iter().for_each(|(location, event)| trace.on_event(location, &event));
+    for (location, event) in located_events {
+        trace.on_event(location, &event);
+    }
     trace.finish(end)
 }
 
@@ -111,7 +124,7 @@ struct Member {
     span: usize,
     /// An index into `Analysis::leaders` while the member is leader.
     leadership: Option<usize>,
-    last: EventLocation,
+    last_event: EventLocation,
     voters: String,
 }
 
@@ -119,7 +132,7 @@ struct Member {
 #[derive(Default)]
 struct Link {
     /// Messages that have not been delivered, each with the sender's term.
-    open: Vec<(EventLocation, Option<u64>)>,
+    undelivered: Vec<(EventLocation, Option<u64>)>,
     delivered: Vec<EventLocation>,
     received: Vec<EventLocation>,
     without_sender: usize,
@@ -137,6 +150,7 @@ impl Trace<'_> {
         for (name, number) in numbers.into_iter().filter_map(|(name, number)| Some((name, number?))) {
             self.draft.value(Some(lane), at, name, number.to_string());
         }
+
         match &event.action {
             Action::Send(message) => self.on_send(location, event.term, message),
             Action::Receive(message) => self.on_receive(location, message),
@@ -145,8 +159,10 @@ impl Trace<'_> {
                 self.on_send(location, event.term, response);
             }
             Action::Voters(voters) => {
-                let known = self.members.get_mut(&lane).map(|it| std::mem::replace(&mut it.voters, voters.clone()));
-                if known.as_ref() != Some(voters) {
+                if let Some(member) = self.members.get_mut(&lane)
+                    && member.voters != *voters
+                {
+                    member.voters.clone_from(voters);
                     let text = format!("The voters of {} are {voters}.", event.member);
                     self.draft.mark(Some(lane), at, MarkKind::Members, &text, line);
                 }
@@ -157,26 +173,16 @@ impl Trace<'_> {
 
     /// Handles a start event. A restarting member is assumed to have been down since its last event.
     fn on_start(&mut self, location: EventLocation) {
-        let name = self.draft.name(location.lane).to_owned();
-        let Some(member) = self.members.remove(&location.lane) else {
-            return self.draft.mark(
-                Some(location.lane),
-                location.at,
-                MarkKind::Process,
-                &format!("{name} starts."),
-                location.line,
-            );
+        let EventLocation { lane, at, line } = location;
+        let name = self.draft.name(lane).to_owned();
+        let Some(member) = self.members.remove(&lane) else {
+            return self.draft.mark(Some(lane), at, MarkKind::Process, &format!("{name} starts."), line);
         };
-        let lines = vec![member.last.line, location.line];
-        self.draft.analysis.spans[member.span].until = member.last.at;
-        self.draft.span(location.lane, (member.last.at, location.at), SpanKind::Down, "", lines.clone());
-        self.draft.mark(
-            Some(location.lane),
-            location.at,
-            MarkKind::Process,
-            &format!("{name} restarts."),
-            location.line,
-        );
+
+        let lines = vec![member.last_event.line, line];
+        self.draft.analysis.spans[member.span].until = member.last_event.at;
+        self.draft.span(lane, (member.last_event.at, at), SpanKind::Down, "", lines.clone());
+        self.draft.mark(Some(lane), at, MarkKind::Process, &format!("{name} restarts."), line);
         if let Some(leadership) = member.leadership {
             let explanation = format!("The events of {name} stop while it is leader, and its next event is a restart.");
             let next = format!("Check the log of {name} for a crash or a graceful shutdown.");
@@ -189,7 +195,7 @@ impl Trace<'_> {
                 sides: Vec::new(),
                 nearby: Vec::new(),
             };
-            self.end_leadership(leadership, member.last.at, ending);
+            self.end_leadership(leadership, member.last_event.at, ending);
         }
     }
 
@@ -197,7 +203,7 @@ impl Trace<'_> {
         let EventLocation { lane, at, line } = location;
         let mut voters = String::new();
         if let Some(member) = self.members.get_mut(&lane) {
-            member.last = location;
+            member.last_event = location;
             let span = &mut self.draft.analysis.spans[member.span];
             span.term = span.term.or(event.term);
             if (span.kind, span.term) == (event.role, event.term) {
@@ -206,19 +212,23 @@ impl Trace<'_> {
             span.until = at;
             voters = std::mem::take(&mut member.voters);
             if let Some(leadership) = member.leadership {
-                let why =
+                let reason =
                     if event.term > span.term { "learned of a higher term" } else { "stepped down in the same term" };
-                self.end_leadership(leadership, at, unknown(format!("{} {why}.", event.member), vec![line]));
+                self.end_leadership(leadership, at, unknown_ending(format!("{} {reason}.", event.member), vec![line]));
             }
         }
+
         let Analysis { spans, leaders, .. } = &mut self.draft.analysis;
-        let (kind, term, lines) = (event.role, event.term, vec![line]);
+        let kind = event.role;
+        let term = event.term;
+        let lines = [line];
         let leadership = (kind == SpanKind::Leader).then_some(leaders.len());
-        self.members.insert(lane, Member { span: spans.len(), leadership, last: location, voters });
+        self.members.insert(lane, Member { span: spans.len(), leadership, last_event: location, voters });
         spans.push(Span { lane, from: at, until: at, kind, term, text: String::new(), lines: lines.clone() });
         if leadership.is_some() {
             leaders.push(Leadership { term, leader: lane, from: at, until: None, lines, ending: None });
         }
+
         if let (SpanKind::Candidate | SpanKind::Leader, Some(term)) = (kind, term) {
             let verb = if kind == SpanKind::Leader { "leads" } else { "starts an election in" };
             self.draft.mark(Some(lane), at, MarkKind::Election, &format!("{} {verb} term {term}.", event.member), line);
@@ -227,7 +237,8 @@ impl Trace<'_> {
 
     fn end_leadership(&mut self, leadership: usize, at: Timestamp, ending: Ending) {
         let leadership = &mut self.draft.analysis.leaders[leadership];
-        (leadership.until, leadership.ending) = (Some(at), Some(ending));
+        leadership.until = Some(at);
+        leadership.ending = Some(ending);
     }
 
     fn on_send(&mut self, location: EventLocation, term: Option<u64>, message: &Message) {
@@ -241,7 +252,7 @@ impl Trace<'_> {
         }
         if to != location.lane {
             let key = (location.lane, to, message.name.clone(), message.content.clone());
-            self.links.entry(key).or_default().open.push((location, term));
+            self.links.entry(key).or_default().undelivered.push((location, term));
         }
     }
 
@@ -252,14 +263,16 @@ impl Trace<'_> {
             return;
         }
         let link = self.links.entry((from, location.lane, message.name.clone(), message.content.clone())).or_default();
-        let Some((sent, term)) = link.open.pop() else { return link.without_sender += 1 };
+        let Some((sent, term)) = link.undelivered.pop() else { return link.without_sender += 1 };
         link.delivered.push(sent);
         link.received.push(location);
         self.checks.on_delivery(sent, term, message.kind);
     }
 
     fn finish(mut self, end: Timestamp) -> Result<Analysis, String> {
-        self.members.values().for_each(|member| self.draft.analysis.spans[member.span].until = end);
+        for member in self.members.values() {
+            self.draft.analysis.spans[member.span].until = end;
+        }
         self.end_replaced_leaders();
         let mut without_sender = 0;
         for ((from, to, name, _), mut link) in self.links {
@@ -268,11 +281,12 @@ impl Trace<'_> {
             for (sent, received) in link.delivered.iter().zip(link.received) {
                 self.draft.arrow((from, sent.at), (to, Some(received.at)), &name, vec![sent.line, received.line]);
             }
-            link.open
-                .iter()
-                .for_each(|(sent, _)| self.draft.arrow((from, sent.at), (to, None), &name, vec![sent.line]));
+            for (sent, _) in &link.undelivered {
+                self.draft.arrow((from, sent.at), (to, None), &name, vec![sent.line]);
+            }
             without_sender += link.without_sender;
         }
+
         if without_sender > 0 {
             let text = format!("The trace has no send event for {without_sender} of the received messages.");
             self.draft.analysis.missing.push(text);
@@ -284,20 +298,26 @@ impl Trace<'_> {
     /// Ends the leadership of each leader that never learns of its successor, at the time when the successor wins.
     fn end_replaced_leaders(&mut self) {
         for member in self.members.values() {
-            let (Some(location), leaders) = (member.leadership, &self.draft.analysis.leaders) else { continue };
-            let Some(next) = leaders[location..].iter().find(|next| next.term > leaders[location].term) else {
+            let Some(index) = member.leadership else { continue };
+            let leaders = &self.draft.analysis.leaders;
+            let Some(next_leadership) =
+                leaders[index..].iter().find(|next_leadership| next_leadership.term > leaders[index].term)
+            else {
                 continue;
             };
-            let (name, successor) = (self.draft.name(member.last.lane), self.draft.name(next.leader));
+            let name = self.draft.name(member.last_event.lane);
+            let successor = self.draft.name(next_leadership.leader);
             let explanation = format!("{successor} won a higher term, and {name} never learns of it in this trace.");
-            let (at, ending) = (next.from, unknown(explanation, [&[member.last.line], &next.lines[..]].concat()));
-            let leadership = &mut self.draft.analysis.leaders[location];
-            (leadership.until, leadership.ending) = (Some(at), Some(ending));
+            let at = next_leadership.from;
+            let ending = unknown_ending(explanation, [&[member.last_event.line], &next_leadership.lines[..]].concat());
+            let leadership = &mut self.draft.analysis.leaders[index];
+            leadership.until = Some(at);
+            leadership.ending = Some(ending);
         }
     }
 }
 
-fn unknown(explanation: String, lines: Vec<LineId>) -> Ending {
+fn unknown_ending(explanation: String, lines: Vec<LineId>) -> Ending {
     let next = "Check the last messages received from the leader.".into();
     Ending { cause: Cause::Unknown, sure: false, explanation, next, lines, sides: Vec::new(), nearby: Vec::new() }
 }

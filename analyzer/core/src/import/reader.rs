@@ -19,6 +19,9 @@ pub const MAX_BUFFERED_BYTES: usize = 128 << 20;
 /// The length of the prefix used for format detection. A trace may be preceded by other log lines.
 const HEAD_BYTES: usize = 64 << 10;
 
+/// The first byte of gzip's magic number.
+const GZIP_FIRST_BYTE: u8 = 0x1f;
+
 /// The number of compressed bytes inflated at a time. They expand by a factor of at most 1,032.
 const GZIP_STEP_BYTES: usize = 4 << 10;
 
@@ -60,8 +63,8 @@ enum Compression {
     Plain,
     Gzip {
         decoder: Box<MultiGzDecoder<Vec<u8>>>,
-        packed: u64,
-        inflated: u64,
+        compressed_bytes: u64,
+        inflated_bytes: u64,
     },
 }
 
@@ -91,16 +94,23 @@ impl Reader {
             self.begin_file("input");
         }
         if let (Compression::Unknown, Some(first)) = (&self.compression, bytes.first()) {
-            self.compression = match first {
-                0x1f => {
-                    Compression::Gzip { decoder: Box::new(MultiGzDecoder::new(Vec::new())), packed: 0, inflated: 0 }
-                }
+            self.compression = match *first {
+                GZIP_FIRST_BYTE => Compression::Gzip {
+                    decoder: Box::new(MultiGzDecoder::new(Vec::new())),
+                    compressed_bytes: 0,
+                    inflated_bytes: 0,
+                },
                 _ => Compression::Plain,
             };
         }
+
         match self.compression {
             Compression::Unknown | Compression::Plain => self.take(bytes),
-            Compression::Gzip { .. } => bytes.chunks(GZIP_STEP_BYTES).for_each(|step| self.inflate(step)),
+            Compression::Gzip { .. } => {
+                for step in bytes.chunks(GZIP_STEP_BYTES) {
+                    self.inflate(step);
+                }
+            }
         }
     }
 
@@ -117,10 +127,11 @@ impl Reader {
         let mut analyses: Vec<Analysis> = self.logs.map(LogReader::finish).into_iter().collect();
         // Saved analyses sort last, because other files take precedence over them.
         self.documents.sort_by_key(|document| (document.format == Format::Analysis, document.format));
-        for alike in self.documents.chunk_by(|one, other| one.format == other.format) {
-            for (index, mut result) in read(alike, self.history_start).into_iter().enumerate() {
-                if alike[0].format == Format::Analysis {
-                    result = result.and_then(|analysis| saved::check_disjoint(&alike[index].name, analysis, &analyses));
+        for documents in self.documents.chunk_by(|a, b| a.format == b.format) {
+            for (index, mut result) in read(documents, self.history_start).into_iter().enumerate() {
+                if documents[0].format == Format::Analysis {
+                    result =
+                        result.and_then(|analysis| saved::check_disjoint(&documents[index].name, analysis, &analyses));
                 }
                 match result {
                     Ok(analysis) => analyses.push(analysis),
@@ -128,6 +139,7 @@ impl Reader {
                 }
             }
         }
+
         let mut analysis = merge::merge(analyses, self.history_start);
         analysis.problems.append(&mut self.problems);
         analysis
@@ -136,7 +148,10 @@ impl Reader {
     /// Returns the document if the input consists of exactly one.
     pub(crate) fn only_document(&mut self) -> Option<&Document> {
         self.end_file();
-        self.documents.first().filter(|_| self.documents.len() == 1 && self.logs.is_none())
+        match &self.documents[..] {
+            [document] if self.logs.is_none() => Some(document),
+            _ => None,
+        }
     }
 
     /// Returns the format-independent errors found in the files, such as corrupt gzip.
@@ -145,15 +160,15 @@ impl Reader {
     }
 
     fn inflate(&mut self, step: &[u8]) {
-        let Compression::Gzip { decoder, packed, inflated } = &mut self.compression else { return };
+        let Compression::Gzip { decoder, compressed_bytes, inflated_bytes } = &mut self.compression else { return };
         if matches!(self.content, Content::Rejected) {
             return;
         }
         let result = decoder.write_all(step);
         let text = std::mem::take(decoder.get_mut());
-        *packed += step.len() as u64;
-        *inflated += text.len() as u64;
-        let is_bomb = *inflated > HARMLESS_BYTES.max(*packed * MAX_GZIP_RATIO);
+        *compressed_bytes += step.len() as u64;
+        *inflated_bytes += text.len() as u64;
+        let is_bomb = *inflated_bytes > HARMLESS_BYTES.max(*compressed_bytes * MAX_GZIP_RATIO);
         self.take(&text);
         if is_bomb {
             self.stop(&format!(
@@ -165,8 +180,8 @@ impl Reader {
     }
 
     /// Keeps what has been read of the current file and ignores the rest.
-    fn stop(&mut self, why: &str) {
-        self.problems.push(format!("{} {why}.", self.name));
+    fn stop(&mut self, reason: &str) {
+        self.problems.push(format!("{} {reason}.", self.name));
         self.compression = Compression::Plain;
         self.end_content();
         self.content = Content::Rejected;
@@ -183,14 +198,18 @@ impl Reader {
                 }
             }
             Content::Log => self.logs.get_or_insert_default().push(text),
-            Content::Buffered(format, held) if self.buffered_bytes + held.len() + text.len() > MAX_BUFFERED_BYTES => {
-                let (name, format, mib) = (&self.name, format.name(), MAX_BUFFERED_BYTES >> 20);
+            Content::Buffered(format, buffer)
+                if self.buffered_bytes + buffer.len() + text.len() > MAX_BUFFERED_BYTES =>
+            {
+                let name = &self.name;
+                let format = format.name();
+                let mib = MAX_BUFFERED_BYTES >> 20;
                 self.problems.push(format!(
                     "Skipped {name} ({format}): such files are limited to {mib} MiB in total. Open a smaller part."
                 ));
                 self.content = Content::Rejected;
             }
-            Content::Buffered(_, held) => held.extend_from_slice(text),
+            Content::Buffered(_, buffer) => buffer.extend_from_slice(text),
             Content::Closed | Content::Rejected => {}
         }
     }
@@ -215,8 +234,10 @@ impl Reader {
             let result = decoder.try_finish();
             let text = decoder.get_ref();
             // Drop the partial line before the truncation, which would otherwise be reported as a separate problem.
-            let last_line_end = text.iter().rposition(|byte| *byte == b'\n').filter(|_| result.is_err());
-            self.take(last_line_end.map_or(&text[..], |end| &text[..=end]));
+            match text.iter().rposition(|byte| *byte == b'\n') {
+                Some(last_line_end) if result.is_err() => self.take(&text[..=last_line_end]),
+                _ => self.take(text),
+            }
             if result.is_err() && !matches!(self.content, Content::Rejected) {
                 self.stop("is a truncated or corrupt gzip file; only its first part was read");
                 self.compression = Compression::Unknown;
@@ -232,14 +253,15 @@ impl Reader {
             // Corrupt gzip produced no text, and the error has already been reported.
             self.content = Content::Closed;
         }
+
         self.choose();
-        if let Content::Buffered(format, held) = std::mem::take(&mut self.content) {
-            let text = String::from_utf8_lossy(&held).trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        if let Content::Buffered(format, buffer) = std::mem::take(&mut self.content) {
+            let text = String::from_utf8_lossy(&buffer).trim_start_matches('\u{feff}').replace("\r\n", "\n");
             if let Some(first) = self.documents.iter().find(|document| document.text == text) {
                 self.problems.push(format!("{} has the same content as {} and was skipped.", self.name, first.name));
                 return;
             }
-            self.buffered_bytes += held.len();
+            self.buffered_bytes += buffer.len();
             self.documents.push(Document { name: self.name.clone(), format, text });
         }
     }
@@ -247,24 +269,27 @@ impl Reader {
 
 /// Reads documents of one format. Errors are user-facing messages.
 fn read(documents: &[Document], history_start: Option<Timestamp>) -> Vec<Result<Analysis, String>> {
-    let each = |read: fn(&Document) -> Result<Analysis, String>| documents.iter().map(read).collect();
-    let elsewhere = |command: &str| {
-        let sentence = |it: &Document| Err(format!("{} is a {}; use `{command}`.", it.name, it.format.name()));
+    let read_each = |read: fn(&Document) -> Result<Analysis, String>| documents.iter().map(read).collect();
+    let suggest_command = |command: &str| {
+        let sentence =
+            |document: &Document| Err(format!("{} is a {}; use `{command}`.", document.name, document.format.name()));
         documents.iter().map(sentence).collect()
     };
     match documents[0].format {
-        Format::Analysis => each(saved::read),
+        Format::Analysis => read_each(saved::read),
         Format::EtcdTrace => vec![etcd_trace::read(documents)],
         Format::CcfTrace => vec![ccf_trace::read(documents)],
         Format::Otlp => vec![otlp::read(documents)],
         Format::ShiViz => vec![shiviz::read(documents)],
         Format::Jepsen => jepsen::read(documents, history_start),
-        Format::Porcupine => each(porcupine::read),
-        Format::Itf => each(|document| behaviour::draw(document, &itf::read(document))),
-        Format::Tlc => each(|document| behaviour::draw(document, &tlc::read(&document.text))),
-        Format::Journal => each(journal::open),
-        Format::CcfScenario => elsewhere("quorumscope trace convert --format scenario` and then `quorumscope run"),
-        Format::OwnTrace => elsewhere("quorumscope trace show"),
-        Format::OwnScenario => elsewhere("quorumscope run"),
+        Format::Porcupine => read_each(porcupine::read),
+        Format::Itf => read_each(|document| behaviour::draw(document, &itf::read(document))),
+        Format::Tlc => read_each(|document| behaviour::draw(document, &tlc::read(&document.text))),
+        Format::Journal => read_each(journal::open),
+        Format::CcfScenario => {
+            suggest_command("quorumscope trace convert --format scenario` and then `quorumscope run")
+        }
+        Format::OwnTrace => suggest_command("quorumscope trace show"),
+        Format::OwnScenario => suggest_command("quorumscope run"),
     }
 }

@@ -12,7 +12,7 @@ const STALL_ENDS_AT: &str = "3s";
 /// A leadership that has just ended.
 pub(super) struct LeaderChange<'a> {
     pub(super) old: &'a Leadership,
-    next: Option<&'a Leadership>,
+    successor: Option<&'a Leadership>,
     cause: Cause,
     sure: bool,
 }
@@ -20,10 +20,15 @@ pub(super) struct LeaderChange<'a> {
 impl<'a> LeaderChange<'a> {
     /// Returns the leadership that ends at `at`, or that has ended and has no successor yet.
     pub(super) fn at(analysis: &'a Analysis, at: Timestamp) -> Option<Self> {
-        let index = analysis.leaders.iter().rposition(|led| led.until.is_some_and(|until| until <= at))?;
-        let (old, next) = (&analysis.leaders[index], analysis.leaders.get(index + 1));
-        let ending = old.ending.as_ref().filter(|_| old.until == Some(at) || next.is_none_or(|next| at < next.from))?;
-        Some(Self { old, next, cause: ending.cause, sure: ending.sure })
+        let index = analysis.leaders.iter().rposition(|leadership| leadership.until.is_some_and(|end| end <= at))?;
+        let old = &analysis.leaders[index];
+        let successor = analysis.leaders.get(index + 1);
+        let ending = old.ending.as_ref()?;
+        let is_over = old.until != Some(at) && successor.is_some_and(|successor| successor.from <= at);
+        if is_over {
+            return None;
+        }
+        Some(Self { old, successor, cause: ending.cause, sure: ending.sure })
     }
 
     /// Returns the display name of the cause.
@@ -32,24 +37,24 @@ impl<'a> LeaderChange<'a> {
     }
 
     /// Returns the TOML steps and a sentence that describes them, or `None` if no step can reproduce the cause.
-    pub(super) fn steps(&self, node: impl Fn(LaneId) -> Option<String>, nodes: usize) -> Option<(String, String)> {
+    pub(super) fn steps(&self, node: impl Fn(LaneId) -> Option<String>, node_count: usize) -> Option<(String, String)> {
         let old = node(self.old.leader)?;
-        let side: Vec<String> =
+        let leader_side: Vec<String> =
             self.old.ending.as_ref()?.sides.iter().take(1).flatten().filter_map(|&lane| node(lane)).collect();
         let step = |at: &str, action: String| format!("\n[[step]]\nat = \"{at}\"\n{action}\n");
         let fault = |action| step(FAULT_AT, action);
         let pause = || fault(format!("pause = \"{old}\"")) + &step(STALL_ENDS_AT, format!("resume = \"{old}\""));
-        let (steps, deed) = match self.cause {
+        let (steps, description) = match self.cause {
             Cause::ProcessEnded | Cause::Shutdown | Cause::DiskFull | Cause::FatalError => {
                 (fault(format!("crash = \"{old}\"")), format!("{old} crashes"))
             }
             Cause::Paused => (pause(), format!("{old} pauses for {STALL}")),
             // The simulated leader keeps sending heartbeats during fsync, so a slow disk alone would have no effect.
             Cause::SlowDisk => (pause(), format!("{old} pauses for {STALL} to simulate a blocking disk sync")),
-            _ if nodes < 2 => return None,
-            Cause::NetworkCut if side.len() > 1 => (
-                fault(format!("partition = [{side:?}, [\"rest\"]]")),
-                format!("{} are partitioned from the others", side.join(" and ")),
+            _ if node_count < 2 => return None,
+            Cause::NetworkCut if leader_side.len() > 1 => (
+                fault(format!("partition = [{leader_side:?}, [\"rest\"]]")),
+                format!("{} are partitioned from the others", leader_side.join(" and ")),
             ),
             Cause::NetworkCut => (
                 fault(format!("partition = [[\"{old}\"], [\"rest\"]]")),
@@ -63,8 +68,11 @@ impl<'a> LeaderChange<'a> {
             ),
             Cause::QuorumLost => (fault("crash = \"followers\"".into()), format!("all followers of {old} crash")),
             Cause::Transfer => {
-                let next = node(self.next?.leader).filter(|next| *next != old)?;
-                (fault(format!("transfer = {{ to = \"{next}\" }}")), format!("{old} transfers leadership to {next}"))
+                let successor = node(self.successor?.leader).filter(|successor| *successor != old)?;
+                (
+                    fault(format!("transfer = {{ to = \"{successor}\" }}")),
+                    format!("{old} transfers leadership to {successor}"),
+                )
             }
             Cause::ConfigurationChange => {
                 (fault(format!("members = {{ remove = \"{old}\" }}")), format!("{old} is removed"))
@@ -72,9 +80,10 @@ impl<'a> LeaderChange<'a> {
             Cause::QuotaReached | Cause::Lagging | Cause::LoggedError => return None,
             Cause::Disrupted | Cause::QuorumChanged | Cause::Clock | Cause::Unknown => return None,
         };
+
         Some((
             steps,
-            format!("The cause of the leader change ({}) is replayed: after {FAULT_AT}, {deed}.", self.cause()),
+            format!("The cause of the leader change ({}) is replayed: after {FAULT_AT}, {description}.", self.cause()),
         ))
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::{Analysis, Axis, LaneId, LaneKind, LineId, MarkKind, Timestamp};
 use regex_lite::Regex;
 
-use super::draft::{Draft, MAX_LANES, Violation, cut};
+use super::draft::{Draft, MAX_LANES, Violation, truncated};
 use super::format::is_clock_line;
 use super::reader::Document;
 
@@ -35,6 +35,18 @@ impl Event<'_> {
     fn count(&self, host: &str) -> u64 {
         self.clock.get(host).copied().unwrap_or(0)
     }
+
+    /// Whether any entry of this event's clock is greater than in the clock of `other`.
+    fn knows_more_than(&self, other: &Event<'_>) -> bool {
+        self.clock.iter().any(|(host, &count)| count > other.count(host))
+    }
+}
+
+/// An event and its step on the axis.
+#[derive(Clone, Copy)]
+struct Step<'a> {
+    event: &'a Event<'a>,
+    at: Timestamp,
 }
 
 /// Reads the files of one execution together, because GoVector writes one for each host.
@@ -42,21 +54,24 @@ pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
     let mut draft = Draft::new(documents, Axis::Step);
     let mut events = Vec::new();
     for document in documents {
-        let (expression, body) = execution(&mut draft, document)?;
-        for found in expression.captures_iter(body) {
-            let group = |name| found.name(name).map_or("", |group| group.as_str());
-            let whole = found.get(0).map_or("", |whole| whole.as_str());
+        let (expression, body) = first_execution(&mut draft, document)?;
+        for captures in expression.captures_iter(body) {
+            let group = |name| captures.name(name).map_or("", |group| group.as_str());
+            let matched_text = captures.get(0).map_or("", |matched_text| matched_text.as_str());
             // TLC writes a clock as a string, with its quotes escaped.
             match serde_json::from_str::<BTreeMap<String, u64>>(&group("clock").replace("\\\"", "\"")) {
                 Ok(clock) if clock.len() <= MAX_LANES => {
-                    let (host, text) = (group("host"), group("event"));
-                    let (lane, line) = (draft.lane(host, LaneKind::Member), draft.quote(whole));
+                    let host = group("host");
+                    let text = group("event");
+                    let lane = draft.lane(host, LaneKind::Member);
+                    let line = draft.quote(matched_text);
                     events.push(Event { host, lane, clock, text, line });
                 }
-                _ => draft.skip(whole),
+                _ => draft.skip(matched_text),
             }
         }
     }
+
     // Sorting by the sum of the clock entries gives a causal order.
     events.sort_by_cached_key(|event| event.clock.values().map(|count| u128::from(*count)).sum::<u128>());
     let violation = draw(&mut draft, &events);
@@ -65,7 +80,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
 }
 
 /// Returns the event expression and the text of the first execution.
-fn execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex, &'a str), String> {
+fn first_execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex, &'a str), String> {
     let Document { name, text, .. } = document;
     let compile = |expression: &str| {
         let mut builder = regex_lite::RegexBuilder::new(&translate(expression));
@@ -73,7 +88,10 @@ fn execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex
         regex.map_err(|error| format!("The regular expression in {name} is not supported ({error}); simplify it."))
     };
     let mut lines = text.splitn(3, '\n');
-    let [first, delimiter, body] = [(); 3].map(|()| lines.next().unwrap_or_default());
+    let first = lines.next().unwrap_or_default();
+    let delimiter = lines.next().unwrap_or_default();
+    let body = lines.next().unwrap_or_default();
+
     // ShiViz anchors the expression at both ends, but its own examples have stray characters around their events.
     let expression = match first.trim() {
         "" if !is_clock_line(delimiter) && !body.lines().next().is_some_and(is_clock_line) => compile(EVENT_FIRST)?,
@@ -84,9 +102,11 @@ fn execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex
     if delimiter.trim().is_empty() {
         return Ok((expression, body));
     }
+
     let delimiter = compile(&format!("^{}$", delimiter.trim()))?;
     let mut executions = delimiter.split(body).filter(|execution| expression.is_match(execution));
-    let (first, others) = (executions.next().unwrap_or_default(), executions.count());
+    let first = executions.next().unwrap_or_default();
+    let others = executions.count();
     if others > 0 {
         let text = format!("{name} contains {} executions, and only the first is shown; split the file.", others + 1);
         draft.analysis.problems.push(text);
@@ -96,23 +116,25 @@ fn execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex
 
 /// Translates a JavaScript regular expression to Rust syntax, in which some of its literal characters are special.
 fn translate(expression: &str) -> String {
-    let (mut result, mut in_class, mut rest) = (String::new(), false, expression.chars());
-    while let Some(sign) = rest.next() {
-        match sign {
+    let mut result = String::new();
+    let mut in_class = false;
+    let mut rest = expression.chars();
+    while let Some(c) = rest.next() {
+        match c {
             '\\' => match rest.next() {
                 Some(literal @ ('<' | '>')) => result.push(literal),
-                escaped => result.extend([sign].into_iter().chain(escaped)),
+                escaped => result.extend([c].into_iter().chain(escaped)),
             },
             '[' if !in_class && rest.as_str().starts_with("^]") => {
                 result += "(?s:.)";
                 rest.nth(1);
             }
-            '{' if !in_class && is_count(rest.as_str()) => result.push(sign),
-            '[' | '&' | '~' if in_class => result.extend(['\\', sign]),
+            '{' if !in_class && is_repetition_count(rest.as_str()) => result.push(c),
+            '[' | '&' | '~' if in_class => result.extend(['\\', c]),
             '{' => result += "\\{",
             _ => {
-                in_class = sign == '[' || (in_class && sign != ']');
-                result.push(sign);
+                in_class = c == '[' || (in_class && c != ']');
+                result.push(c);
             }
         }
     }
@@ -120,71 +142,89 @@ fn translate(expression: &str) -> String {
 }
 
 /// Whether the text after a `{` is `2}`, `2,}` or `2,5}`.
-fn is_count(text: &str) -> bool {
-    let after = text.trim_start_matches(|sign: char| sign.is_ascii_digit() || sign == ',');
-    text.starts_with(|sign: char| sign.is_ascii_digit()) && after.starts_with('}')
+fn is_repetition_count(text: &str) -> bool {
+    let after = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
+    text.starts_with(|c: char| c.is_ascii_digit()) && after.starts_with('}')
 }
 
 /// Returns each host's highest own clock entry. A reference to a later event is not a violation, because the log may be
 /// incomplete.
 fn last_counts<'a>(draft: &mut Draft<'_>, events: &[Event<'a>]) -> BTreeMap<&'a str, u64> {
-    let mut lasts = BTreeMap::new();
+    let mut last_counts = BTreeMap::new();
     for event in events {
-        let last = lasts.entry(event.host).or_insert(0);
-        *last = event.count(event.host).max(*last);
+        let last_count = last_counts.entry(event.host).or_insert(0);
+        *last_count = event.count(event.host).max(*last_count);
     }
-    let mut known = events.iter().flat_map(|event| &event.clock);
-    if let Some((host, count)) = known.find(|(host, count)| **count > lasts.get(host.as_str()).copied().unwrap_or(0)) {
-        let text = format!("Event {count} of {} is missing; a file may be truncated or missing.", cut(host));
+    let mut clock_entries = events.iter().flat_map(|event| &event.clock);
+    if let Some((host, count)) =
+        clock_entries.find(|(host, count)| **count > last_counts.get(host.as_str()).copied().unwrap_or(0))
+    {
+        let text = format!("Event {count} of {} is missing; a file may be truncated or missing.", truncated(host));
         draft.analysis.problems.push(text);
     }
-    lasts
+    last_counts
 }
 
 /// Adds `events`, which must be in causal order. Returns the first event whose clock contradicts the others.
 fn draw(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
-    let mut drawn: BTreeMap<(&str, u64), (&Event<'_>, Timestamp)> = BTreeMap::new();
-    let mut latest: BTreeMap<&str, (&Event<'_>, Timestamp)> = BTreeMap::new();
+    let last_counts = last_counts(draft, events);
+    let mut steps_by_count: BTreeMap<(&str, u64), Step<'_>> = BTreeMap::new();
+    let mut latest_steps: BTreeMap<&str, Step<'_>> = BTreeMap::new();
     let mut violation = None;
-    let lasts = last_counts(draft, events);
-    let is_logged = |host: &str, count: u64| lasts.get(host).is_some_and(|last| count <= *last);
+
     for event in events {
-        let (host, previous) = (event.host, latest.get(event.host).copied());
-        let known = |other: &str| previous.map_or(0, |(previous, _)| previous.count(other));
-        let news = || event.clock.iter().filter(|(other, count)| *other != host && **count > known(other));
-        let causes: Vec<_> =
-            news().filter_map(|(other, count)| drawn.get(&(other.as_str(), *count))).copied().collect();
-        let at = 1 + causes.iter().chain(&previous).map(|(_, at)| *at).max().unwrap_or(0);
-        let knows_more = |cause: &Event<'_>| cause.clock.iter().any(|(other, count)| *count > event.count(other));
-        let fault = if Some(event.count(host)) != known(host).checked_add(1) {
-            Some(format!(
-                "The clock of {host} goes from {} to {}; it must increase by 1.",
-                known(host),
-                event.count(host)
-            ))
-        } else if let Some((other, count)) =
-            news().find(|(other, count)| is_logged(other, **count) && !drawn.contains_key(&(other.as_str(), **count)))
-        {
+        // The event depends on its host's previous event, and on those whose clock entries are new to that host.
+        let host = event.host;
+        let previous = latest_steps.get(host).copied();
+        let known_count = |other: &str| previous.map_or(0, |previous| previous.event.count(other));
+        let mut remote_causes: Vec<Step<'_>> = Vec::new();
+        let mut missing_cause = None;
+
+        for (other, &count) in &event.clock {
+            if other == host || count <= known_count(other) {
+                continue;
+            }
+            if let Some(&cause) = steps_by_count.get(&(other.as_str(), count)) {
+                remote_causes.push(cause);
+            } else if missing_cause.is_none() && last_counts.get(other.as_str()).is_some_and(|&last| count <= last) {
+                missing_cause = Some((other, count));
+            }
+        }
+
+        let causes = || remote_causes.iter().chain(&previous);
+        let at = 1 + causes().map(|cause| cause.at).max().unwrap_or(0);
+
+        let own_count = event.count(host);
+        let contradiction = if Some(own_count) != known_count(host).checked_add(1) {
+            Some(format!("The clock of {host} goes from {} to {own_count}; it must increase by 1.", known_count(host)))
+        } else if let Some((other, count)) = missing_cause {
             Some(format!("An event of {host} depends on event {count} of {other}, which does not come before it."))
         } else {
-            let cause = causes.iter().chain(&previous).find(|(cause, _)| knows_more(cause));
-            cause.map(|(cause, _)| {
-                format!("The vector clock of an event of {host} is behind that of an earlier event of {}.", cause.host)
+            causes().find(|cause| cause.event.knows_more_than(event)).map(|cause| {
+                let other = cause.event.host;
+                format!("The vector clock of an event of {host} is behind that of an earlier event of {other}.")
             })
         };
-        violation = violation.or(fault.map(|text| Violation { at, text, lines: vec![event.line] }));
-        // A dependency learned transitively through another host is not a direct message.
-        let is_relayed = |cause: &Event<'_>| {
-            causes
-                .iter()
-                .any(|(other, _)| other.host != cause.host && other.count(cause.host) >= cause.count(cause.host))
-        };
-        for (cause, sent) in causes.iter().filter(|(cause, _)| !is_relayed(cause)) {
-            draft.arrow((cause.lane, *sent), (event.lane, Some(at)), cause.text, vec![cause.line, event.line]);
+
+        if violation.is_none()
+            && let Some(text) = contradiction
+        {
+            violation = Some(Violation { at, text, lines: vec![event.line] });
         }
+
+        for &Step { event: sender, at: sent_at } in &remote_causes {
+            // A dependency learned transitively through another host is not a direct message.
+            let is_relayed = remote_causes.iter().any(|relay| {
+                relay.event.host != sender.host && relay.event.count(sender.host) >= sender.count(sender.host)
+            });
+            if !is_relayed {
+                draft.arrow((sender.lane, sent_at), (event.lane, Some(at)), sender.text, vec![sender.line, event.line]);
+            }
+        }
+
         draft.mark(Some(event.lane), at, MarkKind::Step, event.text, event.line);
-        drawn.insert((host, event.count(host)), (event, at));
-        latest.insert(host, (event, at));
+        steps_by_count.insert((host, own_count), Step { event, at });
+        latest_steps.insert(host, Step { event, at });
     }
     violation
 }

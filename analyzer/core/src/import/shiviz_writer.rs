@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::rc::Rc;
 
-use crate::{Analysis, Lane, LaneId, Timestamp};
+use crate::{Analysis, LaneId, Timestamp};
 
 use super::shiviz::CLOCK_FIRST;
 
@@ -38,21 +38,24 @@ pub(crate) fn write(analysis: &Analysis) -> Result<String, String> {
             events.entry(key).or_default().receives.push(index);
         }
     }
+
     let hosts = hosts(analysis);
     let host = |lane: LaneId| hosts[lane.0 as usize].as_str();
     let mut clocks: BTreeMap<LaneId, Clock<'_>> = BTreeMap::new();
-    let mut carried: BTreeMap<usize, Rc<Clock<'_>>> = BTreeMap::new();
+    let mut clocks_in_flight: BTreeMap<usize, Rc<Clock<'_>>> = BTreeMap::new();
     let mut log = format!("{CLOCK_FIRST}\n\n");
     for ((_, _, lane), event) in events {
         let clock = clocks.entry(lane).or_default();
-        for sent in event.receives.iter().filter_map(|arrow| carried.remove(arrow)) {
-            for (other, count) in sent.iter() {
-                clock.entry(other).and_modify(|known| *known = *count.max(known)).or_insert(*count);
+        for sender_clock in event.receives.iter().filter_map(|arrow| clocks_in_flight.remove(arrow)) {
+            for (other, count) in sender_clock.iter() {
+                let entry = clock.entry(other).or_insert(*count);
+                *entry = (*entry).max(*count);
             }
         }
+
         *clock.entry(host(lane)).or_default() += 1;
-        let shared = Rc::new(clock.clone());
-        carried.extend(event.sends.iter().map(|arrow| (*arrow, shared.clone())));
+        let shared_clock = Rc::new(clock.clone());
+        clocks_in_flight.extend(event.sends.iter().map(|arrow| (*arrow, shared_clock.clone())));
         let receives = event.receives.iter().map(|index| &analysis.arrows[*index]);
         let sends = event.sends.iter().map(|index| &analysis.arrows[*index]);
         let mut texts: Vec<_> = event.marks.iter().map(|text| (*text).to_owned()).collect();
@@ -60,6 +63,7 @@ pub(crate) fn write(analysis: &Analysis) -> Result<String, String> {
             texts.extend(receives.map(|arrow| format!("receive {} from {}", arrow.text, host(arrow.from))));
             texts.extend(sends.map(|arrow| format!("send {} to {}", arrow.text, host(arrow.to))));
         }
+
         // JavaScript also treats U+2028 and U+2029 as line terminators.
         let text = texts.join("; ").replace(['\n', '\r', '\u{2028}', '\u{2029}'], " ");
         let _ = writeln!(log, "{} {}\n{text}", host(lane), serde_json::to_string(clock).unwrap_or_default());
@@ -75,14 +79,16 @@ pub(crate) fn write(analysis: &Analysis) -> Result<String, String> {
 
 /// Returns a unique host name without whitespace for each lane.
 fn hosts(analysis: &Analysis) -> Vec<String> {
-    let mut taken = BTreeSet::new();
-    let host = |(index, lane): (usize, &Lane)| {
-        let mut name =
-            lane.name.replace(|sign: char| sign.is_whitespace() || sign.is_control() || "\"\\".contains(sign), "_");
-        while name.is_empty() || !taken.insert(name.clone()) {
+    let is_forbidden = |c: char| c.is_whitespace() || c.is_control() || "\"\\".contains(c);
+    let mut used_names = BTreeSet::<String>::new();
+    let mut hosts = Vec::new();
+    for (index, lane) in analysis.lanes.iter().enumerate() {
+        let mut name = lane.name.replace(is_forbidden, "_");
+        while name.is_empty() || used_names.contains(&name) {
             name += &format!("_{index}");
         }
-        name
-    };
-    analysis.lanes.iter().enumerate().map(host).collect()
+        used_names.insert(name.clone());
+        hosts.push(name);
+    }
+    hosts
 }

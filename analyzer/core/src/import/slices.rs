@@ -51,54 +51,63 @@ impl Notation {
     /// Returns the first value and the remaining text, or `None` at the end of the text or at a closing bracket.
     pub(crate) fn first(self, text: &str) -> Option<(&str, &str)> {
         let bytes = text.as_bytes();
-        let (mut at, mut start, mut depth) = (0, 0, 0_usize);
-        while let Some(&byte) = bytes.get(at) {
+        let mut offset = 0;
+        let mut start = 0;
+        let mut depth = 0_usize;
+        while let Some(&byte) = bytes.get(offset) {
             if depth == 0 {
-                start = at;
+                start = offset;
             }
-            at += 1;
+            offset += 1;
             match byte {
-                b';' if self == Self::Edn => at += bytes[at..].iter().take_while(|byte| **byte != b'\n').count(),
-                _ if self.separates(byte) => {}
+                b';' if self == Self::Edn => {
+                    offset += bytes[offset..].iter().take_while(|byte| **byte != b'\n').count()
+                }
+                _ if self.is_separator(byte) => {}
                 // Skip tags such as `#jepsen.history.Op`. A set `#{…}` is thereby scanned like a map.
-                b'#' if self == Self::Edn && bytes.get(at) != Some(&b'#') => at += self.word(&bytes[at..]),
+                b'#' if self == Self::Edn && bytes.get(offset) != Some(&b'#') => {
+                    offset += self.word_length(&bytes[offset..])
+                }
                 b'[' | b'(' | b'{' => depth += 1,
                 _ => {
                     match byte {
                         b']' | b')' | b'}' => depth = depth.checked_sub(1)?,
-                        b'"' => at += string(&bytes[at..]),
+                        b'"' => offset += string_length(&bytes[offset..]),
                         // An EDN character literal: `\"` and `\[` do not open a string or a vector.
-                        b'\\' if at < bytes.len() => at += 1 + self.word(&bytes[at + 1..]),
-                        _ => at += self.word(&bytes[at..]),
+                        b'\\' if offset < bytes.len() => offset += 1 + self.word_length(&bytes[offset + 1..]),
+                        _ => offset += self.word_length(&bytes[offset..]),
                     }
                     if depth == 0 {
-                        return Some((text.get(start..at)?, text.get(at..)?));
+                        return Some((text.get(start..offset)?, text.get(offset..)?));
                     }
                 }
             }
         }
-        (depth > 0).then_some((text.get(start..)?, ""))
+
+        // The text ends within a collection, or has no further value.
+        if depth > 0 { Some((text.get(start..)?, "")) } else { None }
     }
 
-    fn separates(self, byte: u8) -> bool {
+    fn is_separator(self, byte: u8) -> bool {
         byte.is_ascii_whitespace() || byte == b',' || (byte == b':' && self == Self::Json)
     }
 
     /// The length of the number or symbol at the start.
-    fn word(self, bytes: &[u8]) -> usize {
-        bytes.iter().take_while(|byte| !self.separates(**byte) && !b"[](){}\";".contains(byte)).count()
+    fn word_length(self, bytes: &[u8]) -> usize {
+        bytes.iter().take_while(|byte| !self.is_separator(**byte) && !b"[](){}\";".contains(byte)).count()
     }
 }
 
 /// The length of the rest of a string, with its closing quote.
-fn string(bytes: &[u8]) -> usize {
-    let mut escaped = false;
-    let closes = |byte: &u8| {
-        let closes = *byte == b'"' && !escaped;
-        escaped = *byte == b'\\' && !escaped;
-        closes
-    };
-    bytes.iter().position(closes).map_or(bytes.len(), |quote| quote + 1)
+fn string_length(bytes: &[u8]) -> usize {
+    let mut is_escaped = false;
+    for (index, &byte) in bytes.iter().enumerate() {
+        if byte == b'"' && !is_escaped {
+            return index + 1;
+        }
+        is_escaped = byte == b'\\' && !is_escaped;
+    }
+    bytes.len()
 }
 
 /// A keyword without its colon, or a string without its quotes.

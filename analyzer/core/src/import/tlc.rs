@@ -9,8 +9,8 @@ use crate::Timestamp;
 use serde_json::{Map, Value, json};
 
 use super::behaviour::{Behaviour, State};
-use super::draft::plain;
-use super::itf::show;
+use super::draft::unquoted;
+use super::itf::format_value;
 use super::slices::Notation::Json;
 
 pub(crate) fn read(text: &str) -> Behaviour<'_> {
@@ -19,39 +19,47 @@ pub(crate) fn read(text: &str) -> Behaviour<'_> {
     let trace = Json.field(text.trim_start(), "counterexample").unwrap_or(text.trim_start());
     let mut states = BTreeMap::new();
     for text in Json.list(trace, "state") {
-        state(text).map_or_else(|| behaviour.damaged.push(text), |state| drop(states.insert(state.number, state)));
+        match parse_state(text) {
+            Some(state) => {
+                states.insert(state.number, state);
+            }
+            None => behaviour.damaged.push(text),
+        }
     }
+
     // Each action includes its source and target states, so states can be recovered from a truncated file.
     for text in Json.list(trace, "action") {
         let mut parts = Json.items(text);
-        let (before, action, after) = (parts.next().and_then(state), parts.next(), parts.next().and_then(state));
-        let (Some(before), Some(action), Some(after)) = (before, action, after) else {
+        let source = parts.next().and_then(parse_state);
+        let action = parts.next();
+        let target = parts.next().and_then(parse_state);
+        let (Some(source), Some(action), Some(target)) = (source, action, target) else {
             behaviour.damaged.push(text);
             continue;
         };
-        if after.number <= before.number {
-            behaviour.lasso = Some((after.number, text));
+        if target.number <= source.number {
+            behaviour.lasso = Some((target.number, text));
         } else {
-            states.entry(after.number).or_insert(after).action = call(action);
+            states.entry(target.number).or_insert(target).action = parse_action(action);
         }
-        states.entry(before.number).or_insert(before);
+        states.entry(source.number).or_insert(source);
     }
     behaviour.states = states.into_values().collect();
     behaviour
 }
 
-fn state(text: &str) -> Option<State<'_>> {
+fn parse_state(text: &str) -> Option<State<'_>> {
     let (number, variables): (Timestamp, Map<String, Value>) = serde_json::from_str(text).ok()?;
     let variables = variables.into_iter().map(|(name, value)| (name, to_itf(value))).collect();
     Some(State { number, text, variables, action: None })
 }
 
 /// An action's name and arguments.
-fn call(text: &str) -> Option<(String, Vec<(String, String)>)> {
+fn parse_action(text: &str) -> Option<(String, Vec<(String, String)>)> {
     let action: Value = serde_json::from_str(text).ok()?;
-    let names = action["parameters"].as_array().into_iter().flatten().map(plain);
-    let arguments = names.filter_map(|name| Some((name.clone(), show(action["context"].get(name)?))));
-    Some((plain(action.get("name")?), arguments.collect()))
+    let names = action["parameters"].as_array().into_iter().flatten().map(unquoted);
+    let arguments = names.filter_map(|name| Some((name.clone(), format_value(action["context"].get(name)?))));
+    Some((unquoted(action.get("name")?), arguments.collect()))
 }
 
 fn to_itf(value: Value) -> Value {

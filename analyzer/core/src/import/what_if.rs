@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use crate::{Analysis, LaneId, LaneKind, Leadership, Span, SpanKind, Timestamp, Value, time};
 
-use super::draft::cut;
+use super::draft::truncated;
 use super::format::Format;
 use super::replay::LeaderChange;
 
@@ -18,6 +18,9 @@ pub(crate) const MAX_NODES: usize = 99;
 
 /// The maximum generated log length. The simulator accepts 1,000 entries, but that many cannot be displayed legibly.
 const MAX_ENTRIES: u64 = 100;
+
+/// Terms from this one on are ignored. TOML integers have 63 bits, and the run needs headroom for higher terms.
+const TERM_LIMIT: u64 = 1 << 53;
 
 /// The reason why no scenario can be generated from an analysis.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,11 +39,11 @@ pub enum WhatIfError {
 struct Member<'a> {
     lane: LaneId,
     name: &'a str,
-    votes: bool,
+    is_voter: bool,
     term: Option<u64>,
-    length: Option<u64>,
+    log_length: Option<u64>,
     /// The member's matchIndex, as last reported by a leader.
-    matched: Option<u64>,
+    match_index: Option<u64>,
     role: Option<SpanKind>,
 }
 
@@ -52,52 +55,67 @@ pub fn what_if(analysis: &Analysis, at: Timestamp) -> Result<String, WhatIfError
     let cursor = at.min(analysis.end).max(analysis.begin);
     let change = LeaderChange::at(analysis, cursor);
     if let Some(change) = &change {
-        let before = change.old.until.unwrap_or(cursor).saturating_sub(1).max(change.old.from);
-        let (members, absent) = members(analysis, before, Some(change.old.leader))?;
-        let node = |lane| members.iter().position(|it| it.lane == lane).map(|index| format!("n{}", index + 1));
+        let last_instant = change.old.until.unwrap_or(cursor).saturating_sub(1).max(change.old.from);
+        let (members, mut notes) = voters_at(analysis, last_instant, Some(change.old.leader))?;
+        let node = |lane| members.iter().position(|member| member.lane == lane).map(|index| format!("n{}", index + 1));
         if let Some((steps, sentence)) = change.steps(node, members.len()) {
-            let start = Start { at: before, leading: Some(change.old), replays: true };
-            return Ok(write(analysis, &start, members, absent.into_iter().chain([sentence]).collect(), &steps));
+            let start = Start { at: last_instant, leadership: Some(change.old), replays: true };
+            notes.push(sentence);
+            return Ok(write(analysis, &start, members, notes, &steps));
         }
     }
-    let (members, absent) = members(analysis, cursor, None)?;
-    let leading = analysis.leaders.iter().rfind(|it| it.from <= cursor && it.until.is_none_or(|until| cursor < until));
-    let fault = match change {
+
+    let (members, mut notes) = voters_at(analysis, cursor, None)?;
+    let leadership = analysis
+        .leaders
+        .iter()
+        .rfind(|leadership| leadership.from <= cursor && leadership.until.is_none_or(|end| cursor < end));
+    let fault_note = match change {
         Some(change) => format!("The cause of the leader change ({}) is not replayed.", change.cause()),
         None => "Partitions, pauses and slow disks are not carried over.".to_owned(),
     };
-    let start = Start { at: cursor, leading, replays: false };
-    Ok(write(analysis, &start, members, absent.into_iter().chain([fault]).collect(), ""))
+
+    let start = Start { at: cursor, leadership, replays: false };
+    notes.push(fault_note);
+    Ok(write(analysis, &start, members, notes, ""))
 }
 
 /// The starting point of a scenario.
 struct Start<'a> {
     at: Timestamp,
-    leading: Option<&'a Leadership>,
-    /// Whether the scenario replays the end of the leadership in `leading`.
+    leadership: Option<&'a Leadership>,
+    /// Whether the scenario replays the end of the leadership in `leadership`.
     replays: bool,
 }
 
-/// Returns the voters at time `at`, and a sentence that lists the other members. `leader` always counts as a voter.
-fn members(
+/// Returns the voters at time `at`, and a note on any other members. `leader` always counts as a voter.
+fn voters_at(
     analysis: &Analysis,
     at: Timestamp,
     leader: Option<LaneId>,
-) -> Result<(Vec<Member<'_>>, Option<String>), WhatIfError> {
+) -> Result<(Vec<Member<'_>>, Vec<String>), WhatIfError> {
     let lanes = (0..).map(LaneId).zip(&analysis.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
-    let (mut members, mut absent) = (Vec::new(), Vec::new());
+    let mut members = Vec::new();
+    let mut absent = Vec::new();
     for (id, lane) in lanes {
-        let voter = member(analysis, id, &lane.name, at).filter(|member| member.votes || leader == Some(id));
-        voter.map_or_else(|| absent.push(lane.name.as_str()), |voter| members.push(voter));
+        match member_at(analysis, id, &lane.name, at) {
+            Some(member) if member.is_voter || leader == Some(id) => members.push(member),
+            _ => absent.push(lane.name.as_str()),
+        }
     }
+
     if members.iter().all(|member| member.term.is_none() && member.role.is_none()) {
         return Err(WhatIfError::NoMembers);
     }
     if members.len() > MAX_NODES {
         return Err(WhatIfError::TooManyMembers(members.len()));
     }
-    let sentence = format!("Omitted because they were not voters at that time: {}.", cut(&absent.join(", ")));
-    Ok((members, (!absent.is_empty()).then_some(sentence)))
+
+    let mut notes = Vec::new();
+    if !absent.is_empty() {
+        notes.push(format!("Omitted because they were not voters at that time: {}.", truncated(&absent.join(", "))));
+    }
+    Ok((members, notes))
 }
 
 /// Generates the TOML. `differences` are added to the description, and `steps` run after the first election.
@@ -108,57 +126,84 @@ fn write(
     differences: Vec<String>,
     steps: &str,
 ) -> String {
-    let leads = |member: &Member<'_>| start.leading.is_some_and(|it| it.leader == member.lane);
-    // Only a leader keeps matchIndex up to date. It reports 0 for a member that has not responded yet.
-    if let Some(whole) = members.iter().find(|it| leads(it)).and_then(|it| it.matched).filter(|index| *index > 0) {
-        for member in &mut members {
-            member.length = member.matched.filter(|index| *index > 0).map(|index| index.min(whole));
-        }
-    }
+    use_match_indexes(&mut members, start);
     if start.replays {
-        // The fault has already begun. Undo its effects, which would prevent the leader from winning the first
-        // election.
-        let term = members.iter().find(|it| leads(it)).and_then(|it| it.term);
-        let has_few = 2 * members.iter().filter(|it| leads(it) || !it.is_down()).count() <= members.len();
-        for member in &mut members {
-            (member.term, member.role) = (term, member.role.filter(|_| !leads(member) && !has_few));
-        }
+        undo_fault(&mut members, start);
     }
+
     let nodes = || (1..).zip(&members);
     let mut toml = format!("protocol = \"raft\"\nnodes = {}\nuntil = \"10s\"\n", members.len());
     let has_entries = write_logs(&mut toml, &members);
-    let highest = members.iter().filter_map(|member| member.term).max().unwrap_or(0);
+    let highest_term = members.iter().filter_map(|member| member.term).max().unwrap_or(0);
     for (node, member) in nodes() {
-        let term = member.term.unwrap_or(highest).max(u64::from(has_entries));
+        let min_term = if has_entries { 1 } else { 0 };
+        let term = member.term.unwrap_or(highest_term).max(min_term);
         let note = match member.term {
             None => " # unknown in the input",
-            Some(told) if told != term => " # 0 in the input, but entries need a term",
+            Some(stated_term) if stated_term != term => " # 0 in the input, but entries need a term",
             Some(_) => "",
         };
         let _ = writeln!(toml, "\n[node.n{node}]\nterm = {term}{note}");
     }
+
     let names: Vec<_> = nodes()
-        .filter(|(node, it)| it.name != format!("n{node}"))
-        .map(|(node, it)| format!("n{node} is {}", it.name))
+        .filter(|(node, member)| member.name != format!("n{node}"))
+        .map(|(node, member)| format!("n{node} is {}", member.name))
         .collect();
     let names = if names.is_empty() { String::new() } else { format!(": {}", names.join(", ")) };
-    let when = time::format(analysis.axis, if start.replays { start.at.saturating_add(1) } else { start.at });
-    let mut about = vec![format!("A simulated Raft cluster continues from {when}{names}.")];
+    let start_time = time::format(analysis.axis, if start.replays { start.at.saturating_add(1) } else { start.at });
+    let mut description = vec![format!("A simulated Raft cluster continues from {start_time}{names}.")];
     for (node, _) in nodes().filter(|(_, member)| member.is_down()) {
         let _ = writeln!(toml, "\n[[step]]\nat = \"0s\"\ncrash = \"n{node}\"");
-        about.push(format!("n{node} is down."));
+        description.push(format!("n{node} is down."));
     }
-    if let Some((node, _)) = nodes().find(|(_, member)| leads(member) && !member.is_down()) {
+
+    if let Some((node, _)) = nodes().find(|(_, member)| start.is_led_by(member) && !member.is_down()) {
         let _ = writeln!(toml, "\n[[step]]\nat = \"0s\"\ntimeout = \"n{node}\"");
-        about.push(format!(
+        description.push(format!(
             "A run cannot begin with a leader, so n{node} immediately starts an election for the next term."
         ));
     }
-    about.extend(differences);
-    about.push(if has_entries { "All entries have term 1." } else { "The logs begin empty." }.to_owned());
-    about.push("All nodes are voters. Timeouts, network and disks use the simulator's defaults.".to_owned());
-    let about = quoted(&about.join(" "));
-    format!("name = \"What if\"\nabout = {about}\n{toml}{steps}\n[[expect]]\nalways = true\ninvariant = \"any\"\n")
+
+    description.extend(differences);
+    description.push(if has_entries { "All entries have term 1." } else { "The logs begin empty." }.to_owned());
+    description.push("All nodes are voters. Timeouts, network and disks use the simulator's defaults.".to_owned());
+    let description = quoted(&description.join(" "));
+    format!(
+        "name = \"What if\"\nabout = {description}\n{toml}{steps}\n[[expect]]\nalways = true\ninvariant = \"any\"\n"
+    )
+}
+
+/// Takes the log lengths from the leader's matchIndex, which only a leader keeps up to date.
+fn use_match_indexes(members: &mut [Member<'_>], start: &Start<'_>) {
+    // A leader reports 0 for a member that has not responded yet.
+    let known_index = |member: &Member<'_>| member.match_index.filter(|index| *index > 0);
+    let Some(leader_length) = members.iter().find(|member| start.is_led_by(member)).and_then(known_index) else {
+        return;
+    };
+    for member in members {
+        member.log_length = known_index(member).map(|index| index.min(leader_length));
+    }
+}
+
+/// Undoes the effects of a fault that has already begun, which would prevent the leader from winning the first
+/// election.
+fn undo_fault(members: &mut [Member<'_>], start: &Start<'_>) {
+    let leader_term = members.iter().find(|member| start.is_led_by(member)).and_then(|leader| leader.term);
+    let running = members.iter().filter(|member| start.is_led_by(member) || !member.is_down()).count();
+    let lacks_quorum = 2 * running <= members.len();
+    for member in members {
+        member.term = leader_term;
+        if lacks_quorum || start.is_led_by(member) {
+            member.role = None;
+        }
+    }
+}
+
+impl Start<'_> {
+    fn is_led_by(&self, member: &Member<'_>) -> bool {
+        self.leadership.is_some_and(|leadership| leadership.leader == member.lane)
+    }
 }
 
 impl Member<'_> {
@@ -168,31 +213,31 @@ impl Member<'_> {
 }
 
 /// Returns the member's state at time `at`, or `None` if it joins later.
-fn member<'a>(analysis: &Analysis, lane: LaneId, name: &'a str, at: Timestamp) -> Option<Member<'a>> {
+fn member_at<'a>(analysis: &Analysis, lane: LaneId, name: &'a str, at: Timestamp) -> Option<Member<'a>> {
     let is_state =
         |span: &&Span| !matches!(span.kind, SpanKind::Fault | SpanKind::Done | SpanKind::Failed | SpanKind::Indefinite);
     let states = || analysis.spans.iter().filter(|span| span.lane == lane).filter(is_state);
     // The initial members start at different times, but all before the first leader is elected.
-    let founded = analysis.leaders.iter().map(|leadership| leadership.from).min().unwrap_or(Timestamp::MAX);
-    if states().next().is_some_and(|first| first.from > at.max(founded)) {
+    let first_election = analysis.leaders.iter().map(|leadership| leadership.from).min().unwrap_or(Timestamp::MAX);
+    if states().next().is_some_and(|first| first.from > at.max(first_election)) {
         return None;
     }
+
     let value = |name: &str| {
-        let value = analysis.values.iter().rfind(|it| it.lane == Some(lane) && it.at <= at && it.name == name);
-        value.map(|value| value.value.as_str())
+        let mut changes = analysis.values.iter().filter(|change| change.lane == Some(lane) && change.name == name);
+        changes.rfind(|change| change.at <= at).map(|change| change.value.as_str())
     };
     let number = |name: &str| value(name)?.parse::<u64>().ok();
-    let past = || states().filter(|span| span.from <= at);
-    let term = number("term").or_else(|| past().rev().find_map(|span| span.term));
+    let past_states = || states().filter(|span| span.from <= at);
+    let term = number("term").or_else(|| past_states().rev().find_map(|span| span.term));
     Some(Member {
         lane,
         name,
-        votes: value(Value::VOTER) != Some("false"),
-        // TOML integers have 63 bits, and the run needs headroom for higher terms.
-        term: term.filter(|term| *term < 1 << 53),
-        length: number("last_index").filter(|_| has_current_indexes(analysis)),
-        matched: number("match"),
-        role: past().next_back().filter(|span| at <= span.until).map(|span| span.kind),
+        is_voter: value(Value::VOTER) != Some("false"),
+        term: term.filter(|term| *term < TERM_LIMIT),
+        log_length: if has_current_indexes(analysis) { number("last_index") } else { None },
+        match_index: number("match"),
+        role: past_states().next_back().filter(|span| at <= span.until).map(|span| span.kind),
     })
 }
 
@@ -205,7 +250,7 @@ fn has_current_indexes(analysis: &Analysis) -> bool {
 
 /// Writes `[logs]`, and returns whether a log has entries.
 fn write_logs(toml: &mut String, members: &[Member<'_>]) -> bool {
-    let lengths = || members.iter().filter_map(|member| member.length);
+    let lengths = || members.iter().filter_map(|member| member.log_length);
     let (Some(shortest), Some(longest @ 1..)) = (lengths().min(), lengths().max()) else {
         *toml += match lengths().next() {
             Some(_) => "# The input mentions no entries, so the logs begin empty.\n",
@@ -213,19 +258,20 @@ fn write_logs(toml: &mut String, members: &[Member<'_>]) -> bool {
         };
         return false;
     };
-    let cut = shortest.min(longest.saturating_sub(MAX_ENTRIES));
-    let scale = (longest - cut).div_ceil(MAX_ENTRIES);
+    let omitted = shortest.min(longest.saturating_sub(MAX_ENTRIES));
+    let scale = (longest - omitted).div_ceil(MAX_ENTRIES);
     *toml += "\n# The terms of the entries are unknown, so all have term 1.\n";
-    if cut > 0 {
-        let _ = writeln!(toml, "# The first {cut} entries of every log are omitted.");
+    if omitted > 0 {
+        let _ = writeln!(toml, "# The first {omitted} entries of every log are omitted.");
     }
+
     if scale > 1 {
         let _ = writeln!(toml, "# One entry represents {scale} entries of the input.");
     }
     *toml += "[logs]\n";
     for (node, member) in (1..).zip(members) {
-        let entries = (member.length.unwrap_or(shortest) - cut).div_ceil(scale);
-        let note = if member.length.is_none() { " # length unknown in the input" } else { "" };
+        let entries = (member.log_length.unwrap_or(shortest) - omitted).div_ceil(scale);
+        let note = if member.log_length.is_none() { " # length unknown in the input" } else { "" };
         if entries > 0 {
             let _ = writeln!(toml, "n{node} = \"{}\"{note}", "1 ".repeat(entries as usize).trim_end());
         }

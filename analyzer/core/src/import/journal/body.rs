@@ -68,15 +68,18 @@ pub(super) struct LogEntry<'a> {
 /// Extracts the Raft content of all messages, in order. Skips duplicates created by the network.
 pub(super) fn read<'a>(entries: &'a [Entry], map: &'a FieldMap) -> Vec<RaftMessage<'a>> {
     let mut elections = Elections::default();
-    let raft = entries.iter().enumerate().filter_map(|(index, entry)| match &entry.event {
-        Event::Message(message) if !message.is_copy => {
-            let fields = Fields::of_message(&message.body, map);
-            let (term, kind) = elections.classify(message, &fields)?;
-            Some(RaftMessage { index, from: message.from, to: message.to, term, kind })
+    let mut messages = Vec::new();
+    for (index, entry) in entries.iter().enumerate() {
+        let Event::Message(message) = &entry.event else { continue };
+        if message.is_copy {
+            continue;
         }
-        _ => None,
-    });
-    raft.collect()
+        let fields = Fields::of_message(&message.body, map);
+        if let Some((term, kind)) = elections.classify(message, &fields) {
+            messages.push(RaftMessage { index, from: message.from, to: message.to, term, kind });
+        }
+    }
+    messages
 }
 
 /// Matches votes with their requests. Some nodes flag only a pre-vote's request, and respond to both in the same way.
@@ -105,9 +108,11 @@ impl Elections {
         match kind {
             MessageKind::VoteRequest | MessageKind::PreVoteRequest => {
                 if let Some(id) = fields.number_named("msgid") {
-                    let requested = Some(term).filter(|_| !is_pre_vote);
-                    let known = self.requests.entry((message.from, message.to, id)).or_insert(requested);
-                    known.take_if(|known| Some(*known) != requested);
+                    let request_term = if is_pre_vote { None } else { Some(term) };
+                    let known_term = self.requests.entry((message.from, message.to, id)).or_insert(request_term);
+                    if *known_term != request_term {
+                        *known_term = None;
+                    }
                 }
                 Some((term, kind))
             }
@@ -115,8 +120,9 @@ impl Elections {
                 let id = fields.number_named("inreplyto");
                 match id.and_then(|id| *self.requests.get(&(message.to, message.from, id))?) {
                     // A voter may report the term that it had before the request.
-                    Some(requested) => Some((term.max(requested), kind)),
-                    None => (!self.has_pre_votes || self.are_responses_flagged).then_some((term, kind)),
+                    Some(request_term) => Some((term.max(request_term), kind)),
+                    None if self.has_pre_votes && !self.are_responses_flagged => None,
+                    None => Some((term, kind)),
                 }
             }
             _ => Some((term, kind)),
@@ -136,26 +142,36 @@ impl<'a> Fields<'a> {
         if self.is_raftpb() {
             return self.raftpb_kind();
         }
-        if let Some(append) = self.append().filter(|_| self.number(Field::Term) > Some(0)) {
+        if self.number(Field::Term) > Some(0)
+            && let Some(append) = self.append()
+        {
             return Some(append);
         }
+
         let granted = self.granted();
         let candidacy = self.get(Field::LastLogIndex).or(self.named(&["lastlogterm", "candidateid", "candidate"]));
         let is_request = granted.is_none() && !self.is_reply() && candidacy.is_some();
+        if self.is_pre_vote() {
+            return is_request.then_some(MessageKind::PreVoteRequest);
+        }
+
+        if is_request {
+            // A response to AppendEntries may have the same field, beside its result.
+            let may_be_response = self.has_type_with("append") || self.iter().any(|(_, value)| is_boolean(value));
+            let is_mapped = self.mapped(Field::LastLogIndex).is_some() && !may_be_response;
+            let is_vote_request = self.has_type_with("vote") || is_mapped;
+            return is_vote_request.then_some(MessageKind::VoteRequest);
+        }
+
         let success = self.get(Field::Success);
-        match (is_request, self.is_pre_vote()) {
-            (true, true) => Some(MessageKind::PreVoteRequest),
-            (true, false) => {
-                // A response to AppendEntries may have the same field, beside its result.
-                let may_be_response =
-                    self.has_type_with("append") || self.iter().any(|(_, value)| matches!(*value, "true" | "false"));
-                let is_mapped = self.mapped(Field::LastLogIndex).is_some() && !may_be_response;
-                (self.has_type_with("vote") || is_mapped).then_some(MessageKind::VoteRequest)
-            }
-            (false, true) => None,
-            (false, false) if granted == Some("true") => Some(MessageKind::Vote),
-            (false, false) if success == Some("true") && !self.has_type_with("vote") => Some(MessageKind::Accepted),
-            (false, false) => success.or(granted).map(|_| MessageKind::Rejected),
+        if granted == Some("true") {
+            Some(MessageKind::Vote)
+        } else if success == Some("true") && !self.has_type_with("vote") {
+            Some(MessageKind::Accepted)
+        } else if success.is_some() || granted.is_some() {
+            Some(MessageKind::Rejected)
+        } else {
+            None
         }
     }
 
@@ -189,15 +205,19 @@ impl<'a> Fields<'a> {
         self.types.iter().any(|kind| kind.contains(part))
     }
 
+    /// Returns the JSON text of the field that says whether a vote is granted.
     pub(super) fn granted(&self) -> Option<&'a str> {
         if self.has_type_with("vote") {
-            return self
-                .get(Field::VoteGranted)
-                .or(self.named(&["granted", "grant", "vote"]).filter(|it| matches!(*it, "true" | "false")));
+            let short_field = self.named(&["granted", "grant", "vote"]).filter(|value| is_boolean(value));
+            return self.get(Field::VoteGranted).or(short_field);
         }
+
         // The mapped name may be one that the response to AppendEntries has too.
-        let is_ambiguous = self.has_type_with("append") || self.get(Field::Success).is_some();
-        self.get(Field::VoteGranted).filter(|_| !is_ambiguous || self.mapped(Field::VoteGranted).is_none())
+        let may_be_append_response = self.has_type_with("append") || self.get(Field::Success).is_some();
+        if may_be_append_response && self.mapped(Field::VoteGranted).is_some() {
+            return None;
+        }
+        self.get(Field::VoteGranted)
     }
 
     fn is_reply(&self) -> bool {
@@ -227,6 +247,7 @@ impl<'a> Fields<'a> {
         if self.is_reply() || self.get(Field::Success) == Some("true") || (has_result && !has_append_type) {
             return None;
         }
+
         // Only an unambiguous request may lack its entries or its log position.
         let is_certain = has_append_type && !has_result;
         let prev_term = self.number(Field::PrevLogTerm);
@@ -235,12 +256,15 @@ impl<'a> Fields<'a> {
             _ if is_certain && prev_term.is_some() => "null",
             _ => return None,
         };
-        let Some(prev_index) = self.number(Field::PrevLogIndex) else {
-            return (is_certain && entries != "null")
-                .then_some(MessageKind::Heartbeat { commit: self.number(Field::LeaderCommit) });
-        };
+
         let commit = self.number(Field::LeaderCommit);
-        Some(MessageKind::Append(Append { prev_index, prev_term, commit, entries, map: self.map }))
+        match self.number(Field::PrevLogIndex) {
+            Some(prev_index) => {
+                Some(MessageKind::Append(Append { prev_index, prev_term, commit, entries, map: self.map }))
+            }
+            None if is_certain && entries != "null" => Some(MessageKind::Heartbeat { commit }),
+            None => None,
+        }
     }
 }
 
@@ -250,16 +274,7 @@ impl<'a> Append<'a> {
         let Self { prev_index, entries, map, .. } = *self;
         (1..).zip(Json.items(entries)).filter_map(move |(offset, text)| {
             let index = prev_index.saturating_add(offset);
-            if text.starts_with('{') {
-                return Some(LogEntry { index, term: Fields::of_object(text, map).number(Field::EntryTerm)?, text });
-            }
-            // In a pair, the only number is the term. If the pair also has an object with a term, it may be the index.
-            if text.to_ascii_lowercase().contains("\"term\"") {
-                return None;
-            }
-            let mut numbers = Json.items(text).filter_map(|item| item.parse().ok());
-            let term = numbers.next().filter(|_| numbers.next().is_none() && Json.items(text).count() == 2)?;
-            Some(LogEntry { index, term, text })
+            Some(LogEntry { index, term: entry_term(text, map)?, text })
         })
     }
 
@@ -280,20 +295,60 @@ impl LogEntry<'_> {
     /// A node may store its own data in an entry, such as the result of a read. So only the key and the written value
     /// are compared, unless the command is mapped or is an encoded string.
     pub(super) fn has_same_command(&self, other: &Self, map: &FieldMap) -> Option<bool> {
-        let command = |text| {
-            let fields = Fields::of_object(text, map);
-            fields.mapped(Field::EntryCommand).or(fields.get(Field::EntryCommand).filter(|it| it.starts_with('"')))
-        };
-        let is_identical = command(self.text).zip(command(other.text)).map(|(one, other)| one == other);
-        let texts = [self.text, other.text].map(str::to_ascii_lowercase);
-        let is_equal = |name| Some(number_named(&texts[0], name)? == number_named(&texts[1], name)?);
-        let are_writes = texts.iter().all(|text| text.contains("\"write\""));
-        let results = [is_identical, is_equal("\"key\":"), is_equal("\"value\":").filter(|_| are_writes)];
-        results.into_iter().flatten().min()
+        let mut comparisons = Vec::new();
+        if let Some(command) = command_of(self.text, map)
+            && let Some(other_command) = command_of(other.text, map)
+        {
+            comparisons.push(command == other_command);
+        }
+
+        let text = self.text.to_ascii_lowercase();
+        let other_text = other.text.to_ascii_lowercase();
+        let are_writes = text.contains("\"write\"") && other_text.contains("\"write\"");
+        let names: &[&str] = if are_writes { &["\"key\":", "\"value\":"] } else { &["\"key\":"] };
+        for name in names {
+            if let Some(number) = number_named(&text, name)
+                && let Some(other_number) = number_named(&other_text, name)
+            {
+                comparisons.push(number == other_number);
+            }
+        }
+
+        if comparisons.is_empty() { None } else { Some(!comparisons.contains(&false)) }
     }
 }
 
 /// Returns the number after the first occurrence of `name`, at any nesting depth.
 fn number_named(text: &str, name: &str) -> Option<i64> {
-    Json.first(text.split_once(name)?.1)?.0.parse().ok()
+    let (_, rest) = text.split_once(name)?;
+    let (value, _) = Json.first(rest)?;
+    value.parse().ok()
+}
+
+/// Returns the command of a log entry, if it is mapped or is an encoded string.
+fn command_of<'a>(entry: &'a str, map: &'a FieldMap) -> Option<&'a str> {
+    let fields = Fields::of_object(entry, map);
+    let encoded = fields.get(Field::EntryCommand).filter(|value| value.starts_with('"'));
+    fields.mapped(Field::EntryCommand).or(encoded)
+}
+
+/// Returns the term of a log entry that is an object or a pair.
+fn entry_term(entry: &str, map: &FieldMap) -> Option<i64> {
+    if entry.starts_with('{') {
+        return Fields::of_object(entry, map).number(Field::EntryTerm);
+    }
+
+    // In a pair, the only number is the term. If the pair also has an object with a term, it may be the index.
+    if entry.to_ascii_lowercase().contains("\"term\"") || Json.items(entry).count() != 2 {
+        return None;
+    }
+    let numbers: Vec<i64> = Json.items(entry).filter_map(|item| item.parse().ok()).collect();
+    match numbers[..] {
+        [term] => Some(term),
+        _ => None,
+    }
+}
+
+fn is_boolean(value: &str) -> bool {
+    matches!(value, "true" | "false")
 }

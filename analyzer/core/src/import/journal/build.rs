@@ -2,19 +2,19 @@
 
 use quorumscope_maelstrom::journal::{Entry, Event, Fate, Fault, NodeIndex};
 
-use crate::import::draft::{Draft, cut};
+use crate::import::draft::{Draft, truncated};
 use crate::import::reader::Document;
 use crate::import::slices::Notation::Json;
 use crate::import::slices::bare;
 use crate::{Analysis, Arrow, Axis, LaneId, LaneKind, Leadership, LineId, Mark, MarkKind, Span, SpanKind, Timestamp};
 
 use super::body::{self, MessageKind, RaftMessage};
-use super::{clients, describe, node_checks, point, read};
+use super::{clients, describe, node_checks, read, timestamp};
 
 /// A stderr line with this prefix contains the node's state as a JSON object.
 const STATE_REPORT: &str = "quorumscope ";
 
-const ROLES_ARE_READ: &str =
+const ROLES_ARE_INFERRED: &str =
     "Roles and terms are inferred from messages, so a change appears only with the node's next message.";
 const NO_RAFT: &str = "No Raft AppendEntries messages (with term, prev_log_index and entries) were found, so leaders \
     are not shown and logs are not checked.";
@@ -26,7 +26,7 @@ struct Builder<'a> {
     end: Timestamp,
     nodes: Vec<NodeState>,
     /// The current partition, as an index into `Analysis::spans`.
-    cut: Option<usize>,
+    partition: Option<usize>,
 }
 
 /// A node's open spans and leadership, as indexes into `Analysis::spans` and `Analysis::leaders`.
@@ -41,30 +41,34 @@ pub(crate) fn open(document: &Document) -> Result<Analysis, String> {
     let mut draft = Draft::new(std::slice::from_ref(document), Axis::Elapsed);
     let mut lines = document.text.lines().map(str::trim).filter(|line| !line.is_empty());
     let (nodes, map) =
-        read::header(lines.next().unwrap_or_default()).map_err(|why| format!("{} {why}.", document.name))?;
+        read::header(lines.next().unwrap_or_default()).map_err(|reason| format!("{} {reason}.", document.name))?;
     // A truncated file is a valid journal of a shorter run, but a file with a gap is not.
-    let (mut entries, mut has_skipped, mut has_gap) = (Vec::<Entry>::new(), false, false);
+    let mut entries = Vec::<Entry>::new();
+    let mut has_skipped = false;
+    let mut has_gap = false;
+
     for line in lines {
-        let Some(entry) = read::entry(line, nodes).filter(|it| entries.last().is_none_or(|last| last.at <= it.at))
-        else {
+        let is_in_order = |entry: &Entry| entries.last().is_none_or(|last| last.at <= entry.at);
+        let Some(entry) = read::entry(line, nodes).filter(is_in_order) else {
             draft.skip(line);
             has_skipped = true;
             continue;
         };
         has_gap |= has_skipped;
-        let quoted = draft.quote(line);
+        let line_id = draft.quote(line);
         if let (Event::Message(_), Some(text)) = (&entry.event, describe::abridged_line(line)) {
-            draft.analysis.lines[quoted.0 as usize].text = cut(&text);
+            draft.analysis.lines[line_id.0 as usize].text = truncated(&text);
         }
         entries.push(entry);
     }
-    let raft = body::read(&entries, &map);
+
+    let raft_messages = body::read(&entries, &map);
     let operations = clients::operations(&entries);
-    let has_leader = raft.iter().any(|it| it.kind.is_from_leader());
-    draft.analysis.missing.push(if has_leader { ROLES_ARE_READ } else { NO_RAFT }.into());
-    for evaluation in
-        node_checks(&entries, &raft, &map).into_iter().chain(clients::evaluate(&entries, &operations, !has_gap))
-    {
+    let has_leader = raft_messages.iter().any(|message| message.kind.is_from_leader());
+    draft.analysis.missing.push(if has_leader { ROLES_ARE_INFERRED } else { NO_RAFT }.into());
+    let mut evaluations = node_checks(&entries, &raft_messages, &map);
+    evaluations.extend(clients::evaluate(&entries, &operations, !has_gap));
+    for evaluation in evaluations {
         if evaluation.is_vacuous() {
             let coverage = evaluation.coverage;
             draft.analysis.missing.push(format!("The {} check did not run: {}.", coverage.check, coverage.describe()));
@@ -73,48 +77,57 @@ pub(crate) fn open(document: &Document) -> Result<Analysis, String> {
         }
     }
 
-    let end = entries.last().map_or(0, |last| point(last.at));
-    let mut picture = Builder { draft, end, nodes: vec![NodeState::default(); nodes as usize], cut: None };
+    let end = entries.last().map_or(0, |last| timestamp(last.at));
+    let mut builder = Builder { draft, end, nodes: vec![NodeState::default(); nodes as usize], partition: None };
     for node in (0..nodes).map(NodeIndex) {
-        picture.draft.lane(&node.to_string(), LaneKind::Member);
-        picture.change_role(node, 0, SpanKind::Unknown, None, Vec::new());
+        builder.draft.lane(&node.to_string(), LaneKind::Member);
+        builder.change_role(node, 0, SpanKind::Unknown, None, Vec::new());
     }
-    let mut raft = raft.iter().peekable();
+
+    let mut raft_messages = raft_messages.iter().peekable();
     for (index, entry) in entries.iter().enumerate() {
-        picture.on_entry(entry, LineId(index as u32));
-        raft.next_if(|it| it.index == index)
-            .into_iter()
-            .for_each(|raft| picture.on_raft_message(raft, point(entry.at)));
+        builder.on_entry(entry, LineId(index as u32));
+        if let Some(message) = raft_messages.next_if(|message| message.index == index) {
+            builder.on_raft_message(message, timestamp(entry.at));
+        }
     }
+
     for mut operation in operations {
-        operation.lane = picture.draft.lane(&format!("c{}", operation.process), LaneKind::Client);
-        operation.draw(&mut picture.draft, end);
+        operation.lane = builder.draft.lane(&format!("c{}", operation.process), LaneKind::Client);
+        operation.draw(&mut builder.draft, end);
     }
-    picture.draft.finish()
+    builder.draft.finish()
 }
 
 impl Builder<'_> {
     fn on_entry(&mut self, entry: &Entry, line: LineId) {
-        let at = point(entry.at);
+        let at = timestamp(entry.at);
         match &entry.event {
             Event::Message(message) => self.draft.analysis.arrows.push(Arrow {
                 from: lane(message.from),
                 to: lane(message.to),
                 sent: at,
-                received: if let Fate::Delivered(arrival) = message.fate { Some(point(arrival).max(at)) } else { None },
+                received: if let Fate::Delivered(arrival) = message.fate {
+                    Some(timestamp(arrival).max(at))
+                } else {
+                    None
+                },
                 is_lost: matches!(message.fate, Fate::Lost | Fate::Cut | Fate::Down),
-                text: cut(&describe::message(entry, message)),
+                text: truncated(&describe::message(entry, message)),
                 lines: vec![line],
             }),
             Event::Fault(fault) => self.on_fault(fault, at, line),
             Event::Heal => {
                 self.on_fault(&Fault::Cut(Vec::new()), at, line);
-                (0..self.nodes.len() as u32).for_each(|node| self.on_fault(&Fault::Resume(NodeIndex(node)), at, line));
+                for node in 0..self.nodes.len() as u32 {
+                    self.on_fault(&Fault::Resume(NodeIndex(node)), at, line);
+                }
                 let faults = self.draft.lane("faults", LaneKind::Faults);
                 self.draft.mark(Some(faults), at, MarkKind::Step, "All faults end.", line);
             }
             Event::Stderr { node, text } => {
-                let (lane, lines) = (Some(lane(*node)), vec![line]);
+                let lane = Some(lane(*node));
+                let lines = [line];
                 for (name, value) in Json.fields(text.strip_prefix(STATE_REPORT).unwrap_or_default()) {
                     self.draft.value(lane, at, name, bare(value).to_owned());
                 }
@@ -122,15 +135,16 @@ impl Builder<'_> {
                     lane,
                     at,
                     kind: MarkKind::Step,
-                    text: cut(text),
+                    text: truncated(text),
                     count: 1,
                     lines,
                 });
             }
             Event::DataLoss { node, file, bytes } => {
-                // The picture labels only the first mark of an instant, which is the crash.
-                let is_crash = |mark: &&mut Mark| mark.text == format!("{node} crashes.");
-                if let Some(crash) = self.draft.analysis.marks.last_mut().filter(is_crash) {
+                // The timeline labels only the first mark of an instant, which is the crash.
+                if let Some(crash) = self.draft.analysis.marks.last_mut()
+                    && crash.text == format!("{node} crashes.")
+                {
                     crash.text = format!("{node} loses data.");
                 }
                 let text = describe::data_loss(*node, file, *bytes) + ".";
@@ -147,13 +161,12 @@ impl Builder<'_> {
     fn on_fault(&mut self, fault: &Fault, at: Timestamp, line: LineId) {
         match *fault {
             Fault::Cut(ref links) => {
-                let text = (!links.is_empty()).then(|| cut_links(links));
-                let begun = text.map(|text| {
+                let old_partition = self.partition.take();
+                self.end_span(old_partition, at);
+                if !links.is_empty() {
                     let faults = self.draft.lane("faults", LaneKind::Faults);
-                    self.begin_fault(faults, at, &text, line)
-                });
-                let ended = std::mem::replace(&mut self.cut, begun);
-                self.end_span(ended, at);
+                    self.partition = Some(self.begin_fault(faults, at, &partition_label(links), line));
+                }
             }
             Fault::Pause(node) if self.state(node).pause.is_none() => {
                 self.state(node).pause = Some(self.begin_fault(lane(node), at, "paused", line));
@@ -175,42 +188,57 @@ impl Builder<'_> {
         }
     }
 
-    fn on_raft_message(&mut self, raft: &RaftMessage<'_>, at: Timestamp) {
-        let (node, term, line) = (raft.from, Some(raft.term.unsigned_abs()), LineId(raft.index as u32));
+    fn on_raft_message(&mut self, message: &RaftMessage<'_>, at: Timestamp) {
+        let node = message.from;
+        let term = Some(message.term.unsigned_abs());
+        let line = LineId(message.index as u32);
         let Some(span) = self.state(node).role.map(|role| &self.draft.analysis.spans[role]) else { return };
-        let before = (span.kind, span.term);
-        let after = match raft.kind {
+        let old_role = (span.kind, span.term);
+        let new_role = match message.kind {
             MessageKind::Append(_) | MessageKind::Heartbeat { .. } => (SpanKind::Leader, term),
             MessageKind::PreVoteRequest => (SpanKind::PreCandidate, span.term),
             // A leader may retransmit a RequestVote that got no response.
-            MessageKind::VoteRequest if before == (SpanKind::Leader, term) => before,
+            MessageKind::VoteRequest if old_role == (SpanKind::Leader, term) => old_role,
             MessageKind::VoteRequest => (SpanKind::Candidate, term),
-            MessageKind::Rejected if term <= span.term => before,
+            MessageKind::Rejected if term <= span.term => old_role,
             MessageKind::Vote | MessageKind::Accepted | MessageKind::Rejected => (SpanKind::Follower, term),
         };
-        if after == before {
+
+        if new_role == old_role {
             return;
         }
-        self.change_role(node, at, after.0, after.1, vec![line]);
-        let verb = match after.0 {
+
+        let (kind, new_term) = new_role;
+        self.change_role(node, at, kind, new_term, vec![line]);
+        let verb = match kind {
             SpanKind::Leader => "leads",
             SpanKind::Candidate => "starts an election in",
             _ => return,
         };
-        self.draft.mark(Some(lane(node)), at, MarkKind::Election, &format!("{node} {verb} term {}.", raft.term), line);
+        self.draft.mark(
+            Some(lane(node)),
+            at,
+            MarkKind::Election,
+            &format!("{node} {verb} term {}.", message.term),
+            line,
+        );
     }
 
     fn change_role(&mut self, node: NodeIndex, at: Timestamp, kind: SpanKind, term: Option<u64>, lines: Vec<LineId>) {
         let NodeState { role, leadership, .. } = self.state(node).clone();
         self.end_span(role, at);
-        let (Analysis { spans, leaders, .. }, state) = (&mut self.draft.analysis, &mut self.nodes[node.0 as usize]);
+        let Analysis { spans, leaders, .. } = &mut self.draft.analysis;
+        let state = &mut self.nodes[node.0 as usize];
         if let Some(ended) = leadership {
             leaders[ended].until = Some(at);
         }
-        (state.role, state.leadership) = (Some(spans.len()), (kind == SpanKind::Leader).then_some(leaders.len()));
+
+        state.role = Some(spans.len());
+        state.leadership = (kind == SpanKind::Leader).then_some(leaders.len());
         if kind == SpanKind::Leader {
             leaders.push(Leadership { term, leader: lane(node), from: at, until: None, lines, ending: None });
         }
+
         // A role span quotes no lines. Otherwise a violation in its first message would highlight the whole span.
         spans.push(Span {
             lane: lane(node),
@@ -244,12 +272,17 @@ fn lane(node: NodeIndex) -> LaneId {
 }
 
 /// Formats the label of a partition, such as `cut n0 ↔ n1, n0 → n2`.
-fn cut_links(links: &[(NodeIndex, NodeIndex)]) -> String {
+fn partition_label(links: &[(NodeIndex, NodeIndex)]) -> String {
     // More links would not fit in a label, and the search for reverse links is quadratic.
     const MAX_NAMED: usize = 128;
-    let name = |&(from, to): &(NodeIndex, NodeIndex)| match links.contains(&(to, from)) {
-        true => (from < to).then(|| format!("{from} ↔ {to}")),
-        false => Some(format!("{from} → {to}")),
-    };
-    format!("cut {}", links.iter().take(MAX_NAMED).filter_map(name).collect::<Vec<_>>().join(", "))
+
+    let mut names = Vec::new();
+    for &(from, to) in links.iter().take(MAX_NAMED) {
+        if !links.contains(&(to, from)) {
+            names.push(format!("{from} → {to}"));
+        } else if from < to {
+            names.push(format!("{from} ↔ {to}"));
+        }
+    }
+    format!("cut {}", names.join(", "))
 }

@@ -10,7 +10,7 @@ use crate::time::{self, count};
 use crate::{Axis, Check, LaneId, LineId};
 
 use super::coverage::{Coverage, Evaluation, Obstacle};
-use super::{describe, point};
+use super::{describe, timestamp};
 
 /// Maelstrom's definite error codes: the request had no effect. After any other error it may still take effect.
 const DEFINITE_ERRORS: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
@@ -24,9 +24,11 @@ const MAX_QUOTED: usize = 3;
 pub(super) fn evaluate(entries: &[Entry], operations: &[Operation], is_complete: bool) -> [Evaluation; 3] {
     let mut evaluations =
         [linearizable(entries, operations), majority_progress(entries, operations), progress(entries, operations)];
-    for Evaluation { check, .. } in evaluations.iter_mut().filter(|it| it.check.holds == Some(false) && !is_complete) {
-        check.holds = None;
-        check.text += " A skipped corrupt line may explain this.";
+    for Evaluation { check, .. } in &mut evaluations {
+        if !is_complete && check.holds == Some(false) {
+            check.holds = None;
+            check.text += " A skipped corrupt line may explain this.";
+        }
     }
     evaluations
 }
@@ -45,18 +47,19 @@ pub(super) fn is_served(entries: &[Entry], operation: &Operation) -> bool {
 pub(super) fn operations(entries: &[Entry]) -> Vec<Operation> {
     let mut operations: Vec<Operation> = Vec::new();
     // Positions in `operations`, by client and `msg_id`.
-    let mut open = BTreeMap::<(i64, i64), usize>::new();
+    let mut positions = BTreeMap::<(i64, i64), usize>::new();
     for (index, entry) in (0..).zip(entries) {
-        let here = Point { order: index.into(), at: point(entry.at), line: LineId(index) };
+        let position_in_history = Point { order: index.into(), at: timestamp(entry.at), line: LineId(index) };
         match &entry.event {
             Event::Request { client, id, node, operation } => {
-                open.insert((client.0.into(), id.cast_signed()), operations.len());
-                operations.push(called(client.0.into(), *node, *operation, here));
+                positions.insert((client.0.into(), id.cast_signed()), operations.len());
+                operations.push(new_operation(client.0.into(), *node, *operation, position_in_history));
             }
             Event::Outcome { client, id, response, .. } => {
-                let called = open.get(&(client.0.into(), id.cast_signed())).map(|position| &mut operations[*position]);
-                if let Some(operation) = called.filter(|operation| operation.response.is_none()) {
-                    conclude(operation, response, here);
+                if let Some(&position) = positions.get(&(client.0.into(), id.cast_signed()))
+                    && operations[position].response.is_none()
+                {
+                    apply_response(&mut operations[position], response, position_in_history);
                 }
             }
             _ => {}
@@ -65,23 +68,24 @@ pub(super) fn operations(entries: &[Entry]) -> Vec<Operation> {
     operations
 }
 
-fn called(process: u64, node: NodeIndex, request: Request, call: Point) -> Operation {
+fn new_operation(process: u64, node: NodeIndex, request: Request, call: Point) -> Operation {
     let (key, action) = match request {
         Request::Read { key } => (key, Action::Read(NIL.into())),
         Request::Write { key, value } => (key, Action::Write(value.to_string())),
         Request::Cas { key, from, to } => (key, Action::Cas(from.to_string(), to.to_string())),
     };
-    let (text, key, action) =
-        (format!("{} at {node}", describe::request(request)), Some(key.to_string()), Some(action));
+    let text = format!("{} at {node}", describe::request(request));
+    let key = Some(key.to_string());
+    let action = Some(action);
     Operation { lane: LaneId(0), process, text, key, action, outcome: Outcome::Unknown, call, response: None }
 }
 
-fn conclude(operation: &mut Operation, response: &Response, here: Point) {
-    operation.response = Some(here);
+fn apply_response(operation: &mut Operation, response: &Response, response_point: Point) {
+    operation.response = Some(response_point);
     operation.outcome = match (&mut operation.action, response) {
-        (Some(Action::Read(found)), Response::Value(value)) => {
+        (Some(Action::Read(read_value)), Response::Value(value)) => {
             if value != "null" {
-                found.clone_from(value);
+                read_value.clone_from(value);
             }
             Outcome::Done
         }
@@ -91,7 +95,7 @@ fn conclude(operation: &mut Operation, response: &Response, here: Point) {
         _ => Outcome::Unknown,
     };
     match (&operation.action, operation.outcome, response) {
-        (Some(Action::Read(found)), Outcome::Done, _) => operation.text += &format!(" → {found}"),
+        (Some(Action::Read(read_value)), Outcome::Done, _) => operation.text += &format!(" → {read_value}"),
         (_, _, Response::Error { code, .. }) => operation.text += &format!(": error {code}"),
         _ => {}
     }
@@ -100,7 +104,8 @@ fn conclude(operation: &mut Operation, response: &Response, here: Point) {
 fn linearizable(entries: &[Entry], operations: &[Operation]) -> Evaluation {
     let mut check = linearizability::check_from(operations, "client", &[NIL]);
     if check.holds != Some(false) {
-        let mut rejected = operations.iter().filter(|it| it.outcome == Outcome::Failed && is_served(entries, it));
+        let mut rejected =
+            operations.iter().filter(|operation| operation.outcome == Outcome::Failed && is_served(entries, operation));
         check = rejected.find_map(|cas| wrong_rejection(cas, operations)).unwrap_or(check);
     }
     let compared = operations.iter().filter(|operation| operation.outcome == Outcome::Done).count();
@@ -116,19 +121,26 @@ fn linearizable(entries: &[Entry], operations: &[Operation]) -> Evaluation {
 fn wrong_rejection(cas: &Operation, operations: &[Operation]) -> Option<Check> {
     let Some(Action::Cas(expected, _)) = &cas.action else { return None };
     let rejection = cas.response?;
-    let on_key = operations.iter().filter(|it| it.key == cas.key && it.outcome != Outcome::Failed);
-    let precedes = |one: &Operation, other: &Operation| {
-        one.outcome == Outcome::Done && one.response.is_some_and(|end| end.order < other.call.order)
+    let same_key_operations =
+        operations.iter().filter(|operation| operation.key == cas.key && operation.outcome != Outcome::Failed);
+    let precedes = |earlier: &Operation, other: &Operation| {
+        earlier.outcome == Outcome::Done && earlier.response.is_some_and(|end| end.order < other.call.order)
     };
-    let is_later = |it: &Operation| it.call.order > rejection.order;
-    let writes = on_key.clone().filter(|it| linearizability::written(it).is_some());
-    let (sources, others): (Vec<_>, Vec<_>) = writes.partition(|it| linearizability::written(it) == Some(expected));
+    let is_later = |operation: &Operation| operation.call.order > rejection.order;
+    let writes = same_key_operations.clone().filter(|operation| linearizability::written(operation).is_some());
+    let (sources, others): (Vec<_>, Vec<_>) =
+        writes.partition(|operation| linearizability::written(operation) == Some(expected));
     let [source] = sources[..] else { return None };
     let is_last_write = others.iter().all(|other| precedes(other, source) || is_later(other));
-    let observer = on_key
-        .filter(|it| it.outcome == Outcome::Done && is_later(it))
-        .find(|it| linearizability::expected(it) == Some(expected));
-    (precedes(source, cas) && (is_last_write || observer.is_some())).then(|| Check {
+    let observer = same_key_operations
+        .filter(|operation| operation.outcome == Outcome::Done && is_later(operation))
+        .find(|operation| linearizability::expected(operation) == Some(expected));
+    let is_certain = precedes(source, cas) && (is_last_write || observer.is_some());
+    if !is_certain {
+        return None;
+    }
+
+    Some(Check {
         name: linearizability::NAME.into(),
         holds: Some(false),
         text: format!("No linearization explains \"{}\": the key had the value {expected} throughout.", cas.text),
@@ -152,9 +164,10 @@ fn majority_progress(entries: &[Entry], operations: &[Operation]) -> Evaluation 
     let names: Vec<_> = isolated.iter().map(NodeIndex::to_string).collect();
     let subject = format!(
         "From {}, the only fault is the isolation of {}. The other nodes are a connected majority, and",
-        time::format(Axis::Elapsed, point(at)),
+        time::format(Axis::Elapsed, timestamp(at)),
         names.join(" and "),
     );
+
     let mut evaluation = judge_progress(entries, requests, &subject, coverage);
     evaluation.coverage.compared = evaluation.coverage.compared.min(1);
     evaluation
@@ -168,7 +181,7 @@ fn progress(entries: &[Entry], operations: &[Operation]) -> Evaluation {
         return judge_progress(entries, &[], "", coverage);
     };
     let subject =
-        format!("After all faults end at {}, the nodes", time::format(Axis::Elapsed, point(entries[heal].at)));
+        format!("After all faults end at {}, the nodes", time::format(Axis::Elapsed, timestamp(entries[heal].at)));
     judge_progress(entries, requests_after(operations, heal), &subject, coverage)
 }
 
@@ -180,8 +193,8 @@ fn requests_after(operations: &[Operation], entry: usize) -> &[Operation] {
 fn judge_progress(entries: &[Entry], requests: &[Operation], subject: &str, mut coverage: Coverage) -> Evaluation {
     let served = requests.iter().filter(|operation| is_served(entries, operation)).count();
     let is_finished = requests.last().is_some_and(|last| is_served(entries, last));
-    let but = if served > 0 && !is_finished { ", but none of the retries of the last one" } else { "" };
-    let text = format!("{subject} serve {served} of {}{but}.", count(requests.len(), "request"));
+    let qualification = if served > 0 && !is_finished { ", but none of the retries of the last one" } else { "" };
+    let text = format!("{subject} serve {served} of {}{qualification}.", count(requests.len(), "request"));
     let mut check = Check { name: coverage.check.into(), holds: None, text, at: None, lines: Vec::new() };
     let was_stopped = entries.iter().any(|entry| matches!(entry.event, Event::Misbehaviour { .. } | Event::Aborted(_)));
     let end = entries.last().filter(|last| matches!(last.event, Event::End) && !was_stopped);
@@ -196,7 +209,7 @@ fn judge_progress(entries: &[Entry], requests: &[Operation], subject: &str, mut 
             let last_requests = &requests[requests.len().saturating_sub(MAX_QUOTED)..];
             check.lines = last_requests.iter().flat_map(Operation::lines).collect();
             check.holds = Some(false);
-            check.at = Some(point(end.at));
+            check.at = Some(timestamp(end.at));
         }
     }
     Evaluation { check, coverage }

@@ -10,7 +10,7 @@ use crate::time::{self, count};
 
 use super::body::MessageKind;
 use super::fields::{Fields, plain_name};
-use super::point;
+use super::timestamp;
 
 /// The maximum displayed length of a field: about two log entries.
 const MAX_FIELD_BYTES: usize = 200;
@@ -18,7 +18,7 @@ const MAX_FIELD_BYTES: usize = 200;
 /// Describes the entry at `index` in one line, if it is a message, a request, an outcome or a crash.
 pub(super) fn evidence(entries: &[Entry], index: usize) -> Option<String> {
     let entry = entries.get(index)?;
-    let what = match &entry.event {
+    let description = match &entry.event {
         Event::Message(sent) => format!("{} → {}  {}", sent.from, sent.to, message(entry, sent)),
         Event::Request { client, node, operation, .. } => format!("{client} → {node}  {}", request(*operation)),
         Event::Outcome { client, node: Some(node), response, .. } => {
@@ -35,7 +35,7 @@ pub(super) fn evidence(entries: &[Entry], index: usize) -> Option<String> {
         | Event::Misbehaviour { .. }
         | Event::End => return None,
     };
-    Some(format!("{:>9}  {what}", time::format(Axis::Elapsed, point(entry.at))))
+    Some(format!("{:>9}  {description}", time::format(Axis::Elapsed, timestamp(entry.at))))
 }
 
 pub(super) fn data_loss(node: NodeIndex, file: &str, bytes: u64) -> String {
@@ -62,7 +62,9 @@ fn outcome(response: &Response) -> String {
 
 /// Formats a message's type, fields and delivery status: `request_vote term=2 last_log_index=5 (lost)`.
 pub(super) fn message(entry: &Entry, message: &Message) -> String {
-    let (mut kind, mut term, mut others) = ("message", String::new(), String::new());
+    let mut kind = "message";
+    let mut term = String::new();
+    let mut others = String::new();
     for (name, value) in flattened(&message.body) {
         match plain_name(name).as_str() {
             "type" if value.starts_with('"') => kind = bare(value),
@@ -75,8 +77,11 @@ pub(super) fn message(entry: &Entry, message: &Message) -> String {
             _ => others += &format!(" {name}={}", abridged(value)),
         }
     }
+
     let fate = match message.fate {
-        Fate::Delivered(at) => format!("arrives after {}", time::duration(point(at).saturating_sub(point(entry.at)))),
+        Fate::Delivered(at) => {
+            format!("arrives after {}", time::duration(timestamp(at).saturating_sub(timestamp(entry.at))))
+        }
         Fate::InFlight => "in flight when the run ends".into(),
         Fate::Lost => "lost".into(),
         Fate::Cut => "lost: the link is cut".into(),
@@ -101,20 +106,21 @@ fn flattened(body: &str) -> Vec<(&str, &str)> {
 
 /// Summarizes the indexes and terms in an AppendEntries request: `[5–7 of term 2, 8 of term 3]`.
 fn log_entries(body: &str) -> Option<String> {
-    let mut runs: Vec<(i64, i64, i64)> = Vec::new();
     let map = FieldMap::default();
     let MessageKind::Append(append) = Fields::of_message(body, &map).kind()? else { return None };
-    for entry in append.entries() {
-        match runs.last_mut() {
-            Some((_, last, term)) if *term == entry.term => *last = entry.index,
-            _ => runs.push((entry.index, entry.index, entry.term)),
-        }
+    let entries: Vec<_> = append.entries().collect();
+    if entries.is_empty() {
+        return None;
     }
-    let run = |&(first, last, term): &(i64, i64, i64)| match first == last {
-        true => format!("{first} of term {term}"),
-        false => format!("{first}–{last} of term {term}"),
-    };
-    (!runs.is_empty()).then(|| abridged(&format!("[{}]", runs.iter().map(run).collect::<Vec<_>>().join(", "))))
+
+    let mut ranges = Vec::new();
+    for run in entries.chunk_by(|a, b| a.term == b.term) {
+        let first = run[0].index;
+        let last = run[run.len() - 1].index;
+        let indexes = if first == last { first.to_string() } else { format!("{first}–{last}") };
+        ranges.push(format!("{indexes} of term {}", run[0].term));
+    }
+    Some(abridged(&format!("[{}]", ranges.join(", "))))
 }
 
 /// Truncates each body field of a message line separately, so that a long entry list does not hide other fields.

@@ -99,10 +99,14 @@ impl<'a> Fields<'a> {
     fn payload(&self) -> Option<(String, &'a str)> {
         let objects = self.values.iter().filter(|(_, value)| value.starts_with('{'));
         let is_only = objects.clone().count() == 1;
-        let payload = objects.clone().find(|(name, _)| is_only || PAYLOAD_FIELDS.contains(&name.as_str()))?;
+        let (name, object) = objects.clone().find(|(name, _)| is_only || PAYLOAD_FIELDS.contains(&name.as_str()))?;
+
+        // An object with Raft content is the message itself, unless the mapping places that content in the payload.
+        let path_prefix = format!("{name}.");
         let is_in_payload =
-            |field| self.map.0.get(field).is_some_and(|path| plain_name(path).starts_with(&format!("{}.", payload.0)));
-        CONTENT.iter().all(|field| self.get(*field).is_none() || is_in_payload(field)).then(|| payload.clone())
+            |field: &Field| self.map.0.get(field).is_some_and(|path| plain_name(path).starts_with(&path_prefix));
+        let has_own_content = CONTENT.iter().any(|field| self.get(*field).is_some() && !is_in_payload(field));
+        if has_own_content { None } else { Some((name.clone(), *object)) }
     }
 
     /// Returns the JSON text of a field. A mapped name takes precedence over the known names.

@@ -40,6 +40,9 @@ pub const RECOVERY: &str = "recovery";
 /// The maximum number of lines about crashes in the evidence for a failure.
 const MAX_CRASH_LINES: usize = 12;
 
+/// How long before the evidence for a failure a crash still counts as related, in microseconds.
+const CRASH_LOOKBACK_US: u64 = 1_000_000;
+
 /// The reason why a run failed. `Display` prints the start of a report: the check, the explanation and the evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
@@ -80,23 +83,26 @@ pub fn verdict(journal: &Journal) -> Verdict {
     let map = &journal.header.fields;
     let operations = clients::operations(entries);
     let served = operations.iter().filter(|operation| clients::is_served(entries, operation)).count();
-    let cas = operations.iter().filter(|it| matches!(it.action, Some(Action::Cas(..))));
+    let cas_operations = operations.iter().filter(|operation| matches!(operation.action, Some(Action::Cas(..))));
     let mut verdict = Verdict {
         requests: operations.len(),
         served,
-        cas_requests: cas.clone().count(),
-        cas_succeeded: cas.filter(|it| it.outcome == Outcome::Done).count(),
+        cas_requests: cas_operations.clone().count(),
+        cas_succeeded: cas_operations.filter(|operation| operation.outcome == Outcome::Done).count(),
         ..Verdict::default()
     };
+
     let mut evaluations = node_checks(entries, &body::read(entries, map), map);
     // The search for a linearization can be slow, and another failure takes precedence.
     if evaluations.iter().all(|evaluation| evaluation.check.holds != Some(false)) {
         evaluations.extend(clients::evaluate(entries, &operations, true));
     }
-    if let Some(Evaluation { check, .. }) = evaluations.iter().find(|it| it.check.holds == Some(false)) {
+    if let Some(Evaluation { check, .. }) = evaluations.iter().find(|evaluation| evaluation.check.holds == Some(false))
+    {
         verdict.failure = Some(Failure::new(entries, check));
         return verdict;
     }
+
     for Evaluation { check, mut coverage } in evaluations {
         if check.name == linearizability::NAME && check.holds.is_none() {
             verdict.undecided = Some(check.text);
@@ -105,6 +111,7 @@ pub fn verdict(journal: &Journal) -> Verdict {
         }
         verdict.coverage.push(coverage);
     }
+
     for entry in entries {
         if let Event::Aborted(reason) = &entry.event {
             verdict.undecided = Some(reason.clone());
@@ -145,17 +152,19 @@ fn related_crashes(entries: &[Entry], evidence: &[usize]) -> Vec<usize> {
     let Some((first, last)) = evidence.iter().min().zip(evidence.iter().max()) else { return Vec::new() };
     let culprit = if let Event::Misbehaviour { node, .. } = entries[*last].event { Some(node) } else { None };
     let crashes = (0..*last).filter(|index| match entries[*index].event {
-        Event::Fault(Fault::Crash(node)) | Event::DataLoss { node, .. } => culprit.is_none_or(|it| it == node),
+        Event::Fault(Fault::Crash(node)) | Event::DataLoss { node, .. } => {
+            culprit.is_none_or(|culprit| culprit == node)
+        }
         _ => false,
     });
     let Some(latest) = crashes.clone().next_back() else { return Vec::new() };
-    let since = Time(entries[*first].at.0.saturating_sub(1_000_000)).min(entries[latest].at);
-    crashes.filter(|index| entries[*index].at >= since).take(MAX_CRASH_LINES).collect()
+    let window_start = Time(entries[*first].at.0.saturating_sub(CRASH_LOOKBACK_US)).min(entries[latest].at);
+    crashes.filter(|index| entries[*index].at >= window_start).take(MAX_CRASH_LINES).collect()
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let head = format!("Violated: {}, at {}.", self.check, time::format(Axis::Elapsed, point(self.at)));
+        let head = format!("Violated: {}, at {}.", self.check, time::format(Axis::Elapsed, timestamp(self.at)));
         f.write_str(&crate::report::finding(&head, &self.text, &self.evidence))
     }
 }
@@ -163,8 +172,8 @@ impl fmt::Display for Failure {
 /// Evaluates the checks that do not involve clients. Misbehaviour comes first, then the earliest violation.
 fn node_checks(entries: &[Entry], raft: &[body::RaftMessage<'_>], map: &FieldMap) -> Vec<Evaluation> {
     let mut safety = safety::evaluate(entries, raft, map);
-    let position = |it: &Evaluation| it.check.lines.last().map_or(u32::MAX, |line| line.0);
-    small_sort::sort(&mut safety, |one, other| position(one) < position(other));
+    let position = |evaluation: &Evaluation| evaluation.check.lines.last().map_or(u32::MAX, |line| line.0);
+    small_sort::sort(&mut safety, |a, b| position(a) < position(b));
     [process_check(entries)].into_iter().chain(safety).collect()
 }
 
@@ -176,6 +185,7 @@ fn process_check(entries: &[Entry]) -> Evaluation {
     let coverage = Coverage { check: RECOVERY, compared, unit: "restart", obstacle };
     let text = format!("No node fails while it restarts. Checked: {}.", coverage.describe());
     let mut check = Check { name: RECOVERY.into(), holds: Some(true), text, at: None, lines: Vec::new() };
+
     for (index, entry) in (0..).zip(entries) {
         if let Event::Misbehaviour { node, text, is_restarting } = &entry.event {
             check = Check {
@@ -186,7 +196,7 @@ fn process_check(entries: &[Entry]) -> Evaluation {
                 } else {
                     text.clone()
                 },
-                at: Some(point(entry.at)),
+                at: Some(timestamp(entry.at)),
                 lines: vec![LineId(index)],
             };
         }
@@ -194,6 +204,6 @@ fn process_check(entries: &[Entry]) -> Evaluation {
     Evaluation { check, coverage }
 }
 
-fn point(time: Time) -> Timestamp {
+fn timestamp(time: Time) -> Timestamp {
     Timestamp::try_from(time.0).unwrap_or(Timestamp::MAX)
 }

@@ -43,11 +43,13 @@ pub(super) fn entry(line: &str, nodes: u32) -> Option<Entry> {
     let event = match line.word("event")? {
         "message" => Event::Message(line.message()?),
         "request" => {
-            let (client, id) = (line.client()?, line.number("id")?);
+            let client = line.client()?;
+            let id = line.number("id")?;
             Event::Request { client, id, node: line.node("node")?, operation: line.operation()? }
         }
         "outcome" => {
-            let (client, id) = (line.client()?, line.number("id")?);
+            let client = line.client()?;
+            let id = line.number("id")?;
             Event::Outcome { client, id, node: line.node("node"), response: line.response()? }
         }
         "cut" => Event::Fault(Fault::Cut(line.links()?)),
@@ -76,7 +78,10 @@ pub(super) fn entry(line: &str, nodes: u32) -> Option<Entry> {
 
 impl<'a> Line<'a> {
     fn of(line: &'a str, nodes: u32) -> Option<Self> {
-        Json.is_closed(line).then(|| Self { fields: Json.fields(line).collect(), nodes })
+        if !Json.is_closed(line) {
+            return None;
+        }
+        Some(Self { fields: Json.fields(line).collect(), nodes })
     }
 
     fn get(&self, key: &str) -> Option<&'a str> {
@@ -92,7 +97,8 @@ impl<'a> Line<'a> {
     }
 
     fn string(&self, key: &str) -> Option<String> {
-        Some(serde_json::from_str::<serde_json::Value>(self.get(key)?).ok()?.as_str()?.to_owned())
+        let value: serde_json::Value = serde_json::from_str(self.get(key)?).ok()?;
+        value.as_str().map(str::to_owned)
     }
 
     fn client(&self) -> Option<ClientIndex> {
@@ -124,7 +130,8 @@ impl<'a> Line<'a> {
             "down" => Fate::Down,
             _ => return None,
         };
-        let (body, is_copy) = (self.get("body")?.to_owned(), self.get("copy") == Some("true"));
+        let body = self.get("body")?.to_owned();
+        let is_copy = self.get("copy") == Some("true");
         Some(Message { from: self.node("from")?, to: self.node("to")?, body, fate, is_copy })
     }
 

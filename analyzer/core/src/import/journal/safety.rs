@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use quorumscope_maelstrom::journal::{Entry, Event, Fault, NodeIndex};
 use quorumscope_maelstrom::{Field, FieldMap};
 
-use crate::import::draft::cut;
+use crate::import::draft::truncated;
 use crate::{Check, LineId};
 
 use super::body::{Append, LogEntry, MessageKind, RaftMessage};
 use super::coverage::{Coverage, Evaluation, Obstacle};
 use super::fields::Fields;
-use super::point;
+use super::timestamp;
 
 /// The description of one check.
 struct Property {
@@ -81,7 +81,7 @@ struct Finding {
 /// An entry in a leader's log, and the first message that reveals it.
 struct RevealedEntry<'a> {
     entry: LogEntry<'a>,
-    by: &'a RaftMessage<'a>,
+    message: &'a RaftMessage<'a>,
 }
 
 /// The parts of the leaders' logs that their messages have revealed.
@@ -99,21 +99,22 @@ struct Logs<'a> {
 }
 
 /// Evaluates all five properties.
-pub(super) fn evaluate(entries: &[Entry], raft: &[RaftMessage<'_>], map: &FieldMap) -> [Evaluation; 5] {
-    let (election_safety, logs) = leaders(raft, map);
+pub(super) fn evaluate(entries: &[Entry], raft_messages: &[RaftMessage<'_>], map: &FieldMap) -> [Evaluation; 5] {
+    let (election_safety, logs) = leaders(raft_messages, map);
     let completeness = logs.completeness();
     let findings = [
-        (VOTE_UNIQUENESS, vote_uniqueness(entries, raft)),
+        (VOTE_UNIQUENESS, vote_uniqueness(entries, raft_messages)),
         (ELECTION_SAFETY, election_safety),
         (APPEND_ONLY, logs.append_only),
         (LOG_MATCHING, logs.matching),
         (COMPLETENESS, completeness),
     ];
+
     findings.map(|(property, Finding { indexes, text, compared })| {
-        let obstacle = if compared == 0 { missing_input(entries, raft, map, property.needs) } else { None };
+        let obstacle = if compared == 0 { missing_input(entries, raft_messages, map, property.needs) } else { None };
         let obstacle = obstacle.unwrap_or(Obstacle::NotExercised(property.not_exercised));
         let coverage = Coverage { check: property.name, compared, unit: property.unit, obstacle };
-        let at = indexes.last().map(|last| point(entries[*last].at));
+        let at = indexes.last().map(|last| timestamp(entries[*last].at));
         let lines = indexes.iter().map(|index| LineId(*index as u32)).collect();
         let text =
             if at.is_some() { text } else { format!("{} Checked: {}.", property.statement, coverage.describe()) };
@@ -122,7 +123,12 @@ pub(super) fn evaluate(entries: &[Entry], raft: &[RaftMessage<'_>], map: &FieldM
 }
 
 /// Returns the first of the `needed` fields that the messages lack.
-fn missing_input(entries: &[Entry], raft: &[RaftMessage<'_>], map: &FieldMap, needed: &[Field]) -> Option<Obstacle> {
+fn missing_input(
+    entries: &[Entry],
+    raft_messages: &[RaftMessage<'_>],
+    map: &FieldMap,
+    needed: &[Field],
+) -> Option<Obstacle> {
     let messages = || {
         entries.iter().filter_map(|entry| match &entry.event {
             Event::Message(message) => Some(Fields::of_message(&message.body, map)),
@@ -132,15 +138,18 @@ fn missing_input(entries: &[Entry], raft: &[RaftMessage<'_>], map: &FieldMap, ne
     if entries.iter().any(|entry| matches!(entry.event, Event::Aborted(_))) {
         return Some(Obstacle::EndedEarly);
     }
+
     if messages().next().is_none() {
         return Some(Obstacle::NoMessages);
     }
-    let log = || appends(raft).flat_map(Append::entries);
+    let log = || appends(raft_messages).flat_map(Append::entries);
     let is_present = |field: Field| match field {
-        Field::EntryTerm => log().next().is_some() || !appends(raft).any(Append::has_entries),
-        Field::EntryCommand => log().next().is_none() || log().any(|it| it.has_same_command(&it, map).is_some()),
-        Field::PrevLogIndex if appends(raft).next().is_some() => true,
-        Field::PrevLogTerm if appends(raft).any(|append| append.prev_term.is_some()) => true,
+        Field::EntryTerm => log().next().is_some() || !appends(raft_messages).any(Append::has_entries),
+        Field::EntryCommand => {
+            log().next().is_none() || log().any(|entry| entry.has_same_command(&entry, map).is_some())
+        }
+        Field::PrevLogIndex if appends(raft_messages).next().is_some() => true,
+        Field::PrevLogTerm if appends(raft_messages).any(|append| append.prev_term.is_some()) => true,
         Field::VoteGranted => messages().any(|fields| fields.granted().is_some()),
         _ => messages().any(|fields| fields.get(field).is_some()),
     };
@@ -148,11 +157,13 @@ fn missing_input(entries: &[Entry], raft: &[RaftMessage<'_>], map: &FieldMap, ne
     Some(if map.0.contains_key(&field) { Obstacle::UnmatchedMapping(field) } else { Obstacle::MissingField(field) })
 }
 
-fn appends<'a>(raft: &'a [RaftMessage<'a>]) -> impl Iterator<Item = &'a Append<'a>> {
-    raft.iter().filter_map(|it| if let MessageKind::Append(append) = &it.kind { Some(append) } else { None })
+fn appends<'a>(raft_messages: &'a [RaftMessage<'a>]) -> impl Iterator<Item = &'a Append<'a>> {
+    raft_messages
+        .iter()
+        .filter_map(|message| if let MessageKind::Append(append) = &message.kind { Some(append) } else { None })
 }
 
-fn vote_uniqueness(entries: &[Entry], raft: &[RaftMessage<'_>]) -> Finding {
+fn vote_uniqueness(entries: &[Entry], raft_messages: &[RaftMessage<'_>]) -> Finding {
     let is_grant = |vote: &RaftMessage<'_>| matches!(vote.kind, MessageKind::Vote);
     let candidate = |vote: &RaftMessage<'_>| if is_grant(vote) { vote.to } else { vote.from };
     // A candidate may request votes before it has stored its own, as hashicorp/raft does. Only the candidate counts
@@ -161,60 +172,86 @@ fn vote_uniqueness(entries: &[Entry], raft: &[RaftMessage<'_>]) -> Finding {
         !is_grant(first)
             && entries[first.index..later.index]
                 .iter()
-                .any(|it| matches!(it.event, Event::Fault(Fault::Crash(node)) if node == first.from))
-            && !raft.iter().any(|it| it.kind.is_from_leader() && it.from == first.from && it.term == first.term)
+                .any(|entry| matches!(entry.event, Event::Fault(Fault::Crash(node)) if node == first.from))
+            && !raft_messages.iter().any(|message| {
+                message.kind.is_from_leader() && message.from == first.from && message.term == first.term
+            })
     };
+
     let mut finding = Finding::default();
     let mut first_votes = BTreeMap::new();
-    for (position, vote) in
-        raft.iter().enumerate().filter(|(_, it)| matches!(it.kind, MessageKind::Vote | MessageKind::VoteRequest))
+    for (position, vote) in raft_messages
+        .iter()
+        .enumerate()
+        .filter(|(_, message)| matches!(message.kind, MessageKind::Vote | MessageKind::VoteRequest))
     {
-        finding.compared += usize::from(is_grant(vote));
+        if is_grant(vote) {
+            finding.compared += 1;
+        }
         let first_position = first_votes.entry((vote.term, i64::from(vote.from.0))).or_insert(position);
-        let first = &raft[*first_position];
+        let first = &raft_messages[*first_position];
         if candidate(first) == candidate(vote) || !finding.indexes.is_empty() {
             continue;
         }
+
         if is_void(first, vote) {
             *first_position = position;
         } else {
-            let whom =
+            let describe_choice =
                 |node: NodeIndex| if node == vote.from { "itself, as a candidate,".into() } else { node.to_string() };
-            let (voter, term, one, other) = (vote.from, vote.term, whom(candidate(first)), whom(candidate(vote)));
-            finding.note(&[first, vote], || format!("{voter} votes for {one} and for {other} in term {term}."));
+            let voter = vote.from;
+            let term = vote.term;
+            let first_choice = describe_choice(candidate(first));
+            let second_choice = describe_choice(candidate(vote));
+            finding.note(&[first, vote], || {
+                format!("{voter} votes for {first_choice} and for {second_choice} in term {term}.")
+            });
         }
     }
     finding
 }
 
 /// Checks election safety and reconstructs the log of the first leader of each term.
-fn leaders<'a>(raft: &'a [RaftMessage<'a>], map: &FieldMap) -> (Finding, Logs<'a>) {
-    let (mut finding, mut logs, mut first_appends) = (Finding::default(), Logs::default(), BTreeMap::new());
-    let surplus = commit_surplus(raft);
+fn leaders<'a>(raft_messages: &'a [RaftMessage<'a>], map: &FieldMap) -> (Finding, Logs<'a>) {
+    let mut finding = Finding::default();
+    let mut logs = Logs::default();
+    let mut first_appends = BTreeMap::new();
+    let surplus = commit_surplus(raft_messages);
     let mut highest_terms = BTreeMap::new();
-    for (position, by) in raft.iter().enumerate().filter(|(_, it)| !matches!(it.kind, MessageKind::PreVoteRequest)) {
-        let highest_term = highest_terms.entry(by.from).or_insert(by.term);
-        *highest_term = by.term.max(*highest_term);
-        if !by.kind.is_from_leader() {
+    for (position, message) in raft_messages.iter().enumerate() {
+        if matches!(message.kind, MessageKind::PreVoteRequest) {
             continue;
         }
-        let first = &raft[*first_appends.entry((by.term, 0_i64)).or_insert(position)];
-        if first.from != by.from {
-            finding.note(&[first, by], || format!("{} and {} both lead term {}.", first.from, by.from, by.term));
+        let highest_term = highest_terms.entry(message.from).or_insert(message.term);
+        *highest_term = message.term.max(*highest_term);
+        if !message.kind.is_from_leader() {
             continue;
         }
-        let MessageKind::Append(append) = &by.kind else { continue };
+
+        let first = &raft_messages[*first_appends.entry((message.term, 0_i64)).or_insert(position)];
+        if first.from != message.from {
+            finding.note(&[first, message], || {
+                format!("{} and {} both lead term {}.", first.from, message.from, message.term)
+            });
+            continue;
+        }
+
+        let MessageKind::Append(append) = &message.kind else { continue };
         // After a leader of hashicorp/raft steps down, a pending retry can send its new log under its old term.
         let revealed: Vec<_> = append.previous().into_iter().chain(append.entries()).collect();
-        if by.term < *highest_term || revealed.iter().any(|entry| entry.term > by.term) {
+        if message.term < *highest_term || revealed.iter().any(|entry| entry.term > message.term) {
             continue;
         }
+
         for entry in revealed {
-            logs.on_entry(RevealedEntry { entry, by }, map);
+            logs.on_entry(RevealedEntry { entry, message }, map);
         }
-        let highest = logs.commits.last().map(|(commit, _)| *commit);
-        let commit = append.commit.map(|commit| commit.saturating_sub(surplus));
-        logs.commits.extend(commit.filter(|_| commit > highest).map(|commit| (commit, by)));
+        if let Some(commit) = append.commit {
+            let commit = commit.saturating_sub(surplus);
+            if logs.commits.last().is_none_or(|&(highest, _)| commit > highest) {
+                logs.commits.push((commit, message));
+            }
+        }
     }
     finding.compared = first_appends.len();
     (finding, logs)
@@ -224,11 +261,14 @@ fn leaders<'a>(raft: &'a [RaftMessage<'a>], map: &FieldMap) -> (Finding, Logs<'a
 ///
 /// An implementation with a 0-based log may send a count of entries as its commit index. The offset is inferred from
 /// the lowest values in the run, which mean "no entry" and "nothing is committed".
-fn commit_surplus(raft: &[RaftMessage<'_>]) -> i64 {
+fn commit_surplus(raft_messages: &[RaftMessage<'_>]) -> i64 {
     // The run may have no append with the "no entry" index. An index that has a term refers to a real entry.
-    let no_entry = appends(raft).map(|it| it.prev_index.saturating_sub((it.prev_term > Some(0)).into())).min();
+    let placeholder_index = |append: &Append<'_>| {
+        if append.prev_term > Some(0) { append.prev_index.saturating_sub(1) } else { append.prev_index }
+    };
+    let no_entry = appends(raft_messages).map(placeholder_index).min();
     // Protobuf's JSON encoding and Go's `omitempty` omit a zero.
-    let commits = raft.iter().filter_map(|it| match it.kind {
+    let commits = raft_messages.iter().filter_map(|message| match message.kind {
         MessageKind::Append(Append { commit, .. }) | MessageKind::Heartbeat { commit } => Some(commit.unwrap_or(0)),
         _ => None,
     });
@@ -238,27 +278,43 @@ fn commit_surplus(raft: &[RaftMessage<'_>]) -> i64 {
 
 impl<'a> Logs<'a> {
     fn on_entry(&mut self, new: RevealedEntry<'a>, map: &FieldMap) {
-        let (LogEntry { index, term, text }, leader, next) = (new.entry, new.by, self.revealed.len());
-        let in_own_log = *self.by_leader.entry((leader.term, index)).or_insert(next);
-        self.append_only.compared += usize::from(in_own_log != next);
-        if let Some(old) = self.revealed.get(in_own_log).filter(|old| old.entry.term != term) {
-            self.append_only.note(&[old.by, leader], || {
-                let (who, before) = (title(leader), old.entry.term);
-                format!("{who} has an entry of term {before} at index {index}, and later one of term {term}.")
-            });
+        let LogEntry { index, term, text } = new.entry;
+        let leader = new.message;
+        let new_position = self.revealed.len();
+
+        // Leader append-only: compare with what this leader has shown at the same index.
+        let position_in_own_log = *self.by_leader.entry((leader.term, index)).or_insert(new_position);
+        let mut is_first_sighting = position_in_own_log == new_position;
+        if let Some(old) = self.revealed.get(position_in_own_log) {
+            self.append_only.compared += 1;
+            let old_term = old.entry.term;
+            if old_term != term {
+                self.append_only.note(&[old.message, leader], || {
+                    let name = title(leader);
+                    format!("{name} has an entry of term {old_term} at index {index}, and later one of term {term}.")
+                });
+            }
         }
-        let in_any_log = (!text.is_empty()).then(|| *self.by_entry.entry((term, index)).or_insert(next));
-        let old = in_any_log.and_then(|position| self.revealed.get(position));
-        let is_same = old.and_then(|old| old.entry.has_same_command(&new.entry, map));
-        self.matching.compared += usize::from(is_same.is_some());
-        if let Some(old) = old.filter(|_| is_same == Some(false)) {
-            self.matching.note(&[old.by, leader], || {
-                let (first, second) = (cut(old.entry.text), cut(text));
-                let (one, other) = (old.by.from, leader.from);
-                format!("The entry of term {term} at index {index} is {first} at {one}, and later {second} at {other}.")
-            });
+
+        // Log matching: compare with what any leader has shown at the same index and term.
+        if !text.is_empty() {
+            let position_in_any_log = *self.by_entry.entry((term, index)).or_insert(new_position);
+            is_first_sighting |= position_in_any_log == new_position;
+            if let Some(old) = self.revealed.get(position_in_any_log)
+                && let Some(is_same) = old.entry.has_same_command(&new.entry, map)
+            {
+                self.matching.compared += 1;
+                if !is_same {
+                    self.matching.note(&[old.message, leader], || {
+                        let first = format!("{} at {}", truncated(old.entry.text), old.message.from);
+                        let second = format!("{} at {}", truncated(text), leader.from);
+                        format!("The entry of term {term} at index {index} is {first}, and later {second}.")
+                    });
+                }
+            }
         }
-        if in_own_log == next || in_any_log == Some(next) {
+
+        if is_first_sighting {
             self.revealed.push(new);
         }
     }
@@ -266,13 +322,15 @@ impl<'a> Logs<'a> {
     /// Compares each entry of each leader with the first commit that covers its index.
     fn completeness(&self) -> Finding {
         let mut finding = Finding::default();
-        for RevealedEntry { entry: LogEntry { index, term, .. }, by: later } in &self.revealed {
-            let covering = self.commits.partition_point(|(commit, _)| commit < index);
-            let Some((_, earlier)) = self.commits.get(covering).filter(|(_, by)| by.term < later.term) else {
+        for RevealedEntry { entry: LogEntry { index, term, .. }, message: later } in &self.revealed {
+            let commit_position = self.commits.partition_point(|(commit, _)| commit < index);
+            let Some((_, earlier)) = self.commits.get(commit_position).filter(|(_, message)| message.term < later.term)
+            else {
                 continue;
             };
             finding.compared += 1;
-            let text = |committed: String| {
+
+            let describe = |committed: String| {
                 format!(
                     "{} reports index {index} as committed{committed}. {} has an entry of term {term} at that \
                      index. A committed entry must stay in the log of every later leader.",
@@ -283,11 +341,14 @@ impl<'a> Logs<'a> {
             let committed = self.by_leader.get(&(earlier.term, *index)).map(|position| &self.revealed[*position]);
             if *term > earlier.term {
                 finding.note(&[earlier, later], || {
-                    text(format!(", so the entry there is of term {} or older", earlier.term))
+                    describe(format!(", so the entry there is of term {} or older", earlier.term))
                 });
-            } else if let Some(RevealedEntry { entry, by }) = committed.filter(|it| it.entry.term != *term) {
-                finding
-                    .note(&[by, earlier, later], || text(format!(", and has an entry of term {} there", entry.term)));
+            } else if let Some(RevealedEntry { entry, message }) =
+                committed.filter(|revealed| revealed.entry.term != *term)
+            {
+                finding.note(&[message, earlier, later], || {
+                    describe(format!(", and has an entry of term {} there", entry.term))
+                });
             }
         }
         finding
