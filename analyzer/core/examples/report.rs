@@ -5,10 +5,12 @@ use std::io::{Read, Write};
 
 use quorumscope_analysis::{LogReader, report};
 
+const CHUNK_BYTES: usize = 64 << 10;
+
 fn main() -> std::io::Result<()> {
     let (flags, files): (Vec<String>, Vec<String>) = std::env::args().skip(1).partition(|arg| arg.starts_with("--"));
     let mut logs = LogReader::default();
-    let mut chunk = vec![0; 1 << 16];
+    let mut chunk = vec![0; CHUNK_BYTES];
     for name in files {
         logs.begin_file(&name);
         let mut file = File::open(name)?;

@@ -5,16 +5,25 @@ use ::time::UtcDateTime;
 use crate::logs::stamp;
 use crate::{Axis, Timestamp};
 
+const MILLIS_PER_SECOND: i64 = 1000;
+const MILLIS_PER_MINUTE: i64 = 60 * MILLIS_PER_SECOND;
+const MILLIS_PER_HOUR: i64 = 60 * MILLIS_PER_MINUTE;
+const MICROS_PER_DAY: i64 = 24 * MILLIS_PER_HOUR * 1000;
+
+const SECONDS_PER_HOUR: u64 = 3600;
+const SECONDS_PER_DAY: u64 = 24 * SECONDS_PER_HOUR;
+
 /// Formats a timestamp according to its axis: `2026-12-18 23:28:44.203` (UTC), `12.345 s` or `step 7`.
 pub fn format(axis: Axis, at: Timestamp) -> String {
     match axis {
         Axis::Wall => match UtcDateTime::from_unix_timestamp(at.div_euclid(1_000_000)) {
-            Ok(day) => format!("{:04}-{:02}-{:02} {}", day.year(), u8::from(day.month()), day.day(), of_day(at)),
+            Ok(date) => format!("{:04}-{:02}-{:02} {}", date.year(), u8::from(date.month()), date.day(), of_day(at)),
             Err(_) => format!("{at} µs"),
         },
         Axis::Elapsed => {
-            let (sign, ms) = (if at < 0 { "-" } else { "" }, at.unsigned_abs() / 1000);
-            format!("{sign}{}.{:03} s", ms / 1000, ms % 1000)
+            let sign = if at < 0 { "-" } else { "" };
+            let millis = at.unsigned_abs() / 1000;
+            format!("{sign}{}.{:03} s", millis / 1000, millis % 1000)
         }
         Axis::Step => format!("step {at}"),
     }
@@ -24,33 +33,46 @@ pub fn format(axis: Axis, at: Timestamp) -> String {
 /// Assumes UTC if there is no time zone.
 pub fn wall_time(text: &str) -> Option<Timestamp> {
     let (stamp, _) = stamp::leading(&text.replacen(',', ".", 1))?;
-    [(11, "24"), (14, "60"), (17, "60")].iter().all(|&(at, limit)| &text[at..at + 2] < limit).then_some(stamp.at)
+
+    // The parser has checked that the text starts with `YYYY-MM-DD hh:mm:ss`, but not the ranges of the time.
+    let hour = &text[11..13];
+    let minute = &text[14..16];
+    let second = &text[17..19];
+    let is_valid = hour < "24" && minute < "60" && second < "60";
+    is_valid.then_some(stamp.at)
 }
 
 /// Formats the time of day of an [`Axis::Wall`] timestamp: `23:28:44.203` (UTC).
 pub fn of_day(at: Timestamp) -> String {
-    let ms = at.rem_euclid(86_400_000_000) / 1000;
-    format!("{:02}:{:02}:{:02}.{:03}", ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60, ms % 1000)
+    let millis = at.rem_euclid(MICROS_PER_DAY) / 1000;
+    let hour = millis / MILLIS_PER_HOUR;
+    let minute = millis / MILLIS_PER_MINUTE % 60;
+    let second = millis / MILLIS_PER_SECOND % 60;
+    format!("{hour:02}:{minute:02}:{second:02}.{:03}", millis % MILLIS_PER_SECOND)
 }
 
 /// Formats a duration given in microseconds: `250 µs`, `12 ms`, `3.1 s`, `4 min 10 s`, `2 h 5 min`, `3 d 4 h`.
-pub fn duration(us: i64) -> String {
-    let (sign, us) = (if us < 0 { "-" } else { "" }, us.unsigned_abs());
-    let (tenths, s) = ((us + 50_000) / 100_000, (us + 500_000) / 1_000_000);
-    match us {
+pub fn duration(micros: i64) -> String {
+    let sign = if micros < 0 { "-" } else { "" };
+    let micros = micros.unsigned_abs();
+    let tenths = (micros + 50_000) / 100_000;
+    let seconds = (micros + 500_000) / 1_000_000;
+
+    // Each range ends where rounding would reach the next unit.
+    match micros {
         0 => "0 ms".to_owned(),
-        1..1000 => format!("{sign}{us} µs"),
-        1000..999_500 => format!("{sign}{} ms", (us + 500) / 1000),
+        1..1000 => format!("{sign}{micros} µs"),
+        1000..999_500 => format!("{sign}{} ms", (micros + 500) / 1000),
         999_500..59_950_000 => format!("{sign}{}.{} s", tenths / 10, tenths % 10),
-        _ if s < 3600 => format!("{sign}{} min {} s", s / 60, s % 60),
-        _ if s < 86_400 => format!("{sign}{} h {} min", s / 3600, s / 60 % 60),
-        _ => format!("{sign}{} d {} h", s / 86_400, s / 3600 % 24),
+        _ if seconds < SECONDS_PER_HOUR => format!("{sign}{} min {} s", seconds / 60, seconds % 60),
+        _ if seconds < SECONDS_PER_DAY => format!("{sign}{} h {} min", seconds / SECONDS_PER_HOUR, seconds / 60 % 60),
+        _ => format!("{sign}{} d {} h", seconds / SECONDS_PER_DAY, seconds / SECONDS_PER_HOUR % 24),
     }
 }
 
 /// Formats a count with its pluralized noun: `1 line`, `2 lines`.
-pub(crate) fn count(n: usize, noun: &str) -> String {
-    format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
+pub(crate) fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 #[cfg(test)]
@@ -78,7 +100,7 @@ mod tests {
 
     #[test]
     fn duration_rounds_up_to_next_unit() {
-        let written = [250, 999_600, 3_140_000, 59_960_000, -7_500_000_000].map(duration);
-        assert_eq!(written, ["250 µs", "1.0 s", "3.1 s", "1 min 0 s", "-2 h 5 min"]);
+        let texts = [250, 999_600, 3_140_000, 59_960_000, -7_500_000_000].map(duration);
+        assert_eq!(texts, ["250 µs", "1.0 s", "3.1 s", "1 min 0 s", "-2 h 5 min"]);
     }
 }

@@ -20,18 +20,20 @@ pub(super) fn named(analysis: &Analysis, summary: &str) -> String {
 }
 
 /// Returns the title and body of each other group's section. Groups with a single, lasting leader are skipped.
-pub(super) fn sections(analysis: &Analysis) -> impl Iterator<Item = (String, Vec<Block>)> {
-    let eventful = analysis
-        .other_groups
-        .iter()
-        .filter(|group| group.leaderless.is_some() || group.leaders.iter().any(|led| led.until.is_some()));
-    eventful.enumerate().map(|(n, group)| {
+pub(super) fn sections(analysis: &Analysis) -> Vec<(String, Vec<Block>)> {
+    let is_eventful = |group: &&Analysis| {
+        group.leaderless.is_some() || group.leaders.iter().any(|leadership| leadership.until.is_some())
+    };
+
+    let mut sections = Vec::new();
+    for (index, group) in analysis.other_groups.iter().filter(is_eventful).enumerate() {
         let mut body = leaderless(group);
         body.extend(leaders(group));
-        if n < MAX_DETAILED {
+        if index < MAX_DETAILED {
             body.extend(changes(group));
         }
         body.extend(checks(group, true));
-        (format!("Leaders of {}", group.group), body)
-    })
+        sections.push((format!("Leaders of {}", group.group), body));
+    }
+    sections
 }

@@ -10,16 +10,17 @@ const MAX_SUMMARIZED: usize = 2;
 
 /// Returns the summary's sentences about impairments.
 pub(super) fn summary(analysis: &Analysis) -> Vec<String> {
-    let is_urgent = |one: &&Impairment| {
-        one.is_lasting || matches!(one.cause, Cause::FatalError | Cause::DiskFull | Cause::QuotaReached)
+    let is_urgent = |impairment: &&Impairment| {
+        impairment.is_lasting || matches!(impairment.cause, Cause::FatalError | Cause::DiskFull | Cause::QuotaReached)
     };
     let (mut chosen, others): (Vec<_>, Vec<_>) = analysis.impairments.iter().partition(is_urgent);
     if analysis.leaders.len() < 3 {
         chosen.extend(others);
     }
-    chosen.dedup_by(|one, other| one.next == other.next);
-    let mut sentences: Vec<String> = chosen.iter().take(MAX_SUMMARIZED).map(|one| one.explanation.clone()).collect();
-    if chosen.iter().skip(MAX_SUMMARIZED).any(|one| one.is_lasting) {
+    chosen.dedup_by(|a, b| a.next == b.next);
+    let mut sentences: Vec<String> =
+        chosen.iter().take(MAX_SUMMARIZED).map(|impairment| impairment.explanation.clone()).collect();
+    if chosen.iter().skip(MAX_SUMMARIZED).any(|impairment| impairment.is_lasting) {
         sentences.push("The findings about members include at least one more lasting fault.".to_owned());
     }
     sentences
@@ -29,25 +30,31 @@ pub(super) fn summary(analysis: &Analysis) -> Vec<String> {
 pub(super) fn notable_lines(analysis: &Analysis) -> Option<String> {
     let has_finding = !analysis.impairments.is_empty()
         || analysis.leaderless.is_some()
-        || analysis.leaders.iter().any(|led| led.until.is_some())
+        || analysis.leaders.iter().any(|leadership| leadership.until.is_some())
         || analysis.checks.iter().any(|check| check.holds == Some(false));
     if has_finding {
         return None;
     }
-    let is_news = |warning: &&Warning| {
+
+    let is_worth_quoting = |warning: &&Warning| {
         let is_notable = !analysis.coverage.is_empty() || warning.level >= Level::Error;
         // A pasted excerpt often ends within a line.
         let is_fragment = !warning.example.contains(' ') || warning.example.starts_with('{');
         is_notable && !is_fragment && !warning.has_passed
     };
-    let others = analysis.warnings.iter().filter(is_news).take(MAX_SUMMARIZED);
-    let others: Vec<_> = others
-        .map(|one| match one.count {
-            0 | 1 => format!("“{}”", one.example),
-            n => format!("“{}” and {}", one.example, count(n as usize - 1, "similar line")),
-        })
-        .collect();
-    (!others.is_empty()).then(|| format!("Notable lines: {}.", others.join("; ")))
+    let mut quotations = Vec::new();
+    for warning in analysis.warnings.iter().filter(is_worth_quoting).take(MAX_SUMMARIZED) {
+        let mut quotation = format!("“{}”", warning.example);
+        if warning.count > 1 {
+            quotation += &format!(" and {}", count(warning.count as usize - 1, "similar line"));
+        }
+        quotations.push(quotation);
+    }
+
+    if quotations.is_empty() {
+        return None;
+    }
+    Some(format!("Notable lines: {}.", quotations.join("; ")))
 }
 
 /// Returns the explanation of an impairment, with its cause if the lines do not state it.
@@ -68,12 +75,12 @@ pub fn warning(warning: &Warning) -> String {
 pub(super) fn impairments(analysis: &Analysis) -> Vec<Block> {
     let mut out = Vec::new();
     let shown = &analysis.impairments[..analysis.impairments.len().min(MAX_DETAILS)];
-    for alike in shown.chunk_by(|one, other| one.next == other.next) {
-        for one in alike {
-            out.push(Block::Paragraph(impairment(one)));
-            out.extend(quote(analysis, &one.lines));
+    for same_advice in shown.chunk_by(|a, b| a.next == b.next) {
+        for finding in same_advice {
+            out.push(Block::Paragraph(impairment(finding)));
+            out.extend(quote(analysis, &finding.lines));
         }
-        out.push(Block::Paragraph(format!("Next: {}", alike[0].next)));
+        out.push(Block::Paragraph(format!("Next: {}", same_advice[0].next)));
     }
     out.extend(omitted(analysis.impairments.len() - shown.len(), "more finding"));
     out
@@ -81,9 +88,9 @@ pub(super) fn impairments(analysis: &Analysis) -> Vec<Block> {
 
 pub(super) fn warnings(analysis: &Analysis) -> Vec<Block> {
     let mut out = Vec::new();
-    for one in analysis.warnings.iter().take(MAX_DETAILS) {
-        out.push(Block::Paragraph(warning(one)));
-        out.extend(quote(analysis, &one.lines));
+    for group in analysis.warnings.iter().take(MAX_DETAILS) {
+        out.push(Block::Paragraph(warning(group)));
+        out.extend(quote(analysis, &group.lines));
     }
     out.extend(omitted(analysis.warnings.len().saturating_sub(MAX_DETAILS), "more template"));
     out

@@ -57,7 +57,9 @@ pub fn leader_count(analysis: &Analysis) -> String {
 /// Renders one finding for a terminal: two paragraphs followed by the evidence.
 pub(crate) fn finding(head: &str, text: &str, lines: &[String]) -> String {
     let mut blocks = vec![Block::Paragraph(head.to_owned()), Block::Paragraph(text.to_owned())];
-    blocks.extend((!lines.is_empty()).then(|| Block::Quote(lines.to_vec())));
+    if !lines.is_empty() {
+        blocks.push(Block::Quote(lines.to_vec()));
+    }
     render::text(&blocks)
 }
 
@@ -65,145 +67,189 @@ fn blocks(analysis: &Analysis) -> Vec<Block> {
     let mut out = vec![Block::Paragraph(summary(analysis))];
     // Tables would only restate the lines of an excerpt.
     let is_brief = analysis.is_excerpt();
-    let in_full = |blocks| if is_brief { Vec::new() } else { blocks };
+    let unless_brief = |blocks| if is_brief { Vec::new() } else { blocks };
     if is_brief && analysis.axis == Axis::Wall {
         out.push(Block::Paragraph("Timestamps with a time zone are converted to UTC.".to_owned()));
     } else if !analysis.lanes.is_empty() && !is_summary_only(analysis) {
         out.push(Block::Paragraph(scope(analysis)));
     }
-    let mut section = |title: &str, body: Vec<Block>| {
+
+    let mut add_section = |title: &str, body: Vec<Block>| {
         if !body.is_empty() {
             out.push(Block::Heading(2, title.to_owned()));
             out.extend(body);
         }
     };
-    section("Violations", checks(analysis, true));
-    section("Why is there no leader?", leaderless(analysis));
-    section("Findings about members", members::impairments(analysis));
-    section("Other groups", list(&groups::other_groups(analysis)));
-    section("Causes", causes(analysis));
+    add_section("Violations", checks(analysis, true));
+    add_section("Why is there no leader?", leaderless(analysis));
+    add_section("Findings about members", members::impairments(analysis));
+    add_section("Other groups", list(&groups::other_groups(analysis)));
+    add_section("Causes", causes(analysis));
     let title = if analysis.group.is_empty() { "Leaders".to_owned() } else { format!("Leaders of {}", analysis.group) };
-    let has_duration = endings(analysis).any(|(led, _)| is_seen_to_begin(analysis, led));
-    section(&title, if has_duration { leaders(analysis) } else { in_full(leaders(analysis)) });
-    section("Why each leadership ended", changes(analysis));
-    section("Checks", in_full(checks(analysis, false)));
+    let has_duration = endings(analysis).any(|(leadership, _)| is_seen_to_begin(analysis, leadership));
+    add_section(&title, if has_duration { leaders(analysis) } else { unless_brief(leaders(analysis)) });
+    add_section("Why each leadership ended", changes(analysis));
+    add_section("Checks", unless_brief(checks(analysis, false)));
     if is_brief {
-        section("Other events", unquoted_events(analysis));
+        add_section("Other events", unquoted_events(analysis));
     } else {
-        section("Events", events(analysis));
+        add_section("Events", events(analysis));
     }
-    groups::sections(analysis).for_each(|(title, body)| section(&title, body));
-    section(
+
+    for (title, body) in groups::sections(analysis) {
+        add_section(&title, body);
+    }
+    add_section(
         if is_summary_only(analysis) { "Warnings and errors" } else { "Other warnings and errors" },
         members::warnings(analysis),
     );
-    section("Members", in_full(members(analysis)));
-    section("Missing information", list(&analysis.missing));
-    section("Problems with the input", list(&analysis.problems));
+    add_section("Members", unless_brief(members(analysis)));
+    add_section("Missing information", list(&analysis.missing));
+    add_section("Problems with the input", list(&analysis.problems));
     let is_repeated =
         analysis.leaderless.as_ref().is_some_and(|leaderless| leaderless.next.ends_with(&analysis.to_settle))
             || (is_brief && endings(analysis).any(|(_, ending)| ending.next == analysis.to_settle));
     if !analysis.to_settle.is_empty() && !is_repeated {
-        section("How to confirm", vec![Block::Paragraph(analysis.to_settle.clone())]);
+        add_section("How to confirm", vec![Block::Paragraph(analysis.to_settle.clone())]);
     }
     out
 }
 
 fn summary(analysis: &Analysis) -> String {
     let mut sentences = of_checks(analysis);
-    sentences.extend(analysis.leaderless.iter().map(|leaderless| leaderless.explanation.clone()));
-    if let Some(last) = analysis.leaders.last() {
-        let leader = format!("{}{}", name(analysis, last.leader), in_term(last));
-        let last_leader =
-            format!("The last {}leader was {leader}.", if analysis.coverage.is_empty() { "" } else { "known " });
-        let is_first = sentences.is_empty();
-        let is_unobserved = |ending: &Ending| ending.cause == Cause::Unknown && !analysis.coverage.is_empty();
-        if is_first && analysis.leaders.len() > 1 {
-            sentences.push(leader_count(analysis) + ".");
-        }
-        sentences.push(match analysis.leaders.len() - 1 {
-            // A follower that loses its leader does not know whether the leadership has ended.
-            0 if last.ending.as_ref().is_some_and(is_unobserved) => last_leader,
-            0 if is_first && last.ending.is_some() => {
-                let until = last.until.map(|at| time::format(analysis.axis, at)).unwrap_or_default();
-                let term = last.term.map(|term| format!(" term {term}")).unwrap_or_default();
-                format!("{} led{term} until {until}, and the input shows no later leader.", name(analysis, last.leader))
-            }
-            0 if is_first => format!("{}, {leader}.", leader_count(analysis)),
-            _ => last_leader,
-        });
-        let mut verdicts = BTreeMap::<String, usize>::new();
-        endings(analysis).for_each(|(_, ending)| *verdicts.entry(verdict(ending)).or_default() += 1);
-        let mut verdicts: Vec<_> = verdicts.into_iter().collect();
-        verdicts.sort_by_key(|&(_, times)| Reverse(times));
-        let listed: Vec<String> = verdicts.iter().map(|(verdict, times)| format!("{times} × {verdict}")).collect();
-        match endings(analysis).collect::<Vec<_>>()[..] {
-            [] => {}
-            // In an excerpt, what happened says more than the name of a cause.
-            [(_, only)] if is_unobserved(only) => {
-                sentences.extend(analysis.leaderless.is_none().then(|| only.explanation.clone()));
-            }
-            [(_, only)] if !analysis.coverage.is_empty() && analysis.leaderless.is_none() => {
-                sentences.push(format!("Cause: {}. {}", verdict(only), only.explanation));
-            }
-            [(_, only)] => sentences.push(format!("Cause: {}.", verdict(only))),
-            _ => sentences.push(format!("Causes: {}.", listed.join(", "))),
-        }
-    } else if sentences.is_empty() {
-        let held = analysis.checks.iter().filter(|check| check.holds == Some(true));
-        sentences.extend(held.map(|check| format!("Holds: {}.", check.name)));
+    if let Some(leaderless) = &analysis.leaderless {
+        sentences.push(leaderless.explanation.clone());
     }
+    if let Some(last) = analysis.leaders.last() {
+        summarize_leaders(analysis, last, &mut sentences);
+        summarize_causes(analysis, &mut sentences);
+    } else if sentences.is_empty() {
+        let passed_checks = analysis.checks.iter().filter(|check| check.holds == Some(true));
+        sentences.extend(passed_checks.map(|check| format!("Holds: {}.", check.name)));
+    }
+
     let has_outcome = !analysis.impairments.is_empty() || unchanged::unnamed_leader(analysis).is_some();
     if sentences.is_empty() && !is_summary_only(analysis) && !has_outcome {
-        let empty = analysis.lanes.is_empty() && analysis.marks.is_empty() && analysis.values.is_empty();
-        sentences.push(
-            if empty { "The input contains nothing to analyze." } else { "The input names no leader." }.to_owned(),
-        );
+        let is_empty = analysis.lanes.is_empty() && analysis.marks.is_empty() && analysis.values.is_empty();
+        let sentence = if is_empty { "The input contains nothing to analyze." } else { "The input names no leader." };
+        sentences.push(sentence.to_owned());
     }
+
     // The sentences so far concern the group. The findings about members concern whole servers.
     if let Some(first) = sentences.first_mut() {
         *first = groups::named(analysis, first);
     }
+
     // In an excerpt, a member's problem is the answer, and the leader is background.
-    let position = if analysis.is_excerpt() && analysis.leaderless.is_none() && endings(analysis).next().is_none() {
-        0
-    } else {
-        sentences.len()
-    };
+    let members_come_first =
+        analysis.is_excerpt() && analysis.leaderless.is_none() && endings(analysis).next().is_none();
+    let position = if members_come_first { 0 } else { sentences.len() };
     sentences.splice(position..position, members::summary(analysis));
     sentences.extend(troubles(analysis));
-    sentences.extend(members::notable_lines(analysis));
+    if let Some(quotations) = members::notable_lines(analysis) {
+        sentences.push(quotations);
+    }
+
+    // The caveat follows the main finding, or ends the summary of an excerpt.
     if !analysis.coverage.is_empty() {
         let position = match (is_summary_only(analysis), analysis.is_excerpt()) {
-            (true, _) => usize::from(!analysis.impairments.is_empty()),
+            (true, _) if analysis.impairments.is_empty() => 0,
             (false, true) => sentences.len(),
-            (false, false) => 1,
+            _ => 1,
         };
         sentences.insert(position.min(sentences.len()), analysis.coverage.clone());
     }
+
     if !analysis.problems.is_empty() {
-        sentences
-            .push(format!("Reading the input gave {}, listed at the end.", count(analysis.problems.len(), "problem")));
+        let problems = count(analysis.problems.len(), "problem");
+        sentences.push(format!("Reading the input gave {problems}, listed at the end."));
     }
     if !analysis.other_groups.is_empty() {
         sentences.push(format!("The report also covers {}.", count(analysis.other_groups.len(), "other group")));
     }
-    sentences.iter_mut().for_each(crate::logs::capitalize);
+
+    for sentence in &mut sentences {
+        crate::logs::capitalize(sentence);
+    }
     sentences.join(" ")
+}
+
+/// Adds the sentences about the number of leaders and the `last` one. They are shorter after a more urgent sentence.
+fn summarize_leaders(analysis: &Analysis, last: &Leadership, sentences: &mut Vec<String>) {
+    let opens_summary = sentences.is_empty();
+    let has_changed = analysis.leaders.len() > 1;
+    if opens_summary && has_changed {
+        sentences.push(leader_count(analysis) + ".");
+    }
+
+    let leader = name(analysis, last.leader);
+    // A follower that loses its leader does not know whether the leadership has ended.
+    let is_end_unobserved = last.ending.as_ref().is_some_and(|ending| is_unobserved(analysis, ending));
+    if has_changed || !opens_summary || is_end_unobserved {
+        let qualifier = if analysis.coverage.is_empty() { "" } else { "known " };
+        sentences.push(format!("The last {qualifier}leader was {leader}{}.", in_term(last)));
+    } else if last.ending.is_some() {
+        let end = last.until.map(|at| time::format(analysis.axis, at)).unwrap_or_default();
+        let term = last.term.map(|term| format!(" term {term}")).unwrap_or_default();
+        sentences.push(format!("{leader} led{term} until {end}, and the input shows no later leader."));
+    } else {
+        sentences.push(format!("{}, {leader}{}.", leader_count(analysis), in_term(last)));
+    }
+}
+
+/// Adds a sentence about the causes of the leader changes, if there are any.
+fn summarize_causes(analysis: &Analysis, sentences: &mut Vec<String>) {
+    let all_endings: Vec<&Ending> = endings(analysis).map(|(_, ending)| ending).collect();
+    match all_endings[..] {
+        [] => {}
+        // In an excerpt, what happened says more than the name of a cause.
+        [ending] if is_unobserved(analysis, ending) => {
+            if analysis.leaderless.is_none() {
+                sentences.push(ending.explanation.clone());
+            }
+        }
+        [ending] if !analysis.coverage.is_empty() && analysis.leaderless.is_none() => {
+            sentences.push(format!("Cause: {}. {}", verdict(ending), ending.explanation));
+        }
+        [ending] => sentences.push(format!("Cause: {}.", verdict(ending))),
+        _ => sentences.push(format!("Causes: {}.", tally_verdicts(&all_endings))),
+    }
+}
+
+/// Whether the cause is unknown because logs are missing.
+fn is_unobserved(analysis: &Analysis, ending: &Ending) -> bool {
+    ending.cause == Cause::Unknown && !analysis.coverage.is_empty()
+}
+
+/// Lists the verdicts by frequency: `3 × shutdown, 1 × transfer`.
+fn tally_verdicts(endings: &[&Ending]) -> String {
+    let mut counts = BTreeMap::<String, usize>::new();
+    for ending in endings {
+        *counts.entry(verdict(ending)).or_default() += 1;
+    }
+    let mut counts: Vec<_> = counts.into_iter().collect();
+    counts.sort_by_key(|&(_, times)| Reverse(times));
+    let items: Vec<String> = counts.iter().map(|(verdict, times)| format!("{times} × {verdict}")).collect();
+    items.join(", ")
 }
 
 fn scope(analysis: &Analysis) -> String {
     let lanes = [(LaneKind::Member, "member"), (LaneKind::Client, "client")].map(|(kind, noun)| {
-        let n = analysis.lanes.iter().filter(|lane| lane.kind == kind).count();
+        let lane_count = analysis.lanes.iter().filter(|lane| lane.kind == kind).count();
         // Partial logs may not mention every member, and may mention one under two names.
-        if n == 0 || (kind == LaneKind::Member && !analysis.coverage.is_empty()) {
+        if lane_count == 0 || (kind == LaneKind::Member && !analysis.coverage.is_empty()) {
             String::new()
         } else {
-            format!("{}, ", count(n, noun))
+            format!("{}, ", count(lane_count, noun))
         }
     });
+
     // The last state is drawn one step wide, so `analysis.end` lies past the last step.
-    let last_step = analysis.marks.last().filter(|_| analysis.axis == Axis::Step && analysis.coverage.is_empty());
+    let is_model_run = analysis.axis == Axis::Step && analysis.coverage.is_empty();
+    let end = match analysis.marks.last() {
+        Some(last_step) if is_model_run => last_step.at,
+        _ => analysis.end,
+    };
     format!(
         "The input has {} ({}): {}{}from {} to {}{}.",
         count(analysis.files.len(), "file"),
@@ -211,25 +257,25 @@ fn scope(analysis: &Analysis) -> String {
         lanes.concat(),
         if analysis.coverage.is_empty() { "" } else { "recognized lines " },
         time::format(analysis.axis, analysis.begin),
-        time::format(analysis.axis, last_step.map_or(analysis.end, |mark| mark.at)),
+        time::format(analysis.axis, end),
         if analysis.axis == Axis::Wall { " UTC" } else { "" },
     )
 }
 
 fn endings(analysis: &Analysis) -> impl DoubleEndedIterator<Item = (&Leadership, &Ending)> {
-    analysis.leaders.iter().filter_map(|led| Some((led, led.ending.as_ref()?)))
+    analysis.leaders.iter().filter_map(|leadership| Some((leadership, leadership.ending.as_ref()?)))
 }
 
 fn leaderless(analysis: &Analysis) -> Vec<Block> {
     let Some(leaderless) = &analysis.leaderless else { return Vec::new() };
-    let since = time::format(analysis.axis, leaderless.since);
-    let mut out = vec![Block::Paragraph(format!("At least one member had no leader by {since}."))];
+    let start = time::format(analysis.axis, leaderless.since);
+    let mut out = vec![Block::Paragraph(format!("At least one member had no leader by {start}."))];
     for fact in leaderless.facts.iter().take(MAX_ROWS) {
         out.push(Block::Paragraph(fact.text.clone()));
         out.extend(quote(analysis, &fact.lines));
     }
     out.extend(omitted(leaderless.facts.len().saturating_sub(MAX_ROWS), "more fact"));
-    if analysis.impairments.iter().all(|one| one.next != leaderless.next) {
+    if analysis.impairments.iter().all(|impairment| impairment.next != leaderless.next) {
         out.push(Block::Paragraph(format!("Next: {}", leaderless.next)));
     }
     out
@@ -238,11 +284,11 @@ fn leaderless(analysis: &Analysis) -> Vec<Block> {
 /// Groups the ended leaderships by cause, most frequent first.
 fn by_cause(analysis: &Analysis) -> Vec<(Cause, Vec<&Leadership>)> {
     let mut causes = BTreeMap::<Cause, Vec<&Leadership>>::new();
-    for (led, ending) in endings(analysis) {
-        causes.entry(ending.cause).or_default().push(led);
+    for (leadership, ending) in endings(analysis) {
+        causes.entry(ending.cause).or_default().push(leadership);
     }
     let mut causes: Vec<_> = causes.into_iter().collect();
-    causes.sort_by_key(|(_, all)| Reverse(all.len()));
+    causes.sort_by_key(|(_, leaderships)| Reverse(leaderships.len()));
     causes
 }
 
@@ -251,15 +297,25 @@ fn causes(analysis: &Analysis) -> Vec<Block> {
     if endings(analysis).count() <= MAX_DETAILS {
         return Vec::new();
     }
-    let mut rows = vec![head(&["cause", "times", "confirmed", "leaders", "latest"])];
-    for (cause, all) in by_cause(analysis) {
-        let sure = all.iter().filter(|led| led.ending.as_ref().is_some_and(|ending| ending.sure)).count();
+    let mut rows = vec![header_row(&["cause", "times", "confirmed", "leaders", "latest"])];
+    for (cause, leaderships) in by_cause(analysis) {
+        let confirmed = leaderships
+            .iter()
+            .filter(|leadership| leadership.ending.as_ref().is_some_and(|ending| ending.sure))
+            .count();
         let mut leaders = BTreeMap::<&str, usize>::new();
-        all.iter().for_each(|led| *leaders.entry(name(analysis, led.leader)).or_default() += 1);
-        let leaders: Vec<String> = leaders.iter().map(|(name, n)| format!("{name} ({n})")).collect();
-        let latest = all.iter().filter_map(|led| led.until).max().map(|at| time::format(analysis.axis, at));
-        let (times, sure) = (all.len().to_string(), sure.to_string());
-        rows.push(vec![cause.name().to_owned(), times, sure, leaders.join(", "), latest.unwrap_or_default()]);
+        for leadership in leaderships.iter() {
+            *leaders.entry(name(analysis, leadership.leader)).or_default() += 1;
+        }
+        let leaders: Vec<String> = leaders.iter().map(|(name, times)| format!("{name} ({times})")).collect();
+        let latest = leaderships
+            .iter()
+            .filter_map(|leadership| leadership.until)
+            .max()
+            .map(|at| time::format(analysis.axis, at));
+        let times = leaderships.len().to_string();
+        let confirmed = confirmed.to_string();
+        rows.push(vec![cause.name().to_owned(), times, confirmed, leaders.join(", "), latest.unwrap_or_default()]);
     }
     vec![Block::Table(rows)]
 }
@@ -268,111 +324,132 @@ fn leaders(analysis: &Analysis) -> Vec<Block> {
     if analysis.leaders.is_empty() {
         return Vec::new();
     }
-    let mut rows = vec![head(&["term", "leader", "from", "led for", "ended by"])];
+    let mut rows = vec![header_row(&["term", "leader", "from", "led for", "ended by"])];
     let skipped = analysis.leaders.len().saturating_sub(MAX_ROWS);
-    for led in &analysis.leaders[skipped..] {
-        let length = led.until.unwrap_or(analysis.end).saturating_sub(led.from);
-        let seen = is_seen_to_begin(analysis, led);
-        rows.push(vec![
-            led.term.map_or("?".to_owned(), |term| term.to_string()),
-            name(analysis, led.leader).to_owned(),
-            format!("{}{}", if seen { "" } else { "by " }, time::format(analysis.axis, led.from)),
-            match analysis.axis {
-                _ if !seen => "?".to_owned(),
-                Axis::Step => count(usize::try_from(length).unwrap_or(0), "step"),
-                // Partial logs may show the end only by the next leader's line.
-                Axis::Wall
-                    if !analysis.coverage.is_empty() && led.ending.as_ref().is_some_and(|ending| !ending.sure) =>
-                {
-                    format!("up to {}", time::duration(length))
-                }
-                Axis::Wall | Axis::Elapsed => time::duration(length),
-            },
-            match (&led.ending, led.until) {
-                (Some(ending), _) => verdict(ending),
-                (None, Some(_)) => "unknown".to_owned(),
-                (None, None) => "(the input ends)".to_owned(),
-            },
-        ]);
-    }
-    [Block::Table(rows)].into_iter().chain(omitted(skipped, "earlier leader")).collect()
+    rows.extend(analysis.leaders[skipped..].iter().map(|leadership| leader_row(analysis, leadership)));
+
+    let mut out = vec![Block::Table(rows)];
+    out.extend(omitted(skipped, "earlier leader"));
+    out
+}
+
+fn leader_row(analysis: &Analysis, leadership: &Leadership) -> Vec<String> {
+    let term = leadership.term.map_or("?".to_owned(), |term| term.to_string());
+    let is_start_known = is_seen_to_begin(analysis, leadership);
+    let start = format!("{}{}", if is_start_known { "" } else { "by " }, time::format(analysis.axis, leadership.from));
+
+    let length = leadership.until.unwrap_or(analysis.end).saturating_sub(leadership.from);
+    // Partial logs may show the end only by the next leader's line.
+    let is_upper_bound = !analysis.coverage.is_empty() && leadership.ending.as_ref().is_some_and(|ending| !ending.sure);
+    let duration = match analysis.axis {
+        _ if !is_start_known => "?".to_owned(),
+        Axis::Step => count(usize::try_from(length).unwrap_or(0), "step"),
+        Axis::Wall if is_upper_bound => format!("up to {}", time::duration(length)),
+        Axis::Wall | Axis::Elapsed => time::duration(length),
+    };
+
+    let cause = match (&leadership.ending, leadership.until) {
+        (Some(ending), _) => verdict(ending),
+        (None, Some(_)) => "unknown".to_owned(),
+        (None, None) => "(the input ends)".to_owned(),
+    };
+    vec![term, name(analysis, leadership.leader).to_owned(), start, duration, cause]
 }
 
 /// Whether the input shows the leader's previous role. If not, the leadership may have started earlier.
-pub fn is_seen_to_begin(analysis: &Analysis, led: &Leadership) -> bool {
-    let unknown = |span: &Span| (span.lane, span.kind, span.until) == (led.leader, SpanKind::Unknown, led.from);
-    analysis.axis != Axis::Wall || (led.from > analysis.begin && !analysis.spans.iter().any(unknown))
+pub fn is_seen_to_begin(analysis: &Analysis, leadership: &Leadership) -> bool {
+    let unknown =
+        |span: &Span| (span.lane, span.kind, span.until) == (leadership.leader, SpanKind::Unknown, leadership.from);
+    analysis.axis != Axis::Wall || (leadership.from > analysis.begin && !analysis.spans.iter().any(unknown))
 }
 
 /// Describes the latest leader change for each cause, plus the most recent others up to `MAX_DETAILS`.
 fn changes(analysis: &Analysis) -> Vec<Block> {
-    let all: Vec<_> = endings(analysis).collect();
-    let mut seen = BTreeSet::new();
-    let mut chosen: Vec<usize> = (0..all.len()).rev().collect();
-    chosen.sort_by_cached_key(|&n| !seen.insert(all[n].1.cause));
+    let all_endings: Vec<_> = endings(analysis).collect();
+    let mut causes = BTreeSet::new();
+    let mut chosen = Vec::new();
+    let mut repetitions = Vec::new();
+    for (index, (_, ending)) in all_endings.iter().enumerate().rev() {
+        if causes.insert(ending.cause) {
+            chosen.push(index);
+        } else {
+            repetitions.push(index);
+        }
+    }
+
+    chosen.extend(repetitions);
     chosen.truncate(MAX_DETAILS);
     chosen.sort_unstable();
-    let (mut out, mut advised) = (Vec::new(), BTreeSet::new());
-    for &n in &chosen {
-        let (led, ending) = all[n];
-        let when = led.until.map(|at| format!(", {}", time::format(analysis.axis, at))).unwrap_or_default();
+    let mut out = Vec::new();
+    let mut given_advice = BTreeSet::new();
+    for &index in &chosen {
+        let (leadership, ending) = all_endings[index];
+        let end_time = leadership.until.map(|at| format!(", {}", time::format(analysis.axis, at))).unwrap_or_default();
         out.push(Block::Heading(
             3,
-            format!("{}{}{when}: {}", name(analysis, led.leader), in_term(led), verdict(ending)),
+            format!("{}{}{end_time}: {}", name(analysis, leadership.leader), in_term(leadership), verdict(ending)),
         ));
         out.push(Block::Paragraph(ending.explanation.clone()));
         out.extend(quote(analysis, &ending.lines));
         if let Some(nearby) = quote(analysis, &ending.nearby) {
             out.extend([Block::Paragraph("Other warnings and errors around that time:".to_owned()), nearby]);
         }
-        if !ending.next.is_empty() && advised.insert(&ending.next) {
+        if !ending.next.is_empty() && given_advice.insert(&ending.next) {
             out.push(Block::Paragraph(format!("Next: {}", ending.next)));
         }
     }
-    out.extend(omitted(all.len() - chosen.len(), "earlier change"));
+    out.extend(omitted(all_endings.len() - chosen.len(), "earlier change"));
     out
 }
 
 /// Lists the last events of an analysis without a diagnosed leader change, such as a counterexample's steps.
 fn events(analysis: &Analysis) -> Vec<Block> {
-    let told = |kind| analysis.leaders.is_empty() || !matches!(kind, MarkKind::Step | MarkKind::Election);
-    let marks: Vec<_> = analysis.marks.iter().filter(|mark| told(mark.kind)).collect();
+    let is_listed = |kind| analysis.leaders.is_empty() || !matches!(kind, MarkKind::Step | MarkKind::Election);
+    let marks: Vec<_> = analysis.marks.iter().filter(|mark| is_listed(mark.kind)).collect();
     if marks.is_empty() || is_summary_only(analysis) || endings(analysis).next().is_some() {
         return Vec::new();
     }
     let skipped = marks.len().saturating_sub(MAX_ROWS);
-    let mut rows = vec![head(&["when", "where", "what"])];
+    let mut rows = vec![header_row(&["when", "where", "what"])];
     rows.extend(marks[skipped..].iter().map(|mark| {
         let times = if mark.count > 1 { format!(" ({} times)", mark.count) } else { String::new() };
         let lane = mark.lane.map_or("", |lane| name(analysis, lane));
         vec![time::format(analysis.axis, mark.at), lane.to_owned(), format!("{}{times}", mark.text)]
     }));
-    [Block::Table(rows)].into_iter().chain(omitted(skipped, "earlier event")).collect()
+
+    let mut out = vec![Block::Table(rows)];
+    out.extend(omitted(skipped, "earlier event"));
+    out
 }
 
 /// Quotes the lines of the events that no finding and no warning quotes, connection failures and delays first.
 fn unquoted_events(analysis: &Analysis) -> Vec<Block> {
-    let facts = analysis.leaderless.iter().flat_map(|leaderless| &leaderless.facts).map(|fact| &fact.lines);
-    let quoted = facts
-        .chain(analysis.impairments.iter().map(|one| &one.lines))
-        .chain(analysis.warnings.iter().map(|one| &one.lines));
-    let mut seen: Vec<LineId> =
-        quoted.flatten().chain(endings(analysis).flat_map(|(_, ending)| &ending.lines)).copied().collect();
-    let start = seen.len();
+    let facts = analysis.leaderless.iter().flat_map(|leaderless| &leaderless.facts);
+    let mut quoted = BTreeSet::<LineId>::new();
+    quoted.extend(facts.flat_map(|fact| &fact.lines));
+    quoted.extend(analysis.impairments.iter().flat_map(|impairment| &impairment.lines));
+    quoted.extend(analysis.warnings.iter().flat_map(|warning| &warning.lines));
+    quoted.extend(endings(analysis).flat_map(|(_, ending)| &ending.lines));
+
     let (troubles, others): (Vec<_>, Vec<_>) =
         analysis.marks.iter().partition(|mark| matches!(mark.kind, MarkKind::Contact | MarkKind::Slow));
-    for line in troubles.into_iter().chain(others).flat_map(|mark| &mark.lines) {
-        if !seen.contains(line) {
-            seen.push(*line);
+    let mut lines = Vec::new();
+    for &line in troubles.into_iter().chain(others).flat_map(|mark| &mark.lines) {
+        if quoted.insert(line) {
+            lines.push(line);
         }
     }
-    let lines = &seen[start..];
-    quote(analysis, lines).into_iter().chain(omitted(lines.len().saturating_sub(MAX_QUOTED), "more event")).collect()
+
+    let mut out = Vec::new();
+    out.extend(quote(analysis, &lines));
+    out.extend(omitted(lines.len().saturating_sub(MAX_QUOTED), "more event"));
+    out
 }
 
-fn checks(analysis: &Analysis, violated: bool) -> Vec<Block> {
+fn checks(analysis: &Analysis, wants_violations: bool) -> Vec<Block> {
     let mut out = Vec::new();
-    for check in analysis.checks.iter().filter(|check| (check.holds == Some(false)) == violated).take(MAX_ROWS) {
+    for check in analysis.checks.iter().filter(|check| (check.holds == Some(false)) == wants_violations).take(MAX_ROWS)
+    {
         let result = match check.holds {
             Some(true) => "passed",
             Some(false) => "failed",
@@ -387,11 +464,19 @@ fn checks(analysis: &Analysis, violated: bool) -> Vec<Block> {
 
 /// Returns a table of the members' names, clock offsets and problem counts. Empty columns are omitted.
 fn members(analysis: &Analysis) -> Vec<Block> {
-    let mut rows =
-        vec![head(&["member", "id", "address", "clock ahead by", "slowness warnings", "connection events", "down"])];
+    let mut rows = vec![header_row(&[
+        "member",
+        "id",
+        "address",
+        "clock ahead by",
+        "slowness warnings",
+        "connection events",
+        "down",
+    ])];
+
     let lanes = (0..).map(LaneId).zip(&analysis.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
     for (id, lane) in lanes.take(MAX_ROWS) {
-        let tally = |n: usize, noun| if n == 0 { String::new() } else { count(n, noun) };
+        let tally = |times: usize, noun| if times == 0 { String::new() } else { count(times, noun) };
         let marks = |kind| {
             let marks = analysis.marks.iter().filter(|mark| mark.lane == Some(id) && mark.kind == kind);
             tally(marks.fold(0, |sum: usize, mark| sum.saturating_add(mark.count as usize)), "time")
@@ -410,29 +495,40 @@ fn members(analysis: &Analysis) -> Vec<Block> {
             tally(analysis.spans.iter().filter(|span| span.lane == id && span.kind == SpanKind::Down).count(), "time"),
         ]);
     }
-    let filled: Vec<usize> = (0..rows[0].len()).filter(|&n| rows[1..].iter().any(|row| !row[n].is_empty())).collect();
-    if filled.len() < 2 {
+
+    let filled_columns: Vec<usize> =
+        (0..rows[0].len()).filter(|&column| rows[1..].iter().any(|row| !row[column].is_empty())).collect();
+    if filled_columns.len() < 2 {
         return Vec::new();
     }
-    vec![Block::Table(rows.iter().map(|row| filled.iter().map(|&n| row[n].clone()).collect()).collect())]
+    vec![Block::Table(
+        rows.iter().map(|row| filled_columns.iter().map(|&column| row[column].clone()).collect()).collect(),
+    )]
 }
 
 fn list(sentences: &[String]) -> Vec<Block> {
-    let shown = (!sentences.is_empty()).then(|| Block::List(sentences.iter().take(MAX_ROWS).cloned().collect()));
-    shown.into_iter().chain(omitted(sentences.len().saturating_sub(MAX_ROWS), "more sentence")).collect()
+    if sentences.is_empty() {
+        return Vec::new();
+    }
+    let mut out = vec![Block::List(sentences.iter().take(MAX_ROWS).cloned().collect())];
+    out.extend(omitted(sentences.len().saturating_sub(MAX_ROWS), "more sentence"));
+    out
 }
 
 fn quote(analysis: &Analysis, ids: &[LineId]) -> Option<Block> {
     let lines = ids.iter().filter_map(|id| analysis.lines.get(id.0 as usize)).take(MAX_QUOTED);
-    let file = |n: u32| analysis.files.get(n as usize).map_or("?", String::as_str);
+    let file = |index: u32| analysis.files.get(index as usize).map_or("?", String::as_str);
     let lines: Vec<String> = lines.map(|line| format!("{}:{}: {}", file(line.file), line.number, line.text)).collect();
-    (!lines.is_empty()).then_some(Block::Quote(lines))
+    if lines.is_empty() { None } else { Some(Block::Quote(lines)) }
 }
 
-fn omitted(n: usize, noun: &str) -> Option<Block> {
-    (n > 0).then(|| {
-        Block::Paragraph(format!("Omitted: {}. The web page and the JSON output show everything.", count(n, noun)))
-    })
+/// States that `amount` items were left out, unless none were.
+fn omitted(amount: usize, noun: &str) -> Option<Block> {
+    if amount == 0 {
+        return None;
+    }
+    let items = count(amount, noun);
+    Some(Block::Paragraph(format!("Omitted: {items}. The web page and the JSON output show everything.")))
 }
 
 fn verdict(ending: &Ending) -> String {
@@ -440,7 +536,7 @@ fn verdict(ending: &Ending) -> String {
     format!("{}{doubt}", ending.cause.name())
 }
 
-fn head(titles: &[&str]) -> Vec<String> {
+fn header_row(titles: &[&str]) -> Vec<String> {
     titles.iter().map(|&title| title.to_owned()).collect()
 }
 
@@ -448,6 +544,6 @@ fn name(analysis: &Analysis, lane: LaneId) -> &str {
     analysis.lanes.get(lane.0 as usize).map_or("?", |lane| &lane.name)
 }
 
-fn in_term(led: &Leadership) -> String {
-    led.term.map(|term| format!(" in term {term}")).unwrap_or_default()
+fn in_term(leadership: &Leadership) -> String {
+    leadership.term.map(|term| format!(" in term {term}")).unwrap_or_default()
 }

@@ -1,6 +1,6 @@
 //! Renders a report's blocks as terminal text or Markdown.
 //!
-//! Names and quoted lines are untrusted input. All text passes through [`plain`], and Markdown syntax is escaped.
+//! Names and quoted lines are untrusted input. All text passes through [`sanitize`], and Markdown syntax is escaped.
 
 /// A part of a report.
 pub(super) enum Block {
@@ -17,57 +17,71 @@ pub(super) enum Block {
 const WIDTH: usize = 110;
 
 pub(super) fn text(blocks: &[Block]) -> String {
-    let written = blocks.iter().map(|block| match block {
+    blocks.iter().map(text_block).collect::<Vec<String>>().join("\n")
+}
+
+fn text_block(block: &Block) -> String {
+    match block {
         Block::Heading(level, title) => {
             let rule = if *level <= 2 { "=" } else { "-" };
-            format!("{}\n{}\n", plain(title), rule.repeat(title.chars().count().min(WIDTH)))
+            format!("{}\n{}\n", sanitize(title), rule.repeat(title.chars().count().min(WIDTH)))
         }
         Block::Paragraph(text) => wrap(text, ""),
         Block::List(items) => items.iter().map(|item| wrap(item, "- ")).collect(),
-        Block::Table(rows) => aligned(rows),
-        Block::Quote(lines) => lines.iter().map(|line| format!("    {}\n", plain(line))).collect(),
-    });
-    written.collect::<Vec<String>>().join("\n")
+        Block::Table(rows) => text_table(rows),
+        Block::Quote(lines) => lines.iter().map(|line| format!("    {}\n", sanitize(line))).collect(),
+    }
 }
 
 pub(super) fn markdown(blocks: &[Block]) -> String {
-    let row =
-        |cells: &[String]| format!("|{}\n", cells.iter().map(|c| format!(" {} |", escape(c))).collect::<String>());
-    let written = blocks.iter().map(|block| match block {
+    blocks.iter().map(markdown_block).collect::<Vec<String>>().join("\n")
+}
+
+fn markdown_block(block: &Block) -> String {
+    match block {
         Block::Heading(level, title) => format!("{} {}\n", "#".repeat(*level), escape(title)),
         Block::Paragraph(text) => format!("{}\n", escape(text)),
         Block::List(items) => items.iter().map(|item| format!("- {}\n", escape(item))).collect(),
-        Block::Table(rows) => {
-            let rule = |(n, cells): (usize, &Vec<String>)| match n {
-                0 => format!("{}|{}\n", row(cells), " --- |".repeat(cells.len())),
-                _ => row(cells),
-            };
-            rows.iter().enumerate().map(rule).collect()
-        }
+        Block::Table(rows) => markdown_table(rows),
         Block::Quote(lines) => {
-            let body: String = lines.iter().map(|line| format!("{}\n", plain(line))).collect();
+            let body: String = lines.iter().map(|line| format!("{}\n", sanitize(line))).collect();
             // The fence must be longer than any run of backticks in the quoted lines.
-            let fence = "`".repeat(body.split(|c| c != '`').map(str::len).max().unwrap_or(0).max(2) + 1);
+            let longest_run = body.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+            let fence = "`".repeat(longest_run.max(2) + 1);
             format!("{fence}text\n{body}{fence}\n")
         }
-    });
-    written.collect::<Vec<String>>().join("\n")
+    }
+}
+
+fn markdown_table(rows: &[Vec<String>]) -> String {
+    let mut table = String::new();
+    for (index, cells) in rows.iter().enumerate() {
+        table.push('|');
+        for cell in cells {
+            table += &format!(" {} |", escape(cell));
+        }
+        table.push('\n');
+        if index == 0 {
+            table += &format!("|{}\n", " --- |".repeat(cells.len()));
+        }
+    }
+    table
 }
 
 /// Replaces control characters and bidirectional text overrides.
-fn plain(text: &str) -> String {
-    let shown = |c: char| match c {
+fn sanitize(text: &str) -> String {
+    let printable = |c: char| match c {
         '\t' | '\n' => ' ',
         '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{2028}' | '\u{2029}' => '\u{fffd}',
         _ if c.is_control() => '\u{fffd}',
         _ => c,
     };
-    text.chars().map(shown).collect()
+    text.chars().map(printable).collect()
 }
 
 fn escape(text: &str) -> String {
     let mut escaped = String::new();
-    for c in plain(text).trim().chars() {
+    for c in sanitize(text).trim().chars() {
         if "\\`*_[]<>|&#~$".contains(c) || (escaped.is_empty() && "-+=".contains(c)) {
             escaped.push('\\');
         }
@@ -77,8 +91,9 @@ fn escape(text: &str) -> String {
 }
 
 fn wrap(text: &str, bullet: &str) -> String {
-    let (mut wrapped, mut column) = (bullet.to_owned(), bullet.len());
-    for word in plain(text).split_whitespace() {
+    let mut wrapped = bullet.to_owned();
+    let mut column = bullet.len();
+    for word in sanitize(text).split_whitespace() {
         let length = word.chars().count();
         if column > bullet.len() && column + 1 + length > WIDTH {
             wrapped += &format!("\n{}", " ".repeat(bullet.len()));
@@ -93,12 +108,13 @@ fn wrap(text: &str, bullet: &str) -> String {
     wrapped + "\n"
 }
 
-fn aligned(rows: &[Vec<String>]) -> String {
-    let width = |n: usize| rows.iter().filter_map(|row| row.get(n)).map(|cell| cell.chars().count()).max();
+fn text_table(rows: &[Vec<String>]) -> String {
+    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
     let widths: Vec<usize> = (0..).map_while(width).map(|width| width.min(WIDTH)).collect();
-    let line = |row: &Vec<String>| {
-        let cells: String = row.iter().zip(&widths).map(|(cell, width)| format!("{:width$}  ", plain(cell))).collect();
+    let format_row = |row: &Vec<String>| {
+        let cells: String =
+            row.iter().zip(&widths).map(|(cell, width)| format!("{:width$}  ", sanitize(cell))).collect();
         format!("{}\n", cells.trim_end())
     };
-    rows.iter().map(line).collect()
+    rows.iter().map(format_row).collect()
 }

@@ -7,10 +7,11 @@ use crate::{Analysis, Check};
 ///
 /// Empty for server logs unless a check fails or is undecided, because their summary is about leaders.
 pub fn verdict(analysis: &Analysis) -> Vec<String> {
-    let with = |holds| analysis.checks.iter().filter(move |check: &&Check| check.holds == holds);
-    let (models, own): (Vec<_>, Vec<_>) = with(Some(false)).partition(|check| check.name == COUNTEREXAMPLE);
+    let checks_with_result = |holds| analysis.checks.iter().filter(move |check: &&Check| check.holds == holds);
+    let (counterexamples, violations): (Vec<_>, Vec<_>) =
+        checks_with_result(Some(false)).partition(|check| check.name == COUNTEREXAMPLE);
     let mut sentences = Vec::new();
-    match (models.is_empty(), own.is_empty()) {
+    match (counterexamples.is_empty(), violations.is_empty()) {
         (true, _) => {}
         (false, false) => sentences.push("This is a counterexample.".to_owned()),
         (false, true) => sentences.push(
@@ -19,15 +20,19 @@ pub fn verdict(analysis: &Analysis) -> Vec<String> {
                 .to_owned(),
         ),
     }
-    sentences.extend(own.iter().map(|check| format!("Violated: {}.", check.name)));
-    if sentences.is_empty() {
-        sentences.extend(with(None).take(1).map(|check| format!("Undecided: {}. {}", check.name, check.text)));
+
+    sentences.extend(violations.iter().map(|check| format!("Violated: {}.", check.name)));
+    if sentences.is_empty()
+        && let Some(check) = checks_with_result(None).next()
+    {
+        sentences.push(format!("Undecided: {}. {}", check.name, check.text));
     }
+
     if sentences.is_empty() && has_no_log(analysis) {
-        let held: Vec<&str> = with(Some(true)).map(|check| check.name.as_str()).collect();
-        sentences.push(match held[..] {
+        let passed_checks: Vec<&str> = checks_with_result(Some(true)).map(|check| check.name.as_str()).collect();
+        sentences.push(match passed_checks[..] {
             [] => format!("No check applies to this input ({}).", analysis.formats.join(", ")),
-            _ => format!("Holds: {}.", held.join(", ")),
+            _ => format!("Holds: {}.", passed_checks.join(", ")),
         });
     }
     sentences

@@ -64,13 +64,14 @@ struct Member {
 pub fn status(variables: &[u8], members: &[u8]) -> Result<Status, ResponseError> {
     let Variables { raft } = serde_json::from_slice(variables).map_err(|_| ResponseError::NotEtcd)?;
     let Members { header, mut members } = serde_json::from_slice(members).unwrap_or_default();
-    members.sort_by(|one, other| one.name.cmp(&other.name));
-    let last = raft.progress.values().map(|peer| peer.matched).max().unwrap_or(0);
+    members.sort_by(|a, b| a.name.cmp(&b.name));
+    let last_index = raft.progress.values().map(|peer| peer.matched).max().unwrap_or(0);
     let progress = raft.progress.iter().map(|(id, peer)| {
         // A new leader resets each matchIndex to 0 until the member responds, so 0 does not mean an empty log.
-        let matched = Some(peer.matched).filter(|matched| *matched > 0);
-        Progress { id: id.clone(), matched, lag: matched.map(|matched| last - matched) }
+        let matched = if peer.matched > 0 { Some(peer.matched) } else { None };
+        Progress { id: id.clone(), matched, lag: matched.map(|matched| last_index - matched) }
     });
+
     Ok(Status {
         cluster: header.cluster_id.as_deref().and_then(hexadecimal),
         role: match raft.state.as_str() {
@@ -85,7 +86,7 @@ pub fn status(variables: &[u8], members: &[u8]) -> Result<Status, ResponseError>
         progress: progress.collect(),
         names: members.into_iter().filter_map(|member| hexadecimal(&member.id).zip(member.name)).collect(),
         quote: serde_json::to_string(&raft).unwrap_or_default(),
-        leader: Some(raft.lead).filter(|lead| lead != "0"),
+        leader: if raft.lead == "0" { None } else { Some(raft.lead) },
         id: raft.id,
     })
 }

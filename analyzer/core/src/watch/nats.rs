@@ -96,66 +96,85 @@ struct Peer {
 /// # Errors
 /// Fails if the responses are not from NATS, or if the server is not in the group.
 pub fn status(stream: Option<&Stream>, varz: &[u8], jsz: &[u8], raftz: &[u8]) -> Result<Status, ResponseError> {
-    let Varz { server_name: own } = serde_json::from_slice(varz).map_err(|_| ResponseError::NotNats)?;
+    let Varz { server_name } = serde_json::from_slice(varz).map_err(|_| ResponseError::NotNats)?;
     let jsz: Jsz = serde_json::from_slice(jsz).map_err(|_| ResponseError::NotNats)?;
     let cluster = match stream {
         None => Cluster { raft_group: Some(META_GROUP.into()), ..jsz.meta_cluster.ok_or(ResponseError::NoJetStream)? },
         Some(Stream { account, name }) => {
-            let accounts = jsz.account_details.into_iter().filter(|it| it.name == *account);
-            let found = accounts.flat_map(|it| it.stream_detail).find(|it| it.name == *name);
-            let missing = || ResponseError::NoStream { stream: name.clone(), account: account.clone() };
-            found.and_then(|it| it.cluster).ok_or_else(missing)?
+            let accounts = jsz.account_details.into_iter().filter(|details| details.name == *account);
+            let details = accounts.flat_map(|details| details.stream_detail).find(|details| details.name == *name);
+            let cluster = details.and_then(|details| details.cluster);
+            cluster.ok_or_else(|| ResponseError::NoStream { stream: name.clone(), account: account.clone() })?
         }
     };
+
     let raftz: Raftz = serde_json::from_slice(raftz).unwrap_or_default();
     Ok(match raftz.values().find_map(|groups| groups.get(cluster.raft_group.as_ref()?)) {
-        Some(group) => from_raftz(&own, group),
-        None => from_jsz(own, cluster),
+        Some(group) => from_raftz(&server_name, group),
+        None => from_jsz(server_name, cluster),
     })
 }
 
-fn from_raftz(own: &str, group: &Group) -> Status {
+fn from_raftz(server_name: &str, group: &Group) -> Status {
     let role = match group.state.as_str() {
         "LEADER" => SpanKind::Leader,
         "FOLLOWER" => SpanKind::Follower,
         "CANDIDATE" => SpanKind::Candidate,
         _ => SpanKind::Unknown,
     };
+
     // A server does not know the name of a peer that it has not seen since its start.
     let peers = group.peers.iter().filter(|(_, peer)| !peer.name.is_empty());
     let peers = peers.map(|(id, peer)| (id, peer.name.as_str(), peer.last_replicated_index));
-    let members = || peers.clone().chain([(&group.id, own, Some(group.pindex))]);
-    let progress = members().filter(|_| role == SpanKind::Leader).map(|(_, name, matched)| Progress {
-        id: name.into(),
-        matched,
-        lag: matched.map(|matched| group.pindex.saturating_sub(matched)),
-    });
+    let members = || peers.clone().chain([(&group.id, server_name, Some(group.pindex))]);
+
+    let mut progress = Vec::new();
+    if role == SpanKind::Leader {
+        for (_, name, matched) in members() {
+            let lag = matched.map(|matched| group.pindex.saturating_sub(matched));
+            progress.push(Progress { id: name.into(), matched, lag });
+        }
+    }
+
     Status {
         cluster: None,
         role,
         term: Some(group.term),
         commit: Some(group.committed),
         leader: members().find(|(id, ..)| group.leader.as_ref() == Some(id)).map(|(_, name, _)| name.into()),
-        progress: progress.collect(),
+        progress,
         names: Vec::new(),
         quote: serde_json::to_string(group).unwrap_or_default(),
-        id: own.into(),
+        id: server_name.into(),
     }
 }
 
-fn from_jsz(own: String, cluster: Cluster) -> Status {
+fn from_jsz(server_name: String, cluster: Cluster) -> Status {
     let quote = serde_json::to_string(&cluster).unwrap_or_default();
     let leader = cluster.leader.filter(|leader| !leader.is_empty());
     let role = match &leader {
-        Some(leader) if *leader == own => SpanKind::Leader,
+        Some(leader) if *leader == server_name => SpanKind::Leader,
         Some(_) => SpanKind::Follower,
         None => SpanKind::Unknown,
     };
-    let progress = cluster.replicas.into_iter().filter(|_| role == SpanKind::Leader).map(|replica| Progress {
-        id: replica.name,
-        matched: None,
-        lag: (replica.active > 0).then_some(replica.lag),
-    });
-    let progress = progress.collect();
-    Status { id: own, cluster: None, role, term: None, commit: None, leader, progress, names: Vec::new(), quote }
+
+    let mut progress = Vec::new();
+    if role == SpanKind::Leader {
+        for replica in cluster.replicas {
+            let has_responded = replica.active > 0;
+            progress.push(Progress { id: replica.name, matched: None, lag: has_responded.then_some(replica.lag) });
+        }
+    }
+
+    Status {
+        id: server_name,
+        cluster: None,
+        role,
+        term: None,
+        commit: None,
+        leader,
+        progress,
+        names: Vec::new(),
+        quote,
+    }
 }

@@ -22,7 +22,7 @@ const MAX_EVENTS: usize = 2_000;
 const MAX_MEMBERS: usize = 100;
 
 /// An upper bound on the election timeout of etcd and NATS. Followers keep reporting a dead leader until then.
-const MAX_MEMORY_US: Timestamp = 15_000_000;
+const MAX_ELECTION_TIMEOUT_US: Timestamp = 15_000_000;
 
 /// The statuses collected so far from one cluster's members.
 #[derive(Debug, Default)]
@@ -38,9 +38,10 @@ pub struct Recording {
     spans: VecDeque<Span>,
     marks: VecDeque<Mark>,
     values: VecDeque<Value>,
-    /// The last time that the latest leader reported itself as leader. `named` is the last time that any member did.
-    claimed: Option<Timestamp>,
-    named: Timestamp,
+    /// The last time that the latest leader reported itself as leader.
+    last_claimed_at: Option<Timestamp>,
+    /// The last time that any member reported the latest leader.
+    last_named_at: Timestamp,
     has_dropped: bool,
     changes: Vec<String>,
 }
@@ -49,7 +50,7 @@ pub struct Recording {
 #[derive(Debug, Default)]
 struct Source {
     url: String,
-    polled: u64,
+    poll_count: u64,
     /// The member that last responded at this address.
     member: Option<usize>,
     /// The result of the last poll.
@@ -84,19 +85,21 @@ impl Recording {
             return Vec::new();
         }
         self.now = self.now.max(at);
-        self.sources[source].polled += 1;
-        let result = result.and_then(|status| self.of_this_cluster(status));
+        self.sources[source].poll_count += 1;
+        let result = result.and_then(|status| self.check_cluster(status));
         match &result {
             Ok(status) => self.on_status(source, status),
-            Err(reason) => self.on_silence(source, reason),
+            Err(reason) => self.on_error(source, reason),
         }
+
         self.sources[source].result = Some(result);
         self.follow_leader();
         self.note_support(source);
-        self.has_dropped |= trim(&mut self.values, MAX_VALUES)
-            | trim(&mut self.leaders, MAX_EVENTS)
-            | trim(&mut self.spans, MAX_EVENTS)
-            | trim(&mut self.marks, MAX_EVENTS);
+
+        self.has_dropped |= trim(&mut self.values, MAX_VALUES);
+        self.has_dropped |= trim(&mut self.leaders, MAX_EVENTS);
+        self.has_dropped |= trim(&mut self.spans, MAX_EVENTS);
+        self.has_dropped |= trim(&mut self.marks, MAX_EVENTS);
         std::mem::take(&mut self.changes)
     }
 
@@ -107,31 +110,48 @@ impl Recording {
 
     /// Whether every URL has been polled at least once.
     pub fn has_polled_all(&self) -> bool {
-        self.sources.iter().all(|source| source.polled > 0)
+        self.sources.iter().all(|source| source.poll_count > 0)
     }
 
     /// Returns the analysis so far.
     pub fn analysis(&self) -> Analysis {
-        let present = self.members.iter().map(|member| Span { until: self.now, ..member.span.clone() });
-        let mut spans: Vec<Span> = self.spans.iter().cloned().chain(present).collect();
+        let current_spans = self.members.iter().map(|member| Span { until: self.now, ..member.span.clone() });
+        let mut spans: Vec<Span> = self.spans.iter().cloned().chain(current_spans).collect();
         spans.sort_by_key(|span| span.from);
-        let leaders =
-            (0..).zip(&self.leaders).map(|(line, (it, _))| Leadership { lines: vec![LineId(line)], ..it.clone() });
-        let mut leaders: Vec<Leadership> = leaders.collect();
-        let is_silent = !self.sources.iter().any(|source| matches!(source.result, Some(Ok(_))));
-        if let Some(last) = leaders.last_mut().filter(|last| is_silent && last.until.is_none()) {
-            let explanation = "No member responds at the end of the recording, so the leader is unknown.".to_owned();
-            (last.until, last.ending) = (Some(self.last_led()), Some(unknown_ending(explanation)));
+
+        let mut leaders = Vec::new();
+        for (line, (leadership, _)) in (0..).zip(&self.leaders) {
+            leaders.push(Leadership { lines: vec![LineId(line)], ..leadership.clone() });
         }
-        let lanes = self.members.iter().enumerate().map(|(index, member)| Lane {
-            name: member.name().into(),
-            id: member.name.as_ref().map(|_| member.id.clone()),
-            address: self.sources.iter().find(|it| it.member == Some(index)).map(|it| it.url.clone()),
-            ..Lane::default()
-        });
-        let problems = self.sources.iter().filter(|source| source.member.is_none()).filter_map(|source| {
-            Some(format!("{} never returned a status: {}.", source.url, source.result.as_ref()?.as_ref().err()?))
-        });
+        if self.statuses().next().is_none()
+            && let Some(last) = leaders.last_mut()
+            && last.until.is_none()
+        {
+            let explanation = "No member responds at the end of the recording, so the leader is unknown.".to_owned();
+            last.until = Some(self.last_time_as_leader());
+            last.ending = Some(unknown_ending(explanation));
+        }
+
+        let mut lanes = Vec::new();
+        for (index, member) in self.members.iter().enumerate() {
+            let source = self.sources.iter().find(|source| source.member == Some(index));
+            lanes.push(Lane {
+                name: member.name().into(),
+                id: if member.name.is_some() { Some(member.id.clone()) } else { None },
+                address: source.map(|source| source.url.clone()),
+                ..Lane::default()
+            });
+        }
+
+        let mut problems = Vec::new();
+        for source in &self.sources {
+            if source.member.is_none()
+                && let Some(Err(reason)) = &source.result
+            {
+                problems.push(format!("{} never returned a status: {reason}.", source.url));
+            }
+        }
+
         let mut missing = vec!["The members were polled, so short-lived states may be missing.".to_owned()];
         if self.has_dropped {
             missing.push(format!("Only the newest {MAX_VALUES} values and {MAX_EVENTS} events of each kind are kept."));
@@ -141,22 +161,31 @@ impl Recording {
             begin: self.begin,
             end: self.now,
             files: self.sources.iter().map(|source| source.url.clone()).collect(),
-            lanes: lanes.collect(),
+            lanes,
             leaders,
             spans,
             marks: self.marks.iter().cloned().collect(),
             values: self.values.iter().cloned().collect(),
             missing,
-            problems: problems.collect(),
+            problems,
             lines: self.leaders.iter().map(|(_, line)| line.clone()).collect(),
             ..Analysis::default()
         }
     }
 
-    fn of_this_cluster(&mut self, status: Status) -> Result<Status, String> {
+    /// Returns the index and the latest status of each source that responds.
+    fn statuses(&self) -> impl Iterator<Item = (usize, &Status)> {
+        self.sources.iter().enumerate().filter_map(|(index, source)| match &source.result {
+            Some(Ok(status)) => Some((index, status)),
+            _ => None,
+        })
+    }
+
+    /// Rejects a status from another cluster than the first one that responded.
+    fn check_cluster(&mut self, status: Status) -> Result<Status, String> {
         match (&self.cluster, &status.cluster) {
-            (Some(own), Some(other)) if own != other => {
-                return Err(format!("it belongs to cluster {other}, not {own}; watch one cluster at a time"));
+            (Some(watched), Some(other)) if watched != other => {
+                return Err(format!("it belongs to cluster {other}, not {watched}; watch one cluster at a time"));
             }
             (None, Some(first)) => self.cluster = Some(first.clone()),
             _ => {}
@@ -166,19 +195,24 @@ impl Recording {
 
     fn on_status(&mut self, source: usize, status: &Status) {
         for (id, name) in &status.names {
-            if let Some(member) = self.member(id) {
+            if let Some(member) = self.find_or_add_member(id) {
                 self.members[member].name = Some(name.clone());
             }
         }
-        let Some(member) = self.member(&status.id) else { return };
+        let Some(member) = self.find_or_add_member(&status.id) else { return };
+
         // Behind a load balancer, or after a replacement, a different member may respond at the same address.
-        if let Some(former) = self.sources[source].member.replace(member).filter(|former| *former != member) {
-            self.lose(former);
+        let former = self.sources[source].member.replace(member);
+        if let Some(former) = former
+            && former != member
+        {
+            self.set_role_unknown(former);
         }
+
         if let Some(Err(_)) = self.sources[source].result {
             self.mark(member, format!("{} responds", self.members[member].name()));
         }
-        if self.enter(member, self.now, status.role, status.term) {
+        if self.set_role(member, self.now, status.role, status.term) {
             let role = match status.role {
                 SpanKind::Leader => "reports being leader",
                 SpanKind::Follower => "follows",
@@ -188,9 +222,10 @@ impl Recording {
             };
             self.changes.push(format!("{} {role}{}", self.members[member].name(), in_term(status.term)));
         }
+
         self.members[member].span.until = self.now;
-        self.set(member, "term", status.term);
-        self.set(member, "commit", status.commit);
+        self.set_value(member, "term", status.term);
+        self.set_value(member, "commit", status.commit);
         // A partitioned leader keeps its role for a while, but its progress data is stale.
         if status.term >= self.leaders.back().and_then(|(last, _)| last.term) {
             self.on_progress(status);
@@ -199,9 +234,9 @@ impl Recording {
 
     fn on_progress(&mut self, status: &Status) {
         for progress in &status.progress {
-            let Some(member) = self.member(&progress.id) else { continue };
-            self.set(member, "match", progress.matched);
-            if self.set(member, "lag", progress.lag) && progress.id != status.id {
+            let Some(member) = self.find_or_add_member(&progress.id) else { continue };
+            self.set_value(member, "match", progress.matched);
+            if self.set_value(member, "lag", progress.lag) && progress.id != status.id {
                 let lag = progress.lag.map_or("an unknown lag".into(), |lag| format!("lag {lag}"));
                 let matched = progress.matched.map(|index| format!(", match index {index}")).unwrap_or_default();
                 self.changes.push(format!("{} has {lag}{matched}", self.members[member].name()));
@@ -209,54 +244,62 @@ impl Recording {
         }
     }
 
-    fn on_silence(&mut self, source: usize, reason: &str) {
+    fn on_error(&mut self, source: usize, reason: &str) {
         let Source { url, member, result, .. } = &self.sources[source];
         match (result, *member) {
             (Some(Err(_)), _) => {}
             (_, None) => self.changes.push(format!("{url}: {reason}")),
             (_, Some(member)) => {
-                self.lose(member);
+                self.set_role_unknown(member);
                 self.mark(member, format!("{} returns no status: {reason}", self.members[member].name()));
             }
         }
     }
 
     /// Marks the member's state as unknown since its last response.
-    fn lose(&mut self, member: usize) {
-        self.enter(member, self.members[member].span.until, SpanKind::Unknown, None);
+    fn set_role_unknown(&mut self, member: usize) {
+        self.set_role(member, self.members[member].span.until, SpanKind::Unknown, None);
     }
 
     /// Ends and starts leaderships according to the members' latest statuses.
     fn follow_leader(&mut self) {
-        let responses =
-            || self.sources.iter().enumerate().filter_map(|(at, it)| Some((at, it.result.as_ref()?.as_ref().ok()?)));
-        let known = self.leaders.back().and_then(|(last, _)| last.term);
-        let claims = || responses().filter(|(_, status)| status.leader.is_some() && status.term >= known);
-        let supporters = |leader| claims().filter(|(_, status)| status.leader == leader).count();
-        let best = claims().max_by_key(|(_, it)| (it.term, supporters(it.leader.clone()), it.role == SpanKind::Leader));
-        let Some((source, status)) = best else {
+        let known_term = self.leaders.back().and_then(|(last, _)| last.term);
+        let claims = || self.statuses().filter(|(_, status)| status.leader.is_some() && status.term >= known_term);
+        let supporters = |claim: &Status| claims().filter(|(_, status)| status.leader == claim.leader).count();
+        let best_claim =
+            claims().max_by_key(|(_, status)| (status.term, supporters(status), status.role == SpanKind::Leader));
+        let Some((source, status)) = best_claim else {
             // A missing response, or one from an older term, says nothing about the current leader.
-            if responses().any(|(_, status)| status.term >= known) && self.end_leadership() {
+            let has_current_status = self.statuses().any(|(_, status)| status.term >= known_term);
+            if has_current_status && self.end_leadership() {
                 self.changes.push("LEADER none".into());
             }
             return;
         };
-        if status.term.is_none() && 2 * supporters(status.leader.clone()) <= claims().count() {
+
+        if status.term.is_none() && 2 * supporters(status) <= claims().count() {
             return;
         }
-        let line = Line { file: source as u32, number: self.sources[source].polled, text: status.quote.clone() };
-        let (term, id) = (status.term, status.leader.clone().unwrap_or_default());
-        let Some(member) = self.member(&id) else { return };
+        let line = Line { file: source as u32, number: self.sources[source].poll_count, text: status.quote.clone() };
+        let term = status.term;
+        let id = status.leader.clone().unwrap_or_default();
+        let Some(member) = self.find_or_add_member(&id) else { return };
         let leader = LaneId(member as u32);
-        match self.leaders.back_mut().map(|(last, _)| last).filter(|last| (last.leader, last.term) == (leader, term)) {
+        let latest = self.leaders.back_mut().map(|(last, _)| last);
+        match latest.filter(|last| last.leader == leader && last.term == term) {
             Some(last) if last.until.is_none() => return,
             // The responding members had temporarily lost contact with a leader that never stepped down.
-            Some(last) if term.is_some() => (last.until, last.ending) = (None, None),
+            Some(last) if term.is_some() => {
+                last.until = None;
+                last.ending = None;
+            }
             _ => {
                 self.end_leadership();
-                let new = Leadership { term, leader, from: self.now, until: None, lines: Vec::new(), ending: None };
-                self.leaders.push_back((new, line));
-                (self.claimed, self.named) = (None, self.now);
+                let leadership =
+                    Leadership { term, leader, from: self.now, until: None, lines: Vec::new(), ending: None };
+                self.leaders.push_back((leadership, line));
+                self.last_claimed_at = None;
+                self.last_named_at = self.now;
             }
         }
         self.changes.push(format!("LEADER {}{}", self.members[member].name(), in_term(term)));
@@ -264,11 +307,14 @@ impl Recording {
 
     /// Records the time if the newest response names the latest leader.
     fn note_support(&mut self, source: usize) {
-        let (Some((last, _)), Some(Ok(status))) = (self.leaders.back(), &self.sources[source].result) else { return };
+        let Some((last, _)) = self.leaders.back() else { return };
+        let Some(Ok(status)) = &self.sources[source].result else { return };
         let id = &self.members[last.leader.0 as usize].id;
         if last.until.is_none() && status.term == last.term && status.leader.as_ref() == Some(id) {
-            self.named = self.now;
-            self.claimed = (status.id == *id).then_some(self.now).or(self.claimed);
+            self.last_named_at = self.now;
+            if status.id == *id {
+                self.last_claimed_at = Some(self.now);
+            }
         }
     }
 
@@ -276,57 +322,71 @@ impl Recording {
     ///
     /// The leader's own report takes precedence, because followers keep naming a dead leader. If they name it for much
     /// longer, only the watcher has lost contact with it.
-    fn last_led(&self) -> Timestamp {
-        self.claimed.filter(|claimed| self.named - claimed <= MAX_MEMORY_US).unwrap_or(self.named)
+    fn last_time_as_leader(&self) -> Timestamp {
+        match self.last_claimed_at {
+            Some(claimed_at) if self.last_named_at - claimed_at <= MAX_ELECTION_TIMEOUT_US => claimed_at,
+            _ => self.last_named_at,
+        }
     }
 
     /// Ends the current leadership. Returns whether there was one.
     fn end_leadership(&mut self) -> bool {
-        let until = self.last_led();
+        let ended_at = self.last_time_as_leader();
         let Some((last, _)) = self.leaders.back_mut().filter(|(last, _)| last.until.is_none()) else { return false };
         let index = last.leader.0 as usize;
-        let (name, span) = (self.members[index].name(), &self.members[index].span);
+        let name = self.members[index].name();
+        let span = &self.members[index].span;
         let is_silent = |source: &Source| source.member == Some(index) && matches!(source.result, Some(Err(_)));
-        let explanation = match self.sources.iter().any(is_silent) {
-            true => {
-                format!(
-                    "{name} returned no status after {}, and the others stopped following it.",
-                    time::of_day(span.from)
-                )
-            }
-            false => format!("The members stopped reporting {name} as their leader."),
+        let explanation = if self.sources.iter().any(is_silent) {
+            format!("{name} returned no status after {}, and the others stopped following it.", time::of_day(span.from))
+        } else {
+            format!("The members stopped reporting {name} as their leader.")
         };
-        (last.until, last.ending) = (Some(until), Some(unknown_ending(explanation)));
+        last.until = Some(ended_at);
+        last.ending = Some(unknown_ending(explanation));
         true
     }
 
     /// Finds or adds a member. Returns `None` if `MAX_MEMBERS` is exceeded.
-    fn member(&mut self, id: &str) -> Option<usize> {
-        let index = self.members.iter().position(|member| member.id == id).unwrap_or(self.members.len());
-        if index == self.members.len() && index < MAX_MEMBERS {
-            let (lane, kind) = (LaneId(index as u32), SpanKind::Unknown);
-            let span =
-                Span { lane, from: self.now, until: self.now, kind, term: None, text: String::new(), lines: vec![] };
-            self.members.push(Member { id: id.into(), name: None, span, values: BTreeMap::new() });
+    fn find_or_add_member(&mut self, id: &str) -> Option<usize> {
+        if let Some(index) = self.members.iter().position(|member| member.id == id) {
+            return Some(index);
         }
-        (index < MAX_MEMBERS).then_some(index)
+        let index = self.members.len();
+        if index >= MAX_MEMBERS {
+            return None;
+        }
+
+        let span = Span {
+            lane: LaneId(index as u32),
+            from: self.now,
+            until: self.now,
+            kind: SpanKind::Unknown,
+            term: None,
+            text: String::new(),
+            lines: Vec::new(),
+        };
+        self.members.push(Member { id: id.into(), name: None, span, values: BTreeMap::new() });
+        Some(index)
     }
 
     /// Sets the member's role and term. Returns whether they changed.
-    fn enter(&mut self, member: usize, from: Timestamp, kind: SpanKind, term: Option<u64>) -> bool {
+    fn set_role(&mut self, member: usize, from: Timestamp, kind: SpanKind, term: Option<u64>) -> bool {
         let span = &mut self.members[member].span;
         let is_new = (span.kind, span.term) != (kind, term);
         if is_new {
             if span.from < from {
                 self.spans.push_back(Span { until: from, ..span.clone() });
             }
-            (span.from, span.kind, span.term) = (from, kind, term);
+            span.from = from;
+            span.kind = kind;
+            span.term = term;
         }
         is_new
     }
 
     /// Sets one of the member's variables. Returns whether it changed.
-    fn set(&mut self, member: usize, name: &'static str, value: Option<u64>) -> bool {
+    fn set_value(&mut self, member: usize, name: &'static str, value: Option<u64>) -> bool {
         let is_new = self.members[member].values.insert(name, value).flatten() != value;
         if is_new {
             let value = value.map_or("unknown".into(), |value| value.to_string());
@@ -336,7 +396,8 @@ impl Recording {
     }
 
     fn mark(&mut self, member: usize, text: String) {
-        let (lane, kind) = (Some(LaneId(member as u32)), MarkKind::Contact);
+        let lane = Some(LaneId(member as u32));
+        let kind = MarkKind::Contact;
         self.marks.push_back(Mark { lane, at: self.now, kind, text: format!("{text}."), count: 1, lines: Vec::new() });
         self.changes.push(text);
     }
@@ -359,7 +420,9 @@ fn in_term(term: Option<u64>) -> String {
     term.map(|term| format!(" in term {term}")).unwrap_or_default()
 }
 
-/// Drops the oldest items beyond `most`. Returns whether there were any.
-fn trim<T>(items: &mut VecDeque<T>, most: usize) -> bool {
-    items.drain(..items.len().saturating_sub(most)).count() > 0
+/// Drops the oldest items beyond `limit`. Returns whether there were any.
+fn trim<T>(items: &mut VecDeque<T>, limit: usize) -> bool {
+    let excess = items.len().saturating_sub(limit);
+    items.drain(..excess);
+    excess > 0
 }

@@ -22,11 +22,11 @@ fn stream(name: &str) -> nats::Stream {
 }
 
 fn statuses(file: &str) -> Vec<Result<Status, String>> {
-    let read = |line| match bodies(line).ok_or("connection refused")?.as_slice() {
+    let parse_line = |line| match bodies(line).ok_or("connection refused")?.as_slice() {
         [varz, jsz, raftz] => Ok(nats::status(Some(&stream("ORDERS")), varz, jsz, raftz).unwrap()),
-        both => Ok(etcd::status(&both[0], &both[1]).unwrap()),
+        responses => Ok(etcd::status(&responses[0], &responses[1]).unwrap()),
     };
-    file.lines().map(read).collect()
+    file.lines().map(parse_line).collect()
 }
 
 fn recording() -> Recording {
@@ -35,20 +35,29 @@ fn recording() -> Recording {
 
 /// Records the given lines of a file at times 1, 2, 3 and so on.
 fn replay(file: &str, lines: impl IntoIterator<Item = usize>) -> (Analysis, Vec<String>) {
-    let (statuses, mut recording) = (statuses(file), recording());
-    let changes =
-        (1..).zip(lines).flat_map(|(at, line)| recording.take(line % 3, at, statuses[line].clone())).collect();
+    let statuses = statuses(file);
+    let mut recording = recording();
+    let mut changes = Vec::new();
+    for (at, line) in (1..).zip(lines) {
+        changes.extend(recording.take(line % 3, at, statuses[line].clone()));
+    }
     (recording.analysis(), changes)
 }
 
 fn leaders(analysis: &Analysis) -> Vec<(&str, Option<u64>)> {
-    analysis.leaders.iter().map(|it| (analysis.lanes[it.leader.0 as usize].name.as_str(), it.term)).collect()
+    analysis
+        .leaders
+        .iter()
+        .map(|leadership| (analysis.lanes[leadership.leader.0 as usize].name.as_str(), leadership.term))
+        .collect()
 }
 
 fn values<'a>(analysis: &'a Analysis, member: &str, name: &str) -> Vec<&'a str> {
-    let own =
-        analysis.values.iter().filter(|it| it.lane.is_some_and(|lane| analysis.lanes[lane.0 as usize].name == member));
-    own.filter(|it| it.name == name).map(|it| it.value.as_str()).collect()
+    let member_values = analysis
+        .values
+        .iter()
+        .filter(|value| value.lane.is_some_and(|lane| analysis.lanes[lane.0 as usize].name == member));
+    member_values.filter(|value| value.name == name).map(|value| value.value.as_str()).collect()
 }
 
 #[test]
@@ -61,25 +70,28 @@ fn leader_change_is_detected_with_unknown_cause() {
     for (file, expected) in cases {
         let (analysis, changes) = replay(file, 0..9);
         assert_eq!(leaders(&analysis), expected);
-        assert_eq!(analysis.leaders[0].ending.as_ref().map(|it| it.cause), Some(Cause::Unknown));
-        assert!(analysis.leaders[0].until.is_some_and(|until| until <= 3) && analysis.leaders[1].until.is_none());
+        assert_eq!(analysis.leaders[0].ending.as_ref().map(|ending| ending.cause), Some(Cause::Unknown));
+        assert!(analysis.leaders[0].until.is_some_and(|end| end <= 3) && analysis.leaders[1].until.is_none());
         assert_eq!(changes.iter().filter(|change| change.starts_with("LEADER")).count(), 2, "{changes:?}");
     }
 }
 
 #[test]
 fn leadership_ends_at_last_evidence() {
-    let ends = |lines: &[(i64, usize)]| {
-        let (statuses, mut recording) = (statuses(ETCD), recording());
-        lines.iter().for_each(|(s, line)| drop(recording.take(line % 3, s * 1_000_000, statuses[*line].clone())));
+    let end_second = |lines: &[(i64, usize)]| {
+        let statuses = statuses(ETCD);
+        let mut recording = recording();
+        for &(second, line) in lines {
+            recording.take(line % 3, second * 1_000_000, statuses[line].clone());
+        }
         recording.analysis().leaders[0].until.map(|at| at / 1_000_000)
     };
     // Line 2 is the leader, 5 its missing response, 0 a follower that names it, and 6 that follower after the election.
-    assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (4, 0), (9, 6)]), Some(2), "a follower reports a dead leader");
-    assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (600, 0), (609, 6)]), Some(600), "only the watcher lost contact");
-    assert_eq!(ends(&[(1, 0), (2, 0), (600, 6)]), Some(2), "only a follower is watched");
-    assert_eq!(ends(&[(1, 2), (2, 2), (600, 5)]), Some(2), "no member responds");
-    assert_eq!(ends(&[(1, 2), (2, 5), (3, 2)]), None, "the member responds again");
+    assert_eq!(end_second(&[(1, 0), (2, 2), (3, 5), (4, 0), (9, 6)]), Some(2), "a follower reports a dead leader");
+    assert_eq!(end_second(&[(1, 0), (2, 2), (3, 5), (600, 0), (609, 6)]), Some(600), "only the watcher lost contact");
+    assert_eq!(end_second(&[(1, 0), (2, 0), (600, 6)]), Some(2), "only a follower is watched");
+    assert_eq!(end_second(&[(1, 2), (2, 2), (600, 5)]), Some(2), "no member responds");
+    assert_eq!(end_second(&[(1, 2), (2, 5), (3, 2)]), None, "the member responds again");
 }
 
 #[test]
@@ -116,7 +128,7 @@ fn dead_member_lag_is_unknown_to_new_leader() {
 fn old_nats_reports_whole_log_as_lag() {
     let progress = statuses(OLD_NATS).remove(8).unwrap().progress;
     assert_eq!(
-        progress.iter().map(|it| (it.id.as_str(), it.lag)).collect::<Vec<_>>(),
+        progress.iter().map(|replica| (replica.id.as_str(), replica.lag)).collect::<Vec<_>>(),
         [("n1", Some(11)), ("n2", Some(0))]
     );
 }
@@ -140,9 +152,10 @@ fn etcd_command_line_is_not_recorded() {
 
 #[test]
 fn member_of_other_cluster_is_ignored() {
-    let (own, mut recording) = (statuses(ETCD).remove(0).unwrap(), recording());
-    let other = Status { id: "1".into(), cluster: Some("2".into()), term: Some(9), ..own.clone() };
-    recording.take(0, 1, Ok(own));
+    let status = statuses(ETCD).remove(0).unwrap();
+    let mut recording = recording();
+    let other = Status { id: "1".into(), cluster: Some("2".into()), term: Some(9), ..status.clone() };
+    recording.take(0, 1, Ok(status));
     recording.take(1, 2, Ok(other));
     let analysis = recording.analysis();
     assert_eq!((analysis.lanes.len(), analysis.leaders.len()), (3, 1));
@@ -151,8 +164,8 @@ fn member_of_other_cluster_is_ignored() {
 
 #[test]
 fn wrong_server_or_stream_is_an_error() {
-    let (nats, etcd) =
-        (bodies(NEW_NATS.lines().next().unwrap()).unwrap(), bodies(ETCD.lines().next().unwrap()).unwrap());
+    let nats = bodies(NEW_NATS.lines().next().unwrap()).unwrap();
+    let etcd = bodies(ETCD.lines().next().unwrap()).unwrap();
     assert_eq!(etcd::status(&nats[0], b""), Err(ResponseError::NotEtcd));
     assert_eq!(nats::status(None, &etcd[0], &etcd[0], b""), Err(ResponseError::NotNats));
     let other = nats::status(Some(&stream("OTHER")), &nats[0], &nats[1], &nats[2]);
@@ -161,7 +174,8 @@ fn wrong_server_or_stream_is_an_error() {
 
 #[test]
 fn recording_size_is_bounded() {
-    let (status, mut recording) = (statuses(ETCD).remove(2).unwrap(), recording());
+    let status = statuses(ETCD).remove(2).unwrap();
+    let mut recording = recording();
     let mut sizes = Vec::new();
     for term in 1..=40_000 {
         recording.take(0, term as i64, Ok(Status { term: Some(term), commit: Some(term), ..status.clone() }));
