@@ -10,7 +10,8 @@ use crate::{etcd, fault, hashicorp, read, rows};
 fn problems_with(name: &str, bytes: impl Into<Vec<u8>>) -> Vec<String> {
     let mut files: Vec<(String, Vec<u8>)> = etcd().into_iter().map(|(name, text)| (name, text.into())).collect();
     files.push((name.to_owned(), bytes.into()));
-    let (analysis, plain) = (read(&files), read(&etcd()));
+    let analysis = read(&files);
+    let plain = read(&etcd());
     assert_eq!((rows(&analysis), analysis.marks.len()), (rows(&plain), plain.marks.len()));
     analysis.problems
 }
@@ -64,11 +65,13 @@ fn truncated_line_is_ignored_and_reported() {
 
 #[test]
 fn rebuilt_cluster_is_not_a_violation() {
-    let again = |text: &str| text.replace("2026-12-18", "2026-12-20").replace("2026-12-19", "2026-12-21");
-    let swap = |text: String| text.replace("term=2", "term=3");
+    let two_days_later = |text: &str| text.replace("2026-12-18", "2026-12-20").replace("2026-12-19", "2026-12-21");
+    let with_other_term = |text: String| text.replace("term=2", "term=3");
     let files: Vec<_> = hashicorp()
         .into_iter()
-        .map(|(name, text)| (name, text.clone() + &swap(again(&text[..text.find(":28:5").unwrap() - 13]))))
+        .map(|(name, text)| {
+            (name, text.clone() + &with_other_term(two_days_later(&text[..text.find(":28:5").unwrap() - 13])))
+        })
         .collect();
     let analysis = read(&files);
     assert_eq!(analysis.checks[0].holds, Some(true));
@@ -86,7 +89,8 @@ fn backward_clock_jump_is_marked() {
 fn repeated_lines_are_folded_and_counted() {
     let mut files = etcd();
     let line = |ms: u32| {
-        let (ts, took) = (format!("2026-12-18T22:53:47.{ms:03}Z"), format!("{ms}ms"));
+        let ts = format!("2026-12-18T22:53:47.{ms:03}Z");
+        let took = format!("{ms}ms");
         format!(r#"{{"level":"warn","ts":"{ts}","msg":"apply request took too long","took":"{took}"}}"#)
     };
     files[0].1.extend((0..1000).map(|ms| line(ms) + "\n"));
@@ -100,8 +104,9 @@ fn repeated_lines_are_folded_and_counted() {
 fn election_flood_keeps_latest_and_warns() {
     let mut logs = LogReader::default();
     for term in 1..=61_000 {
-        let (seconds, what) = (1_797_634_418 + term, if term % 100 == 0 { "leader" } else { "candidate" });
-        logs.push(format!("{{\"ts\":{seconds}.5,\"msg\":\"a1 became {what} at term {term}\"}}\n").as_bytes());
+        let seconds = 1_797_634_418 + term;
+        let role = if term % 100 == 0 { "leader" } else { "candidate" };
+        logs.push(format!("{{\"ts\":{seconds}.5,\"msg\":\"a1 became {role} at term {term}\"}}\n").as_bytes());
     }
     let analysis = logs.finish();
     assert_eq!((analysis.leaders.len(), analysis.leaders[309].term), (310, Some(61_000)));
@@ -112,15 +117,18 @@ fn election_flood_keeps_latest_and_warns() {
 /// A file, a target offset, a source offset to copy from, and a byte that selects the mutation.
 type Mutation = (Index, Index, Index, u8);
 
-fn mutate(bytes: &mut Vec<u8>, (_, at, from, byte): Mutation) {
-    let (at, from) = (at.index(bytes.len()), from.index(bytes.len()));
-    let copied: Vec<u8> = bytes[from..].iter().take(byte.into()).copied().collect();
-    let digit = bytes[at..].iter().position(u8::is_ascii_digit).map_or(at, |n| at + n);
+fn mutate(files: &mut [(String, Vec<u8>)], (file, target, source, byte): Mutation) {
+    let (_, bytes) = &mut files[file.index(3)];
+    let target = target.index(bytes.len());
+    let source = source.index(bytes.len());
+    let copied: Vec<u8> = bytes[source..].iter().take(byte.into()).copied().collect();
+    let next_digit = bytes[target..].iter().position(u8::is_ascii_digit).map_or(target, |distance| target + distance);
+
     match byte % 4 {
-        0 => bytes[at] = byte,
-        1 => _ = bytes.splice(at..at, copied),
-        2 => _ = bytes.splice(at..at, "é".bytes()),
-        _ => bytes[digit] = b'0' + byte / 4 % 10,
+        0 => bytes[target] = byte,
+        1 => _ = bytes.splice(target..target, copied),
+        2 => _ = bytes.splice(target..target, "é".bytes()),
+        _ => bytes[next_digit] = b'0' + byte / 4 % 10,
     }
 }
 
@@ -131,9 +139,13 @@ fn mutated_logs_keep_ids_in_range() {
     let config = quorumscope_testing::property_config!(crate::sweep::cases(96));
     proptest!(config, |(sample in 0..samples.len(), mutations in prop::collection::vec(any::<Mutation>(), 1..200))| {
         let mut files = Vec::from_iter(samples[sample].iter().cloned().map(|(name, text)| (name, text.into_bytes())));
-        mutations.into_iter().for_each(|mutation| mutate(&mut files[mutation.0.index(3)].1, mutation));
+        for mutation in mutations {
+            mutate(&mut files, mutation);
+        }
+
         let analysis = read(&files);
-        let (lanes, lines) = (analysis.lanes.len() as u32, analysis.lines.len() as u32);
+        let lanes = analysis.lanes.len() as u32;
+        let lines = analysis.lines.len() as u32;
         prop_assert!(analysis.spans.iter().all(|span| span.from <= span.until && span.lane.0 < lanes));
         prop_assert!(analysis.marks.iter().flat_map(|mark| &mark.lines).all(|id| id.0 < lines));
         prop_assert!(!report::text(&analysis).contains(|c: char| c.is_control() && c != '\n'));

@@ -3,8 +3,8 @@
 use quorumscope_analysis::{Analysis, Cause, LaneId};
 use serde_json::Value;
 
-use crate::pasted::{tells, told};
-use crate::{directory, edit, keep, read, row, rows, sample_path, sweep};
+use crate::pasted::{assert_reports, report_text};
+use crate::{directory, filter_lines, map_lines, read, row, rows, sample_path, sweep};
 
 fn json(name: &str) -> Value {
     serde_json::from_slice(&std::fs::read(sample_path(name)).unwrap()).unwrap()
@@ -23,7 +23,7 @@ fn side_names(analysis: &Analysis, sides: &[Vec<LaneId>]) -> Vec<Vec<String>> {
 fn split_of_five_names_both_sides() {
     let analysis = read(&directory("pasted/split-of-five"));
     assert_eq!(rows(&analysis)[0], row(6, "box", Some((Cause::NetworkCut, true))));
-    tells(&analysis, &["One side had box and oak; the other had ash, elm and fir."]);
+    assert_reports(&analysis, &["One side had box and oak; the other had ash, elm and fir."]);
 }
 
 #[test]
@@ -39,12 +39,14 @@ fn etcd_faults_yield_cause_and_sides() {
     ] {
         let truth = json(&format!("clusters/etcd-{run}/truth.json"));
         let analysis = read(&directory(&format!("clusters/etcd-{run}")));
-        let led = analysis.leaders.iter().find(|led| led.term == truth["term"].as_u64()).unwrap();
-        let (cause, sure, sides) = match deposes {
-            true => led.ending.as_ref().map(|it| (it.cause, it.sure, &it.sides)),
-            false => analysis.impairments.first().map(|it| (it.cause, it.sure, &it.sides)),
-        }
-        .expect(run);
+        let leadership = analysis.leaders.iter().find(|leadership| leadership.term == truth["term"].as_u64()).unwrap();
+        let (cause, sure, sides) = if deposes {
+            let ending = leadership.ending.as_ref().expect(run);
+            (ending.cause, ending.sure, &ending.sides)
+        } else {
+            let impairment = analysis.impairments.first().expect(run);
+            (impairment.cause, impairment.sure, &impairment.sides)
+        };
         let true_sides: Vec<Vec<String>> = serde_json::from_value(truth["sides"].clone()).unwrap_or_default();
         assert_eq!((cause, sure, side_names(&analysis, sides)), (expected, true, true_sides), "{run}");
     }
@@ -52,19 +54,19 @@ fn etcd_faults_yield_cause_and_sides() {
 
 #[test]
 fn newer_versions_yield_true_leaders_and_causes() {
-    for (run, named) in [("etcd-3.7.1", 7), ("nats-2.15.1", 6), ("vault-2.0.1-warn", 4), ("seaweedfs-4.18", 0)] {
+    for (run, known_causes) in [("etcd-3.7.1", 7), ("nats-2.15.1", 6), ("vault-2.0.1-warn", 4), ("seaweedfs-4.18", 0)] {
         let analysis = read(&directory(&format!("versions/{run}")));
         let truth = json(&format!("versions/{run}/expected.json"));
         let truth = truth.as_array().unwrap();
-        let leaders: Vec<_> = rows(&analysis).into_iter().map(|row| row.1).collect();
+        let leaders: Vec<_> = rows(&analysis).into_iter().map(|row| row.leader).collect();
         assert_eq!(leaders, Vec::from_iter(truth.iter().map(|row| row["leader"].as_str().unwrap())), "{run}");
         assert_eq!((analysis.lanes.len(), &analysis.leaderless), (3, &None), "{run}");
 
-        let endings = analysis.leaders.iter().filter_map(|led| led.ending.as_ref()).zip(&truth[1..]);
+        let endings = analysis.leaders.iter().filter_map(|leadership| leadership.ending.as_ref()).zip(&truth[1..]);
         let endings: Vec<_> = endings.filter(|(ending, _)| ending.cause != Cause::Unknown).collect();
-        assert_eq!(endings.len(), named, "{run}");
+        assert_eq!(endings.len(), known_causes, "{run}");
         for (ending, next) in endings {
-            let fits = match next["cause"].as_str().unwrap() {
+            let is_consistent = match next["cause"].as_str().unwrap() {
                 "ended" => matches!(ending.cause, Cause::ProcessEnded | Cause::Shutdown),
                 "paused" => matches!(ending.cause, Cause::Paused | Cause::SlowDisk),
                 "cut" => ending.cause == Cause::NetworkCut,
@@ -75,7 +77,7 @@ fn newer_versions_yield_true_leaders_and_causes() {
                         || (!ending.sure && ending.explanation.contains("removal"))
                 }
             };
-            assert!(fits, "{run}: {next} is not {ending:?}");
+            assert!(is_consistent, "{run}: {next} is not {ending:?}");
         }
     }
 }
@@ -83,19 +85,19 @@ fn newer_versions_yield_true_leaders_and_causes() {
 #[test]
 fn nats_pause_is_the_same_in_every_group() {
     let analysis = read(&directory("versions/nats-2.15.1"));
-    assert_eq!(rows(&analysis.other_groups[0])[2].2, Some((Cause::Paused, false)));
+    assert_eq!(rows(&analysis.other_groups[0])[2].ending, Some((Cause::Paused, false)));
 }
 
 #[test]
 fn logs_without_info_give_lower_bounds() {
-    let text = told(&read(&directory("versions/vault-2.0.1-warn")));
+    let text = report_text(&read(&directory("versions/vault-2.0.1-warn")));
     assert!(text.starts_with("The leader changed at least 4 times. The input has no consensus lines at level INFO"));
     assert!(!text.contains("Add the log of") && text.contains("m2 by 2026-12-28 14:15:18.744 ?"), "{text}");
 
-    let warnings = keep(&directory("nomad"), |line| line.contains("[WARN]") || line.contains("[ERROR]"));
+    let warnings = filter_lines(&directory("nomad"), |line| line.contains("[WARN]") || line.contains("[ERROR]"));
     assert_eq!(read(&warnings).leaderless, None);
-    let warnings = keep(&directory("versions/nats-2.15.1"), |line| line.contains("[WRN]"));
-    assert!(!told(&read(&warnings)).contains("No leader at 13:44"));
+    let warnings = filter_lines(&directory("versions/nats-2.15.1"), |line| line.contains("[WRN]"));
+    assert!(!report_text(&read(&warnings)).contains("No leader at 13:44"));
 }
 
 #[test]
@@ -104,14 +106,14 @@ fn partial_logs_give_no_wrong_side_or_direction() {
         let truth = json(&format!("clusters/etcd-3.5-{run}/truth.json"));
         let files = directory(&format!("clusters/etcd-3.5-{run}"));
         let subset = |bits: usize| {
-            files.iter().enumerate().filter(|(n, _)| bits >> n & 1 == 1).map(|(_, file)| file.clone()).collect()
+            files.iter().enumerate().filter(|(index, _)| bits >> index & 1 == 1).map(|(_, file)| file.clone()).collect()
         };
         let filtered =
-            keep(&files, |line| ["leader", "elect", "became", "quorum"].iter().any(|word| line.contains(word)));
+            filter_lines(&files, |line| ["leader", "elect", "became", "quorum"].iter().any(|word| line.contains(word)));
         for part in (1..1 << files.len()).step_by(sweep::stride()).map(subset).chain([filtered]) {
             let analysis = read(&part);
-            let led = analysis.leaders.iter().find(|led| led.term == truth["term"].as_u64());
-            let Some(ending) = led.and_then(|led| led.ending.as_ref()) else { continue };
+            let leadership = analysis.leaders.iter().find(|leadership| leadership.term == truth["term"].as_u64());
+            let Some(ending) = leadership.and_then(|leadership| leadership.ending.as_ref()) else { continue };
             let is_one_way = run.starts_with("cut-one-way");
             assert!(is_one_way || ending.cause != Cause::OneWayCut, "{run}: {ending:?}");
             assert!(!is_one_way || !ending.explanation.contains("neither"), "{run}: {ending:?}");
@@ -134,8 +136,9 @@ fn removal_ends_leadership_in_own_log() {
 #[test]
 fn rabbitmq_dead_leader_with_old_term_is_not_new() {
     let files = directory("systems/rabbitmq");
-    let newer =
-        edit(&files, |_, line| line.replace("orders',rabbit@m1} in term 2", "orders',rabbit@m1} in term 1") + "\n");
+    let newer = map_lines(&files, |_, line| {
+        line.replace("orders',rabbit@m1} in term 2", "orders',rabbit@m1} in term 1") + "\n"
+    });
     assert_ne!(newer, files);
     assert_eq!(rows(&read(&newer)), rows(&read(&files)));
 }

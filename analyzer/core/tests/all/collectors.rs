@@ -3,7 +3,7 @@
 use quorumscope_analysis::{Analysis, LogReader, is_log};
 use serde_json::{Map, Value, json};
 
-use crate::{Files, edit, etcd, fault, hashicorp, keep, read, rows};
+use crate::{Files, etcd, fault, filter_lines, hashicorp, map_lines, read, rows};
 
 const TIME: &str = "2026-12-18T22:53:38.599123456Z";
 
@@ -19,7 +19,9 @@ fn chunk_size_does_not_change_analysis() {
         let mut logs = LogReader::default();
         for (name, text) in &files {
             logs.begin_file(name);
-            text.as_bytes().chunks(size).for_each(|chunk| logs.push(chunk));
+            for chunk in text.as_bytes().chunks(size) {
+                logs.push(chunk);
+            }
         }
         assert_eq!(logs.finish(), read(&files), "{size}");
     }
@@ -40,16 +42,17 @@ fn collector_wrappers_are_stripped() {
         |line| format!("{TIME} {line}\n"),
         |line| format!("[pod/server-0/server] {TIME} {line}\n"),
     ];
+
     for files in [fault("etcd-3.4-paused"), hashicorp()] {
         let plain = read(&files);
-        for (n, wrap) in wrappings.iter().enumerate() {
-            let wrapped = edit(&files, |_, line| wrap(line));
+        for (index, wrap) in wrappings.iter().enumerate() {
+            let wrapped = map_lines(&files, |_, line| wrap(line));
             let analysis = read(&wrapped);
-            assert!(is_log(wrapped[0].1.as_bytes()), "{n}");
+            assert!(is_log(wrapped[0].1.as_bytes()), "{index}");
             assert_eq!(
                 (&analysis.leaders, &analysis.marks, &analysis.problems),
                 (&plain.leaders, &plain.marks, &plain.problems),
-                "{n}"
+                "{index}"
             );
         }
     }
@@ -61,7 +64,7 @@ fn members_in_one_stream_are_separated() {
         let expected = rows(&read(&files));
         let joined = read(&one_file(&files));
         assert_eq!((rows(&joined), joined.problems.len()), (expected.clone(), 0));
-        let tagged = edit(&files, |n, line| format!("Dec 18 22:53:38 host{n} server[7]: {line}\n"));
+        let tagged = map_lines(&files, |index, line| format!("Dec 18 22:53:38 host{index} server[7]: {line}\n"));
         let mut lines: Vec<_> = tagged.iter().flat_map(|(_, text)| text.split_inclusive('\n').enumerate()).collect();
         lines.sort_by_key(|&(number, _)| number);
         assert_eq!(rows(&read(&[("-".to_owned(), String::from_iter(lines.iter().map(|&(_, line)| line)))])), expected);
@@ -81,11 +84,12 @@ fn rotated_files_merge_in_any_order() {
 #[test]
 fn collector_timestamp_supplies_missing_time_zone() {
     let files = fault("etcd-3.4-text-slow-disk");
-    let local = edit(&files, |_, line| {
+    let local = map_lines(&files, |_, line| {
         let time = line.trim_start_matches("raft")[..19].replace('/', "-").replace(' ', "T");
         format!("{time}+0200 host etcd[1]: {line}\n")
     });
-    let (plain, analysis) = (read(&files), read(&local));
+    let plain = read(&files);
+    let analysis = read(&local);
     assert_eq!(plain.begin - analysis.begin, 7_200_000_000);
     let zoneless = |missing: &[String]| missing.iter().any(|sentence| sentence.contains("no time zone"));
     assert!(zoneless(&plain.missing) && !zoneless(&analysis.missing));
@@ -94,7 +98,7 @@ fn collector_timestamp_supplies_missing_time_zone() {
 #[test]
 fn zap_console_format_matches_json() {
     let files = fault("etcd-3.4-slow-disk");
-    let console = edit(&files, |_, line| {
+    let console = map_lines(&files, |_, line| {
         let mut fields: Map<String, Value> = serde_json::from_str(line).unwrap();
         let head = ["ts", "level", "caller", "msg"].map(|key| fields.remove(key).unwrap().as_str().unwrap().to_owned());
         let rest = if fields.is_empty() { String::new() } else { format!("\t{}", Value::from(fields)) };
@@ -107,13 +111,17 @@ fn zap_console_format_matches_json() {
 #[test]
 fn hashicorp_json_author_is_inferred() {
     let files = fault("nomad-json-killed");
-    let (named, analysis) = (read(&files), read(&keep(&files, |line| line.contains("nomad.raft"))));
+    let with_names = read(&files);
+    let analysis = read(&filter_lines(&files, |line| line.contains("nomad.raft")));
     assert_eq!(analysis.leaders.len(), 2);
-    let told = |analysis: &Analysis| {
-        let causes = analysis.leaders.iter().map(|led| (led.leader, led.ending.as_ref().map(|ending| ending.cause)));
+    let ids_and_causes = |analysis: &Analysis| {
+        let causes = analysis
+            .leaders
+            .iter()
+            .map(|leadership| (leadership.leader, leadership.ending.as_ref().map(|ending| ending.cause)));
         (Vec::from_iter(analysis.lanes.iter().map(|lane| lane.id.clone())), Vec::from_iter(causes))
     };
-    assert_eq!(told(&analysis), told(&named));
+    assert_eq!(ids_and_causes(&analysis), ids_and_causes(&with_names));
 }
 
 #[test]
@@ -131,7 +139,7 @@ fn is_log_rejects_traces_and_histories() {
 fn journal_time_zone_causes_no_clock_jump() {
     let files = fault("etcd-3.4-text-slow-disk");
     // Under systemd, only the Raft library's lines have their own timestamp.
-    let journal = edit(&files, |_, line| {
+    let journal = map_lines(&files, |_, line| {
         let minutes = &line.trim_start_matches("raft")[13..19];
         let text = if line.starts_with("raft") { line } else { line.split_once(": ").map_or(line, |(_, text)| text) };
         format!("2026-12-25 03{minutes} host etcd[1]: {text}\n")

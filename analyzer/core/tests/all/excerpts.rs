@@ -1,6 +1,7 @@
 //! Takes excerpts of every real log, applies typical copy-and-paste damage, and compares their analysis with that of
 //! the full logs.
 
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
@@ -11,11 +12,12 @@ use crate::{Files, etcd, hashicorp, read, rows, sweep, year_shift};
 
 /// How long an excerpt may show a leader after its leadership ended, in microseconds. A RabbitMQ leader takes 45 s to
 /// notice a partition.
-const LINGERS: i64 = 60_000_000;
+const MAX_LINGER_US: i64 = 60_000_000;
 /// Phrases that mark the end of a leadership.
-const ENDS: [&str; 4] = ["quorum is not active", "quorum of nodes, stepping down", " lost leader ", "has newer term"];
+const END_PHRASES: [&str; 4] =
+    ["quorum is not active", "quorum of nodes, stepping down", " lost leader ", "has newer term"];
 /// Phrases that mark the start of a leadership.
-const BEGINS: [&str; 4] = ["became leader at", " elected leader ", "election won", "entering leader state"];
+const START_PHRASES: [&str; 4] = ["became leader at", " elected leader ", "election won", "entering leader state"];
 
 /// A transformation of the lines of an excerpt.
 type Damage = fn(Vec<String>) -> Vec<String>;
@@ -27,7 +29,7 @@ const HARMLESS: [(&str, Damage); 8] = [
     ("one quote sign", |lines| [vec![format!("> {}", lines[0])], lines[1..].to_vec()].concat()),
     ("fenced", |lines| [vec!["I see this:".into(), "```text".into()], lines, vec!["```".into()]].concat()),
     ("coloured", |lines| lines.iter().map(|line| format!("\x1b[0;33m{line}\x1b[0m\r")).collect()),
-    ("numbered", |lines| lines.iter().zip(98..).map(|(line, n)| format!("{n}:{line}")).collect()),
+    ("numbered", |lines| lines.iter().zip(98..).map(|(line, index)| format!("{index}:{line}")).collect()),
     ("CSV", |lines| {
         let rows = lines.iter().map(|line| format!("info,\"{}\"", line.replace('"', "\"\"")));
         ["level,message".to_owned()].into_iter().chain(rows).collect()
@@ -51,14 +53,20 @@ struct Sample {
 }
 
 /// Recursively collects the log files of each sample directory.
-fn collect_dirs(dir: &Path, all: &mut Vec<Files>) {
+fn collect_dirs(dir: &Path, samples: &mut Vec<Files>) {
     let mut paths: Vec<PathBuf> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
-    paths.iter().filter(|path| path.is_dir() && !path.ends_with("pasted")).for_each(|path| collect_dirs(path, all));
-    let logs = paths.iter().filter(|path| path.extension().is_some_and(|it| it == "log") && !dir.ends_with("samples"));
+    for path in paths.iter().filter(|path| path.is_dir() && !path.ends_with("pasted")) {
+        collect_dirs(path, samples);
+    }
+    let logs = paths
+        .iter()
+        .filter(|path| path.extension().is_some_and(|extension| extension == "log") && !dir.ends_with("samples"));
     let name = |path: &Path| path.to_str().unwrap().rsplit_once("samples/").unwrap().1.to_owned();
     let files: Files = logs.map(|path| (name(path), std::fs::read_to_string(path).unwrap())).collect();
-    all.extend((!files.is_empty()).then_some(files));
+    if !files.is_empty() {
+        samples.push(files);
+    }
 }
 
 fn samples() -> Vec<Sample> {
@@ -74,7 +82,7 @@ fn names(lane: &Lane) -> impl Iterator<Item = &String> {
 /// Returns the leaderships of all groups, each with its group's analysis.
 fn leaders(analysis: &Analysis) -> Vec<(&Analysis, &Leadership)> {
     let groups = analysis.other_groups.iter().chain([analysis]);
-    groups.flat_map(|analysis| analysis.leaders.iter().map(move |led| (analysis, led))).collect()
+    groups.flat_map(|analysis| analysis.leaders.iter().map(move |leadership| (analysis, leadership))).collect()
 }
 
 impl Sample {
@@ -85,67 +93,107 @@ impl Sample {
         &lanes[mark.unwrap().lane.unwrap().0 as usize]
     }
 
-    /// Returns whether `led`, found in an excerpt of `file`, is the same leadership as `real` in the full analysis.
-    fn is(
+    /// Returns whether `leadership`, found in an excerpt of `file`, is the same as `real` in the full analysis.
+    fn is_same_leadership(
         &self,
         file: usize,
-        (analysis, led): (&Analysis, &Leadership),
+        (analysis, leadership): (&Analysis, &Leadership),
         (whole, real): (&Analysis, &Leadership),
     ) -> bool {
-        let (lane, other) = (&analysis.lanes[led.leader.0 as usize], &whole.lanes[real.leader.0 as usize]);
-        let same = match lane.id.is_none() && lane.address.is_none() && lane.name == "the writer" {
-            true => other.name == self.writer(file).name,
-            false => names(lane).any(|name| names(other).any(|known| known == name)),
+        let lane = &analysis.lanes[leadership.leader.0 as usize];
+        let real_lane = &whole.lanes[real.leader.0 as usize];
+        let is_same_member = if lane.id.is_none() && lane.address.is_none() && lane.name == "the writer" {
+            real_lane.name == self.writer(file).name
+        } else {
+            names(lane).any(|name| names(real_lane).any(|known| known == name))
         };
         let shift = year_shift(analysis, whole);
-        let during = led.from + shift <= real.until.unwrap_or(whole.end) + LINGERS
-            && real.from <= led.until.unwrap_or(analysis.end) + shift + 1_000_000;
-        same && analysis.group == whole.group && led.term.zip(real.term).map_or(during, |(term, real)| term == real)
+        let overlaps = leadership.from + shift <= real.until.unwrap_or(whole.end) + MAX_LINGER_US
+            && real.from <= leadership.until.unwrap_or(analysis.end) + shift + 1_000_000;
+        is_same_member
+            && analysis.group == whole.group
+            && leadership.term.zip(real.term).map_or(overlaps, |(term, real)| term == real)
     }
 
+    /// Checks the excerpt of `length` lines from line `start` of `file`, after applying the damage at index `damage`.
     fn check(&self, file: usize, start: usize, length: usize, damage: usize) -> Result<(), String> {
-        let window: Vec<String> = self.files[file].1.lines().skip(start).take(length).map(str::to_owned).collect();
+        let (name, text) = &self.files[file];
+        let window: Vec<String> = text.lines().skip(start).take(length).map(str::to_owned).collect();
         let (kind, change) = HARMLESS.iter().chain(&LOSSY).nth(damage).unwrap();
         let open = |lines: Vec<String>| read(&[("paste".to_owned(), lines.join("\n") + "\n")]);
         let analysis = open(change(window.clone()));
-        let (told, real) = (leaders(&analysis), leaders(&self.whole));
-        let fail = |why: String| {
-            let (name, last) = (&self.files[file].0, start + window.len());
-            Err(format!("{why}: {name}, lines {} to {last}, {kind}\n{}", start + 1, report::text(&analysis)))
+        let fail = |reason: String| {
+            let last = start + window.len();
+            format!("{reason}: {name}, lines {} to {last}, {kind}\n{}", start + 1, report::text(&analysis))
         };
-        for &led in &told {
-            // A new RabbitMQ node first leads its own metadata store, which the full analysis omits.
-            if led.0.group.contains("metadata store") && led.1.term <= Some(2) {
-                continue;
-            }
-            let mut same = real.iter().filter(|&&real| self.is(file, led, real)).peekable();
-            if same.peek().is_none() {
-                return fail(format!("the leader of term {:?} is invented", led.1.term));
-            }
-            let Some(ending) = led.1.ending.as_ref().filter(|ending| ending.sure) else { continue };
-            if !same.any(|real| real.1.ending.as_ref().is_some_and(|it| it.cause == ending.cause || !it.sure)) {
-                return fail(format!("the sure cause {:?} is wrong", ending.cause));
-            }
-        }
-        for &(whole, led) in &real {
-            let line = &whole.lines[led.lines[0].0 as usize];
-            let within = line.file as usize == file && (start + 1..=start + length).contains(&(line.number as usize));
-            if within && !told.iter().any(|&told| self.is(file, told, (whole, led))) {
-                return fail(format!("the leader of term {:?} is not told", led.term));
-            }
-        }
-        let states = |words: &[&str]| window.iter().any(|line| words.iter().any(|words| line.contains(words)));
-        // With pre-vote, a member may lose a leader and find it again.
-        let found_again = states(&[" elected leader "]) && states(&["pre-candidate"]);
-        if states(&BEGINS) && told.is_empty() {
-            return fail("a victory is not told".to_owned());
-        } else if states(&ENDS) && !found_again && told.iter().all(|(_, led)| led.ending.is_none()) {
-            return fail("an end is not told".to_owned());
-        } else if damage < HARMLESS.len() && rows(&analysis) != rows(&open(window.clone())) {
-            return fail("the damage changes the analysis".to_owned());
+
+        self.check_nothing_invented(file, &analysis).map_err(fail)?;
+        self.check_nothing_omitted(file, start + 1..=start + length, &analysis).map_err(fail)?;
+        check_key_phrases(&window, &analysis).map_err(fail)?;
+        if damage < HARMLESS.len() && rows(&analysis) != rows(&open(window.clone())) {
+            return Err(fail("the damage changes the analysis".to_owned()));
         }
         Ok(())
     }
+
+    /// Checks that the full analysis has each leadership of the `excerpt`, and allows each of its certain causes.
+    fn check_nothing_invented(&self, file: usize, excerpt: &Analysis) -> Result<(), String> {
+        for (group, leadership) in leaders(excerpt) {
+            // A new RabbitMQ node first leads its own metadata store, which the full analysis omits.
+            if group.group.contains("metadata store") && leadership.term <= Some(2) {
+                continue;
+            }
+            let mut counterparts = leaders(&self.whole);
+            counterparts.retain(|&real| self.is_same_leadership(file, (group, leadership), real));
+            if counterparts.is_empty() {
+                return Err(format!("the leader of term {:?} is invented", leadership.term));
+            }
+
+            let Some(ending) = leadership.ending.as_ref().filter(|ending| ending.sure) else { continue };
+            let mut real_endings = counterparts.iter().filter_map(|(_, real)| real.ending.as_ref());
+            if !real_endings.any(|real| real.cause == ending.cause || !real.sure) {
+                return Err(format!("the sure cause {:?} is wrong", ending.cause));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the `excerpt` has each leadership whose evidence is among its `line_numbers`.
+    fn check_nothing_omitted(
+        &self,
+        file: usize,
+        line_numbers: RangeInclusive<usize>,
+        excerpt: &Analysis,
+    ) -> Result<(), String> {
+        let reported = leaders(excerpt);
+        for (group, real) in leaders(&self.whole) {
+            let line = &group.lines[real.lines[0].0 as usize];
+            let is_in_excerpt = line.file as usize == file && line_numbers.contains(&(line.number as usize));
+            if is_in_excerpt
+                && !reported.iter().any(|&leadership| self.is_same_leadership(file, leadership, (group, real)))
+            {
+                return Err(format!("the leader of term {:?} is not told", real.term));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Checks that the analysis of `lines` reports a start or an end of a leadership if they state one.
+fn check_key_phrases(lines: &[String], analysis: &Analysis) -> Result<(), String> {
+    let reported = leaders(analysis);
+    let contains_any = |phrases: &[&str]| lines.iter().any(|line| phrases.iter().any(|phrase| line.contains(phrase)));
+    if contains_any(&START_PHRASES) && reported.is_empty() {
+        return Err("a victory is not told".to_owned());
+    }
+
+    // With pre-vote, a member may lose a leader and find it again.
+    let finds_leader_again = contains_any(&[" elected leader "]) && contains_any(&["pre-candidate"]);
+    let has_ending = reported.iter().any(|(_, leadership)| leadership.ending.is_some());
+    if contains_any(&END_PHRASES) && !finds_leader_again && !has_ending {
+        return Err("an end is not told".to_owned());
+    }
+    Ok(())
 }
 
 /// A damaged excerpt invents no leader, contradicts no cause, and reports the leader changes that it contains.

@@ -1,18 +1,16 @@
-//! Tests that a few lines without a cause still give a lead, and no more than they show.
+//! Tests that a few lines without a cause still give a clue, and no more than they show.
 
 use quorumscope_analysis::{Analysis, Cause};
 
-use crate::pasted::{open, tells, told};
+use crate::pasted::{assert_reports, open, report_text};
 
 /// Analyzes `messages` as lines that are 100 ms apart.
 pub fn excerpt(messages: &[&str]) -> Analysis {
-    open(
-        &messages
-            .iter()
-            .enumerate()
-            .map(|(n, text)| format!("2032-02-17T08:00:{:02}.{}00Z{text}\n", n / 10, n % 10))
-            .collect::<String>(),
-    )
+    let mut log = String::new();
+    for (tenths, text) in messages.iter().enumerate() {
+        log += &format!("2032-02-17T08:00:{:02}.{}00Z{text}\n", tenths / 10, tenths % 10);
+    }
+    open(&log)
 }
 
 const SILENT: [&str; 3] = [
@@ -24,28 +22,28 @@ const SILENT: [&str; 3] = [
 #[test]
 fn step_down_is_explained_without_info_lines() {
     let analysis = excerpt(&SILENT);
-    tells(&analysis, &["lost contact with a quorum", "had not heard from ash and elm"]);
-    assert!(!told(&analysis).contains("led for"), "the report of an excerpt has no tables");
+    assert_reports(&analysis, &["lost contact with a quorum", "had not heard from ash and elm"]);
+    assert!(!report_text(&analysis).contains("led for"), "the report of an excerpt has no tables");
 }
 
 #[test]
 fn long_log_keeps_its_tables() {
-    tells(&open(&format!("{}2032-02-17T08:00:00.000Z{}\n", "\n".repeat(100), SILENT[2])), &["led for"]);
+    assert_reports(&open(&format!("{}2032-02-17T08:00:00.000Z{}\n", "\n".repeat(100), SILENT[2])), &["led for"]);
 }
 
 #[test]
-fn candidate_that_is_no_voter_gets_membership_advice() {
+fn non_voting_candidate_gets_membership_advice() {
     let analysis = excerpt(&[" [WARN]  raft: rejecting vote request since node is not a voter: from=10.4.0.7:7000"]);
-    tells(&analysis, &["10.4.0.7:7000 is not among its voters", "Compare the member lists"]);
+    assert_reports(&analysis, &["10.4.0.7:7000 is not among its voters", "Compare the member lists"]);
 }
 
 #[test]
-fn own_vote_request_is_no_split_vote() {
+fn own_vote_request_is_not_a_split_vote() {
     let analysis = excerpt(&[
         " INFO: 7 became candidate at term 4",
         " INFO: 7 [logterm: 2, index: 9, vote: 7] rejected MsgVote from 7 [logterm: 2, index: 9] at term 4",
     ]);
-    tells(&analysis, &["its own vote request came back", "another voter with the address of 7"]);
+    assert_reports(&analysis, &["its own vote request came back", "another voter with the address of 7"]);
 }
 
 #[test]
@@ -56,7 +54,7 @@ fn loopback_voter_is_reported_only_beside_a_remote_one() {
             " [DEBUG] raft: asking for vote: term=4 from=ash address=127.0.0.1:7000",
             &format!(" [DEBUG] raft: asking for vote: term=4 from=elm address={other}:7000"),
         ]);
-        assert_eq!(told(&analysis).contains("loopback address"), is_reported, "{other}");
+        assert_eq!(report_text(&analysis).contains("loopback address"), is_reported, "{other}");
     }
 }
 
@@ -76,18 +74,18 @@ fn fault_outranks_its_symptom() {
         (&[symptom][..], "an operation that timed out"),
         (&[symptom, " [WARN]  store: lookup ash: no such host"], "a host name that does not resolve"),
     ] {
-        let found = excerpt(messages).impairments;
-        assert!(matches!(&found[..], [only] if only.explanation.contains(lead)), "{found:?}");
+        let impairments = excerpt(messages).impairments;
+        assert!(matches!(&impairments[..], [only] if only.explanation.contains(lead)), "{impairments:?}");
     }
 }
 
 #[test]
 fn blocking_error_needs_neither_level_nor_time() {
-    tells(&open("write segment 4: no space left on device\n"), &["logged a full disk"]);
+    assert_reports(&open("write segment 4: no space left on device\n"), &["logged a full disk"]);
 }
 
 #[test]
-fn ovsdb_client_with_a_low_port_is_no_member() {
+fn ovsdb_client_with_a_low_port_is_not_a_member() {
     let analysis = excerpt(&[
         "|00001|reconnect|INFO|tcp:10.4.0.6:7000: connection attempt failed (Connection refused)",
         "|00002|reconnect|WARN|tcp:10.4.0.7:7000: connection dropped (Broken pipe)",
@@ -100,8 +98,8 @@ fn ovsdb_client_with_a_low_port_is_no_member() {
 #[test]
 fn probing_monitor_gets_advice_only_if_it_keeps_probing() {
     let probing = " 7f2a5c1d8700  1 mon.c@2(probing) e4 handle_auth_request failed to assign global_id";
-    tells(&excerpt(&[probing; 30]), &["probing for the other monitors"]);
-    assert!(!told(&excerpt(&[probing])).contains("monmap"));
+    assert_reports(&excerpt(&[probing; 30]), &["probing for the other monitors"]);
+    assert!(!report_text(&excerpt(&[probing])).contains("monmap"));
 }
 
 #[test]
@@ -119,14 +117,17 @@ fn erlang_report_has_its_message_on_the_next_line() {
 #[test]
 fn uninterpreted_error_outranks_stock_advice() {
     let error = " [ERROR] agent: the lease table is odd";
-    tells(&excerpt(&[" [INFO]  agent.server: shutting down server", error]), &["No rule explains the quoted errors"]);
-    tells(&excerpt(&[" [WARN]  store: no quorum", error]), &["another warning may state its cause"]);
+    assert_reports(
+        &excerpt(&[" [INFO]  agent.server: shutting down server", error]),
+        &["No rule explains the quoted errors"],
+    );
+    assert_reports(&excerpt(&[" [WARN]  store: no quorum", error]), &["another warning may state its cause"]);
 }
 
 #[test]
 fn stated_fault_precedes_a_delay() {
-    let found = excerpt(&[SILENT[0], " [WARN]  store: x509: certificate has expired"]).impairments;
-    assert!(found.len() == 2 && found[0].explanation.contains("a certificate error"), "{found:?}");
+    let impairments = excerpt(&[SILENT[0], " [WARN]  store: x509: certificate has expired"]).impairments;
+    assert!(impairments.len() == 2 && impairments[0].explanation.contains("a certificate error"), "{impairments:?}");
 }
 
 #[test]
@@ -136,7 +137,7 @@ fn timestamp_within_a_quoted_message_starts_no_record() {
         r#"time="2032-02-17T08:00:01-07:00" level=info msg="Web 2032/02/17 08:00:01 http: tls: bad certificate""#,
     ];
     let analysis = open(&lines.map(|line| format!("Feb 17 08:00:00 oak k3s[7]: {line}\n")).concat());
-    tells(&analysis, &["a certificate error"]);
+    assert_reports(&analysis, &["a certificate error"]);
     assert_eq!(quorumscope_analysis::time::of_day(analysis.impairments[0].at), "15:00:01.000");
 }
 
@@ -144,7 +145,7 @@ fn timestamp_within_a_quoted_message_starts_no_record() {
 fn campaigns_before_a_gap_are_counted() {
     let call = "7f2a5c1d8700  0 log_channel(cluster) log [INF] : mon.c calling monitor election";
     let analysis = open(&[10, 30, 50].map(|second| format!("2032-02-17T08:00:{second}.000+0000 {call}\n")).concat());
-    tells(&analysis, &["after 2 earlier campaigns since 08:00:10.000"]);
+    assert_reports(&analysis, &["after 2 earlier campaigns since 08:00:10.000"]);
 }
 
 #[test]
@@ -155,15 +156,15 @@ fn requested_election_is_not_blamed_on_the_network() {
         " I REPL     [replexec-1] VoteRequester(term 8) received a no vote from elm:27017 with reason \"can see a \
          healthy primary (ash:27017) of equal or greater priority\"; response message: { term: 8 }",
     ]);
-    tells(&analysis, &["was asked to take over"]);
-    assert!(!told(&analysis).contains("does not hear"));
+    assert_reports(&analysis, &["was asked to take over"]);
+    assert!(!report_text(&analysis).contains("does not hear"));
 }
 
 #[test]
 fn expired_lease_explains_a_monitor_election() {
     let timeout = " 7f2a5c1d8700  1 mon.c@2(peon).paxos(paxos active c 5..9) lease_timeout -- calling new election";
     let call = " 7f2a5c1d8700  0 log_channel(cluster) log [INF] : mon.c calling monitor election";
-    tells(&excerpt(&[timeout, call]), &["a lease from the leader that expired"]);
+    assert_reports(&excerpt(&[timeout, call]), &["a lease from the leader that expired"]);
 }
 
 #[test]
@@ -172,7 +173,7 @@ fn rate_limit_notice_is_not_an_error() {
         "|00007|raft|INFO|term 12: 1200 ms timeout expired, starting election",
         "|00008|raft|ERR|Dropped 3 log messages in last 9 seconds (most recently, 1 seconds ago) due to excessive rate",
     ]);
-    assert!(!told(&analysis).contains("quoted errors"));
+    assert!(!report_text(&analysis).contains("quoted errors"));
 }
 
 #[test]
@@ -184,21 +185,21 @@ fn late_heartbeat_rules_out_an_earlier_exit() {
          2032-02-17 08:00:31.500000 I | raft: a1a1a1a1a1a1a1a1 [term: 5] ignored a MsgHeartbeat message with lower \
          term from b2b2b2b2b2b2b2b2 [term: 4]\n",
     );
-    tells(&analysis, &["still arrived"]);
-    assert!(!told(&analysis).contains("restart"));
+    assert_reports(&analysis, &["still arrived"]);
+    assert!(!report_text(&analysis).contains("restart"));
 }
 
 #[test]
 fn unknown_connection_error_is_not_blamed_on_the_peer() {
     let error = " [ERROR] raft: failed to heartbeat to: peer=10.4.0.7:8300 error=\"protocol not available\"";
-    tells(&excerpt(&[error]), &["on either end"]);
+    assert_reports(&excerpt(&[error]), &["on either end"]);
 }
 
 #[test]
 fn line_with_an_unknown_prefix_is_not_called_skipped() {
     let line = "Feb 17 08:00:00 ip-10-200-100-77.eu-central-1.compute.example.org nats-a[4100]: [4100] 2032/02/17 \
                 08:00:00.100000 [WRN] JetStream stream 'A > orders' is not current\n";
-    assert!(!told(&open(line)).contains("skipped"));
+    assert!(!report_text(&open(line)).contains("skipped"));
 }
 
 #[test]
@@ -211,6 +212,6 @@ fn one_of_two_voters_cannot_lead_alone() {
         )
     };
     let analysis = open(&[3, 4, 5].map(round).concat());
-    tells(&analysis, &["needs 2 votes of 2"]);
-    assert!(!told(&analysis).contains("may have a leader"));
+    assert_reports(&analysis, &["needs 2 votes of 2"]);
+    assert!(!report_text(&analysis).contains("may have a leader"));
 }

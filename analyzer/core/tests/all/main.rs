@@ -15,19 +15,25 @@ mod persistence;
 mod reports;
 mod samples;
 mod servers;
-use quorumscope_testing::sweep;
 mod systems;
 mod systems_pasted;
 mod unknown_lines;
 mod votes;
 
 use quorumscope_analysis::{Analysis, Cause, LogReader};
+use quorumscope_testing::sweep;
 
 /// The name and the text of each file.
 type Files = Vec<(String, String)>;
 
-/// A leadership: its term, its leader, the cause of its end, and whether that cause is certain.
-type Row = (Option<u64>, String, Option<(Cause, bool)>);
+/// The summary of a leadership that tests compare.
+#[derive(Clone, Debug, PartialEq)]
+struct Row {
+    term: Option<u64>,
+    leader: String,
+    /// The cause of its end, and whether that cause is certain.
+    ending: Option<(Cause, bool)>,
+}
 
 fn sample_path(name: &str) -> String {
     format!("{}/../../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
@@ -49,15 +55,15 @@ fn directory(name: &str) -> Files {
 }
 
 fn etcd() -> Files {
-    load([1, 2, 3].map(|n| format!("etcd-server-e{n}.log")))
+    load([1, 2, 3].map(|member| format!("etcd-server-e{member}.log")))
 }
 
 fn hashicorp() -> Files {
-    load([1, 2, 3].map(|n| format!("hashicorp-raft-{n}.log")))
+    load([1, 2, 3].map(|member| format!("hashicorp-raft-{member}.log")))
 }
 
 fn fault(run: &str) -> Files {
-    load([1, 2, 3].map(|n| format!("faults/{run}/m{n}.log")))
+    load([1, 2, 3].map(|member| format!("faults/{run}/m{member}.log")))
 }
 
 fn read(files: &[(String, impl AsRef<[u8]>)]) -> Analysis {
@@ -70,26 +76,31 @@ fn read(files: &[(String, impl AsRef<[u8]>)]) -> Analysis {
 }
 
 /// Replaces each line with `change(file_index, line)`.
-fn edit(files: &Files, change: impl Fn(usize, &str) -> String) -> Files {
-    let lines = |n: usize, text: &str| text.lines().map(|line| change(n, line)).collect();
-    files.iter().enumerate().map(|(n, (name, text))| (name.clone(), lines(n, text))).collect()
+fn map_lines(files: &Files, change: impl Fn(usize, &str) -> String) -> Files {
+    let change_lines = |file_index: usize, text: &str| text.lines().map(|line| change(file_index, line)).collect();
+    files.iter().enumerate().map(|(file_index, (name, text))| (name.clone(), change_lines(file_index, text))).collect()
 }
 
-fn keep(files: &Files, test: impl Fn(&str) -> bool) -> Files {
-    edit(files, |_, line| if test(line) { format!("{line}\n") } else { String::new() })
+fn filter_lines(files: &Files, is_kept: impl Fn(&str) -> bool) -> Files {
+    map_lines(files, |_, line| if is_kept(line) { format!("{line}\n") } else { String::new() })
 }
 
 fn rows(analysis: &Analysis) -> Vec<Row> {
-    let name = |lane: u32| analysis.lanes[lane as usize].name.clone();
-    let rows = analysis
-        .leaders
-        .iter()
-        .map(|led| (led.term, name(led.leader.0), led.ending.as_ref().map(|e| (e.cause, e.sure))));
-    rows.collect()
+    let mut rows = Vec::new();
+    for leadership in &analysis.leaders {
+        let leader = analysis.lanes[leadership.leader.0 as usize].name.clone();
+        let ending = leadership.ending.as_ref().map(|ending| (ending.cause, ending.sure));
+        rows.push(Row { term: leadership.term, leader, ending });
+    }
+    rows
 }
 
 fn row(term: u64, leader: &str, ending: Option<(Cause, bool)>) -> Row {
-    (Some(term), leader.to_owned(), ending)
+    Row { term: Some(term), leader: leader.to_owned(), ending }
+}
+
+fn row_without_term(leader: &str, ending: Option<(Cause, bool)>) -> Row {
+    Row { term: None, leader: leader.to_owned(), ending }
 }
 
 /// Returns the whole days, in microseconds, by which `part` lies before `whole` because its lines have no year.

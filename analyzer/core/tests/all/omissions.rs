@@ -4,9 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_analysis::{Analysis, Cause, LaneId, Leadership, report};
+use quorumscope_analysis::{Analysis, Cause, Ending, LaneId, Leadership, report};
 
-use crate::{Files, directory, etcd, hashicorp, keep, read, sample_path, sweep, year_shift};
+use crate::{Files, directory, etcd, filter_lines, hashicorp, read, sample_path, sweep, year_shift};
 
 /// The spellings of each level in the samples.
 const LEVELS: [&[&str]; 3] = [
@@ -46,43 +46,62 @@ fn is_implied(claimed: Cause, truth: Cause) -> bool {
         )
 }
 
-/// Returns the statements of `part` that contradict `whole`.
-fn contradictions(part: &Analysis, whole: &Analysis) -> Vec<String> {
-    let mut found = Vec::from_iter(part.checks.iter().filter(|it| it.holds == Some(false)).map(|it| it.text.clone()));
-    if part.leaders.len() > whole.leaders.len() {
-        found.push(report::leader_count(part));
-    }
-    let shift = year_shift(part, whole);
-    for led in &part.leaders {
-        let is_member = |truth: &&Leadership| may_be_same(part, led.leader, whole, truth.leader);
-        let overlaps = |truth: &&Leadership| {
-            truth.from - TOLERANCE_US <= led.until.unwrap_or(part.end) + shift
-                && led.from + shift <= truth.until.unwrap_or(whole.end) + TOLERANCE_US
-        };
-        let is_term = |truth: &&Leadership| led.term.zip(truth.term).map_or_else(|| overlaps(truth), |(a, b)| a == b);
-        let mut truths = whole.leaders.iter().filter(is_member).filter(is_term).peekable();
-        if truths.peek().is_none() {
-            found.push(format!("{} leads term {:?}", part.lanes[led.leader.0 as usize].name, led.term));
-        } else if let Some(ending) = led.ending.as_ref().filter(|ending| ending.sure) {
-            let agrees = truths.filter_map(|truth| truth.ending.as_ref()).any(|truth| {
-                let mut opposites = ending.sides.iter().zip(truth.sides.iter().rev());
-                let is_on = |lane, side: &[LaneId]| side.iter().any(|&other| may_be_same(part, lane, whole, other));
-                let is_known =
-                    |lane| !(0..whole.lanes.len()).all(|other| may_be_same(part, lane, whole, LaneId(other as u32)));
-                is_implied(ending.cause, truth.cause)
-                    && !opposites
-                        .any(|(side, opposite)| side.iter().any(|&lane| is_known(lane) && is_on(lane, opposite)))
-            });
-            found.extend((!agrees).then(|| format!("term {:?}, {:?}: {}", led.term, ending.cause, ending.explanation)));
+/// Whether `ending` puts an identifiable member on the side of a partition that is opposite to its side in `truth`.
+fn has_wrong_side(part: &Analysis, ending: &Ending, whole: &Analysis, truth: &Ending) -> bool {
+    for (side, opposite_side) in ending.sides.iter().zip(truth.sides.iter().rev()) {
+        for &lane in side {
+            let may_be = |other: LaneId| may_be_same(part, lane, whole, other);
+            let may_be_anyone = (0..whole.lanes.len()).all(|other| may_be(LaneId(other as u32)));
+            if !may_be_anyone && opposite_side.iter().any(|&other| may_be(other)) {
+                return true;
+            }
         }
     }
-    if let Some(leaderless) = &part.leaderless {
-        let is_qualified =
-            ["may have found a leader", "may have a leader"].iter().any(|it| leaderless.explanation.contains(it));
-        let has_leader = whole.leaders.iter().any(|led| led.from > leaderless.since && led.from < part.end);
-        found.extend((has_leader && !is_qualified).then(|| leaderless.explanation.clone()));
+    false
+}
+
+/// Returns the statements of `part` that contradict `whole`.
+fn contradictions(part: &Analysis, whole: &Analysis) -> Vec<String> {
+    let violations = part.checks.iter().filter(|check| check.holds == Some(false));
+    let mut statements: Vec<String> = violations.map(|check| check.text.clone()).collect();
+    if part.leaders.len() > whole.leaders.len() {
+        statements.push(report::leader_count(part));
     }
-    found
+    let shift = year_shift(part, whole);
+
+    for leadership in &part.leaders {
+        let is_member = |truth: &&Leadership| may_be_same(part, leadership.leader, whole, truth.leader);
+        let overlaps = |truth: &&Leadership| {
+            truth.from - TOLERANCE_US <= leadership.until.unwrap_or(part.end) + shift
+                && leadership.from + shift <= truth.until.unwrap_or(whole.end) + TOLERANCE_US
+        };
+        let is_term =
+            |truth: &&Leadership| leadership.term.zip(truth.term).map_or_else(|| overlaps(truth), |(a, b)| a == b);
+        let mut truths = whole.leaders.iter().filter(is_member).filter(is_term).peekable();
+        if truths.peek().is_none() {
+            statements
+                .push(format!("{} leads term {:?}", part.lanes[leadership.leader.0 as usize].name, leadership.term));
+        } else if let Some(ending) = leadership.ending.as_ref().filter(|ending| ending.sure) {
+            let mut true_endings = truths.filter_map(|truth| truth.ending.as_ref());
+            let agrees = true_endings
+                .any(|truth| is_implied(ending.cause, truth.cause) && !has_wrong_side(part, ending, whole, truth));
+            if !agrees {
+                statements.push(format!("term {:?}, {:?}: {}", leadership.term, ending.cause, ending.explanation));
+            }
+        }
+    }
+
+    if let Some(leaderless) = &part.leaderless {
+        let is_qualified = ["may have found a leader", "may have a leader"]
+            .iter()
+            .any(|phrase| leaderless.explanation.contains(phrase));
+        let has_leader =
+            whole.leaders.iter().any(|leadership| leadership.from > leaderless.since && leadership.from < part.end);
+        if has_leader && !is_qualified {
+            statements.push(leaderless.explanation.clone());
+        }
+    }
+    statements
 }
 
 fn check(samples: Vec<(String, Files)>) {
@@ -97,35 +116,43 @@ fn check(samples: Vec<(String, Files)>) {
             variants.push((
                 spellings[0].to_owned(),
                 true,
-                keep(&files, |line| !spellings.iter().any(|it| line.contains(it))),
+                filter_lines(&files, |line| !spellings.iter().any(|spelling| line.contains(spelling))),
             ));
         }
-        for (absent, _) in &files {
-            variants.push((absent.clone(), true, files.iter().filter(|(name, _)| name != absent).cloned().collect()));
+
+        for (omission, _) in &files {
+            variants.push((
+                omission.clone(),
+                true,
+                files.iter().filter(|(name, _)| name != omission).cloned().collect(),
+            ));
         }
+
         let keyed: Vec<Vec<_>> = files
             .iter()
             .map(|(_, text)| text.split_inclusive('\n').map(|line| (message(line.trim_end()), line)).collect())
             .collect();
-        for absent in messages.into_iter().step_by(sweep::stride()) {
+        for omission in messages.into_iter().step_by(sweep::stride()) {
             let texts = keyed
                 .iter()
-                .map(|lines| lines.iter().filter(|(key, _)| *key != absent).map(|&(_, line)| line).collect());
+                .map(|lines| lines.iter().filter(|(key, _)| *key != omission).map(|&(_, line)| line).collect());
             let rest = files.iter().map(|(name, _)| name.clone()).zip(texts).collect();
-            variants.push((absent, false, rest));
+            variants.push((omission, false, rest));
         }
-        for (absent, is_noticeable, rest) in variants {
+
+        for (omission, is_noticeable, rest) in variants {
             let part = read(&rest);
             for part in [&part].into_iter().chain(&part.other_groups) {
-                let Some(whole) = [&whole].into_iter().chain(&whole.other_groups).find(|it| it.group == part.group)
+                let Some(whole) =
+                    [&whole].into_iter().chain(&whole.other_groups).find(|group| group.group == part.group)
                 else {
                     continue;
                 };
-                let mut found = contradictions(part, whole);
+                let mut statements = contradictions(part, whole);
                 if is_noticeable && part.coverage.is_empty() && (1..whole.leaders.len()).contains(&part.leaders.len()) {
-                    found.push(report::leader_count(part));
+                    statements.push(report::leader_count(part));
                 }
-                failures.extend(found.iter().map(|statement| format!("{name} without `{absent}`: {statement}")));
+                failures.extend(statements.iter().map(|statement| format!("{name} without `{omission}`: {statement}")));
             }
         }
     }
@@ -134,7 +161,8 @@ fn check(samples: Vec<(String, Files)>) {
 
 /// Returns the sample in each directory below `parent`.
 fn samples(parent: &str) -> Vec<(String, Files)> {
-    let entries = std::fs::read_dir(sample_path(parent)).unwrap().map(Result::unwrap).filter(|it| it.path().is_dir());
+    let entries =
+        std::fs::read_dir(sample_path(parent)).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_dir());
     let names = BTreeSet::from_iter(entries.map(|entry| format!("{parent}/{}", entry.file_name().display())));
     names.into_iter().map(|name| (name.clone(), directory(&name))).collect()
 }
@@ -146,6 +174,9 @@ fn single_faults_survive_omissions() {
 
 #[test]
 fn fault_series_survive_omissions() {
-    let own = [("etcd", etcd()), ("hashicorp", hashicorp()), ("nomad", directory("nomad"))];
-    check([own.map(|(name, files)| (name.to_owned(), files)).into(), samples("versions"), samples("systems")].concat());
+    let main_samples = [("etcd", etcd()), ("hashicorp", hashicorp()), ("nomad", directory("nomad"))];
+    check(
+        [main_samples.map(|(name, files)| (name.to_owned(), files)).into(), samples("versions"), samples("systems")]
+            .concat(),
+    );
 }

@@ -1,7 +1,7 @@
 //! Tests that the report of an excerpt states no name, count or order that its lines do not support.
 
 use crate::leads::excerpt;
-use crate::pasted::{open, tells, told};
+use crate::pasted::{assert_reports, open, report_text};
 
 const CAMPAIGN: &str = " [INFO] raft: Node at 192.0.2.1:8300 [Candidate] entering Candidate state in term 7";
 
@@ -30,13 +30,13 @@ fn only_a_host_or_pod_in_a_prefix_names_the_member() {
 #[test]
 fn own_id_is_not_reported_as_a_missing_member() {
     let analysis = excerpt(&[CAMPAIGN, " [DEBUG] raft: Vote granted from oak in term 7. Tally: 1"]);
-    assert!(!told(&analysis).contains("log of oak"));
+    assert!(!report_text(&analysis).contains("log of oak"));
 }
 
 #[test]
 fn missing_route_is_not_counted_as_a_timeout() {
     let failure = |error| format!(" [ERR] raft: Failed to heartbeat to 192.0.2.2:8300: {error}");
-    tells(
+    assert_reports(
         &excerpt(&[&failure("i/o timeout"), &failure("no route to host")]),
         &["once that it cannot reach 192.0.2.2:8300: there is no route"],
     );
@@ -45,13 +45,16 @@ fn missing_route_is_not_counted_as_a_timeout() {
 #[test]
 fn silence_has_its_longest_duration() {
     let silence = |time| format!(" [WARN]  raft: failed to contact: server-id=ash time={time}");
-    tells(&excerpt(&[&silence("500ms"), &silence("600ms")]), &["for up to 600 ms"]);
+    assert_reports(&excerpt(&[&silence("500ms"), &silence("600ms")]), &["for up to 600 ms"]);
 }
 
 #[test]
 fn campaign_during_shutdown_does_not_blame_the_leader() {
     let timeout = " [WARN] raft: Heartbeat timeout from \"192.0.2.2:8300\" reached, starting election";
-    tells(&excerpt(&[" [INFO] consul: server starting leave", timeout, CAMPAIGN]), &["it had begun shutting down"]);
+    assert_reports(
+        &excerpt(&[" [INFO] consul: server starting leave", timeout, CAMPAIGN]),
+        &["it had begun shutting down"],
+    );
 }
 
 #[test]
@@ -68,8 +71,8 @@ fn pre_candidate_under_an_old_lease_has_no_leader() {
 fn clipped_round_counts_as_a_term_but_does_not_list_the_voters() {
     let analysis =
         etcd(&["ME [logterm: 3, index: 9] sent MsgVote request to PEER at term 4", "ME became candidate at term 5"]);
-    tells(&analysis, &["campaigned in terms 4 to 5"]);
-    assert!(!told(&analysis).contains("votes of 2"));
+    assert_reports(&analysis, &["campaigned in terms 4 to 5"]);
+    assert!(!report_text(&analysis).contains("votes of 2"));
 }
 
 #[test]
@@ -78,11 +81,11 @@ fn leader_is_discarded_if_its_follower_then_votes_in_that_term() {
         "raft.node: ME changed leader from ME to PEER at term 4",
         "ME [logterm: 3, index: 9, vote: 0] cast MsgVote for e7305b6a99001122 [logterm: 3, index: 9] at term 4",
     ]);
-    assert!(analysis.leaders.iter().all(|led| led.term != Some(4)));
+    assert!(analysis.leaders.iter().all(|leadership| leadership.term != Some(4)));
 }
 
 #[test]
-fn simultaneous_zookeeper_claims_are_no_leader_change() {
+fn simultaneous_zookeeper_claims_are_not_a_leader_change() {
     let claim =
         |id| format!("2032-02-17 08:00:00,000 [myid:{id}] - INFO  [QuorumPeer[myid={id}]:QuorumPeer@1] - LEADING\n");
     assert_eq!(open(&claim(2)).leaders.len(), 1);
@@ -90,7 +93,7 @@ fn simultaneous_zookeeper_claims_are_no_leader_change() {
 }
 
 #[test]
-fn priority_takeover_is_no_outage() {
+fn priority_takeover_is_not_an_outage() {
     let analysis = excerpt(&[
         " I  ELECTION [replexec-1] Starting an election for a priority takeover",
         " I  ELECTION [replexec-1] conducting a dry run election to see if we could be elected. current term: 2",
@@ -101,7 +104,7 @@ fn priority_takeover_is_no_outage() {
 #[test]
 fn library_messages_are_read_in_the_layout_of_nats() {
     let line = CAMPAIGN.replace("[INFO]", "[INF] STREAM:");
-    tells(&open(&format!("[1] 2032/02/17 08:00:00.000000{line}\n")), &["campaigned in term 7"]);
+    assert_reports(&open(&format!("[1] 2032/02/17 08:00:00.000000{line}\n")), &["campaigned in term 7"]);
 }
 
 #[test]
@@ -119,7 +122,7 @@ fn failed_campaigns_alone_show_no_partition() {
 fn ignored_vote_request_is_not_called_rejected() {
     let ignored = "ME [logterm: 4, index: 9, vote: ME] ignored MsgVote from PEER [logterm: 4, index: 7] at term 4: \
                    lease is not expired (remaining ticks: 6)";
-    tells(&etcd(&[ignored, ignored, ignored]), &["a41c07be ignored 5d8e2f90"]);
+    assert_reports(&etcd(&[ignored, ignored, ignored]), &["a41c07be ignored 5d8e2f90"]);
 }
 
 #[test]
@@ -133,20 +136,20 @@ fn autopilot_change_shows_that_its_writer_leads() {
 #[test]
 fn fraction_of_a_neighbouring_line_is_called_an_estimate() {
     let log = format!("2032-02-17T08:00:00.481Z [INFO]  agent: Synced node info\n2032/02/17 08:00:00{CAMPAIGN}\n");
-    tells(&open(&log), &["their fractions are estimates"]);
+    assert_reports(&open(&log), &["their fractions are estimates"]);
 }
 
 #[test]
 fn advice_for_a_damaged_replica_covers_a_group_of_one() {
     let log = "[1] 2032/02/17 08:00:00.000000 [ERR] RAFT [oak12345 - S-R1F-elm12345] Critical write error: bad\n";
-    tells(&open(log), &["or else from a backup"]);
+    assert_reports(&open(log), &["or else from a backup"]);
 }
 
 #[test]
 fn repeated_announcement_is_one_leadership() {
-    let won =
+    let announcement =
         |second| format!("[1] 2032/02/17 08:00:{second} [INF] JetStream cluster new stream leader for 'A > oak'\n");
-    let leaders = |again| open(&(won("00.000100") + &won(again))).leaders.len();
+    let leaders = |second_time| open(&(announcement("00.000100") + &announcement(second_time))).leaders.len();
     assert_eq!((leaders("00.000500"), leaders("09.000000")), (1, 2));
 }
 
@@ -157,5 +160,5 @@ fn prefix_from_grep_names_the_member() {
 
 #[test]
 fn stale_member_is_told_to_resynchronize() {
-    tells(&excerpt(&[" E  REPL     [rsBackgroundSync] too stale to catch up"]), &["resynchronize this one"]);
+    assert_reports(&excerpt(&[" E  REPL     [rsBackgroundSync] too stale to catch up"]), &["resynchronize this one"]);
 }

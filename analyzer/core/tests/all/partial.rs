@@ -2,27 +2,27 @@
 
 use quorumscope_analysis::{Cause, report};
 
-use crate::{Files, Row, edit, fault, hashicorp, keep, read, row, rows};
+use crate::{Files, Row, fault, filter_lines, hashicorp, map_lines, read, row, rows};
 
 /// Returns the hashicorp sample without DEBUG lines. The files in `chosen` start at the time of day `time`.
 fn hashicorp_from(time: &str, chosen: &[usize]) -> Files {
-    let info = keep(&hashicorp(), |line| !line.contains("[DEBUG]"));
+    let info = filter_lines(&hashicorp(), |line| !line.contains("[DEBUG]"));
     // Compare only minutes and seconds: the third member logs in +0100, where it is already past midnight.
-    let kept = |n: usize, line: &str| !chosen.contains(&n) || line[14..19] >= time[3..];
-    edit(&info, |n, line| if kept(n, line) { format!("{line}\n") } else { String::new() })
+    let kept = |index: usize, line: &str| !chosen.contains(&index) || line[14..19] >= time[3..];
+    map_lines(&info, |index, line| if kept(index, line) { format!("{line}\n") } else { String::new() })
 }
 
 #[test]
 fn later_step_down_does_not_end_earlier_term() {
     let rows = rows(&read(&hashicorp_from("23:29:13", &[0])));
-    assert!(matches!(rows[0], (Some(2), _, Some((_, false)))), "{rows:?}");
+    assert!(matches!(rows[0], Row { term: Some(2), ending: Some((_, false)), .. }), "{rows:?}");
     assert_eq!(rows[2], row(4, "n1", Some((Cause::NetworkCut, true))));
 }
 
 #[test]
 fn unnamed_author_is_not_considered_removed() {
     let rows = rows(&read(&hashicorp_from("23:29:35", &[0, 1, 2])));
-    assert!(rows.iter().all(|row| !matches!(row.2, Some((Cause::ConfigurationChange, _)))), "{rows:?}");
+    assert!(rows.iter().all(|row| !matches!(row.ending, Some((Cause::ConfigurationChange, _)))), "{rows:?}");
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn transfer_missing_from_leader_log_is_uncertain() {
     let signal = files[0].1.find("received signal").unwrap();
     let end = files[0].1[..signal].rfind('\n').unwrap();
     files[0].1.truncate(end + 1);
-    assert!(matches!(rows(&read(&files))[0].2, Some((_, false))));
+    assert!(matches!(rows(&read(&files))[0].ending, Some((_, false))));
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn interleaved_members_make_cause_uncertain() {
     let files = fault("etcd-3.5-restarted");
     let mut lines: Vec<&str> = files.iter().flat_map(|(_, text)| text.split_inclusive('\n')).collect();
     lines.sort_by_key(|line| line.split_once("\"ts\":").map(|(_, rest)| &rest[..25]));
-    assert!(matches!(rows(&read(&[("all".to_owned(), lines.concat())]))[0].2, Some((_, false))));
+    assert!(matches!(rows(&read(&[("all".to_owned(), lines.concat())]))[0].ending, Some((_, false))));
 }
 
 /// Truncates the log of `member` before the first line that contains `text`.
@@ -61,9 +61,9 @@ fn log_collected_before_shutdown_makes_kill_uncertain() {
 #[test]
 fn kill_is_uncertain_if_peer_reconnects() {
     let files = end_before(fault("etcd-3.4-killed"), 0, "restarting local member");
-    assert_eq!(rows(&read(&files))[0].2, Some((Cause::ProcessEnded, false)));
-    let never_back = keep(&files, |line| !line.contains("peer became active"));
-    assert_eq!(rows(&read(&never_back))[0].2, Some((Cause::ProcessEnded, true)));
+    assert_eq!(rows(&read(&files))[0].ending, Some((Cause::ProcessEnded, false)));
+    let never_back = filter_lines(&files, |line| !line.contains("peer became active"));
+    assert_eq!(rows(&read(&never_back))[0].ending, Some((Cause::ProcessEnded, true)));
 }
 
 #[test]
@@ -73,8 +73,9 @@ fn transfer_after_leader_log_ends_is_uncertain() {
 
 #[test]
 fn shutdown_without_signal_line_is_uncertain() {
-    let files = keep(&fault("etcd-3.5-restarted"), |line| !line.contains("signal") && !line.contains("closing etcd"));
-    assert_eq!(rows(&read(&files))[0].2, Some((Cause::Shutdown, false)));
+    let files =
+        filter_lines(&fault("etcd-3.5-restarted"), |line| !line.contains("signal") && !line.contains("closing etcd"));
+    assert_eq!(rows(&read(&files))[0].ending, Some((Cause::Shutdown, false)));
 }
 
 /// Merges all lines into one file, sorted by the timestamp that follows `key`.
@@ -86,11 +87,11 @@ fn mix(files: &Files, key: &str) -> Files {
 
 #[test]
 fn interleaved_hashicorp_text_keeps_leaders() {
-    let utc = edit(&hashicorp(), |_, line| line.replace("19T00:", "18T23:").replace("+0100", "Z") + "\n");
+    let utc = map_lines(&hashicorp(), |_, line| line.replace("19T00:", "18T23:").replace("+0100", "Z") + "\n");
     let analysis = read(&mix(&utc, ""));
-    let leaders = |rows: Vec<Row>| Vec::from_iter(rows.into_iter().map(|(term, name, _)| (term, name)));
+    let leaders = |rows: Vec<Row>| Vec::from_iter(rows.into_iter().map(|row| (row.term, row.leader)));
     assert_eq!(leaders(rows(&analysis)), leaders(rows(&read(&hashicorp()))));
-    assert!(rows(&analysis).iter().all(|row| row.2.is_none_or(|(_, sure)| !sure)));
+    assert!(rows(&analysis).iter().all(|row| row.ending.is_none_or(|(_, sure)| !sure)));
     assert!(analysis.problems[0].starts_with("all mixes logs of several members"));
 }
 
@@ -104,7 +105,7 @@ fn interleaved_hashicorp_json_reports_no_leaders() {
 #[test]
 fn anonymous_sync_log_joins_remaining_member() {
     let mut files = fault("etcd-3.4-slow-disk");
-    let syncs = keep(&files, |line| line.contains("slow fdatasync")).remove(0).1;
+    let syncs = filter_lines(&files, |line| line.contains("slow fdatasync")).remove(0).1;
     // Shift the timestamps into the period that the other members' logs cover.
     files[0] = ("syncs".to_owned(), syncs.replace("T22:13:1", "T22:13:0"));
     assert_eq!(read(&files).lanes.len(), 3);
@@ -113,13 +114,13 @@ fn anonymous_sync_log_joins_remaining_member() {
 #[test]
 fn anonymous_log_is_attributed_by_file_name() {
     let mut files = hashicorp();
-    files[0] = ("logs/n1.log".to_owned(), keep(&files, |line| line.contains("caught signal")).remove(0).1);
+    files[0] = ("logs/n1.log".to_owned(), filter_lines(&files, |line| line.contains("caught signal")).remove(0).1);
     assert_eq!(read(&files).lanes.len(), 3);
 }
 
 #[test]
 fn warning_only_logs_suggest_info_level() {
-    let text = report::text(&read(&keep(&hashicorp(), |line| line.contains("[WARN]"))));
+    let text = report::text(&read(&filter_lines(&hashicorp(), |line| line.contains("[WARN]"))));
     assert!(text.contains("Elections are logged at level INFO"), "{text}");
 }
 
@@ -131,16 +132,23 @@ fn truncated_log_never_contradicts_full_logs() {
         let truth = rows(&read(&files));
         for (member, (_, text)) in files.iter().enumerate() {
             let lines: Vec<&str> = text.split_inclusive('\n').collect();
-            for (cut, head) in
+            for (cut, keeps_head) in
                 (1..lines.len()).step_by(crate::sweep::stride()).flat_map(|cut| [(cut, true), (cut, false)])
             {
                 let mut files = files.clone();
-                files[member].1 = if head { lines[..cut].concat() } else { lines[cut..].concat() };
-                for (term, _, cause) in rows(&read(&files)).into_iter().filter(|row| row.0.is_some()) {
-                    let whole = truth.iter().find(|row| row.0 == term);
-                    let fits =
-                        |row: &Row| cause.is_none_or(|(cause, sure)| !sure || row.2.is_some_and(|is| is.0 == cause));
-                    assert!(whole.is_some_and(fits), "{run}, file {member}, line {cut}, {head}: {term:?} {cause:?}");
+                files[member].1 = if keeps_head { lines[..cut].concat() } else { lines[cut..].concat() };
+                for Row { term, ending: cause, .. } in rows(&read(&files)).into_iter().filter(|row| row.term.is_some())
+                {
+                    let whole = truth.iter().find(|row| row.term == term);
+                    let is_consistent = |row: &Row| {
+                        cause.is_none_or(|(cause, sure)| {
+                            !sure || row.ending.is_some_and(|(true_cause, _)| true_cause == cause)
+                        })
+                    };
+                    assert!(
+                        whole.is_some_and(is_consistent),
+                        "{run}, file {member}, line {cut}, {keeps_head}: {term:?} {cause:?}"
+                    );
                 }
             }
         }
@@ -149,7 +157,7 @@ fn truncated_log_never_contradicts_full_logs() {
 
 #[test]
 fn unlinked_id_and_address_form_one_member() {
-    let early = keep(&hashicorp(), |line| ("28:43".."28:49").contains(&&line[14..19]));
+    let early = filter_lines(&hashicorp(), |line| ("28:43".."28:49").contains(&&line[14..19]));
     assert_eq!(read(&early).lanes.len(), 3);
 }
 

@@ -3,7 +3,7 @@
 
 use quorumscope_analysis::{Analysis, Cause, LogReader, is_log, report};
 
-use crate::{Files, edit, fault, keep, load, read, row, rows};
+use crate::{Files, Row, fault, filter_lines, load, map_lines, read, row, row_without_term, rows};
 
 pub fn sample(name: &str) -> String {
     std::fs::read_to_string(format!("{}/../../tests/samples/pasted/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
@@ -14,15 +14,15 @@ pub fn open(text: &str) -> Analysis {
 }
 
 /// Returns the text report on a single line, so that assertions do not depend on line wrapping.
-pub fn told(analysis: &Analysis) -> String {
+pub fn report_text(analysis: &Analysis) -> String {
     report::text(analysis).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]
-pub fn tells(analysis: &Analysis, sentences: &[&str]) {
-    let told = told(analysis);
+pub fn assert_reports(analysis: &Analysis, sentences: &[&str]) {
+    let text = report_text(analysis);
     for sentence in sentences {
-        assert!(told.contains(sentence), "no \"{sentence}\" in:\n{}", report::text(analysis));
+        assert!(text.contains(sentence), "no \"{sentence}\" in:\n{}", report::text(analysis));
     }
 }
 
@@ -32,27 +32,28 @@ pub fn each_line(text: &str, change: impl Fn(&str) -> String) -> String {
 
 /// Builds a hashicorp/raft log. Each of `lines` starts with the seconds of its timestamp.
 fn hclog(module: &str, lines: &[&str]) -> String {
-    let line =
-        |line: &&str| line.split_once(' ').map(|(s, text)| format!("2031-05-06T07:08:{s}Z [INFO]  {module}: {text}\n"));
+    let line = |line: &&str| {
+        line.split_once(' ').map(|(second, text)| format!("2031-05-06T07:08:{second}Z [INFO]  {module}: {text}\n"))
+    };
     lines.iter().filter_map(line).collect()
 }
 
 #[test]
 fn leaderless_report_lists_candidate_and_missing_votes() {
     let analysis = open(&sample("no-leader.log"));
-    assert!(told(&analysis).starts_with(
+    assert!(report_text(&analysis).starts_with(
         "No leader for at least 7.4 s: a41c07be requested pre-votes 6 times, and both other voters refuse its \
          connections."
     ));
-    tells(
+    assert_reports(
         &analysis,
         &[
             "needs 2 votes of 3 but has 1, so it is 1 short.",
             "check that a server is running where a41c07be dials 5d8e2f90 and e7305b6a",
         ],
     );
-    assert!(!told(&analysis).contains("level INFO") && !told(&analysis).contains("may have a leader"));
-    assert!(told(&analysis).ends_with("Add the log of e7305b6a, starting a minute before 09:10:01.204."));
+    assert!(!report_text(&analysis).contains("level INFO") && !report_text(&analysis).contains("may have a leader"));
+    assert!(report_text(&analysis).ends_with("Add the log of e7305b6a, starting a minute before 09:10:01.204."));
 }
 
 #[test]
@@ -73,15 +74,15 @@ fn leaderless_report_explains_connection_error() {
 
 #[test]
 fn leaderless_report_explains_vote_rejections() {
-    let round = |s: u32| {
-        let stands = format!("entering candidate state: node=\"Node at elm:8300 [Candidate]\" term={s}");
-        let refuses = "rejecting vote request since our last index is greater: candidate=elm:8300 last-index=9";
+    let round = |second: u32| {
+        let campaign = format!("entering candidate state: node=\"Node at elm:8300 [Candidate]\" term={second}");
+        let rejection = "rejecting vote request since our last index is greater: candidate=elm:8300 last-index=9";
         let timeout = "Election timeout reached, restarting election";
-        let lines = [("elm", timeout), ("elm", &stands), ("fir", refuses)];
-        lines.map(|(host, text)| format!("{host} | {}", hclog("agent.server.raft", &[&format!("{s}.000 {text}")])))
+        let lines = [("elm", timeout), ("elm", &campaign), ("fir", rejection)];
+        lines.map(|(host, text)| format!("{host} | {}", hclog("agent.server.raft", &[&format!("{second}.000 {text}")])))
     };
     let analysis = open(&[round(10), round(17)].concat().concat());
-    tells(
+    assert_reports(
         &analysis,
         &["elm campaigned in terms 10 to 17", "fir rejected elm 2 times, because the log of elm is behind"],
     );
@@ -89,16 +90,17 @@ fn leaderless_report_explains_vote_rejections() {
 
 #[test]
 fn isolated_member_does_not_end_leadership() {
-    let analysis = read(&keep(&fault("etcd-3.4-cut-both-ways"), |line| line[22..43] < *"2026-12-25T22:13:33.6"));
+    let analysis =
+        read(&filter_lines(&fault("etcd-3.4-cut-both-ways"), |line| line[22..43] < *"2026-12-25T22:13:33.6"));
     assert!(analysis.leaderless.is_none() && analysis.leaders.last().unwrap().until.is_none());
-    tells(&analysis, &["m1 has no leader from", "but the others have one."]);
+    assert_reports(&analysis, &["m1 has no leader from", "but the others have one."]);
 }
 
 #[test]
 fn lost_leader_line_ends_leadership() {
     let analysis = open(&sample("leader-lost.log"));
     assert_eq!(rows(&analysis), [row(8, "a41c07be", Some((Cause::Unknown, false)))]);
-    tells(
+    assert_reports(
         &analysis,
         &["lost its leader a41c07be at 11:30:05.000 and campaigned in terms 9 to 12", "may have a leader"],
     );
@@ -107,8 +109,8 @@ fn lost_leader_line_ends_leadership() {
 #[test]
 fn leader_only_line_implies_leader() {
     let analysis = open(&sample("change-missed.log"));
-    assert!(told(&analysis).starts_with("safe-0 led until 2031-04-08 16:02:37.815"));
-    tells(&analysis, &["safe-0 received a higher term from safe-2", "safe-2 had refused connections"]);
+    assert!(report_text(&analysis).starts_with("safe-0 led until 2031-04-08 16:02:37.815"));
+    assert_reports(&analysis, &["safe-0 received a higher term from safe-2", "safe-2 had refused connections"]);
 }
 
 #[test]
@@ -121,7 +123,7 @@ fn shutdown_is_detected_without_election_line() {
 fn higher_term_identifies_disruptive_member() {
     let analysis = open(&sample("higher-term.log"));
     assert_eq!(rows(&analysis), [row(40, "a41c07be", Some((Cause::Disrupted, false)))]);
-    tells(
+    assert_reports(
         &analysis,
         &["the higher term 43", "lagged behind and was denied a vote 3 times", "Next: Find out why e7305b6a"],
     );
@@ -132,15 +134,15 @@ fn higher_term_identifies_disruptive_member() {
 fn slow_sync_before_leader_change_is_reported() {
     let analysis = open(&sample("slow-sync.log"));
     assert_eq!(rows(&analysis)[0], row(90, "a41c07be", Some((Cause::SlowDisk, false))));
-    tells(
+    assert_reports(
         &analysis,
         &["took 1.4 s and ended 1.6 s before the change", "slow fdatasync", "Next: Look at etcd_disk_wal"],
     );
     let long_before = open(&sample("slow-sync.log").replace("04:12:40.150", "04:12:10.150"));
-    assert_eq!(rows(&long_before)[0].2, Some((Cause::Unknown, false)));
+    assert_eq!(rows(&long_before)[0].ending, Some((Cause::Unknown, false)));
 }
 
-fn handover(old: &str, new: &str) -> [crate::Row; 2] {
+fn handover(old: &str, new: &str) -> [Row; 2] {
     [row(17, old, Some((Cause::Transfer, false))), row(18, new, None)]
 }
 
@@ -149,38 +151,45 @@ fn year_is_assumed_only_if_missing_everywhere() {
     let journal = sample("journal-no-year.log");
     for text in [journal.clone(), journal.replace("Oct  6", "Oct 6"), journal.replace("etcd[812]", "etcd")] {
         assert_eq!(rows(&open(&text)), handover("alder", "birch"));
-        tells(&open(&text), &["the year 2000 is assumed"]);
+        assert_reports(&open(&text), &["the year 2000 is assumed"]);
     }
     let dated =
         "2031-10-06 08:15:22.900000 I | raft: raft.node: e7305b6a8f4c19d2 elected leader 5d8e2f90c1b7a344 at term 18\n";
     let analysis = read(&[("journal".to_owned(), journal.as_str()), ("cedar.log".to_owned(), dated)]);
-    assert!(analysis.end - analysis.begin < 1_000_000 && !told(&analysis).contains("assumed"));
+    assert!(analysis.end - analysis.begin < 1_000_000 && !report_text(&analysis).contains("assumed"));
 }
 
 #[test]
 fn quote_prefix_is_not_a_member() {
     let text = sample("pasted-quote.log");
-    let (analysis, plain) = (open(&text), open(&text.replace("\n> ", "\n")));
+    let analysis = open(&text);
+    let plain = open(&text.replace("\n> ", "\n"));
     assert_eq!(analysis, plain);
-    assert!(
-        matches!(&rows(&analysis)[..], [(_, old, Some((Cause::Paused, _))), (_, new, None)] if [old, new] == ["a41c07be", "5d8e2f90"])
-    );
-    tells(&analysis, &["incident.log has 2 lines that were not recognized, the first at line 1"]);
+    let rows = rows(&analysis);
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| row.leader.as_str())), ["a41c07be", "5d8e2f90"]);
+    assert!(matches!(rows[0].ending, Some((Cause::Paused, _))) && rows[1].ending.is_none(), "{rows:?}");
+    assert_reports(&analysis, &["incident.log has 2 lines that were not recognized, the first at line 1"]);
 }
 
 #[test]
 fn newest_first_log_is_reversed() {
     let analysis = open(&sample("pasted-newest-first.log"));
-    tells(&analysis, &["9 min 30 s transfer (unconfirmed)", "it was read in reverse"]);
+    assert_reports(&analysis, &["9 min 30 s transfer (unconfirmed)", "it was read in reverse"]);
 }
 
 #[test]
 fn long_newest_first_log_reports_problem() {
-    let line = |n: u32| {
-        format!("{{\"ts\":{}.5,\"msg\":\"a1 became leader at term {n} {:900}\"}}\n", 1_797_634_418 + n / 2, "")
+    let line = |number: u32| {
+        format!(
+            "{{\"ts\":{}.5,\"msg\":\"a1 became leader at term {number} {:900}\"}}\n",
+            1_797_634_418 + number / 2,
+            ""
+        )
     };
     let mut logs = LogReader::default();
-    (1..2500).rev().for_each(|n| logs.push(line(n).as_bytes()));
+    for number in (1..2500).rev() {
+        logs.push(line(number).as_bytes());
+    }
     assert!(logs.finish().problems[0].contains("newest line first and is too long to reverse"));
 }
 
@@ -188,14 +197,14 @@ fn long_newest_first_log_reports_problem() {
 fn concatenated_logs_match_separate_files() {
     let text = sample("pasted-sections.log");
     let (first, second) = text.split_once("second member:\n").unwrap();
-    let apart = read(&[("1".to_owned(), first), ("2".to_owned(), second)]);
-    let bare = |text: &str| {
+    let separate = read(&[("1".to_owned(), first), ("2".to_owned(), second)]);
+    let records_only = |text: &str| {
         text.lines().filter(|line| line.starts_with('{')).map(|line| format!("{line}\n")).collect::<String>()
     };
-    for text in [text.clone(), bare(&text), bare(second) + &bare(first)] {
+    for text in [text.clone(), records_only(&text), records_only(second) + &records_only(first)] {
         let analysis = open(&text);
-        assert_eq!((rows(&analysis), analysis.problems.len()), (rows(&apart), 0));
-        tells(&analysis, &["a41c07be sent no heartbeats for 1.8 s", "a slow disk is also possible"]);
+        assert_eq!((rows(&analysis), analysis.problems.len()), (rows(&separate), 0));
+        assert_reports(&analysis, &["a41c07be sent no heartbeats for 1.8 s", "a slow disk is also possible"]);
     }
 }
 
@@ -213,6 +222,7 @@ fn all_log_wrapper_formats_are_parsed() {
         |host, time, text| format!(r#"{{"pod":"{host}","line":"2031-09-09 {time} I | raft: {text}"}}"#),
         |host, time, text| format!("2031-09-09 {time}\t{host}\t{{\"ts\":\"2031-09-09T{time}Z\",\"msg\":\"{text}\"}}"),
     ];
+
     assert_eq!(rows(&open(&logfmt)), handover("alder", "birch"));
     for wrap in wrappers {
         let text = each_line(&logfmt, |line| wrap(&line[25..30], &line[62..77], line.split('"').nth(3).unwrap()));
@@ -233,7 +243,7 @@ fn csv_parses_with_or_without_header() {
     let text = sample("wrapper-csv.csv");
     for text in [&text, text.split_once('\n').unwrap().1, &text.replace("\",\"", "\";\"")] {
         let analysis = open(text);
-        tells(
+        assert_reports(
             &analysis,
             &["elm was running, lost contact with a quorum, and stepped down", "fir lost its leader", "won term 9"],
         );
@@ -270,11 +280,11 @@ fn advice_names_product_specific_command() {
     {
         assert!(open(&hclog(module, &timeout)).to_settle.contains(command), "{module}");
     }
-    assert!(!told(&read(&nomad())).contains("defragmentation"));
+    assert!(!report_text(&read(&nomad())).contains("defragmentation"));
 }
 
 fn nomad() -> Files {
-    load([1, 2, 3].map(|n| format!("nomad/m{n}.log")))
+    load([1, 2, 3].map(|number| format!("nomad/m{number}.log")))
 }
 
 #[test]
@@ -282,19 +292,22 @@ fn nomad_sample_yields_all_leaders_and_causes() {
     let analysis = read(&nomad());
     let causes = [Cause::ProcessEnded, Cause::Paused, Cause::NetworkCut, Cause::Shutdown, Cause::Transfer];
     let endings = causes.into_iter().chain([Cause::ConfigurationChange]).map(|cause| Some((cause, true))).chain([None]);
-    let leaders = [1, 3, 1, 2, 1, 2, 3].map(|n| format!("m{n}.global"));
+    let leaders = [1, 3, 1, 2, 1, 2, 3].map(|number| format!("m{number}.global"));
     let expected = (2..).zip(leaders).zip(endings).map(|((term, name), ending)| row(term, &name, ending));
     assert_eq!(rows(&analysis), Vec::from_iter(expected));
-    tells(&analysis, &["nomad.operator: transferred leadership"]);
+    assert_reports(&analysis, &["nomad.operator: transferred leadership"]);
 }
 
 #[test]
 fn later_campaign_is_not_evidence_of_isolation() {
     // m1 steps down and follows m2 without a line. Its next campaign comes after m2 has stopped.
-    let quiet = |line: &str| ("13:21:05.5".."13:21:40").contains(&line.get(15..27).unwrap_or_default());
-    let files = edit(&nomad(), |n, line| match quiet(line) && (n == 0 || line.contains("failed to")) {
-        true => String::new(),
-        false => format!("{line}\n"),
+    let is_in_quiet_period = |line: &str| ("13:21:05.5".."13:21:40").contains(&line.get(15..27).unwrap_or_default());
+    let files = map_lines(&nomad(), |number, line| {
+        if is_in_quiet_period(line) && (number == 0 || line.contains("failed to")) {
+            String::new()
+        } else {
+            format!("{line}\n")
+        }
     });
     let analysis = read(&files);
     let ending = analysis.leaders[2].ending.as_ref().unwrap();
@@ -311,7 +324,7 @@ fn consul_leader_name_does_not_duplicate_leader() {
         "03.000 New leader elected: payload=yew",
         "09.000 rejecting vote request since we have a leader: from=192.0.2.3:8300 leader=192.0.2.2:8300",
     ];
-    let leaders = |lines| Vec::from_iter(rows(&open(&hclog("agent.server", lines))).into_iter().map(|row| row.1));
+    let leaders = |lines| Vec::from_iter(rows(&open(&hclog("agent.server", lines))).into_iter().map(|row| row.leader));
     assert_eq!(leaders(&lines[..3]), ["192.0.2.1:8300", "yew"]);
     assert_eq!(leaders(&lines), ["192.0.2.1:8300", "192.0.2.2:8300"]);
 }
@@ -319,37 +332,42 @@ fn consul_leader_name_does_not_duplicate_leader() {
 #[test]
 fn paste_may_start_mid_record() {
     let text = sample("higher-term.log").replacen('\n', "", 1);
-    tells(&open(&text[200..]), &["denied a vote 2 times", "unrecognized part of 1 line in incident.log"]);
+    assert_reports(&open(&text[200..]), &["denied a vote 2 times", "unrecognized part of 1 line in incident.log"]);
 }
 
 #[test]
 fn summary_without_leader_change_names_main_problem() {
     let line = "Jul 20 17:50:43 u2 etcd[5]: request sent was ignored (cluster ID mismatch: peer[5d8e2f90c1b7a344]=2e, local=7c)\n";
     let analysis = open(&line.repeat(3));
-    tells(&analysis, &["u2 logged at least 3 times that it cannot replicate with 5d8e2f90: the cluster ids differ."]);
+    assert_reports(
+        &analysis,
+        &["u2 logged at least 3 times that it cannot replicate with 5d8e2f90: the cluster ids differ."],
+    );
     assert!(analysis.impairments[0].next.contains("different cluster"));
     let won = r#"{"ts":"2031-03-04T09:10:09.204Z","msg":"a41c07be93d2f615 became leader at term 13"}"#;
-    tells(&open(&(sample("no-leader.log") + won)), &["in term 13.", "The election took 8.0 s."]);
+    assert_reports(&open(&(sample("no-leader.log") + won)), &["in term 13.", "The election took 8.0 s."]);
 }
 
 #[test]
 fn distant_campaigns_are_separate_leaderless_periods() {
     let text = sample("no-leader.log");
     let analysis = open(&(text.replace("T09:10", "T09:04") + &text));
-    assert!(told(&analysis).starts_with("No leader for at least 7.4 s"));
+    assert!(report_text(&analysis).starts_with("No leader for at least 7.4 s"));
 }
 
 #[test]
 fn vote_rejections_identify_member_to_inspect() {
     let analysis = open(&String::from_iter(sample("higher-term.log").split_inclusive('\n').take(3)));
-    assert!(analysis.to_settle.starts_with("Add the log of e7305b6a.") && !told(&analysis).contains("level INFO"));
+    assert!(
+        analysis.to_settle.starts_with("Add the log of e7305b6a.") && !report_text(&analysis).contains("level INFO")
+    );
 }
 
 #[test]
 fn application_level_leadership_loss_is_reported() {
     let lines = ["01.000 cluster leadership lost", "02.000 heartbeat timeout reached, starting election: last-leader="];
     let analysis = open(&each_line(&hclog("server", &lines), |line| format!("May 6 07:08:02 elm nomad[7]: {line}")));
-    assert_eq!(rows(&analysis), [(None, "elm".to_owned(), Some((Cause::Unknown, false)))]);
+    assert_eq!(rows(&analysis), [row_without_term("elm", Some((Cause::Unknown, false)))]);
     assert!(analysis.leaderless.unwrap().next.contains("`nomad "));
 }
 
@@ -376,8 +394,9 @@ fn mongodb_legacy_text_format_is_parsed() {
         "31.000 conducting a dry run election to see if we could be elected. current term: 4",
         "31.010 VoteRequester(term 4 dry run) received a no vote from oak:27017 with reason \"candidate's data is staler\"",
     ];
+
     let analysis = open(&hclog("x", &lines).replace("Z [INFO]  x:", "+0000 I  REPL     [replexec-1]"));
-    tells(
+    assert_reports(
         &analysis,
         &[
             "The last known leader was elm in term 4.",
@@ -391,7 +410,7 @@ fn mongodb_legacy_text_format_is_parsed() {
 #[test]
 fn sentence_about_unnamed_author_is_capitalized() {
     let analysis = open(&hclog("raft", &["01.000 failed to contact quorum of nodes, stepping down"]));
-    assert!(told(&analysis).contains(". The writer was running"));
+    assert!(report_text(&analysis).contains(". The writer was running"));
     assert!(analysis.leaders[0].ending.as_ref().unwrap().explanation.starts_with("The writer was running"));
 }
 
@@ -410,9 +429,9 @@ fn missing_votes_are_conditional_without_voter_list() {
             "01.100 failed to make requestVote RPC: target=\"{{Voter {peer} {peer}:8201}}\" error=\"x509: unknown authority\""
         )
     };
-    let stands = "01.000 entering candidate state: node=\"Node at elm:8201 [Candidate]\" term=4";
-    let analysis = open(&hclog("storage.raft", &[stands, &failed("fir"), &failed("oak")]));
-    tells(
+    let campaign = "01.000 entering candidate state: node=\"Node at elm:8201 [Candidate]\" term=4";
+    let analysis = open(&hclog("storage.raft", &[campaign, &failed("fir"), &failed("oak")]));
+    assert_reports(
         &analysis,
         &["TLS with fir and oak fails", "If there are no other voters, elm needs 2 votes of 3 and is 1 short."],
     );
@@ -423,18 +442,19 @@ fn earlier_startup_does_not_end_leadership() {
     let files = fault("etcd-3.5-cut-from-leader");
     let head = |file: usize, lines: usize| String::from_iter(files[file].1.split_inclusive('\n').take(lines).skip(1));
     let analysis = open(&format!("first member:\n{}second member:\n{}", head(1, 9), head(0, 30)));
-    assert!(matches!(rows(&analysis)[0], (Some(2), _, Some((_, false)))), "{:?}", rows(&analysis));
+    assert!(matches!(rows(&analysis)[0], Row { term: Some(2), ending: Some((_, false)), .. }), "{:?}", rows(&analysis));
 }
 
 #[test]
 fn zookeeper_votes_do_not_leak_between_members() {
-    let files = load([1, 2, 3].map(|n| format!("systems/zookeeper/zk{n}.log")));
+    let files = load([1, 2, 3].map(|number| format!("systems/zookeeper/zk{number}.log")));
     let part = |file: usize, from: usize, lines: usize| {
         String::from_iter(files[file].1.split_inclusive('\n').skip(from - 1).take(lines))
     };
-    let (third, first) = (part(2, 118, 14), part(0, 117, 40));
+    let third = part(2, 118, 14);
+    let first = part(0, 117, 40);
     let joined = open(&format!("first member:\n{third}second member:\n{first}"));
     for analysis in [joined, read(&[("3".to_owned(), &third), ("1".to_owned(), &first)])] {
-        assert_eq!(rows(&analysis)[0].1, "192.0.2.2:2888");
+        assert_eq!(rows(&analysis)[0].leader, "192.0.2.2:2888");
     }
 }

@@ -11,17 +11,19 @@ fn open(text: &str) -> Analysis {
     read(&[("incident.log".to_owned(), text)])
 }
 
-fn told(text: &str) -> String {
+fn report_text(text: &str) -> String {
     report::text(&open(text)).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 fn leaders(text: &str) -> Vec<String> {
-    rows(&open(text)).into_iter().map(|(_, name, _)| name).collect()
+    rows(&open(text)).into_iter().map(|row| row.leader).collect()
 }
 
-/// Formats each message with the template `form`, at one-second intervals.
-fn written(form: &str, messages: &[&str]) -> String {
-    let line = |(n, message): (usize, &&str)| form.replace("SS", &format!("{n:02}")).replace("TEXT", message) + "\n";
+/// Formats each message with `template`, at one-second intervals.
+fn format_log(template: &str, messages: &[&str]) -> String {
+    let line = |(second, message): (usize, &&str)| {
+        template.replace("SS", &format!("{second:02}")).replace("TEXT", message) + "\n"
+    };
     messages.iter().enumerate().map(line).collect::<String>().replace("$A", A).replace("$B", B)
 }
 
@@ -45,6 +47,7 @@ fn wrapped_records_are_rejoined() {
         }
         parts.join("\n") + "\n"
     };
+
     for (_, text) in [&etcd()[0], &hashicorp()[0]] {
         for width in [72, 80, 120] {
             let hard: String = text.lines().map(|line| at_column(line, width)).collect();
@@ -57,10 +60,10 @@ fn wrapped_records_are_rejoined() {
 
 #[test]
 fn truncated_line_names_no_member() {
-    let cut = written(HCLOG, &["election won: term=3 tally=2", "entering leader state: leader=\"Node at"]);
+    let cut = format_log(HCLOG, &["election won: term=3 tally=2", "entering leader state: leader=\"Node at"]);
     assert_eq!(leaders(&cut), ["the writer"]);
-    let paged = written("May 06 10:00:SS cp1 etcd[3]: TEXT", &[ELECTION[0], "raft.node: $A lost lea>", ELECTION[2]]);
-    assert!(told(&paged).contains("incident.log:2 is truncated"));
+    let paged = format_log("May 06 10:00:SS cp1 etcd[3]: TEXT", &[ELECTION[0], "raft.node: $A lost lea>", ELECTION[2]]);
+    assert!(report_text(&paged).contains("incident.log:2 is truncated"));
 }
 
 #[test]
@@ -74,8 +77,8 @@ fn syslog_and_other_wrappers_preserve_leaders() {
         (&ZAP.replace("msg", "message"), "8e9e05c5"),
         (&ZAP.replace('"', "\\\""), "8e9e05c5"),
     ];
-    for (form, name) in forms {
-        assert_eq!(leaders(&written(form, &ELECTION)), ["91bc3c39", name], "{form}");
+    for (template, name) in forms {
+        assert_eq!(leaders(&format_log(template, &ELECTION)), ["91bc3c39", name], "{template}");
     }
 }
 
@@ -86,7 +89,7 @@ fn redacted_address_does_not_merge_members() {
         "entering follower state: follower=\"Node at HOST:4647 [Follower]\" leader=",
     ];
     for host in ["<redacted>", "x.x.x.x", "10.0.XX.XX", "***"] {
-        assert_eq!(leaders(&written(HCLOG, &lines).replace("HOST", host)), ["the writer"], "{host}");
+        assert_eq!(leaders(&format_log(HCLOG, &lines).replace("HOST", host)), ["the writer"], "{host}");
     }
 }
 
@@ -95,11 +98,11 @@ fn discovered_leader_is_not_backdated() {
     let rejection = "$A [logterm: 5, index: 9, vote: 0] ignored MsgVote from $B [logterm: 5, index: 8] at term 5: lease \
                    is not expired (remaining ticks: 4)";
     let heartbeat = "$A [term: 5] received a MsgHeartbeat message with higher term from $B [term: 8]";
-    for found in [heartbeat, "raft.node: $A elected leader $B at term 8"] {
-        let log = written(ZAP, &[rejection, found]);
+    for discovery in [heartbeat, "raft.node: $A elected leader $B at term 8"] {
+        let log = format_log(ZAP, &[rejection, discovery]);
         let analysis = open(&log);
         assert_eq!(analysis.leaders[0].from, analysis.begin + 1_000_000);
-        assert!(!told(&log).contains("starts elections"), "{}", told(&log));
+        assert!(!report_text(&log).contains("starts elections"), "{}", report_text(&log));
     }
 }
 
@@ -107,13 +110,19 @@ fn discovered_leader_is_not_backdated() {
 fn finished_transfer_identifies_next_leader() {
     let lines =
         ["$A starts leadership transfer from $A to $B", "$A finished leadership transfer from $A to $B (took 1s)"];
-    assert_eq!(leaders(&written("2030-05-06 10:00:SS.000000 I | etcdserver: TEXT", &lines)), ["8e9e05c5", "91bc3c39"]);
+    assert_eq!(
+        leaders(&format_log("2030-05-06 10:00:SS.000000 I | etcdserver: TEXT", &lines)),
+        ["8e9e05c5", "91bc3c39"]
+    );
 }
 
 #[test]
 fn health_checks_and_step_down_show_no_leader() {
-    assert!(told(&written(ZAP, &["serving /health false; no leader"; 3])).starts_with("No leader for at least 2.0 s"));
+    assert!(
+        report_text(&format_log(ZAP, &["serving /health false; no leader"; 3]))
+            .starts_with("No leader for at least 2.0 s")
+    );
     let lines = ["failed to contact quorum of nodes, stepping down", "failed to dequeue: error=\"No cluster leader\""];
-    let explanation = open(&written(HCLOG, &lines)).leaderless.unwrap().explanation;
+    let explanation = open(&format_log(HCLOG, &lines)).leaderless.unwrap().explanation;
     assert!(explanation.contains("stepped down without a quorum at 10:00:00.000"), "{explanation}");
 }

@@ -4,7 +4,7 @@ use quorumscope_analysis::{Analysis, report};
 
 use crate::leads::excerpt;
 use crate::pasted::open;
-use crate::{Files, directory, keep, read};
+use crate::{Files, directory, filter_lines, read};
 
 const LASTS: &str = "until the input ends";
 
@@ -19,7 +19,7 @@ fn stuck() -> Files {
 
 /// Returns the same leader change, after which elm logs `message` every ten seconds.
 fn repeating(message: &str) -> Files {
-    let mut files = keep(&stuck(), |line| !line.contains("snapshot"));
+    let mut files = filter_lines(&stuck(), |line| !line.contains("snapshot"));
     for tens in 0..6 {
         files[1].1 += &format!("2032-05-04T10:01:{tens}0.000Z [ERROR] {message}\n");
     }
@@ -81,7 +81,7 @@ fn follower_crash_without_restart_is_reported() {
 #[test]
 fn healthy_start_reports_its_outcome() {
     let whole = directory("persistence/healthy-start");
-    for files in [keep(&whole, |line| !line.contains("session")), whole] {
+    for files in [filter_lines(&whole, |line| !line.contains("session")), whole] {
         let text = summary(&read(&files));
         assert!(text.starts_with("server.1 found a leader after 840 ms. This rests on"), "{text}");
     }
@@ -125,7 +125,7 @@ fn separate_incidents_are_not_one_lasting_fault() {
 
 #[test]
 fn failed_connection_and_its_exception_are_one_finding() {
-    let files = keep(&directory("persistence/healthy-start"), |line| !line.contains("INFO"));
+    let files = filter_lines(&directory("persistence/healthy-start"), |line| !line.contains("INFO"));
     let text = summary(&read(&files));
     assert_eq!(text.matches("refused").count(), 1, "{text}");
 }

@@ -19,8 +19,11 @@ fn report_starts_with_summary_and_cites_evidence() {
 fn report_escapes_control_characters_and_markdown() {
     let mut analysis = read(&fault("etcd-3.4-slow-disk"));
     analysis.lanes[0].name = "\u{1b}[2J<b>|[a](b)".to_owned();
-    analysis.lines.iter_mut().for_each(|line| line.text = "\u{9b}\n```\n# title".to_owned());
-    let (text, markdown) = (report::text(&analysis), report::markdown(&analysis));
+    for line in &mut analysis.lines {
+        line.text = "\u{9b}\n```\n# title".to_owned();
+    }
+    let text = report::text(&analysis);
+    let markdown = report::markdown(&analysis);
     assert!(!format!("{text}{markdown}").contains(|c: char| c.is_control() && c != '\n'));
     assert!(
         markdown.contains(r"\[2J\<b\>\|\[a\](b)") && markdown.contains("````text\n") && !markdown.contains("\n# title")

@@ -3,7 +3,7 @@
 use quorumscope_analysis::time::{self, of_day};
 use quorumscope_analysis::{Analysis, Axis, Cause, LaneId, MarkKind, SpanKind};
 
-use crate::{edit, etcd, fault, hashicorp, keep, read, row, rows};
+use crate::{etcd, fault, filter_lines, hashicorp, map_lines, read, row, rows};
 
 /// For each run: its name, the index of the leader's file, the leader's term, and the injected fault.
 const FAULTS: [(&str, usize, u64, Cause); 12] = [
@@ -22,7 +22,7 @@ const FAULTS: [(&str, usize, u64, Cause); 12] = [
 ];
 
 fn ending(analysis: &Analysis, term: u64) -> Option<(Cause, bool)> {
-    rows(analysis).into_iter().find(|row| row.0 == Some(term))?.2
+    rows(analysis).into_iter().find(|row| row.term == Some(term))?.ending
 }
 
 fn role(analysis: &Analysis, lane: u32, time: &str) -> SpanKind {
@@ -33,7 +33,7 @@ fn role(analysis: &Analysis, lane: u32, time: &str) -> SpanKind {
 
 #[test]
 fn hashicorp_sample_yields_six_causes() {
-    for files in [hashicorp(), keep(&hashicorp(), |line| !line.contains("[DEBUG]"))] {
+    for files in [hashicorp(), filter_lines(&hashicorp(), |line| !line.contains("[DEBUG]"))] {
         let analysis = read(&files);
         let expected = [
             row(2, "n1", Some((Cause::ProcessEnded, true))),
@@ -43,10 +43,11 @@ fn hashicorp_sample_yields_six_causes() {
             row(6, "n1", Some((Cause::Shutdown, true))),
             row(7, "n2", Some((Cause::QuorumLost, true))),
         ];
+
         assert_eq!(rows(&analysis), expected);
-        let won: Vec<String> = analysis.leaders.iter().map(|led| of_day(led.from)).collect();
+        let election_times: Vec<String> = analysis.leaders.iter().map(|leadership| of_day(leadership.from)).collect();
         assert_eq!(
-            won,
+            election_times,
             ["23:28:44.203", "23:28:50.450", "23:29:11.169", "23:29:21.937", "23:29:33.327", "23:29:45.184"]
         );
         assert_eq!(time::format(Axis::Wall, analysis.end), "2026-12-18 23:29:50.386");
@@ -107,8 +108,8 @@ fn missing_file_never_gives_wrong_certain_cause() {
             files.remove(absent);
             let analysis = read(&files);
             assert!(analysis.missing[0].starts_with("The input has no log of"), "{run} without {absent}");
-            let (found, sure) = ending(&analysis, term).unwrap();
-            assert!(found == cause || !sure, "{run} without {absent}: {found:?}");
+            let (found_cause, sure) = ending(&analysis, term).unwrap();
+            assert!(found_cause == cause || !sure, "{run} without {absent}: {found_cause:?}");
             assert!(absent != leader || cause == Cause::ConfigurationChange || !sure, "{run}");
         }
     }
@@ -116,7 +117,7 @@ fn missing_file_never_gives_wrong_certain_cause() {
 
 #[test]
 fn log_starting_after_election_identifies_leader() {
-    let files = keep(&fault("etcd-3.4-slow-disk"), |line| line[22..41] >= *"2026-12-25T22:13:05");
+    let files = filter_lines(&fault("etcd-3.4-slow-disk"), |line| line[22..41] >= *"2026-12-25T22:13:05");
     let analysis = read(&files);
     assert_eq!(rows(&analysis)[0], row(2, "m1", Some((Cause::SlowDisk, true))));
     assert!(analysis.missing.iter().any(|sentence| sentence.contains("exact start of a leadership of m1")));
@@ -131,11 +132,15 @@ fn rejoining_member_with_higher_term_disrupts_leader() {
 fn every_finding_quotes_input_lines() {
     for files in FAULTS.map(|(run, ..)| fault(run)).into_iter().chain([etcd(), hashicorp()]) {
         let analysis = read(&files);
-        let endings = analysis.leaders.iter().filter_map(|led| led.ending.as_ref().map(|ending| &ending.lines));
+        let endings =
+            analysis.leaders.iter().filter_map(|leadership| leadership.ending.as_ref().map(|ending| &ending.lines));
         let others =
             analysis.marks.iter().map(|mark| &mark.lines).chain(analysis.arrows.iter().map(|arrow| &arrow.lines));
         assert!(
-            endings.chain(analysis.leaders.iter().map(|led| &led.lines)).chain(others).all(|lines| !lines.is_empty())
+            endings
+                .chain(analysis.leaders.iter().map(|leadership| &leadership.lines))
+                .chain(others)
+                .all(|lines| !lines.is_empty())
         );
         let texts: Vec<Vec<&str>> = files.iter().map(|(_, text)| text.lines().collect()).collect();
         for line in &analysis.lines {
@@ -148,10 +153,14 @@ fn every_finding_quotes_input_lines() {
 fn clock_offset_is_measured_and_preserves_causes() {
     // A wrong time zone shifts all timestamps of one file.
     let wrong = |files, member| {
-        edit(&files, |n, line| if n == member { line.replacen('Z', "-0007", 1) + "\n" } else { format!("{line}\n") })
+        map_lines(
+            &files,
+            |index, line| if index == member { line.replacen('Z', "-0007", 1) + "\n" } else { format!("{line}\n") },
+        )
     };
     for (files, member) in [(etcd(), 0), (etcd(), 1), (hashicorp(), 0), (hashicorp(), 1)] {
-        let (right, analysis) = (read(&files), read(&wrong(files, member)));
+        let right = read(&files);
+        let analysis = read(&wrong(files, member));
         assert_eq!(rows(&analysis), rows(&right), "{member}");
         let clock = analysis.lanes[member].clock.unwrap();
         assert!((clock.ahead_us - 420_000_000).abs() <= clock.uncertainty_us.min(10_000), "{member}: {clock:?}");
@@ -160,7 +169,7 @@ fn clock_offset_is_measured_and_preserves_causes() {
 
 #[test]
 fn two_winners_of_one_term_violate_election_safety() {
-    let analysis = read(&edit(&hashicorp(), |_, line| line.replace("won: term=4", "won: term=3") + "\n"));
+    let analysis = read(&map_lines(&hashicorp(), |_, line| line.replace("won: term=4", "won: term=3") + "\n"));
     let check = &analysis.checks[0];
     assert_eq!(check.holds, Some(false));
     let quoted = check.lines.iter().map(|id| &analysis.lines[id.0 as usize]).map(|line| (line.file, line.number));
@@ -170,19 +179,19 @@ fn two_winners_of_one_term_violate_election_safety() {
 #[test]
 fn quiet_leader_log_may_start_at_step_down() {
     let between = |from: &str, to: &str| {
-        keep(&hashicorp(), |line| (from..to).contains(&&line[14..19]) && !line.contains("[DEBUG]"))
+        filter_lines(&hashicorp(), |line| (from..to).contains(&&line[14..19]) && !line.contains("[DEBUG]"))
     };
     assert_eq!(
         rows(&read(&between("29:31", "29:42"))),
         [row(5, "n2", Some((Cause::Transfer, true))), row(6, "n1", None)]
     );
-    let analysis = read(&keep(&fault("consul-paused"), |line| line.trim_start()[11..19] >= *"22:24:50"));
+    let analysis = read(&filter_lines(&fault("consul-paused"), |line| line.trim_start()[11..19] >= *"22:24:50"));
     assert_eq!(ending(&analysis, 2), Some((Cause::Paused, true)));
 }
 
 #[test]
 fn raft_library_lines_distinguish_shutdown_from_kill() {
-    let analysis = read(&keep(&hashicorp(), |line| line.contains(" raft: ")));
+    let analysis = read(&filter_lines(&hashicorp(), |line| line.contains(" raft: ")));
     assert_eq!(
         [2, 6].map(|term| ending(&analysis, term)),
         [Some((Cause::ProcessEnded, true)), Some((Cause::Shutdown, false))]

@@ -10,7 +10,7 @@ use crate::{fault, read, row, rows};
 fn analysis(files: &[&[&str]], write: fn(&str, &str) -> String) -> Analysis {
     let line = |line: &&str| line.split_once(' ').map(|(time, text)| write(time, text) + "\n").unwrap();
     let text = |lines: &[&str]| lines.iter().map(line).collect::<String>();
-    read(&Vec::from_iter(files.iter().enumerate().map(|(n, lines)| (format!("file{n}"), text(lines)))))
+    read(&Vec::from_iter(files.iter().enumerate().map(|(index, lines)| (format!("file{index}"), text(lines)))))
 }
 
 fn vault(lines: &[&str]) -> Analysis {
@@ -44,7 +44,7 @@ fn connection_refused_during_join_is_not_a_crash() {
         "00:12.500 failed to contact: server-id=elm time=2.5s",
         "00:12.500 failed to contact quorum of nodes, stepping down",
     ]);
-    assert_eq!(rows(&analysis)[0].2, Some((Cause::Unknown, false)));
+    assert_eq!(rows(&analysis)[0].ending, Some((Cause::Unknown, false)));
 }
 
 #[test]
@@ -62,14 +62,14 @@ fn vault_json_startup_line_identifies_author() {
 fn unnamed_leader_has_uncertain_cause() {
     let lines = ["00:05.000 election won: term=2 tally=2", "00:09.000 marked as sealed"];
     let analysis = analysis(&[&lines], |time, text| format!("2026-03-01T10:{time}Z [INFO]  core: {text}"));
-    assert_eq!(rows(&analysis)[0].2, Some((Cause::Shutdown, false)));
+    assert_eq!(rows(&analysis)[0].ending, Some((Cause::Shutdown, false)));
 }
 
 #[test]
 fn embedded_etcd_shutdown_needs_no_signal() {
     let mut files = fault("etcd-3.5-restarted");
     files[0].1 = files[0].1.replace("received signal; shutting down", "closing etcd server");
-    assert_eq!(rows(&read(&files))[0].2, Some((Cause::Shutdown, true)));
+    assert_eq!(rows(&read(&files))[0].ending, Some((Cause::Shutdown, true)));
 }
 
 #[test]
@@ -87,6 +87,7 @@ fn only_new_clock_drift_is_a_cause() {
         "05:00.010 a1 [term: 2] received a MsgVote message with higher term from b2 [term: 3]",
         "05:00.010 a1 became follower at term 3",
     ];
+
     for write in [zap, capnslog] {
         for (before, cause) in [("04:50.000 nothing", Cause::Clock), ("04:20.000 drift", Cause::Unknown)] {
             let follower = [
@@ -96,7 +97,7 @@ fn only_new_clock_drift_is_a_cause() {
                 "05:00.020 b2 became leader at term 3",
                 "05:20.000 drift",
             ];
-            assert_eq!(rows(&analysis(&[&leader, &follower], write))[0].2, Some((cause, false)));
+            assert_eq!(rows(&analysis(&[&leader, &follower], write))[0].ending, Some((cause, false)));
         }
     }
 }

@@ -3,7 +3,7 @@
 use quorumscope_analysis::import::Reader;
 use quorumscope_analysis::{Analysis, Cause, Leadership, report, time};
 
-use crate::{Files, edit, keep, load, read};
+use crate::{Files, filter_lines, load, map_lines, read};
 
 /// For each system: the names of its logs, and the minimum percentage of causes that must be identified.
 const SYSTEMS: [(&str, [&str; 3], usize); 6] = [
@@ -26,16 +26,16 @@ struct Truth {
 
 impl Truth {
     fn allows(&self, cause: Cause) -> bool {
-        let says = |words: &str| self.happened.contains(words);
+        let mentions = |words: &str| self.happened.contains(words);
         match cause {
             Cause::ProcessEnded => self.cause == "ended",
-            Cause::Shutdown => says("SIGTERM"),
+            Cause::Shutdown => mentions("SIGTERM"),
             Cause::Paused => self.cause == "paused",
             Cause::NetworkCut => self.cause == "cut",
             Cause::Transfer => self.cause == "transfer",
             Cause::ConfigurationChange => self.cause == "config",
-            Cause::Disrupted => says("higher term"),
-            Cause::QuorumChanged => says("lowest rank") || says("left out") || says("elects again"),
+            Cause::Disrupted => mentions("higher term"),
+            Cause::QuorumChanged => mentions("lowest rank") || mentions("left out") || mentions("elects again"),
             Cause::SlowDisk | Cause::OneWayCut | Cause::QuorumLost | Cause::Clock | Cause::Unknown => false,
             Cause::DiskFull | Cause::QuotaReached | Cause::FatalError | Cause::Lagging | Cause::LoggedError => false,
         }
@@ -56,7 +56,8 @@ fn logs(system: &str) -> Files {
 /// Parses `record.txt`. Returns each group's rows, with a word that identifies the group's name.
 fn record(system: &str) -> Vec<(String, Vec<Truth>)> {
     let path = format!("{}/../../tests/samples/systems/{system}/record.txt", env!("CARGO_MANIFEST_DIR"));
-    let (mut groups, mut name) = (Vec::<(String, Vec<Truth>)>::new(), String::new());
+    let mut groups = Vec::<(String, Vec<Truth>)>::new();
+    let mut name = String::new();
     for line in std::fs::read_to_string(path).unwrap().lines() {
         match line.split_whitespace().collect::<Vec<_>>()[..] {
             ["The", word, ..] => word.clone_into(&mut name),
@@ -78,12 +79,17 @@ fn group<'a>(analysis: &'a Analysis, word: &str) -> Option<&'a Analysis> {
     std::iter::once(analysis).chain(&analysis.other_groups).find(|group| group.group.contains(word))
 }
 
-fn name<'a>(analysis: &'a Analysis, led: &Leadership) -> &'a str {
-    &analysis.lanes[led.leader.0 as usize].name
+fn name<'a>(analysis: &'a Analysis, leadership: &Leadership) -> &'a str {
+    &analysis.lanes[leadership.leader.0 as usize].name
 }
 
 fn causes(analysis: &Analysis) -> Vec<(Cause, bool)> {
-    analysis.leaders.iter().filter_map(|led| led.ending.as_ref()).map(|ending| (ending.cause, ending.sure)).collect()
+    analysis
+        .leaders
+        .iter()
+        .filter_map(|leadership| leadership.ending.as_ref())
+        .map(|ending| (ending.cause, ending.sure))
+        .collect()
 }
 
 #[test]
@@ -95,13 +101,15 @@ fn each_system_matches_recorded_leaders_and_causes() {
         for (word, rows) in record(system) {
             let analysis = group(&whole, &word).unwrap();
             assert_eq!(analysis.leaders.len(), rows.len(), "{system} {word}");
-            for (led, row) in analysis.leaders.iter().zip(&rows) {
-                assert!(row.is_called(name(analysis, led)), "{system} {word} {}", row.term);
-                assert_eq!(led.term, Some(row.term).filter(|_| system != "nats"));
-                assert_eq!(time::of_day(led.from)[..11], row.since[..11], "{system} {word} {}", row.term);
+            for (leadership, row) in analysis.leaders.iter().zip(&rows) {
+                assert!(row.is_called(name(analysis, leadership)), "{system} {word} {}", row.term);
+                assert_eq!(leadership.term, if system == "nats" { None } else { Some(row.term) });
+                assert_eq!(time::of_day(leadership.from)[..11], row.since[..11], "{system} {word} {}", row.term);
             }
             let named = causes(analysis).into_iter().zip(&rows[1..]).filter(|((cause, _), _)| *cause != Cause::Unknown);
-            named.clone().for_each(|((cause, _), row)| assert!(row.allows(cause), "{system} {}: {cause:?}", row.term));
+            for ((cause, _), row) in named.clone() {
+                assert!(row.allows(cause), "{system} {}: {cause:?}", row.term);
+            }
             assert!(100 * named.count() >= share * (rows.len() - 1), "{system} {word}");
         }
     }
@@ -117,7 +125,7 @@ fn mongodb_ovsdb_zookeeper_causes_are_certain() {
 #[test]
 fn ovsdb_one_way_partitions_and_removal_are_identified() {
     use Cause::{ConfigurationChange, Disrupted, NetworkCut, OneWayCut, Paused, ProcessEnded, Shutdown, Transfer};
-    let analysis = read(&load([1, 2, 3].map(|n| format!("systems/ovsdb-idle/m{n}.log"))));
+    let analysis = read(&load([1, 2, 3].map(|index| format!("systems/ovsdb-idle/m{index}.log"))));
     // Each member that rejoins after a partition ends a term. The last partition stalled TCP in both directions.
     let faults: [&[Cause]; 5] = [
         &[ProcessEnded, Paused],
@@ -130,16 +138,19 @@ fn ovsdb_one_way_partitions_and_removal_are_identified() {
 }
 
 /// Asserts that a subset of the logs yields no wrong leader, and no wrong cause that is marked as certain.
-fn agrees(system: &str, files: &[(String, String)], whole: &Analysis) {
+fn assert_agrees_with_full_logs(system: &str, files: &[(String, String)], whole: &Analysis) {
     let part = read(files);
     let context = || format!("{system} {}\n{}", files[0].0, report::text(&part));
     for (word, rows) in record(system) {
         let (Some(analysis), Some(whole)) = (group(&part, &word), group(whole, &word)) else { continue };
         assert!(analysis.checks.iter().all(|check| check.holds == Some(true)), "{}", context());
         // A new RabbitMQ node first leads its own metadata store.
-        for led in analysis.leaders.iter().filter(|led| word != "metadata" || time::of_day(led.from).as_str() > "13:36")
+        for leadership in analysis
+            .leaders
+            .iter()
+            .filter(|leadership| word != "metadata" || time::of_day(leadership.from).as_str() > "13:36")
         {
-            let lane = &analysis.lanes[led.leader.0 as usize];
+            let lane = &analysis.lanes[leadership.leader.0 as usize];
             let texts = [Some(&lane.name), lane.id.as_ref(), lane.address.as_ref()];
             let is_unnamed = lane.name == "the writer";
             let is_same = |other: &Leadership| {
@@ -149,18 +160,28 @@ fn agrees(system: &str, files: &[(String, String)], whole: &Analysis) {
                 known.iter().any(|text| text.is_some() && texts.contains(text))
                     || (is_unnamed && other.name.replace('.', "-").ends_with(&stem))
             };
-            let fits = |&(_, other): &(usize, &Leadership)| match led.term {
-                Some(_) => other.term == led.term,
-                None => other.from <= led.until.unwrap_or(analysis.end) + 1_000_000,
+
+            let is_same_period = |&(_, other): &(usize, &Leadership)| match leadership.term {
+                Some(_) => other.term == leadership.term,
+                None => other.from <= leadership.until.unwrap_or(analysis.end) + 1_000_000,
             };
-            let same: Vec<_> = whole.leaders.iter().enumerate().filter(fits).filter(|(_, it)| is_same(it)).collect();
+            let counterparts: Vec<_> = whole
+                .leaders
+                .iter()
+                .enumerate()
+                .filter(is_same_period)
+                .filter(|(_, candidate)| is_same(candidate))
+                .collect();
+
             // A leader that does not know of its successor still calls itself the leader.
             let is_recent =
-                |(_, other): &&(usize, &Leadership)| other.until.is_none_or(|at| at > led.from - 30_000_000);
-            let mut same = same.iter().filter(|it| led.term.is_some() || is_recent(it)).peekable();
-            assert!(same.peek().is_some(), "{} did not lead: {}", lane.name, context());
-            if let Some(ending) = led.ending.as_ref().filter(|ending| ending.sure) {
-                let is_true = same.any(|(n, _)| rows.get(n + 1).is_some_and(|row| row.allows(ending.cause)));
+                |(_, other): &&(usize, &Leadership)| other.until.is_none_or(|at| at > leadership.from - 30_000_000);
+            let mut counterparts =
+                counterparts.iter().filter(|candidate| leadership.term.is_some() || is_recent(candidate)).peekable();
+            assert!(counterparts.peek().is_some(), "{} did not lead: {}", lane.name, context());
+            if let Some(ending) = leadership.ending.as_ref().filter(|ending| ending.sure) {
+                let is_true =
+                    counterparts.any(|(index, _)| rows.get(index + 1).is_some_and(|row| row.allows(ending.cause)));
                 assert!(is_true, "{:?} is false: {}", ending.cause, context());
             }
         }
@@ -170,10 +191,11 @@ fn agrees(system: &str, files: &[(String, String)], whole: &Analysis) {
 #[test]
 fn log_subset_agrees_with_full_logs() {
     for (system, ..) in SYSTEMS {
-        let (files, whole) = (logs(system), read(&logs(system)));
-        for n in 0..3 {
-            agrees(system, &files[n..=n], &whole);
-            agrees(system, &[files[n].clone(), files[(n + 1) % 3].clone()], &whole);
+        let files = logs(system);
+        let whole = read(&logs(system));
+        for index in 0..3 {
+            assert_agrees_with_full_logs(system, &files[index..=index], &whole);
+            assert_agrees_with_full_logs(system, &[files[index].clone(), files[(index + 1) % 3].clone()], &whole);
         }
     }
 }
@@ -187,7 +209,7 @@ fn silent_ceph_peon_is_not_leaderless() {
 #[test]
 fn resumed_mongodb_primary_identifies_successor() {
     let analysis = read(&logs("mongodb")[2..]);
-    let names: Vec<&str> = analysis.leaders.iter().map(|led| name(&analysis, led)).collect();
+    let names: Vec<&str> = analysis.leaders.iter().map(|leadership| name(&analysis, leadership)).collect();
     assert_eq!(names, ["m1", "m3", "m1", "m2", "m1", "m2", "m1"]);
 }
 
@@ -204,7 +226,7 @@ fn excerpt_agrees_with_full_logs() {
             let lines: Vec<&str> = text.split_inclusive('\n').collect();
             for (length, step) in [(6, 5), (30, 11)] {
                 for window in lines.windows(length).step_by(step) {
-                    agrees(system, &[(name.clone(), window.concat())], &whole);
+                    assert_agrees_with_full_logs(system, &[(name.clone(), window.concat())], &whole);
                 }
             }
         }
@@ -215,9 +237,12 @@ fn excerpt_agrees_with_full_logs() {
 fn rotated_logs_still_identify_their_authors() {
     let starts = ["local server ID", "Name: ", "route connections on", "Ra system", "node    ", "Found self"];
     for system in ["ovsdb", "nats", "rabbitmq", "mongodb"] {
-        let mut files = keep(&logs(system), |line| !starts.iter().any(|start| line.contains(start)));
-        files.iter_mut().zip(["x.log", "y.log", "z.log"]).for_each(|((name, _), new)| *name = new.to_owned());
-        let (analysis, whole) = (read(&files), read(&logs(system)));
+        let mut files = filter_lines(&logs(system), |line| !starts.iter().any(|start| line.contains(start)));
+        for ((name, _), new) in files.iter_mut().zip(["x.log", "y.log", "z.log"]) {
+            *name = new.to_owned();
+        }
+        let analysis = read(&files);
+        let whole = read(&logs(system));
         assert!(analysis.checks.iter().all(|check| check.holds == Some(true)), "{system}");
         assert_eq!(
             (analysis.lanes.len(), analysis.leaders.len()),
@@ -230,7 +255,7 @@ fn rotated_logs_still_identify_their_authors() {
 #[test]
 fn collector_prefix_does_not_change_causes() {
     for (system, ..) in SYSTEMS {
-        let files = edit(&logs(system), |n, line| format!("[pod/server-{n}/main] {line}\n"));
+        let files = map_lines(&logs(system), |index, line| format!("[pod/server-{index}/main] {line}\n"));
         let stream = files.iter().map(|(_, text)| text.as_str()).collect::<String>();
         assert_eq!(causes(&read(&[("-".to_owned(), stream)])), causes(&read(&logs(system))), "{system}");
     }
@@ -250,7 +275,9 @@ fn all_groups_are_reported_and_saved() {
 
 #[test]
 fn groups_over_limit_are_counted() {
-    let line = |n| format!("[7] 2026/03/01 10:00:00.000000 [INF] JetStream cluster new stream leader for 'A > S{n}'\n");
+    let line = |index| {
+        format!("[7] 2026/03/01 10:00:00.000000 [INF] JetStream cluster new stream leader for 'A > S{index}'\n")
+    };
     let analysis = read(&[("n1.log".to_owned(), (0..30).map(line).collect::<String>())]);
     assert_eq!(analysis.other_groups.len(), 23);
     assert!(analysis.problems[0].starts_with("6 groups"), "{:?}", analysis.problems);
@@ -261,7 +288,9 @@ fn advice_never_mentions_other_systems() {
     for (system, ..) in SYSTEMS {
         let text = report::text(&read(&logs(system)));
         assert!(
-            !["etcd", "autopilot", "defragmentation", "Pre-vote keeps", "peer port"].iter().any(|it| text.contains(it))
+            !["etcd", "autopilot", "defragmentation", "Pre-vote keeps", "peer port"]
+                .iter()
+                .any(|phrase| text.contains(phrase))
         );
     }
 }

@@ -2,13 +2,13 @@
 
 use quorumscope_analysis::{Analysis, Cause, report};
 
-use crate::{read, rows};
+use crate::{read, row_without_term, rows};
 
 /// Analyzes one file whose lines start with seconds. `write` formats each such line from its time and text.
 fn analysis(lines: &[&str], write: fn(&str, &str) -> String) -> Analysis {
-    let line = |line: &&str| match line.split_once(' ').filter(|_| line.starts_with(char::is_numeric)) {
-        Some((time, text)) => write(time, text) + "\n",
-        None => format!("{line}\n"),
+    let line = |line: &&str| match line.split_once(' ') {
+        Some((time, text)) if line.starts_with(char::is_numeric) => write(time, text) + "\n",
+        _ => format!("{line}\n"),
     };
     read(&[("paste.log".to_owned(), lines.iter().map(line).collect::<String>())])
 }
@@ -43,9 +43,9 @@ fn rabbitmq(time: &str, text: &str) -> String {
 }
 
 #[track_caller]
-fn has_no_leader(analysis: &Analysis, reason: &str) {
+fn assert_leaderless(analysis: &Analysis, reason: &str) {
     let text = report::text(analysis);
-    assert!(analysis.leaderless.as_ref().is_some_and(|it| it.explanation.contains(reason)), "{text}");
+    assert!(analysis.leaderless.as_ref().is_some_and(|leaderless| leaderless.explanation.contains(reason)), "{text}");
     assert!(!text.contains("etcd"), "{text}");
 }
 
@@ -61,7 +61,7 @@ fn leaderless_mongodb_explains_each_error() {
     let alone = r#"4615655 "reason":"Not standing for election because I cannot see a majority (mask 0x1)""#;
     for (error, reason) in errors {
         let down = format!(r#"01.000 21216 "hostAndPort":"b:27017","heartbeatMessage":"{error}""#);
-        has_no_leader(&analysis(&[&down, &format!("05.000 {alone}"), &format!("16.000 {alone}")], mongodb), reason);
+        assert_leaderless(&analysis(&[&down, &format!("05.000 {alone}"), &format!("16.000 {alone}")], mongodb), reason);
     }
 }
 
@@ -77,13 +77,14 @@ fn leaderless_ovsdb_explains_each_error() {
             "a different cluster id",
         ),
     ];
+
     for (error, reason) in errors {
         let lines = [
             "01.000 raft|INFO|term 8: 1200 ms timeout expired, starting election (pre-vote)",
             &format!("01.500 {error}"),
             "03.000 raft|INFO|term 8: 1900 ms timeout expired, starting election (pre-vote)",
         ];
-        has_no_leader(&analysis(&lines, ovsdb), reason);
+        assert_leaderless(&analysis(&lines, ovsdb), reason);
     }
 }
 
@@ -95,6 +96,7 @@ fn zookeeper_error_is_read_from_next_line() {
         ("java.net.UnknownHostException: zk-1.zk", "cannot resolve the name of server.2"),
         ("javax.net.ssl.SSLHandshakeException: PKIX path building failed", "certificate"),
     ];
+
     for ((error, reason), write) in errors.into_iter().zip([zookeeper, kafka, zookeeper, kafka]) {
         let lines = [
             "01.000 New election. My id = 1, proposed zxid=0x0",
@@ -104,7 +106,7 @@ fn zookeeper_error_is_read_from_next_line() {
             "04.000 Notification time out: 3200 ms",
         ];
         let analysis = analysis(&lines, write);
-        has_no_leader(&analysis, reason);
+        assert_leaderless(&analysis, reason);
         assert!(!analysis.missing.iter().any(|note| note.contains("skipped")), "{:?}", analysis.missing);
     }
 }
@@ -119,7 +121,7 @@ fn leaderless_nats_explains_each_error() {
     ];
     for (error, reason) in errors {
         let lines = ["01.000 [INF] JetStream cluster no metadata leader", &format!("06.000 [ERR] {error}")];
-        has_no_leader(&analysis(&lines, nats), reason);
+        assert_leaderless(&analysis(&lines, nats), reason);
     }
 }
 
@@ -131,8 +133,8 @@ fn rabbitmq_queue_is_leaderless_after_leader_loss() {
         "09.000 node rabbit@c down: net_tick_timeout",
     ];
     let analysis = analysis(&lines, rabbitmq);
-    has_no_leader(&analysis, "lost its leader rabbit@b");
-    assert_eq!(rows(&analysis), [(None, "rabbit@b".to_owned(), Some((Cause::ProcessEnded, false)))]);
+    assert_leaderless(&analysis, "lost its leader rabbit@b");
+    assert_eq!(rows(&analysis), [row_without_term("rabbit@b", Some((Cause::ProcessEnded, false)))]);
 }
 
 /// A monitor that keeps probing has no leader, whereas a silent peon may have one.
@@ -140,8 +142,9 @@ fn rabbitmq_queue_is_leaderless_after_leader_loss() {
 fn probing_ceph_monitor_is_certainly_leaderless() {
     let call = "01.000 log_channel(cluster) log [INF] : mon.c calling monitor election";
     let probing = "20.000 mon.c@2(probing) e3 get_health_metrics reporting 4 slow ops";
-    let doubt =
-        |analysis: &Analysis| analysis.leaderless.as_ref().map(|it| it.explanation.contains("may have found a leader"));
+    let doubt = |analysis: &Analysis| {
+        analysis.leaderless.as_ref().map(|leaderless| leaderless.explanation.contains("may have found a leader"))
+    };
     assert_eq!(doubt(&analysis(&[call, probing], ceph)), Some(false));
     assert_eq!(doubt(&analysis(&[call], ceph)), Some(true));
 }
@@ -155,7 +158,7 @@ fn ceph_cluster_log_yields_leaders_without_epochs() {
     ];
     let analysis = analysis(&lines, |time, text| format!("2026-03-01T10:00:{time}123+0000 {text}"));
     let changed = Some((Cause::QuorumChanged, true));
-    assert_eq!(rows(&analysis), [(None, "mon.b".to_owned(), changed), (None, "mon.a".to_owned(), None)]);
+    assert_eq!(rows(&analysis), [row_without_term("mon.b", changed), row_without_term("mon.a", None)]);
 }
 
 #[test]
@@ -166,7 +169,7 @@ fn only_long_poll_on_ovsdb_main_thread_counts_as_pause() {
             &format!("20.000 {thread}|WARN|Unreasonably long 5200ms poll interval (5100ms user, 20ms system)"),
             "20.001 raft|INFO|server ab12 is leader for term 4",
         ];
-        assert_eq!(rows(&analysis(&lines, ovsdb))[0].2, Some((cause, false)));
+        assert_eq!(rows(&analysis(&lines, ovsdb))[0].ending, Some((cause, false)));
     }
 }
 

@@ -3,8 +3,8 @@
 use quorumscope_analysis::import::Reader;
 use quorumscope_analysis::{Analysis, Axis, Cause, Level, time};
 
-use crate::pasted::{each_line, open, sample, tells, told};
-use crate::{directory, edit, fault, keep, read, row, rows};
+use crate::pasted::{assert_reports, each_line, open, report_text, sample};
+use crate::{directory, fault, filter_lines, map_lines, read, row, row_without_term, rows};
 
 /// Too many lines to be read as a whole, so that the file is streamed.
 fn padding() -> String {
@@ -12,25 +12,28 @@ fn padding() -> String {
 }
 
 #[test]
-fn named_leader_without_own_claim_is_no_violation() {
+fn named_leader_without_own_claim_is_not_a_violation() {
     let files = directory("pasted/false-leader");
     let analysis = read(&files);
     let disrupted = Some((Cause::Disrupted, false));
     assert_eq!(rows(&analysis), [row(25, "fir", disrupted), row(26, "elm", disrupted), row(27, "ash", None)]);
-    tells(&analysis, &["election safety passed", "fir received the higher term 26 from box", "term 27 from box"]);
+    assert_reports(
+        &analysis,
+        &["election safety passed", "fir received the higher term 26 from box", "term 27 from box"],
+    );
 
-    assert_eq!(read(&keep(&files, |line| !line.contains("higher term"))).checks[0].holds, Some(true));
-    assert!(rows(&read(&files[3..4])).iter().all(|row| !row.1.starts_with("25d6")));
+    assert_eq!(read(&filter_lines(&files, |line| !line.contains("higher term"))).checks[0].holds, Some(true));
+    assert!(rows(&read(&files[3..4])).iter().all(|row| !row.leader.starts_with("25d6")));
 }
 
 #[test]
 fn zookeeper_win_is_read_in_older_wording() {
     let log = sample("other-wording.log");
     assert_eq!(rows(&open(&log)), [row(5, "server.3", None)]);
-    assert_eq!(rows(&open(&log.replace("Have quorum", "Got"))), [(None, "server.3".to_owned(), None)]);
+    assert_eq!(rows(&open(&log.replace("Have quorum", "Got"))), [row_without_term("server.3", None)]);
     assert_eq!(open(&log.replace("Have quorum", "Got").replace("LEADING", "FOLLOWING")).leaderless, None);
     let unknown = open(&log.replace("Have quorum", "Got").replace("LEADING", "IN CHARGE"));
-    tells(&unknown, &["No leader at 14:02:11.206", "may have found a leader afterwards"]);
+    assert_reports(&unknown, &["No leader at 14:02:11.206", "may have found a leader afterwards"]);
 }
 
 #[test]
@@ -38,32 +41,32 @@ fn fatal_line_outranks_inferred_cause() {
     let files = directory("pasted/stated-error");
     let analysis = read(&files);
     assert_eq!(rows(&analysis)[0], row(2, "bay", Some((Cause::DiskFull, true))));
-    tells(&analysis, &[r#"bay.log:11: {"level":"fatal""#, "Free or add space"]);
-    assert!(!told(&analysis).contains("out-of-memory"));
+    assert_reports(&analysis, &[r#"bay.log:11: {"level":"fatal""#, "Free or add space"]);
+    assert!(!report_text(&analysis).contains("out-of-memory"));
 
     let panic =
         |_, line: &str| format!("{}\n", if line.contains("fatal") { "panic: lease table is odd" } else { line });
-    let analysis = read(&edit(&files, panic));
+    let analysis = read(&map_lines(&files, panic));
     assert_eq!(rows(&analysis)[0], row(2, "bay", Some((Cause::FatalError, true))));
-    tells(&analysis, &["“lease table is odd”"]);
+    assert_reports(&analysis, &["“lease table is odd”"]);
 }
 
 #[test]
 fn fatal_line_of_another_program_is_not_the_cause() {
-    let journal = |n, line: &str| {
+    let journal = |index, line: &str| {
         let other = "F1228 13:32:22.189000 9 main.go:1] giving up";
         let (program, line) = if line.contains("fatal") { ("kubelet", other) } else { ("etcd", line) };
-        format!("Dec 28 13:32:22 host{n} {program}[9]: {line}\n")
+        format!("Dec 28 13:32:22 host{index} {program}[9]: {line}\n")
     };
-    let analysis = read(&edit(&directory("pasted/stated-error"), journal));
-    assert_eq!(rows(&analysis)[0].2.unwrap().0, Cause::ProcessEnded);
-    tells(&analysis, &["A process in bay.log logged a fatal error"]);
+    let analysis = read(&map_lines(&directory("pasted/stated-error"), journal));
+    assert!(matches!(rows(&analysis)[0].ending, Some((Cause::ProcessEnded, _))));
+    assert_reports(&analysis, &["A process in bay.log logged a fatal error"]);
 }
 
 #[test]
 fn unknown_warning_is_quoted_near_the_change() {
     let reword = |_, line: &str| line.replace("fatal", "warn").replace("no space left on device", "odd") + "\n";
-    let analysis = read(&edit(&directory("pasted/stated-error"), reword));
+    let analysis = read(&map_lines(&directory("pasted/stated-error"), reword));
     let nearby = &analysis.leaders[0].ending.as_ref().unwrap().nearby;
     assert!(analysis.lines[nearby[0].0 as usize].text.contains("failed to commit tx"));
 }
@@ -71,25 +74,28 @@ fn unknown_warning_is_quoted_near_the_change() {
 #[test]
 fn stuck_member_reports_its_applied_index() {
     let log = sample("stuck-member.log");
-    tells(&open(&log), &["applied nothing in the metadata group for 20.0 s", "stays at index 7302", "rises to 7531"]);
+    assert_reports(
+        &open(&log),
+        &["applied nothing in the metadata group for 20.0 s", "stays at index 7302", "rises to 7531"],
+    );
     let advancing = open(&log.replace("7531 != applied 7302", "7531 != applied 7500"));
-    assert!(told(&advancing).starts_with("The writer logged that it is behind"));
+    assert!(report_text(&advancing).starts_with("The writer logged that it is behind"));
 }
 
 #[test]
 fn announcement_in_same_second_does_not_last() {
-    tells(&open(&sample("old-news.log")), &["No leader for at least 55.0 s", "because it knows no peers"]);
+    assert_reports(&open(&sample("old-news.log")), &["No leader for at least 55.0 s", "because it knows no peers"]);
 }
 
 #[test]
 fn close_after_election_suggests_shutdown() {
-    assert_eq!(rows(&open(&sample("handover-as-crash.log")))[0].2, Some((Cause::Shutdown, false)));
+    assert_eq!(rows(&open(&sample("handover-as-crash.log")))[0].ending, Some((Cause::Shutdown, false)));
 }
 
 #[test]
 fn loss_of_unnamed_leader_is_reported() {
     let expected = "server.1 lost its leader at 16:33:20.419: the connection is closed. That was probably server.3";
-    tells(&open(&sample("nameless-leader.log")), &[expected]);
+    assert_reports(&open(&sample("nameless-leader.log")), &[expected]);
 }
 
 #[test]
@@ -100,7 +106,10 @@ fn misplaced_or_partial_timestamps_are_read() {
     let over_midnight =
         undated.replace("19:52:04", "23:59:59").replace("19:52:05", "00:00:00").replace("19:52:07", "00:00:02");
     for text in [&log, &log.replace("Z\n", "Z"), &joined.replace("2032", "4be19d07|2032"), &undated, &over_midnight] {
-        tells(&open(text), &["2.9 s: 4be19d07 requested pre-votes 3 times, and 91c6e0f2 refuses its connections"]);
+        assert_reports(
+            &open(text),
+            &["2.9 s: 4be19d07 requested pre-votes 3 times, and 91c6e0f2 refuses its connections"],
+        );
     }
 }
 
@@ -108,11 +117,15 @@ fn misplaced_or_partial_timestamps_are_read() {
 fn line_order_stands_for_missing_times() {
     let analysis = open(&sample("time-missing.log"));
     assert_eq!((analysis.axis, analysis.begin, analysis.end), (Axis::Step, 1, 6));
-    tells(&analysis, &["No leader: safe-0 campaigned in terms 5 to 7, and safe-1 refuses its connections"]);
+    assert_reports(&analysis, &["No leader: safe-0 campaigned in terms 5 to 7, and safe-1 refuses its connections"]);
 
     let untimed = each_line(&crate::hashicorp()[1].1, |line| line.split_once(' ').unwrap().1.to_owned());
     for analysis in [analysis, open(&untimed)] {
-        assert!(!told(&analysis).contains("1970") && !told(&analysis).contains("00:00:"), "{}", told(&analysis));
+        assert!(
+            !report_text(&analysis).contains("1970") && !report_text(&analysis).contains("00:00:"),
+            "{}",
+            report_text(&analysis)
+        );
     }
 }
 
@@ -152,7 +165,7 @@ fn stray_timestamp_does_not_stretch_timeline() {
             files[0].1 = lines.join("\n") + &end;
             let analysis = read(&files);
             assert_eq!(outline(&analysis), expected, "{time}, {} line feeds", end.len());
-            tells(&analysis, &["1 isolated timestamp", "1 × warning: odd clock"]);
+            assert_reports(&analysis, &["1 isolated timestamp", "1 × warning: odd clock"]);
         }
     }
 }
@@ -160,7 +173,7 @@ fn stray_timestamp_does_not_stretch_timeline() {
 #[test]
 fn unsupported_system_is_named_and_summarized() {
     let analysis = open(&sample("other-system.log"));
-    tells(&analysis, &["Kafka, which is unsupported", "to node 2", "to node 3", "Election has timed out"]);
+    assert_reports(&analysis, &["Kafka, which is unsupported", "to node 2", "to node 3", "Election has timed out"]);
     assert_eq!((analysis.warnings[0].level, analysis.warnings[0].count), (Level::Warning, 2));
 }
 
@@ -177,9 +190,9 @@ fn summary_survives_saving() {
 #[test]
 fn connection_error_keeps_its_port_and_reason() {
     let log = sample("retold-error.log");
-    let text = told(&open(&log));
+    let text = report_text(&open(&log));
     assert!(text.contains("192.0.2.73:3888") && !text.contains("2888"), "{text}");
-    let text = told(&open(
+    let text = report_text(&open(
         &log.replace("SocketTimeoutException: Connect timed out", "NoRouteToHostException: No route to host"),
     ));
     assert!(text.contains("no route") && !text.contains("timed out") && !text.contains("times out"), "{text}");
@@ -194,12 +207,16 @@ fn unusual_clocks_keep_durations() {
         format!("08:00:00 {won}\n21:00:00 {lost}\n"),
         format!("2032-02-17 08:00:00 AM {won}\n2032-02-17 09:00:00 PM {lost}\n"),
     ] {
-        let led = &open(&text).leaders[0];
-        assert_eq!(time::duration(led.until.unwrap() - led.from), "13 h 0 min", "{text}");
+        let leadership = &open(&text).leaders[0];
+        assert_eq!(time::duration(leadership.until.unwrap() - leadership.from), "13 h 0 min", "{text}");
     }
-    tells(&open(&format!("2032-02-17T08:00:00Z {won}\n{lost}\n")), &["Skipped 1 election message without a timestamp"]);
+
+    assert_reports(
+        &open(&format!("2032-02-17T08:00:00Z {won}\n{lost}\n")),
+        &["Skipped 1 election message without a timestamp"],
+    );
     let files = [("a".to_owned(), won), ("b".to_owned(), lost)];
-    tells(&read(&files), &["only one file was searched"]);
+    assert_reports(&read(&files), &["only one file was searched"]);
 }
 
 #[test]
@@ -213,7 +230,7 @@ fn errors_about_something_else_are_not_diagnosed() {
 }
 
 #[test]
-fn zookeeper_elected_without_quorum_is_no_leader() {
+fn zookeeper_elected_without_quorum_is_not_a_leader() {
     let log = sample("other-wording.log");
     let failed = each_line(&log, |line| {
         line.split_once("Have quorum").map_or(line.to_owned(), |(head, _)| format!("{head}LOOKING"))
@@ -225,7 +242,7 @@ fn zookeeper_elected_without_quorum_is_no_leader() {
 fn embedded_raft_library_is_not_called_etcd() {
     let analysis = open("2032/02/17 08:00:00 raft.go:9: INFO: 2 no leader at term 6; dropping proposal\n");
     assert_eq!(analysis.formats, ["etcd-io/raft log"]);
-    let text = told(&analysis);
+    let text = report_text(&analysis);
     assert!(!text.contains("etcdctl") && !text.contains("no consensus lines"), "{text}");
 }
 
@@ -238,15 +255,21 @@ fn writer_is_found_by_its_local_address() {
         "read tcp 192.0.2.1:40000->192.0.2.2:8300: i/o timeout\n"
     ));
     assert_eq!(analysis.lanes.len(), 2);
-    tells(&analysis, &["192.0.2.2:8300 campaigned, and 192.0.2.1:8300 rejected"]);
+    assert_reports(&analysis, &["192.0.2.2:8300 campaigned, and 192.0.2.1:8300 rejected"]);
 }
 
 #[test]
 fn excerpt_reports_failed_terms_and_sole_voter() {
     let id = "2032-02-17T08:00:00Z [info] 4be19d07c3a2f586";
     let request = "[logterm: 3, index: 9] sent MsgVote request to 91c6e0f25d7b3a48 at term 90";
-    tells(&open(&format!("{id} became candidate at term 90\n{id} {request}\n")), &["87 terms past its last log entry"]);
-    tells(&open("2032-02-17T08:00:00Z [INFO]  raft: election won: term=2 tally=1\n"), &["with its own vote alone"]);
+    assert_reports(
+        &open(&format!("{id} became candidate at term 90\n{id} {request}\n")),
+        &["87 terms past its last log entry"],
+    );
+    assert_reports(
+        &open("2032-02-17T08:00:00Z [INFO]  raft: election won: term=2 tally=1\n"),
+        &["with its own vote alone"],
+    );
 }
 
 #[test]
@@ -257,20 +280,23 @@ fn refusing_follower_explains_step_down_in_excerpt() {
         "failed to contact quorum of nodes, stepping down",
     ];
     let analysis = open(&lines.map(|line| format!("2032-02-17T08:00:00.100Z [WARN]  raft: {line}\n")).concat());
-    assert_eq!(rows(&analysis)[0].2, Some((Cause::QuorumLost, false)));
+    assert_eq!(rows(&analysis)[0].ending, Some((Cause::QuorumLost, false)));
 }
 
 #[test]
 fn viewers_time_zone_is_not_a_member() {
     let log = sample("stuck-member.log");
-    assert_eq!(told(&open(&each_line(&log, |line| format!("2032-04-02 17:15:02.511 JST{line}")))), told(&open(&log)));
+    assert_eq!(
+        report_text(&open(&each_line(&log, |line| format!("2032-04-02 17:15:02.511 JST{line}")))),
+        report_text(&open(&log))
+    );
 }
 
 #[test]
 fn repeated_nats_complaints_are_one_period() {
     let lines = ["00:00", "00:20", "00:45"]
         .map(|at| format!("[1] 2032/04/02 08:{at}.000000 [INF] JetStream cluster no metadata leader\n"));
-    tells(&open(&lines.concat()), &["No leader for at least 45.0 s: the writer logged at least 3 times"]);
+    assert_reports(&open(&lines.concat()), &["No leader for at least 45.0 s: the writer logged at least 3 times"]);
 }
 
 #[test]
@@ -280,7 +306,7 @@ fn ovsdb_is_read_from_syslog() {
 }
 
 #[test]
-fn member_that_has_not_voted_is_no_leader() {
+fn member_that_has_not_voted_is_not_a_leader() {
     let lines = [
         "[logterm: 3, index: 9, vote: 0] ignored MsgVote from 91c6e0f25d7b3a48 [logterm: 3, index: 8] at term 5",
         "[term: 5] received a MsgAppResp message with higher term from 91c6e0f25d7b3a48 [term: 6]",
@@ -295,5 +321,8 @@ fn member_that_has_not_voted_is_no_leader() {
 fn stated_reason_for_a_failed_connection_is_the_cause() {
     let line = "2032-02-17 08:00:00.0 E | rafthttp: failed to dial 91c6e0f25d7b3a48 on stream Message";
     let analysis = open(&format!("{line} (the member has been permanently removed from the cluster)\n"));
-    assert_eq!(Vec::from_iter(analysis.impairments.iter().map(|it| it.cause)), [Cause::ConfigurationChange]);
+    assert_eq!(
+        Vec::from_iter(analysis.impairments.iter().map(|impairment| impairment.cause)),
+        [Cause::ConfigurationChange]
+    );
 }

@@ -29,6 +29,7 @@ fn simultaneous_election_events_are_in_causal_order() {
             "b2 [logterm: 4, index: 9, vote: 0] cast MsgVote for a1 [logterm: 4, index: 9] at term 5",
         ],
     );
+
     for files in [[candidate.clone(), voter.clone()], [voter, candidate]] {
         let expected = [
             "a1 requested pre-votes.",
@@ -52,6 +53,7 @@ fn granted_rejected_and_ignored_votes_are_distinguished() {
             "b2 [logterm: 4, index: 9, vote: 0] cast MsgPreVote for a1 [logterm: 4, index: 9] at term 4",
         ],
     )]);
+
     let expected = [
         "b2 rejected a vote request from a1, whose log is behind.",
         "b2 did not vote for a1 because it has a leader.",
@@ -66,20 +68,20 @@ fn what_if_replays_each_leader_change() {
     let faults = faults.into_iter().chain(["etcd-3.4-slow-disk", "etcd-3.5-removed", "etcd-3.5-transfer"]);
     for files in faults.map(fault).chain([etcd(), hashicorp()]) {
         let analysis = read(&files);
-        for led in &analysis.leaders {
+        for leadership in &analysis.leaders {
             let Some(ending) =
-                led.ending.as_ref().filter(|ending| !matches!(ending.cause, Cause::Unknown | Cause::Disrupted))
+                leadership.ending.as_ref().filter(|ending| !matches!(ending.cause, Cause::Unknown | Cause::Disrupted))
             else {
                 continue;
             };
-            let toml = what_if(&analysis, led.until.unwrap()).unwrap();
+            let toml = what_if(&analysis, leadership.until.unwrap()).unwrap();
             let scenario = Scenario::from_toml(&toml).unwrap_or_else(|error| panic!("{error}\n{toml}"));
             assert_eq!(scenario.nodes.len(), 3, "{toml}");
             assert!(scenario.about.contains(ending.cause.name()) && scenario.about.contains("is replayed"), "{toml}");
             let mut run = Run::new(&scenario).unwrap();
             run.run_until(quorumscope_core::types::Time(999_000));
             let old = run.leader().expect(&toml);
-            let name = &analysis.lanes[led.leader.0 as usize].name;
+            let name = &analysis.lanes[leadership.leader.0 as usize].name;
             assert!(*name == old.to_string() || scenario.about.contains(&format!("{old} is {name}")), "{toml}");
             run.run_until(quorumscope_core::types::Time(5_000_000));
             assert!(run.error().is_none() && run.leader() != Some(old), "{toml}");
@@ -99,6 +101,7 @@ fn what_if_includes_only_current_voters() {
         line(30, r#""msg":"1 switched to configuration voters=(1 2 3 4)""#),
         line(40, r#""msg":"1 switched to configuration voters=(1 4)""#),
     ];
+
     let analysis = read(&[("m1".to_owned(), log.concat())]);
     let at =
         |second: i64| Scenario::from_toml(&what_if(&analysis, analysis.begin + second * 1_000_000).unwrap()).unwrap();

@@ -5,7 +5,7 @@ use quorumscope_analysis::import::Target;
 use quorumscope_lab::scenario::{Run, Scenario};
 use serde_json::json;
 
-use super::{alarms, arrows, converted, leaders, numbers, open};
+use super::{arrows, converted, failing_checks, leaders, line_numbers, open};
 
 pub const SCENARIO: &str = "# The leader is cut off, and b takes over.
 start_node,a
@@ -45,6 +45,7 @@ pub fn trace(winner_term: u64) -> String {
         ("1", "Candidate", 3, json!({ "function": "recv_request_vote_response", "from_node_id": "2", "packet": vote })),
         ("1", "Leader", winner_term, json!({ "function": "become_leader" })),
     ];
+
     let line = |(step, (node, role, term, mut message)): (u64, (&str, &str, u64, serde_json::Value))| {
         message["state"] = json!({ "node_id": node, "current_view": term, "last_idx": 2, "commit_idx": 2,
             "leadership_state": role, "membership_state": "Active", "committable_indices": [] });
@@ -58,11 +59,14 @@ pub fn trace(winner_term: u64) -> String {
 #[test]
 fn trace_yields_leaders_and_vote_arrows() {
     let analysis = open(&trace(3));
-    assert_eq!((analysis.axis, leaders(&analysis), alarms(&analysis)), (Axis::Step, vec![(2, "0"), (3, "1")], vec![]));
+    assert_eq!(
+        (analysis.axis, leaders(&analysis), failing_checks(&analysis)),
+        (Axis::Step, vec![(2, "0"), (3, "1")], vec![])
+    );
     assert_eq!((arrows(&analysis), analysis.leaders[0].until), (vec![("1", "2"), ("2", "1")], Some(7)));
-    assert_eq!(numbers(&analysis, &analysis.arrows[1].lines), [5, 7]);
+    assert_eq!(line_numbers(&analysis, &analysis.arrows[1].lines), [5, 7]);
     assert!(analysis.problems.is_empty() && analysis.missing.is_empty());
-    assert_eq!(alarms(&open(&trace(2))), ["election safety", "term monotonicity"]);
+    assert_eq!(failing_checks(&open(&trace(2))), ["election safety", "term monotonicity"]);
 }
 
 #[test]
@@ -96,7 +100,7 @@ fn unsupported_command_is_reported_with_line() {
 /// Assertions after a point at which CCF and our Raft legitimately differ are dropped, with a note.
 #[test]
 fn assertions_after_known_divergence_are_dropped() {
-    for (commands, why) in [
+    for (commands, reason) in [
         ("disconnect_node,0\nperiodic_one,0,100", "stepping down without a quorum"),
         ("swap_nodes,2,out,0\ndispatch_all", "retirement"),
         ("pre_vote_enabled,true", "pre-votes"),
@@ -105,6 +109,6 @@ fn assertions_after_known_divergence_are_dropped() {
     ] {
         let script = format!("start_node,0\ntrust_node,2,1\ndispatch_all\n{commands}\nassert_is_backup,0");
         let translated = converted(&script, Target::Scenario).expect("the scenario translates");
-        assert!(translated.notes[0].contains(why) && !translated.text.contains("role ="), "{:?}", translated.notes);
+        assert!(translated.notes[0].contains(reason) && !translated.text.contains("role ="), "{:?}", translated.notes);
     }
 }

@@ -4,7 +4,7 @@ use quorumscope_analysis::import::Target;
 use quorumscope_analysis::{Axis, SpanKind};
 use quorumscope_core::rng::Rng;
 
-use super::{JEPSEN, alarms, check, converted, lanes, numbers, open, reader, sample};
+use super::{JEPSEN, check, converted, failing_checks, lanes, line_numbers, open, reader, sample};
 
 const PORCUPINE: &str = "porcupine-data.json";
 
@@ -34,12 +34,12 @@ fn jepsen_sample_is_linearizable() {
 #[test]
 fn injected_stale_read_is_first_violation() {
     let mut lines: Vec<_> = sample(JEPSEN).lines().map(str::to_owned).collect();
-    let place =
+    let index =
         40 + lines[40..].iter().position(|line| line.contains(":ok") && line.contains(":read")).expect("a read");
-    lines[place] = format!("{}:value 1}}", lines[place].split(":value").next().expect("the read has a value"));
+    lines[index] = format!("{}:value 1}}", lines[index].split(":value").next().expect("the read has a value"));
     let analysis = open(&lines.join("\n"));
-    let found = check(&analysis, "linearizability");
-    assert_eq!((found.holds, numbers(&analysis, &found.lines)[1]), (Some(false), place as u64 + 1));
+    let result = check(&analysis, "linearizability");
+    assert_eq!((result.holds, line_numbers(&analysis, &result.lines)[1]), (Some(false), index as u64 + 1));
 }
 
 #[test]
@@ -51,6 +51,7 @@ fn all_history_formats_give_same_verdict() {
     };
     let json = r#"[{"process":0,"type":"invoke","f":"write","value":1},{"process":0,"type":"ok","f":"write","value":1},
         {"process":1,"type":"invoke","f":"read","value":null},{"process":1,"type":"ok","f":"read","value":2}]"#;
+
     for form in [
         format!("; a comment with a [\n[{plain} ; and a \"\n]"),
         format!("({plain})"),
@@ -86,7 +87,7 @@ fn independent_keys_are_separate_registers() {
 #[test]
 fn register_may_start_at_zero() {
     let analysis = open(&edn("0 invoke read nil; 0 ok read 0"));
-    assert!(alarms(&analysis).is_empty() && analysis.checks[0].text.ends_with("is initially 0."));
+    assert!(failing_checks(&analysis).is_empty() && analysis.checks[0].text.ends_with("is initially 0."));
     assert_eq!(holds(&edn("0 invoke read nil; 0 ok read nil; 0 invoke read nil; 0 ok read 0")), Some(false));
 }
 
@@ -104,16 +105,43 @@ fn truncated_write_is_not_a_violation() {
     assert_eq!(analysis.problems, ["Skipped line 2 of file1, which is truncated or corrupt."]);
 }
 
-/// An operation for the brute-force search: the expected value, the written value, the index of its invocation, and the
-/// index of its response, if any.
-type Plain = (Option<u64>, Option<u64>, usize, Option<usize>);
+/// An operation for the brute-force search.
+#[derive(Clone, Copy)]
+struct SimpleOperation {
+    expected: Option<u64>,
+    written: Option<u64>,
+    /// The indexes of its invocation and of its response among the entries.
+    call: usize,
+    response: Option<usize>,
+}
 
-fn has_order(left: &[Plain], value: u64) -> bool {
-    left.iter().all(|operation| operation.3.is_none())
-        || left.iter().enumerate().any(|(place, (finds, leaves, call, _))| {
-            let may_go = finds.is_none_or(|it| it == value) && left.iter().all(|it| it.3.is_none_or(|end| end > *call));
-            may_go && has_order(&[&left[..place], &left[place + 1..]].concat(), leaves.unwrap_or(value))
-        })
+/// Whether the `remaining` operations can be ordered, starting from a register that holds `value`.
+fn is_linearizable(remaining: &[SimpleOperation], value: u64) -> bool {
+    if remaining.iter().all(|operation| operation.response.is_none()) {
+        return true;
+    }
+    for (index, operation) in remaining.iter().enumerate() {
+        let sees_value = operation.expected.is_none_or(|expected| expected == value);
+        let may_be_first =
+            remaining.iter().all(|other| other.response.is_none_or(|response| response > operation.call));
+        if sees_value && may_be_first {
+            let others = [&remaining[..index], &remaining[index + 1..]].concat();
+            if is_linearizable(&others, operation.written.unwrap_or(value)) {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+/// Whether the history up to the entry at index `end` is linearizable. The register initially holds 1.
+fn is_prefix_linearizable(operations: &[SimpleOperation], end: usize) -> bool {
+    let mut prefix: Vec<SimpleOperation> =
+        operations.iter().copied().filter(|operation| operation.call <= end).collect();
+    for operation in &mut prefix {
+        operation.response = operation.response.filter(|&response| response <= end);
+    }
+    is_linearizable(&prefix, 1)
 }
 
 /// Both must agree on the verdict and on the first point of failure.
@@ -123,33 +151,42 @@ fn linearizability_checker_agrees_with_brute_force() {
     for seed in 0..600 {
         let mut rng = Rng::new(seed, 1);
         let mut entries = vec!["9 invoke write 1".to_owned(), "9 ok write 1".to_owned()];
-        let (mut operations, mut open_calls) = (Vec::<Plain>::new(), Vec::new());
+        let mut operations = Vec::<SimpleOperation>::new();
+        let mut open_calls = Vec::new();
         while operations.len() < 6 || !open_calls.is_empty() {
             if operations.len() < 6 && (open_calls.is_empty() || rng.below(2) == 0) {
-                let (process, a, b) = (operations.len(), 1 + rng.below(2), 1 + rng.below(3));
+                let process = operations.len();
+                let a = 1 + rng.below(2);
+                let b = 1 + rng.below(3);
                 let kinds = [
                     (Some(a), None, format!("read {a}")),
                     (None, Some(b), format!("write {b}")),
                     (Some(b), Some(a), format!("cas [{b} {a}]")),
                 ];
-                let (finds, leaves, text) = kinds[rng.below(3) as usize].clone();
-                operations.push((finds, leaves, entries.len(), None));
+                let (expected, written, text) = kinds[rng.below(3) as usize].clone();
+                operations.push(SimpleOperation { expected, written, call: entries.len(), response: None });
                 entries.push(format!("{process} invoke {text}"));
                 open_calls.push((process, text));
             } else {
                 let (process, text) = open_calls.swap_remove(rng.below(open_calls.len() as u64) as usize);
-                operations[process].3 = (rng.below(3) > 0).then_some(entries.len());
-                entries.push(format!("{process} {} {text}", operations[process].3.map_or("info", |_| "ok")));
+                let succeeds = rng.below(3) > 0;
+                if succeeds {
+                    operations[process].response = Some(entries.len());
+                }
+                entries.push(format!("{process} {} {text}", if succeeds { "ok" } else { "info" }));
             }
         }
-        let fails = |end: &usize| {
-            let called = operations.iter().filter(|it| it.2 <= *end);
-            !has_order(&called.map(|it| (it.0, it.1, it.2, it.3.filter(|at| at <= end))).collect::<Vec<_>>(), 1)
-        };
-        let first = (0..entries.len()).find(fails);
-        let found = open(&edn(&entries.join(";"))).checks.remove(0);
-        assert_eq!((found.holds, found.at), (Some(first.is_none()), first.map(|at| at as i64)), "{entries:?}");
-        linearizable += u32::from(first.is_none());
+
+        let first_failure = (0..entries.len()).find(|&end| !is_prefix_linearizable(&operations, end));
+        let result = open(&edn(&entries.join(";"))).checks.remove(0);
+        assert_eq!(
+            (result.holds, result.at),
+            (Some(first_failure.is_none()), first_failure.map(|at| at as i64)),
+            "{entries:?}"
+        );
+        if first_failure.is_none() {
+            linearizable += 1;
+        }
     }
     assert!((100..500).contains(&linearizable), "{linearizable} of 600 are linearizable");
 }
@@ -162,11 +199,11 @@ fn porcupine_json_and_html_show_stale_read() {
     for (text, line) in [(data.clone(), 1), (page, 4)] {
         let analysis = open(&text);
         assert_eq!(lanes(&analysis), ["client 0", "client 1", "client 2", "n1"]);
-        assert_eq!(alarms(&analysis), ["linearizability", "Porcupine's own model"]);
-        let found = &analysis.checks[0];
-        assert!(found.text.contains("by client 1") && !found.text.contains("process"), "{}", found.text);
-        assert_eq!((found.at, numbers(&analysis, &found.lines)), (Some(55_000), vec![line; 3]));
-        let outlined = analysis.spans.iter().filter(|span| found.lines.contains(&span.lines[0]));
+        assert_eq!(failing_checks(&analysis), ["linearizability", "Porcupine's own model"]);
+        let result = &analysis.checks[0];
+        assert!(result.text.contains("by client 1") && !result.text.contains("process"), "{}", result.text);
+        assert_eq!((result.at, line_numbers(&analysis, &result.lines)), (Some(55_000), vec![line; 3]));
+        let outlined = analysis.spans.iter().filter(|span| result.lines.contains(&span.lines[0]));
         assert_eq!(outlined.map(|span| &span.text).collect::<Vec<_>>(), ["write(1)", "write(2)", "read() = 1"]);
         assert_eq!((analysis.spans.len(), analysis.marks.len()), (6, 1));
     }
@@ -190,13 +227,16 @@ fn history_start_time_follows_precedence() {
     let servers = sample(super::ETCD_TRACE);
     let call = |files: &[&str], start: Option<i64>| {
         let mut reader = reader(files);
-        start.into_iter().for_each(|start| reader.start_history_at(start));
+        if let Some(start) = start {
+            reader.start_history_at(start);
+        }
         let analysis = reader.finish();
         assert_eq!((lanes(&analysis), &analysis.problems), (vec!["client 0", "1", "2", "3", "4"], &vec![]));
         let call = analysis.spans.iter().find(|span| span.text == "write 1").expect("the write has a span");
         assert_eq!(analysis.lines[call.lines[0].0 as usize].text, history);
         (call.from, analysis.missing.iter().any(|sentence| sentence.contains("--history-start")))
     };
+
     assert_eq!(call(&[&servers, history, log], Some(7_000)), (9_000, false));
     assert_eq!(call(&[&servers, history, log], None), (1_797_634_419_802_000, false));
     assert_eq!(call(&[&servers, history], None), (open(&servers).begin + 2_000, true));
@@ -205,41 +245,74 @@ fn history_start_time_follows_precedence() {
 /// Generates a linearizable history of five concurrent clients and five values. Each operation takes effect between its
 /// invocation and its response.
 fn long_history(operations: usize) -> Vec<String> {
-    let (mut rng, mut value, mut entries) = (Rng::new(7, 1), 0, vec!["0 invoke write 0".into(), "0 ok write 0".into()]);
-    let mut clients = [const { None::<(u64, u64, u64, Option<String>)> }; 5];
+    let mut rng = Rng::new(7, 1);
+    let mut register = 0;
+    let mut entries = vec!["0 invoke write 0".to_owned(), "0 ok write 0".to_owned()];
+    let mut clients = [const { Client::Idle }; 5];
     while entries.len() < 2 * operations {
         let client = rng.below(5) as usize;
-        let text =
-            |kind, a, b| [format!("read {a}"), format!("write {a}"), format!("cas [{a} {b}]")][kind as usize].clone();
-        clients[client] = match clients[client].take() {
-            None => {
-                let (kind, a, b) = (rng.below(3), rng.below(5), rng.below(5));
-                entries.push(format!("{client} invoke {}", text(kind, a, b)));
-                Some((kind, a, b, None))
+        clients[client] = match std::mem::replace(&mut clients[client], Client::Idle) {
+            Client::Idle => {
+                let request = Request { kind: rng.below(3), value: rng.below(5), new_value: rng.below(5) };
+                entries.push(format!("{client} invoke {}", request.text()));
+                Client::Invoked(request)
             }
-            Some((kind, a, b, None)) => {
-                let outcome = if kind == 2 && a != value { "fail" } else { "ok" };
-                let response = format!("{client} {outcome} {}", text(kind, if kind == 0 { value } else { a }, b));
-                value = [value, a, if a == value { b } else { value }][kind as usize];
-                Some((kind, a, b, Some(response)))
-            }
-            Some((.., Some(response))) => {
+            Client::Invoked(request) => Client::Executed(format!("{client} {}", request.execute(&mut register))),
+            Client::Executed(response) => {
                 entries.push(response);
-                None
+                Client::Idle
             }
         };
     }
     entries
 }
 
+enum Client {
+    Idle,
+    Invoked(Request),
+    /// The request has taken effect, and this response is in flight.
+    Executed(String),
+}
+
+struct Request {
+    /// `READ`, `WRITE`, or else a compare-and-set from `value` to `new_value`.
+    kind: u64,
+    value: u64,
+    new_value: u64,
+}
+
+impl Request {
+    const READ: u64 = 0;
+    const WRITE: u64 = 1;
+
+    fn text(&self) -> String {
+        match self.kind {
+            Self::READ => format!("read {}", self.value),
+            Self::WRITE => format!("write {}", self.value),
+            _ => format!("cas [{} {}]", self.value, self.new_value),
+        }
+    }
+
+    /// Applies the request to `register`, and returns its completion.
+    fn execute(mut self, register: &mut u64) -> String {
+        match self.kind {
+            Self::READ => self.value = *register,
+            Self::WRITE => *register = self.value,
+            _ if self.value == *register => *register = self.new_value,
+            _ => return format!("fail {}", self.text()),
+        }
+        format!("ok {}", self.text())
+    }
+}
+
 #[test]
 fn long_history_detects_late_invalid_read() {
     let mut entries = long_history(1_000);
     assert_eq!(holds(&edn(&entries.join(";"))), Some(true));
-    let place = entries.iter().rposition(|entry| entry.starts_with("1 ok read")).expect("client 1 reads");
-    entries[place] = "1 ok read 9".into();
-    let found = open(&edn(&entries.join(";"))).checks.remove(0);
-    assert_eq!((found.at, found.text.contains("step limit")), (Some(place as i64), false));
+    let index = entries.iter().rposition(|entry| entry.starts_with("1 ok read")).expect("client 1 reads");
+    entries[index] = "1 ok read 9".into();
+    let result = open(&edn(&entries.join(";"))).checks.remove(0);
+    assert_eq!((result.at, result.text.contains("step limit")), (Some(index as i64), false));
 }
 
 /// Porcupine writes a partial linearization after a violation and after a timeout alike.
@@ -268,8 +341,8 @@ fn porcupine_rs_json_and_html_show_stale_read() {
     for text in [data, &page] {
         let analysis = open(text);
         assert_eq!(lanes(&analysis), ["client 0", "client 1", "n1"]);
-        let found = check(&analysis, "linearizability");
-        assert_eq!((found.holds, found.at), (Some(false), Some(5_000)));
+        let result = check(&analysis, "linearizability");
+        assert_eq!((result.holds, result.at), (Some(false), Some(5_000)));
         assert!(check(&analysis, "Porcupine's own model").text.contains("2 of 3"));
     }
     // Kafka's reassignment files have the same first key.

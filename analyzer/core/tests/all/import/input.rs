@@ -37,7 +37,9 @@ fn multi_member_gzip_reads_in_any_chunk_size() {
         for size in [1, 777, usize::MAX] {
             let mut reader = Reader::default();
             reader.begin_file("file1");
-            [gzip(first), gzip(second)].concat().chunks(size).for_each(|chunk| reader.push(chunk));
+            for chunk in [gzip(first), gzip(second)].concat().chunks(size) {
+                reader.push(chunk);
+            }
             assert!(reader.finish() == open(&text), "chunks of {size}");
         }
     }
@@ -55,11 +57,15 @@ fn truncated_gzip_yields_its_prefix() {
 /// Each is reported as one problem, and the next file is still read.
 #[test]
 fn oversized_input_and_gzip_bomb_are_skipped() {
-    let (head, spaces) = (b"{\"quorumscope_trace\":2}", vec![b' '; 1 << 20]);
+    let head = b"{\"quorumscope_trace\":2}";
+    let spaces = [b' '; 1 << 20];
     let mut reader = Reader::default();
     reader.begin_file("huge");
     reader.push(head);
-    (0..MAX_BUFFERED_BYTES >> 20).for_each(|_| reader.push(&spaces));
+    for _ in 0..MAX_BUFFERED_BYTES >> 20 {
+        reader.push(&spaces);
+    }
+
     reader.begin_file("bomb");
     reader.push(&[gzip(head), gzip(&spaces).repeat(1_000)].concat());
     reader.begin_file("good");
@@ -158,28 +164,42 @@ fn mutated_input_yields_valid_analysis() {
         "-9223372036854775808",
         "18446744073709551615",
     ];
+
+    /// The index of the first number in `PIECES`.
+    const FIRST_NUMBER: u64 = 9;
+
     let head =
         |text: String| text.lines().take(if text.len() > 10_000 { 30 } else { 999 }).collect::<Vec<_>>().join("\n");
     let others = [ccf::SCENARIO.to_owned(), ccf::trace(3), saved(&open(&ccf::trace(3)))];
     for (kind, text) in (0..).zip(DOCUMENTS.map(sample).map(head).into_iter().chain(others)) {
         for seed in crate::sweep::seeds(0..20) {
-            let (mut rng, mut text) = (Rng::new(seed, kind), text.clone());
+            let mut rng = Rng::new(seed, kind);
+            let mut text = text.clone();
             for _ in 0..=rng.below(4) {
-                let from = text.floor_char_boundary(rng.below(text.len() as u64) as usize);
+                let mut from = text.floor_char_boundary(rng.below(text.len() as u64) as usize);
                 // Half of the mutations replace an entire number, which keeps the syntax valid.
-                let number = text[from..].find(|sign: char| sign.is_ascii_digit()).filter(|_| seed % 2 == 0);
-                let from = from + number.unwrap_or(0);
-                let length = number
-                    .map_or(rng.below(9) as usize, |_| text[from..].bytes().take_while(u8::is_ascii_digit).count());
-                let piece = number.map_or(rng.below(14), |_| 9 + rng.below(5));
+                let next_digit = if seed % 2 == 0 { text[from..].find(|c: char| c.is_ascii_digit()) } else { None };
+                let mut length = rng.below(9) as usize;
+                let mut piece = rng.below(14);
+                if let Some(distance) = next_digit {
+                    from += distance;
+                    length = text[from..].bytes().take_while(u8::is_ascii_digit).count();
+                    piece = FIRST_NUMBER + rng.below(5);
+                }
                 text.replace_range(from..text.floor_char_boundary(from + length), PIECES[piece as usize]);
             }
+
             let analysis = open(&text);
             assert_eq!(open(&saved(&analysis)).lanes, analysis.lanes, "{text}");
             assert!(!report::text(&analysis).is_empty());
-            let scenarios =
-                [what_if(&analysis, analysis.end).ok(), converted(&text, Target::Scenario).ok().map(|it| it.text)];
-            scenarios.iter().flatten().for_each(|toml| assert!(Scenario::from_toml(toml).is_ok(), "{toml}"));
+            let scenarios = [
+                what_if(&analysis, analysis.end).ok(),
+                converted(&text, Target::Scenario).ok().map(|scenario| scenario.text),
+            ];
+            for toml in scenarios.iter().flatten() {
+                assert!(Scenario::from_toml(toml).is_ok(), "{toml}");
+            }
+
             for target in [Target::ShiViz, Target::Jepsen, Target::Porcupine, Target::Itf] {
                 let _ = converted(&text, target);
             }
@@ -202,7 +222,9 @@ fn member_log_takes_precedence_over_saved_analysis() {
     let changes: [fn(&mut quorumscope_analysis::Lane); 2] = [|lane| lane.id = None, |lane| lane.name.insert(0, 'x')];
     for change in changes {
         let mut watched = open(&log);
-        watched.lanes.iter_mut().for_each(change);
+        for lane in &mut watched.lanes {
+            change(lane);
+        }
         let analysis = reader(&[&log, &saved(&watched)]).finish();
         assert_eq!((analysis.lanes, analysis.leaders), (open(&log).lanes, open(&log).leaders));
         assert!(analysis.problems.last().is_some_and(|problem| problem.starts_with("Skipped file2")));

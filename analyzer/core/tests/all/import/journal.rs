@@ -8,7 +8,7 @@ use quorumscope_maelstrom::journal::{
 };
 use serde_json::{Value, json};
 
-use super::{alarms, check, leaders, numbers, open};
+use super::{check, failing_checks, leaders, line_numbers, open};
 
 fn message(from: u32, to: u32, body: &Value) -> Event {
     Event::Message(Message {
@@ -24,7 +24,8 @@ fn message(from: u32, to: u32, body: &Value) -> Event {
 fn append(from: u32, term: u64, log: &[(u64, u64)], commit: u64) -> Event {
     let entries: Vec<_> = log.iter().map(|(term, key)| json!({ "term": term, "key": key })).collect();
     let body = json!({
-        "type": "append", "term": term, "prev_log_index": 0, "prev_log_term": 0, "entries": entries, "leader_commit": commit,
+        "type": "append", "term": term, "prev_log_index": 0, "prev_log_term": 0,
+        "entries": entries, "leader_commit": commit,
     });
     message(from, 2, &body)
 }
@@ -34,7 +35,8 @@ fn vote(kind: &str, candidate: u32, term: u64) -> Event {
 }
 
 fn call(id: u64, operation: Operation, response: Response) -> Vec<Event> {
-    let (client, node) = (ClientIndex(0), NodeIndex(0));
+    let client = ClientIndex(0);
+    let node = NodeIndex(0);
     vec![Event::Request { client, id, node, operation }, Event::Outcome { client, id, node: Some(node), response }]
 }
 
@@ -61,7 +63,7 @@ fn journal(events: Vec<Event>) -> Journal {
 
 /// Returns the name of the failing check, and asserts that it is the same for the journal and its serialized form.
 #[track_caller]
-fn failed(events: Vec<Event>) -> Option<String> {
+fn failed_check(events: Vec<Event>) -> Option<String> {
     let journal = journal(events);
     let in_file = open(&journal.to_string()).checks.into_iter().find(|check| check.holds == Some(false));
     let failed = verdict(&journal).failure.map(|failure| failure.check);
@@ -71,9 +73,14 @@ fn failed(events: Vec<Event>) -> Option<String> {
 
 /// Returns the checks that compared something, and asserts that an analysis of the file lists no others.
 #[track_caller]
-fn checked(events: Vec<Event>) -> Vec<&'static str> {
+fn exercised_checks(events: Vec<Event>) -> Vec<&'static str> {
     let journal = journal(events);
-    let names: Vec<_> = verdict(&journal).coverage.iter().filter(|it| it.compared > 0).map(|it| it.check).collect();
+    let names: Vec<_> = verdict(&journal)
+        .coverage
+        .iter()
+        .filter(|coverage| coverage.compared > 0)
+        .map(|coverage| coverage.check)
+        .collect();
     assert_eq!(open(&journal.to_string()).checks.iter().map(|check| &check.name).collect::<Vec<_>>(), names);
     names
 }
@@ -81,7 +88,7 @@ fn checked(events: Vec<Event>) -> Vec<&'static str> {
 #[test]
 fn raft_checks_flag_only_violating_messages() {
     let first = || append(0, 1, &[(1, 5)], 1);
-    for (property, one, wrong, right) in [
+    for (property, earlier, violating, valid) in [
         ("vote uniqueness", vote("vote_res", 0, 1), vote("vote_res", 1, 1), vote("vote_res", 1, 2)),
         ("vote uniqueness", vote("vote_res", 0, 1), vote("vote_res", 1, 1), vote("pre_vote_res", 1, 1)),
         ("election safety", first(), append(1, 1, &[], 0), append(1, 2, &[], 0)),
@@ -89,17 +96,18 @@ fn raft_checks_flag_only_violating_messages() {
         ("log matching", first(), append(1, 2, &[(1, 6)], 0), append(1, 2, &[(1, 5)], 0)),
         ("leader completeness", first(), append(1, 2, &[(2, 6)], 0), append(1, 2, &[(1, 5), (2, 6)], 0)),
     ] {
-        let run = |last: &Event| vec![append(0, 1, &[], 0), one.clone(), last.clone()];
-        assert_eq!(failed(run(&wrong)).as_deref(), Some(property));
-        assert_eq!(failed(run(&right)), None, "{property}");
+        let run = |last: &Event| vec![append(0, 1, &[], 0), earlier.clone(), last.clone()];
+        assert_eq!(failed_check(run(&violating)).as_deref(), Some(property));
+        assert_eq!(failed_check(run(&valid)), None, "{property}");
     }
 }
 
 #[test]
 fn unusual_valid_messages_pass_checks() {
-    let append = |from, term: i64, (index, of): (Value, i64), entries: Value, commit: i64| {
+    let append = |from, term: i64, (index, prev_term): (Value, i64), entries: Value, commit: i64| {
         let body = json!({
-            "type": "append", "term": term, "prev_log_index": index, "prev_log_term": of, "entries": entries, "leader_commit": commit,
+            "type": "append", "term": term, "prev_log_index": index, "prev_log_term": prev_term,
+            "entries": entries, "leader_commit": commit,
         });
         message(from, 2, &body)
     };
@@ -124,20 +132,21 @@ fn unusual_valid_messages_pass_checks() {
             append(1, 2, (json!(0), 1), json!([{ "term": 2 }]), 1),
         ],
     ];
+
     for (number, events) in cases.into_iter().enumerate() {
-        assert_eq!(failed(events), None, "case {number}");
+        assert_eq!(failed_check(events), None, "case {number}");
     }
 }
 
 #[test]
 fn failure_quotes_both_conflicting_messages() {
-    let said = Event::Stderr { node: NodeIndex(1), text: "I \"lead\"".into() };
-    let journal = journal(vec![append(0, 1, &[], 0), append(0, 1, &[(1, 5)], 1), said, append(1, 2, &[(2, 6)], 0)]);
+    let stderr = Event::Stderr { node: NodeIndex(1), text: "I \"lead\"".into() };
+    let journal = journal(vec![append(0, 1, &[], 0), append(0, 1, &[(1, 5)], 1), stderr, append(1, 2, &[(2, 6)], 0)]);
     let failure = verdict(&journal).failure.expect("an entry is lost");
     assert!(failure.to_string().starts_with("Violated: leader completeness"), "{failure}");
     assert!(failure.evidence.len() == 2 && failure.evidence[1].contains("entries=[1 of term 2]"), "{failure}");
     let analysis = open(&journal.to_string());
-    assert_eq!(numbers(&analysis, &check(&analysis, "leader completeness").lines), [3, 5]);
+    assert_eq!(line_numbers(&analysis, &check(&analysis, "leader completeness").lines), [3, 5]);
     assert_eq!(leaders(&analysis), [(1, "n0"), (2, "n1")]);
     assert!(analysis.arrows.len() == 3 && analysis.arrows.iter().all(|arrow| arrow.is_lost));
     assert_eq!(analysis.stderr[0].text, "I \"lead\"");
@@ -153,7 +162,7 @@ fn only_definite_error_rules_out_write() {
         (error(13), "7", true),
         (error(11), "7", false),
     ] {
-        let failed = failed([write(response.clone()), read(value)].concat());
+        let failed = failed_check([write(response.clone()), read(value)].concat());
         assert_eq!(failed.as_deref(), (!holds).then_some("linearizability"), "{response:?}, {value}");
     }
 }
@@ -161,22 +170,22 @@ fn only_definite_error_rules_out_write() {
 #[test]
 fn progress_requires_success_after_heal() {
     let run = |response| [read("null"), vec![Event::Heal], write(response)].concat();
-    assert_eq!(failed(run(error(11))).as_deref(), Some("progress"));
-    assert_eq!(checked(run(Response::Ok)), ["linearizability", "progress"]);
+    assert_eq!(failed_check(run(error(11))).as_deref(), Some("progress"));
+    assert_eq!(exercised_checks(run(Response::Ok)), ["linearizability", "progress"]);
     let stores_nothing = [run(Response::Ok), call(4, Operation::Read { key: 1 }, error(11))].concat();
-    assert_eq!(failed(stores_nothing).as_deref(), Some("progress"));
+    assert_eq!(failed_check(stores_nothing).as_deref(), Some("progress"));
 }
 
 #[test]
 fn protocol_failure_takes_precedence() {
     let exit = Event::Misbehaviour { node: NodeIndex(0), text: "n0 exited.".into(), is_restarting: false };
-    assert_eq!(failed([read("7"), vec![exit]].concat()).as_deref(), Some(PROTOCOL));
+    assert_eq!(failed_check([read("7"), vec![exit]].concat()).as_deref(), Some(PROTOCOL));
 }
 
 #[test]
 fn damaged_journal_reports_no_violation() {
     let text = journal([vec![append(0, 1, &[], 0)], write(Response::Ok), read("7")].concat()).to_string();
-    assert_eq!(alarms(&open(&text)), [""; 0]);
+    assert_eq!(failing_checks(&open(&text)), [""; 0]);
     let gap = text.replace(r#""type":"write""#, r#""type":"wr"#);
     for damaged in (0..text.len()).map(|end| &text[..end]).chain([gap.as_str()]) {
         assert!(open(damaged).checks.iter().all(|check| check.holds != Some(false)), "{damaged}");
@@ -186,9 +195,9 @@ fn damaged_journal_reports_no_violation() {
 #[test]
 fn check_without_comparisons_is_not_listed() {
     let mut events = vec![append(0, 1, &[], 0), append(0, 1, &[(1, 5)], 1)];
-    assert_eq!(checked(events.clone()), ["election safety"]);
+    assert_eq!(exercised_checks(events.clone()), ["election safety"]);
     events.push(append(1, 2, &[(1, 5)], 1));
-    assert_eq!(checked(events), ["election safety", "log matching", "leader completeness"]);
+    assert_eq!(exercised_checks(events), ["election safety", "log matching", "leader completeness"]);
 }
 
 #[test]
@@ -211,9 +220,10 @@ fn library_and_nested_messages_are_checked() {
             }}})
         },
     ];
+
     for body in dialects {
         let events = vec![message(0, 2, &body(1, 0)), message(0, 2, &body(1, 1)), message(1, 2, &body(2, 0))];
-        assert_eq!(failed(events).as_deref(), Some("leader completeness"), "{}", body(1, 0));
+        assert_eq!(failed_check(events).as_deref(), Some("leader completeness"), "{}", body(1, 0));
     }
 }
 
@@ -222,7 +232,7 @@ fn quoted_request_does_not_claim_leadership() {
     let request = json!({ "term": 1, "prev_log_index": 0, "entries": [] });
     for body in [json!({ "type": "stale", "term": 1, "request": request }), json!({ "type": "reject", "of": request })]
     {
-        assert_eq!(failed(vec![append(0, 1, &[], 0), message(2, 0, &body)]), None, "{body}");
+        assert_eq!(failed_check(vec![append(0, 1, &[], 0), message(2, 0, &body)]), None, "{body}");
     }
 }
 
@@ -237,24 +247,24 @@ fn crash_voids_only_an_unused_self_vote() {
         (vec![vote("vote_res", 0, 1), crash()], true),
     ] {
         events.push(vote("vote_res", 1, 1));
-        assert_eq!(failed(events).as_deref(), is_violation.then_some("vote uniqueness"));
+        assert_eq!(failed_check(events).as_deref(), is_violation.then_some("vote uniqueness"));
     }
 }
 
 #[test]
 fn deposed_leader_may_send_its_new_log() {
     let steps_down = message(0, 1, &json!({ "type": "append_res", "term": 3, "success": true }));
-    assert_eq!(failed(vec![append(0, 2, &[(2, 5)], 0), steps_down, append(0, 2, &[(1, 6)], 0)]), None);
-    assert_eq!(failed(vec![append(0, 2, &[(2, 5)], 0), append(0, 2, &[(3, 6)], 0)]), None);
+    assert_eq!(failed_check(vec![append(0, 2, &[(2, 5)], 0), steps_down, append(0, 2, &[(1, 6)], 0)]), None);
+    assert_eq!(failed_check(vec![append(0, 2, &[(2, 5)], 0), append(0, 2, &[(3, 6)], 0)]), None);
 }
 
 #[test]
 fn aborted_run_fails_only_safety_checks() {
     let stuck = [vec![Event::Outage(vec![NodeIndex(1)])], write(Response::Timeout)].concat();
-    assert_eq!(failed(stuck.clone()).as_deref(), Some("majority progress"));
+    assert_eq!(failed_check(stuck.clone()).as_deref(), Some("majority progress"));
     let aborted = [stuck, vec![Event::Aborted("Too many messages.".into())]].concat();
     assert_eq!(verdict(&journal(aborted.clone())).undecided.as_deref(), Some("Too many messages."));
-    assert_eq!(failed([read("9"), aborted].concat()).as_deref(), Some("linearizability"));
+    assert_eq!(failed_check([read("9"), aborted].concat()).as_deref(), Some("linearizability"));
 }
 
 #[test]
@@ -270,7 +280,7 @@ fn rejected_cas_must_have_seen_another_value() {
         (vec![pending(), write(Response::Ok), cas(7, 22)], true),
         (vec![pending(), write(Response::Ok), cas(7, 22), read("7")], false),
     ] {
-        assert_eq!(failed(events.concat()).as_deref(), (!holds).then_some("linearizability"), "{events:?}");
+        assert_eq!(failed_check(events.concat()).as_deref(), (!holds).then_some("linearizability"), "{events:?}");
     }
 }
 
@@ -278,23 +288,23 @@ fn rejected_cas_must_have_seen_another_value() {
 fn omitted_commit_index_means_zero() {
     let first = message(0, 2, &json!({ "type": "append", "term": 1, "entries": [{ "term": 1 }] }));
     let events = vec![first, append(0, 1, &[(1, 5)], 1), append(1, 2, &[(2, 6)], 1)];
-    assert_eq!(failed(events).as_deref(), Some("leader completeness"));
+    assert_eq!(failed_check(events).as_deref(), Some("leader completeness"));
 }
 
 #[test]
 fn progress_requires_every_final_read() {
     let events = [vec![Event::Heal], write(Response::Ok), read("7"), call(4, Operation::Read { key: 2 }, error(13))];
-    assert_eq!(failed(events.concat()).as_deref(), Some("progress"));
+    assert_eq!(failed_check(events.concat()).as_deref(), Some("progress"));
 }
 
 #[test]
 fn unknown_flag_may_mark_a_pre_vote() {
     let request = message(2, 1, &json!({ "type": "request_vote", "term": 1, "last_log_index": 0, "trial": true }));
-    assert_eq!(failed(vec![request, vote("vote_res", 0, 1)]), None);
+    assert_eq!(failed_check(vec![request, vote("vote_res", 0, 1)]), None);
 }
 
 #[test]
-fn mapped_log_index_in_a_response_is_no_candidacy() {
+fn mapped_log_index_in_a_response_is_not_a_candidacy() {
     let response = message(2, 0, &json!({ "type": "stored", "term": 1, "lli": 4, "fine": true }));
     let mut journal = journal(vec![vote("vote_res", 0, 1), response]);
     journal.header.fields = FieldMap::from_toml("last_log_index = 'lli'").expect("a mapping");

@@ -46,11 +46,11 @@ fn check<'a>(analysis: &'a Analysis, name: &str) -> &'a Check {
 }
 
 /// The names of the checks that do not hold.
-fn alarms(analysis: &Analysis) -> Vec<&str> {
+fn failing_checks(analysis: &Analysis) -> Vec<&str> {
     analysis.checks.iter().filter(|check| check.holds != Some(true)).map(|check| check.name.as_str()).collect()
 }
 
-fn numbers(analysis: &Analysis, lines: &[LineId]) -> Vec<u64> {
+fn line_numbers(analysis: &Analysis, lines: &[LineId]) -> Vec<u64> {
     lines.iter().map(|line| analysis.lines[line.0 as usize].number).collect()
 }
 
@@ -63,7 +63,11 @@ fn lanes(analysis: &Analysis) -> Vec<&str> {
 }
 
 fn leaders(analysis: &Analysis) -> Vec<(u64, &str)> {
-    analysis.leaders.iter().map(|it| (it.term.expect("the leader has a term"), name(analysis, it.leader))).collect()
+    analysis
+        .leaders
+        .iter()
+        .map(|leadership| (leadership.term.expect("the leader has a term"), name(analysis, leadership.leader)))
+        .collect()
 }
 
 /// The sender and the receiver of each arrow.
@@ -72,7 +76,7 @@ fn arrows(analysis: &Analysis) -> Vec<(&str, &str)> {
 }
 
 /// Returns the last value of `variable`. An empty `lane` selects the global variables.
-fn last<'a>(analysis: &'a Analysis, lane: &str, variable: &str) -> &'a str {
+fn last_value<'a>(analysis: &'a Analysis, lane: &str, variable: &str) -> &'a str {
     let mut values = analysis.values.iter().filter(|value| value.lane.map_or("", |id| name(analysis, id)) == lane);
     &values.rfind(|value| value.name == variable).expect("the read has a value").value
 }

@@ -3,7 +3,7 @@
 use quorumscope_analysis::import::Target;
 use quorumscope_analysis::{Analysis, Axis};
 
-use super::{alarms, arrows, check, converted, lanes, last, leaders, numbers, open, sample};
+use super::{arrows, check, converted, failing_checks, lanes, last_value, leaders, line_numbers, open, sample};
 
 fn marks(analysis: &Analysis) -> Vec<&str> {
     analysis.marks.iter().map(|mark| mark.text.as_str()).collect()
@@ -17,7 +17,7 @@ fn tlc_sample_violates_election_safety() {
     let safety = check(&analysis, "election safety");
     assert_eq!((safety.holds, safety.at), (Some(false), Some(7)));
     assert_eq!(marks(&analysis)[3], "Vote(n = n1, c = n2)");
-    assert_eq!([last(&analysis, "n1", "votedFor"), last(&analysis, "", "count")], ["[n1, n2]", "[n2, n1]"]);
+    assert_eq!([last_value(&analysis, "n1", "votedFor"), last_value(&analysis, "", "count")], ["[n1, n2]", "[n2, n1]"]);
     assert_eq!(arrows(&analysis), [("n1", "n2"), ("n2", "n1")]);
 }
 
@@ -26,14 +26,17 @@ fn tlc_lasso_is_marked_after_last_action() {
     let analysis = open(&sample("tlc-lasso.json"));
     assert_eq!(lanes(&analysis), ["0", "1", "2"]);
     assert_eq!(marks(&analysis)[5..], ["Next", "Back to state 1: the behaviour repeats forever."]);
-    assert_eq!([last(&analysis, "2", "term"), last(&analysis, "", "leader")], ["1", "2"]);
+    assert_eq!([last_value(&analysis, "2", "term"), last_value(&analysis, "", "leader")], ["1", "2"]);
 }
 
 #[test]
 fn quint_sample_violates_election_safety() {
     let analysis = open(&sample("quint-two-leaders.itf.json"));
     assert_eq!((lanes(&analysis), analysis.marks.len(), analysis.leaders.len()), (vec!["1", "2", "3"], 9, 2));
-    assert_eq!((alarms(&analysis), analysis.checks[0].at), (vec!["election safety", "the model's property"], Some(8)));
+    assert_eq!(
+        (failing_checks(&analysis), analysis.checks[0].at),
+        (vec!["election safety", "the model's property"], Some(8))
+    );
     assert_eq!(marks(&analysis)[..2], ["init", "stand(c = 2, n = 1)"]);
     assert!(analysis.values.iter().all(|value| !value.name.contains("mbt") && !value.value.contains('#')));
 }
@@ -46,8 +49,14 @@ fn array_encoded_function_yields_lanes() {
         [1,{"state":["Leader","Follower"],"currentTerm":[1,1],"queue":[]}],
         [2,{"state":["Leader","Leader"],"currentTerm":[1,2],"queue":[7,8]}]]}}"#,
     );
-    assert_eq!((leaders(&analysis), alarms(&analysis)), (vec![(1, "1"), (2, "2")], vec!["the model's property"]));
-    assert_eq!((numbers(&analysis, &analysis.leaders[1].lines), last(&analysis, "", "queue")), (vec![3], "[7, 8]"));
+    assert_eq!(
+        (leaders(&analysis), failing_checks(&analysis)),
+        (vec![(1, "1"), (2, "2")], vec!["the model's property"])
+    );
+    assert_eq!(
+        (line_numbers(&analysis, &analysis.leaders[1].lines), last_value(&analysis, "", "queue")),
+        (vec![3], "[7, 8]")
+    );
 }
 
 /// The older encoding has no `#meta`, plain numbers and a different form of variants.
@@ -57,19 +66,23 @@ fn itf_reader_accepts_older_encoding() {
         r##"{"vars":["nodes"],"loop":0,"states":[{"nodes":{"#map":[
         ["a",{"role":{"tag":"Leader","value":{}},"term":3}],["b",{"role":{"tag":"Follower","value":{}},"term":3}]]}}]}"##,
     );
-    assert_eq!((leaders(&analysis), last(&analysis, "b", "nodes.role")), (vec![(3, "a")], "Follower"));
+    assert_eq!((leaders(&analysis), last_value(&analysis, "b", "nodes.role")), (vec![(3, "a")], "Follower"));
     assert!(marks(&analysis)[1].starts_with("Back to state 0"));
 }
 
 #[test]
 fn tlc_to_itf_preserves_values_and_lasso() {
-    let values =
-        |analysis: Analysis| analysis.values.into_iter().map(|it| (it.lane, it.name, it.value)).collect::<Vec<_>>();
-    for (name, back) in [("tlc-two-leaders.json", None), ("tlc-lasso.json", Some(0))] {
+    let values = |analysis: Analysis| {
+        analysis.values.into_iter().map(|value| (value.lane, value.name, value.value)).collect::<Vec<_>>()
+    };
+    for (name, loop_start) in [("tlc-two-leaders.json", None), ("tlc-lasso.json", Some(0))] {
         let itf = converted(&sample(name), Target::Itf).expect("the input converts").text;
         assert_eq!(open(&itf).formats, ["ITF trace"]);
         assert_eq!(values(open(&itf)), values(open(&sample(name))));
-        assert_eq!(serde_json::from_str::<serde_json::Value>(&itf).expect("the output is JSON")["loop"].as_u64(), back);
+        assert_eq!(
+            serde_json::from_str::<serde_json::Value>(&itf).expect("the output is JSON")["loop"].as_u64(),
+            loop_start
+        );
     }
 }
 

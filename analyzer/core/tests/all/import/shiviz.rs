@@ -4,7 +4,7 @@ use quorumscope_analysis::import::Target;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::trace;
 
-use super::{ETCD_TRACE, alarms, arrows, converted, lanes, numbers, open, reader, sample};
+use super::{ETCD_TRACE, arrows, converted, failing_checks, lanes, line_numbers, open, reader, sample};
 
 const SAMPLE: &str = "govector-shiviz.log";
 const ARROWS: [(&str, &str); 4] = [("n1", "n2"), ("n2", "n1"), ("n1", "n3"), ("n3", "n1")];
@@ -13,9 +13,9 @@ const ARROWS: [(&str, &str); 4] = [("n1", "n2"), ("n2", "n1"), ("n1", "n3"), ("n
 fn govector_sample_parses_with_lf_and_crlf() {
     for text in [sample(SAMPLE), sample(SAMPLE).replace('\n', "\r\n")] {
         let analysis = open(&text);
-        assert_eq!((analysis.marks.len(), arrows(&analysis), alarms(&analysis)), (13, ARROWS.to_vec(), vec![]));
+        assert_eq!((analysis.marks.len(), arrows(&analysis), failing_checks(&analysis)), (13, ARROWS.to_vec(), vec![]));
         assert_eq!(analysis.marks[12].text, "INFO leader of term 1");
-        assert_eq!(numbers(&analysis, &analysis.arrows[0].lines), [8, 20]);
+        assert_eq!(line_numbers(&analysis, &analysis.arrows[0].lines), [8, 20]);
     }
 }
 
@@ -49,7 +49,11 @@ fn inconsistent_vector_clocks_are_reported() {
         (r#"{"n1":5, "n2":3, "n3":2}"#, r#"{"n1":5, "n2":2, "n3":2}"#, 26),
     ] {
         let analysis = open(&sample(SAMPLE).replace(old, new));
-        assert_eq!((analysis.marks.len(), numbers(&analysis, &analysis.checks[0].lines)), (13, vec![line]), "{new}");
+        assert_eq!(
+            (analysis.marks.len(), line_numbers(&analysis, &analysis.checks[0].lines)),
+            (13, vec![line]),
+            "{new}"
+        );
     }
 }
 
@@ -60,7 +64,7 @@ fn exported_log_has_header_and_consistent_clocks() {
     assert!(log.starts_with("(?<host>\\S*) (?<clock>{.*})\\n(?<event>.*)\n\nn1 {\"n1\":1}\n"));
     assert_eq!((open(&log).marks.len(), arrows(&open(&log))), (13, ARROWS.to_vec()));
     let analysis = open(&written(&sample(ETCD_TRACE)));
-    assert_eq!((lanes(&analysis), alarms(&analysis)), (vec!["1", "2", "3", "4"], vec![]));
+    assert_eq!((lanes(&analysis), failing_checks(&analysis)), (vec!["1", "2", "3", "4"], vec![]));
     assert!(analysis.arrows.len() > 100);
 }
 
@@ -71,7 +75,7 @@ fn native_trace_converts_but_does_not_open() {
     run.run_until(quorumscope_core::types::Time(500_000));
     let trace = trace::write(trace::Header::recording("raft", "a run"), &run.take_records());
     let analysis = open(&converted(&trace, Target::ShiViz).expect("the input converts").text);
-    assert_eq!((lanes(&analysis), alarms(&analysis)), (vec!["n1", "n2", "n3"], vec![]));
+    assert_eq!((lanes(&analysis), failing_checks(&analysis)), (vec!["n1", "n2", "n3"], vec![]));
     assert!(analysis.arrows.iter().any(|arrow| arrow.text.contains("send AppendEntries to")));
     assert_eq!(open(&trace).problems, ["file1 is a Quorumscope trace; use `quorumscope trace show`."]);
 }
@@ -89,6 +93,6 @@ fn own_trace_of_other_version_or_truncated_is_rejected() {
 #[test]
 fn truncated_log_is_not_a_violation() {
     let analysis = open(&sample(SAMPLE).lines().take(21).collect::<Vec<_>>().join("\n"));
-    assert_eq!(alarms(&analysis), [""; 0]);
+    assert_eq!(failing_checks(&analysis), [""; 0]);
     assert_eq!(analysis.problems, ["Event 3 of n2 is missing; a file may be truncated or missing."]);
 }

@@ -2,10 +2,12 @@
 
 use quorumscope_analysis::{Axis, MarkKind, SpanKind};
 
-use super::{ETCD_TRACE, alarms, arrows, check, lanes, last, leaders, name, numbers, open, reader, sample};
+use super::{
+    ETCD_TRACE, arrows, check, failing_checks, lanes, last_value, leaders, line_numbers, name, open, reader, sample,
+};
 
 /// Returns the sample state trace with `old` replaced by `new` on line `number` (starting at 1).
-fn doctored(number: usize, old: &str, new: &str) -> String {
+fn edited_trace(number: usize, old: &str, new: &str) -> String {
     let mut lines: Vec<_> = sample(ETCD_TRACE).lines().map(str::to_owned).collect();
     assert!(lines[number - 1].contains(old));
     lines[number - 1] = lines[number - 1].replace(old, new);
@@ -17,13 +19,14 @@ fn etcd_state_trace_passes_all_checks() {
     let analysis = open(&sample(ETCD_TRACE));
     assert_eq!((analysis.axis, lanes(&analysis)), (Axis::Wall, vec!["1", "2", "3", "4"]));
     assert_eq!(leaders(&analysis), [(1, "1"), (2, "2")]);
-    assert_eq!(numbers(&analysis, &analysis.leaders[1].lines), [366]);
+    assert_eq!(line_numbers(&analysis, &analysis.leaders[1].lines), [366]);
     for lane in lanes(&analysis) {
-        assert_eq!(["last_index", "commit"].map(|variable| last(&analysis, lane, variable)), ["11", "11"]);
+        assert_eq!(["last_index", "commit"].map(|variable| last_value(&analysis, lane, variable)), ["11", "11"]);
     }
-    assert_eq!((analysis.checks.len(), alarms(&analysis), &analysis.problems), (5, vec![], &vec![]));
+
+    assert_eq!((analysis.checks.len(), failing_checks(&analysis), &analysis.problems), (5, vec![], &vec![]));
     let snapshots: Vec<_> = analysis.marks.iter().filter(|mark| mark.kind == MarkKind::Snapshot).collect();
-    assert_eq!(snapshots.iter().map(|mark| numbers(&analysis, &mark.lines)).collect::<Vec<_>>(), [[254]]);
+    assert_eq!(snapshots.iter().map(|mark| line_numbers(&analysis, &mark.lines)).collect::<Vec<_>>(), [[254]]);
     let down: Vec<_> = analysis.spans.iter().filter(|span| span.kind == SpanKind::Down).collect();
     assert_eq!(down.iter().map(|span| name(&analysis, span.lane)).collect::<Vec<_>>(), ["1"]);
     assert!(analysis.leaders[0].until.is_some_and(|until| until < analysis.leaders[1].from));
@@ -45,9 +48,9 @@ fn state_trace_checks_cite_modified_line() {
         (358, r#""log":9"#, r#""log":8"#, "commit bounds"),
         (358, r#""MsgVoteResp","term":2"#, r#""MsgVoteResp","term":1"#, "vote uniqueness"),
     ] {
-        let analysis = open(&doctored(number, old, new));
-        assert_eq!(alarms(&analysis), [property], "line {number}");
-        assert!(numbers(&analysis, &check(&analysis, property).lines).contains(&(number as u64)));
+        let analysis = open(&edited_trace(number, old, new));
+        assert_eq!(failing_checks(&analysis), [property], "line {number}");
+        assert!(line_numbers(&analysis, &check(&analysis, property).lines).contains(&(number as u64)));
     }
 }
 
@@ -58,19 +61,23 @@ fn restart_may_roll_back_unannounced_term() {
             r#"{{"event":{{"name":"{name}","nid":"1","state":{{"term":{term},"commit":0}},"role":"State{role}","log":0}}}}"#
         )
     };
-    let (stands, follows) = (event("BecomeCandidate", 5, "Candidate"), event("BecomeFollower", 4, "Follower"));
-    assert!(alarms(&open(&[&*stands, &event("InitState", 0, "Follower"), &follows].join("\n"))).is_empty());
-    assert_eq!(alarms(&open(&[stands, follows].join("\n"))), ["term monotonicity"]);
+    let candidacy = event("BecomeCandidate", 5, "Candidate");
+    let step_down = event("BecomeFollower", 4, "Follower");
+    assert!(
+        failing_checks(&open(&[&*candidacy, &event("InitState", 0, "Follower"), &step_down].join("\n"))).is_empty()
+    );
+    assert_eq!(failing_checks(&open(&[candidacy, step_down].join("\n"))), ["term monotonicity"]);
 }
 
 #[test]
 fn per_member_files_match_combined_trace() {
     let whole = sample(ETCD_TRACE);
-    let of = |id| {
+    let lines_of = |id| {
         whole.lines().filter(|line| line.contains(&format!(r#""nid":"{id}","state""#))).collect::<Vec<_>>().join("\n")
     };
-    let (parts, whole) = (reader(&[4, 2, 3, 1].map(of)).finish(), open(&whole));
-    assert_eq!((leaders(&parts), arrows(&parts), alarms(&parts)), (leaders(&whole), arrows(&whole), vec![]));
+    let parts = reader(&[4, 2, 3, 1].map(lines_of)).finish();
+    let whole = open(&whole);
+    assert_eq!((leaders(&parts), arrows(&parts), failing_checks(&parts)), (leaders(&whole), arrows(&whole), vec![]));
 }
 
 #[test]
@@ -89,8 +96,8 @@ fn otlp_spans_cite_their_starting_lines() {
     assert!(analysis.arrows.is_empty() && analysis.problems.is_empty() && analysis.missing.is_empty());
     let child = analysis.spans.iter().find(|span| span.text == "receive").expect("the child span exists");
     assert_eq!(child.from, 1_797_634_654_498_579);
-    let after_its_brace = text.lines().nth(numbers(&analysis, &child.lines)[0] as usize + 1);
-    assert!(after_its_brace.is_some_and(|line| line.contains("9844b33c1bf2407d")));
+    let first_field = text.lines().nth(line_numbers(&analysis, &child.lines)[0] as usize + 1);
+    assert!(first_field.is_some_and(|line| line.contains("9844b33c1bf2407d")));
 }
 
 /// The arrow is drawn even if the child precedes its parent in the file.
@@ -105,6 +112,9 @@ fn cross_instance_child_span_gets_arrow() {
     };
     let analysis = open(&format!("{}\n{}\n", request("b", "02", "01", 3_000), request("a", "01", "", 1_000)));
     assert_eq!(arrows(&analysis), [("kv a", "kv b")]);
-    assert_eq!((analysis.arrows[0].received, numbers(&analysis, &analysis.arrows[0].lines)), (Some(3), vec![2, 1]));
+    assert_eq!(
+        (analysis.arrows[0].received, line_numbers(&analysis, &analysis.arrows[0].lines)),
+        (Some(3), vec![2, 1])
+    );
     assert!(analysis.spans.iter().all(|span| span.kind == SpanKind::Failed));
 }

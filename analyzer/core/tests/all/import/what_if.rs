@@ -25,7 +25,7 @@ fn scenario_starts_from_state_at_given_time() {
     assert_eq!(states(&run), [(1, 9), (2, 11), (2, 11), (2, 11)]);
     run.run_until(quorumscope_core::types::Time(100_000));
     assert_eq!(run.leader().map(|node| node.0), Some(2));
-    assert_eq!(states(&run).iter().map(|state| state.1).collect::<Vec<_>>(), [9, 12, 12, 12]);
+    assert_eq!(states(&run).iter().map(|&(_, length)| length).collect::<Vec<_>>(), [9, 12, 12, 12]);
 }
 
 /// A member that joins later is absent from earlier scenarios.
@@ -33,7 +33,7 @@ fn scenario_starts_from_state_at_given_time() {
 fn every_trace_time_gives_valid_scenario() {
     let analysis = open(&sample(ETCD_TRACE));
     let sizes: std::collections::BTreeSet<_> =
-        analysis.values.iter().map(|it| states(&start(&analysis, it.at)).len()).collect();
+        analysis.values.iter().map(|value| states(&start(&analysis, value.at)).len()).collect();
     assert_eq!(Vec::from_iter(sizes), [3, 4]);
 }
 
