@@ -28,7 +28,7 @@ pub(super) struct Agenda {
     /// A cancelled step is `None`.
     steps: Vec<Option<Step>>,
     /// The number of steps in the original scenario.
-    original: usize,
+    original_len: usize,
     pending: BTreeSet<(Time, Transition, StepId)>,
     /// If set, the requests of the original scenario are cancelled as they become due.
     pub(super) suppresses_load: bool,
@@ -36,8 +36,8 @@ pub(super) struct Agenda {
 
 impl Agenda {
     pub(super) fn new(steps: &[Step]) -> Self {
-        let original = steps.len();
-        let mut agenda = Self { steps: Vec::new(), original, pending: BTreeSet::new(), suppresses_load: false };
+        let original_len = steps.len();
+        let mut agenda = Self { steps: Vec::new(), original_len, pending: BTreeSet::new(), suppresses_load: false };
         for step in steps {
             agenda.add(step.at, step.action.clone());
         }
@@ -53,11 +53,12 @@ impl Agenda {
 
     /// Ends a fault at `now`, unless it has already ended.
     pub(super) fn end_early(&mut self, id: StepId, now: Time) {
-        let Some(lasts) = self.steps[id.index].as_mut().and_then(|step| step.action.duration_mut()) else { return };
-        if self.pending.remove(&(id.at + *lasts, Transition::End, id)) {
+        let Some(step) = &mut self.steps[id.index] else { return };
+        let Some(duration) = step.action.duration_mut() else { return };
+        if self.pending.remove(&(id.at + *duration, Transition::End, id)) {
             self.pending.insert((now, Transition::End, id));
         }
-        *lasts = (now - id.at).min(*lasts);
+        *duration = (now - id.at).min(*duration);
     }
 
     pub(super) fn next_time(&self) -> Option<Time> {
@@ -68,12 +69,14 @@ impl Agenda {
     pub(super) fn pop(&mut self) -> Option<(Transition, StepId, Action)> {
         let (at, transition, id) = self.pending.pop_first()?;
         let step = &mut self.steps[id.index];
-        if self.suppresses_load && id.index < self.original {
+        if self.suppresses_load && id.index < self.original_len {
             step.take_if(|step| matches!(step.action, Action::Request(..)));
         }
         let mut action = step.as_ref()?.action.clone();
-        if let (Transition::Begin, Some(lasts)) = (transition, action.duration_mut()) {
-            self.pending.insert((at + *lasts, Transition::End, id));
+        if transition == Transition::Begin
+            && let Some(duration) = action.duration_mut()
+        {
+            self.pending.insert((at + *duration, Transition::End, id));
         }
         Some((transition, id, action))
     }
@@ -85,7 +88,11 @@ impl Agenda {
             let step = &mut self.steps[id.index];
             match transition {
                 Transition::Begin => *step = None,
-                Transition::End => active.extend(step.as_ref().map(|step| (id, step.action.clone()))),
+                Transition::End => {
+                    if let Some(step) = step {
+                        active.push((id, step.action.clone()));
+                    }
+                }
             }
         }
         active

@@ -17,6 +17,8 @@ const CLOSING_SECONDS: u64 = 20;
 /// The maximum total size of the messages in a journal. Each CPU core keeps one journal in memory.
 const JOURNAL_BYTES: u64 = 256 << 20;
 
+const MICROS_PER_SECOND: u64 = 1_000_000;
+
 pub(super) struct Budget {
     max_messages: u64,
     total: Usage,
@@ -31,7 +33,7 @@ struct Usage {
 
 impl Budget {
     pub(super) fn new(scenario: &Scenario, max_messages: Option<u64>) -> Self {
-        let seconds = scenario.until.0.div_ceil(1_000_000) + CLOSING_SECONDS;
+        let seconds = scenario.until.0.div_ceil(MICROS_PER_SECOND) + CLOSING_SECONDS;
         let max_messages = max_messages.unwrap_or(MESSAGES_PER_SECOND * u64::from(scenario.nodes) * seconds);
         Self { max_messages, total: Usage::default(), by_type: BTreeMap::new() }
     }
@@ -51,14 +53,14 @@ impl Budget {
         } else {
             return Ok(());
         };
-        let seconds = now.0.div_ceil(1_000_000);
+        let seconds = now.0.div_ceil(MICROS_PER_SECOND);
         Err(format!("The nodes exceeded the run's budget of {limit} within {seconds} s. {share}. {remedy}."))
     }
 
     fn largest_share(&self, measure: fn(&Usage) -> u64) -> String {
         let largest = self.by_type.iter().max_by_key(|(_, usage)| measure(usage));
-        largest.map_or_else(String::new, |(kind, usage)| {
-            format!("Messages of type {kind} used {} % of it", 100 * measure(usage) / measure(&self.total))
-        })
+        let Some((kind, usage)) = largest else { return String::new() };
+        let percent = 100 * measure(usage) / measure(&self.total);
+        format!("Messages of type {kind} used {percent} % of it")
     }
 }

@@ -56,8 +56,9 @@ impl FieldMap {
             let document = document.table("a field mapping", &keys)?;
             let mut map = Self::default();
             for field in Field::iter() {
-                let path = document.read(field.name(), |value| value.parse(parse_path))?;
-                map.0.extend(path.map(|path| (field, path)));
+                if let Some(path) = document.read(field.name(), |value| value.parse(parse_path))? {
+                    map.0.insert(field, path);
+                }
             }
             Ok(map)
         })

@@ -29,21 +29,21 @@ impl Scenario {
     #[must_use]
     pub fn to_toml(&self) -> String {
         let Self { nodes, seed, until, latency, crashes, outage, steps } = self;
-        let (until, latency) = (format_duration(TimeDelta(until.0)), format_duration(*latency));
+        let until = format_duration(TimeDelta(until.0));
+        let latency = format_duration(*latency);
+
         let mut text = format!("workload = \"{WORKLOAD}\"\nnodes = {nodes}\nseed = {seed}\n");
         text += &format!("until = \"{until}\"\nlatency = \"{latency}\"\n");
         if *crashes != CrashMode::None {
             text += &format!("crashes = \"{}\"\n", crashes.name());
         }
         if !outage.is_empty() {
-            text += &format!("outage = {}\n", write_nodes(outage));
+            text += &format!("outage = {}\n", format_nodes(outage));
         }
         for step in steps {
-            text += &format!(
-                "\n[[step]]\nat = \"{}\"\n{}\n",
-                format_duration(TimeDelta(step.at.0)),
-                write_action(&step.action)
-            );
+            let at = format_duration(TimeDelta(step.at.0));
+            let action = format_action(&step.action);
+            text += &format!("\n[[step]]\nat = \"{at}\"\n{action}\n");
         }
         text
     }
@@ -56,8 +56,10 @@ fn read_scenario(document: Value<'_>) -> Result<Scenario> {
     let document = document
         .table("a scenario", &["workload", "nodes", "seed", "until", "latency", "crashes", "outage", "step"])?;
     document.require("workload")?.one_of("workload", vec![WORKLOAD])?;
-    let (nodes, until, latency) =
-        (document.require("nodes")?, document.require("until")?, document.require("latency")?);
+
+    let nodes = document.require("nodes")?;
+    let until = document.require("until")?;
+    let latency = document.require("latency")?;
     let mut scenario = Scenario {
         nodes: nodes.count()?,
         seed: document.require("seed")?.integer(MAX_NUMBER)?,
@@ -76,8 +78,10 @@ fn read_scenario(document: Value<'_>) -> Result<Scenario> {
     if scenario.latency == TimeDelta(0) {
         return Err(latency.error("latency must be at least 1us"));
     }
+
     if let Some(mode) = document.get("crashes") {
-        scenario.crashes = CrashMode::ALL[mode.one_of("crash mode", CrashMode::ALL.map(CrashMode::name).into())?];
+        let index = mode.one_of("crash mode", CrashMode::ALL.map(CrashMode::name).into())?;
+        scenario.crashes = CrashMode::ALL[index];
     }
     if let Some(outage) = document.get("outage") {
         scenario.outage = read_nodes(outage, scenario.nodes)?;
@@ -121,6 +125,7 @@ fn read_action<'a>(name: &'a str, action: Value<'a>, nodes: u32) -> Result<Actio
         _ => &["link", "skip", "by"],
     };
     let action = action.table(name, keys)?;
+
     let number = |key| action.require(key)?.integer(MAX_NUMBER);
     let duration = |key| action.require(key)?.duration();
     let request = |operation| Ok(Action::Request(read_node(action.require("node")?, nodes)?, operation));
@@ -129,8 +134,10 @@ fn read_action<'a>(name: &'a str, action: Value<'a>, nodes: u32) -> Result<Actio
         || action.require("links")?.items().into_iter().map(|link| read_link(link, nodes)).collect::<Result<_>>();
     let message_fault = |delay| {
         let skip = action.read("skip", Value::count)?.unwrap_or(0);
-        Ok(Action::MessageFault(MessageFault { link: read_link(action.require("link")?, nodes)?, skip, delay }))
+        let link = read_link(action.require("link")?, nodes)?;
+        Ok(Action::MessageFault(MessageFault { link, skip, delay }))
     };
+
     match name {
         "read" => request(Operation::Read { key: number("key")? }),
         "write" => request(Operation::Write { key: number("key")?, value: number("value")? }),
@@ -143,11 +150,9 @@ fn read_action<'a>(name: &'a str, action: Value<'a>, nodes: u32) -> Result<Actio
         }
         "hold" => {
             let lasts = duration("for")?;
-            Ok(Action::Hold {
-                links: links()?,
-                window: action.read("window", Value::duration)?.unwrap_or(lasts),
-                lasts,
-            })
+            let links = links()?;
+            let window = action.read("window", Value::duration)?.unwrap_or(lasts);
+            Ok(Action::Hold { links, window, lasts })
         }
         "lose" => message_fault(None),
         _ => message_fault(Some(duration("by")?)),
@@ -173,14 +178,14 @@ fn read_link(value: Value<'_>, nodes: u32) -> Result<(NodeIndex, NodeIndex)> {
 }
 
 /// Formats nodes as an array, which is valid in TOML and in JSON.
-pub(super) fn write_nodes(nodes: &[NodeIndex]) -> String {
+pub(super) fn format_nodes(nodes: &[NodeIndex]) -> String {
     let names: Vec<_> = nodes.iter().map(|node| format!("\"{node}\"")).collect();
     format!("[{}]", names.join(", "))
 }
 
-fn write_action(action: &Action) -> String {
-    let write_link = |(from, to): &(NodeIndex, NodeIndex)| write_nodes(&[*from, *to]);
-    let write_links = |links: &[_]| links.iter().map(write_link).collect::<Vec<_>>().join(", ");
+fn format_action(action: &Action) -> String {
+    let format_link = |(from, to): &(NodeIndex, NodeIndex)| format_nodes(&[*from, *to]);
+    let format_links = |links: &[_]| links.iter().map(format_link).collect::<Vec<_>>().join(", ");
     match action {
         Action::Request(node, Operation::Read { key }) => format!("read = {{ node = \"{node}\", key = {key} }}"),
         Action::Request(node, Operation::Write { key, value }) => {
@@ -190,24 +195,25 @@ fn write_action(action: &Action) -> String {
             format!("cas = {{ node = \"{node}\", key = {key}, from = {from}, to = {to} }}")
         }
         Action::Cut(links, lasts) => {
-            format!("cut = {{ links = [{}], for = \"{}\" }}", write_links(links), format_duration(*lasts))
+            format!("cut = {{ links = [{}], for = \"{}\" }}", format_links(links), format_duration(*lasts))
         }
         Action::Hold { links, window, lasts } => {
             let window =
                 if window < lasts { format!(", window = \"{}\"", format_duration(*window)) } else { String::new() };
-            format!("hold = {{ links = [{}], for = \"{}\"{window} }}", write_links(links), format_duration(*lasts))
+            format!("hold = {{ links = [{}], for = \"{}\"{window} }}", format_links(links), format_duration(*lasts))
         }
         Action::Pause(nodes, lasts) => {
-            format!("pause = {{ nodes = {}, for = \"{}\" }}", write_nodes(nodes), format_duration(*lasts))
+            format!("pause = {{ nodes = {}, for = \"{}\" }}", format_nodes(nodes), format_duration(*lasts))
         }
         Action::Crash { nodes, at_sync, lasts } => {
             let at_sync = if *at_sync { ", at_sync = true" } else { "" };
-            format!("crash = {{ nodes = {}, for = \"{}\"{at_sync} }}", write_nodes(nodes), format_duration(*lasts))
+            format!("crash = {{ nodes = {}, for = \"{}\"{at_sync} }}", format_nodes(nodes), format_duration(*lasts))
         }
         Action::MessageFault(MessageFault { link, skip, delay }) => {
-            let (link, skip) = (write_link(link), if *skip > 0 { format!(", skip = {skip}") } else { String::new() });
+            let link = format_link(link);
+            let skip = if *skip > 0 { format!(", skip = {skip}") } else { String::new() };
             match delay {
-                Some(by) => format!("delay = {{ link = {link}{skip}, by = \"{}\" }}", format_duration(*by)),
+                Some(delay) => format!("delay = {{ link = {link}{skip}, by = \"{}\" }}", format_duration(*delay)),
                 None => format!("lose = {{ link = {link}{skip} }}"),
             }
         }

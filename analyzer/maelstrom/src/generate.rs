@@ -6,7 +6,7 @@
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::scenario::profile::FaultPlan;
-use quorumscope_lab::scenario::{self as laboratory, Groups, Selector, StepCommand, cuts_and_pauses};
+use quorumscope_lab::scenario::{self as simulator, Groups, Selector, StepCommand, cuts_and_pauses};
 use strum::IntoStaticStr;
 
 use super::journal::{NodeIndex, Operation};
@@ -24,7 +24,8 @@ pub(super) const KEYS: usize = 10;
 const THINK_TIME: (TimeDelta, TimeDelta) = (TimeDelta(1), TimeDelta(133_333));
 
 /// The range of a run's latency.
-const LATENCY_MS: (u64, u64) = (1, 20);
+const MIN_LATENCY_MS: u64 = 1;
+const MAX_LATENCY_MS: u64 = 20;
 
 /// The number of cuts in a period of random faults. Each has three election times.
 const CUTS_PER_PERIOD: u32 = 3;
@@ -60,22 +61,24 @@ impl Scenario {
     #[must_use]
     pub fn generate(nodes: u32, seed: u64, until: Time) -> Self {
         let mut rng = Rng::new(seed, RNG_STREAM);
-        let latency = TimeDelta::from_millis(LATENCY_MS.0 + rng.below(LATENCY_MS.1 - LATENCY_MS.0 + 1));
+        let latency = TimeDelta::from_millis(MIN_LATENCY_MS + rng.below(MAX_LATENCY_MS - MIN_LATENCY_MS + 1));
         let mut steps = Vec::new();
         let mut last_written = [0; KEYS];
         let mut at = Time(0) + rng.duration(THINK_TIME);
         while at < until {
-            let (key, value) = (rng.below(KEYS as u64), steps.len() as u64 + 1);
-            let last = &mut last_written[key as usize];
+            let key = rng.below(KEYS as u64);
+            let value = steps.len() as u64 + 1;
+            let last_value = &mut last_written[key as usize];
             let operation = match rng.below(5) {
                 0 | 1 => Operation::Read { key },
                 2 | 3 => Operation::Write { key, value },
-                _ => Operation::Cas { key, from: *last, to: value },
+                _ => Operation::Cas { key, from: *last_value, to: value },
             };
             if !matches!(operation, Operation::Read { .. }) {
-                *last = value;
+                *last_value = value;
             }
-            steps.push(Step { at, action: Action::Request(NodeIndex(rng.below(nodes.into()) as u32), operation) });
+            let node = NodeIndex(rng.below(nodes.into()) as u32);
+            steps.push(Step { at, action: Action::Request(node, operation) });
             at = at + rng.duration(THINK_TIME);
         }
         Self { nodes, seed, until, latency, crashes: CrashMode::None, outage: Vec::new(), steps }
@@ -86,7 +89,7 @@ impl Scenario {
 #[derive(Clone, Debug)]
 pub(super) enum PlannedFault {
     /// A cut or pause from the simulator's generator, with its duration.
-    Targeted(Box<laboratory::Step>, TimeDelta),
+    Targeted(Box<simulator::Step>, TimeDelta),
     /// A fault that does not depend on the leader.
     Fixed(Action),
 }
@@ -105,26 +108,24 @@ pub(super) fn random_period(
         let plan = FaultPlan {
             partitions: CUTS_PER_PERIOD - 1,
             one_way_cuts: 1,
-            pauses: (faults == FaultLevel::Heavy).into(),
+            pauses: if faults == FaultLevel::Heavy { 1 } else { 0 },
             cut_time: (TimeDelta(cluster.election.0 / 2), cluster.elections(3)),
             at_leader_percent: 70,
             ..FaultPlan::default()
         };
-        for [begin, end] in cuts_and_pauses(nodes, rng.bits(), &plan, Time(0), Time(length.0)).as_chunks().0 {
+        let steps = cuts_and_pauses(nodes, rng.bits(), &plan, Time(0), Time(length.0));
+        let (step_pairs, _) = steps.as_chunks();
+        for [begin, end] in step_pairs {
             planned.push((begin.at, PlannedFault::Targeted(Box::new(begin.clone()), end.at - begin.at)));
         }
     }
     if crashes != CrashMode::None {
         for _ in 0..CRASHES_PER_PERIOD {
-            let first = rng.below(nodes.into()) as u32;
-            let crash = Action::Crash {
-                nodes: (0..nodes).filter(|node| *node == first || rng.below(4) == 0).map(NodeIndex).collect(),
-                at_sync: rng.below(2) == 0,
-                lasts: rng.duration((TimeDelta(1), cluster.elections(2))),
-            };
+            let crash = random_crash(cluster, rng);
             planned.push((Time(rng.below(length.0)), PlannedFault::Fixed(crash)));
         }
     }
+
     planned.sort_by_key(|(at, _)| *at);
     let mut instructions = Vec::new();
     let mut previous = Time(0);
@@ -136,6 +137,20 @@ pub(super) fn random_period(
     instructions
 }
 
+/// Generates a crash of one random node. Each other node crashes too with a probability of 1/4.
+fn random_crash(cluster: Cluster, rng: &mut Rng) -> Action {
+    let certain_victim = rng.below(cluster.nodes as u64) as u32;
+    let mut nodes = Vec::new();
+    for node in 0..cluster.nodes as u32 {
+        if node == certain_victim || rng.below(4) == 0 {
+            nodes.push(NodeIndex(node));
+        }
+    }
+    let at_sync = rng.below(2) == 0;
+    let lasts = rng.duration((TimeDelta(1), cluster.elections(2)));
+    Action::Crash { nodes, at_sync, lasts }
+}
+
 impl PlannedFault {
     /// Chooses the targets, given the current leader.
     pub(super) fn resolve(self, nodes: u32, leader: NodeIndex) -> Option<Action> {
@@ -143,30 +158,38 @@ impl PlannedFault {
             Self::Targeted(step, lasts) => (step, lasts),
             Self::Fixed(action) => return Some(action),
         };
-        let named = |selectors: &[Selector]| -> Vec<NodeIndex> {
-            let bound = step.bind.iter().map(|(_, selector)| selector);
-            let node = |selector: &Selector| match selector {
-                Selector::Node(node) => Some(NodeIndex(node.0 - 1)),
-                Selector::Foremost => Some(leader),
-                _ => None,
-            };
-            bound.chain(selectors).filter_map(node).collect()
-        };
         match step.command.as_ref()? {
             StepCommand::Partition(Groups::Listed(groups)) => {
-                Some(Action::Cut(partition(nodes, &named(groups.first()?)), lasts))
+                let side = select_nodes(&step, groups.first()?, leader);
+                Some(Action::Cut(partition(nodes, &side), lasts))
             }
             StepCommand::Cut(direction) => {
-                let side = named(&[]);
+                let side = select_nodes(&step, &[], leader);
                 let is_outbound = direction.to == [Selector::Rest];
                 let mut links = partition(nodes, &side);
                 links.retain(|(from, _)| side.contains(from) == is_outbound);
                 Some(Action::Cut(links, lasts))
             }
-            StepCommand::Pause(_) if named(&[]) == [leader] => Some(Action::Pause(vec![leader], lasts)),
+            StepCommand::Pause(_) if select_nodes(&step, &[], leader) == [leader] => {
+                Some(Action::Pause(vec![leader], lasts))
+            }
             // Nodes that resume together all time out at once and campaign in the same term.
             StepCommand::Pause(_) => Some(Action::Pause((0..nodes).map(NodeIndex).collect(), lasts)),
             _ => None,
         }
     }
+}
+
+/// Returns the nodes that `step` binds, followed by those that `selectors` name.
+fn select_nodes(step: &simulator::Step, selectors: &[Selector], leader: NodeIndex) -> Vec<NodeIndex> {
+    let bound_selectors = step.bind.iter().map(|(_, selector)| selector);
+    let mut nodes = Vec::new();
+    for selector in bound_selectors.chain(selectors) {
+        match selector {
+            Selector::Node(node) => nodes.push(NodeIndex(node.0 - 1)),
+            Selector::Foremost => nodes.push(leader),
+            _ => {}
+        }
+    }
+    nodes
 }

@@ -11,7 +11,7 @@ use quorumscope_core::types::Time;
 use serde_json::Value;
 
 use super::FieldMap;
-use super::file::write_nodes;
+use super::file::format_nodes;
 
 /// The file format version, stored under the header's first key, `quorumscope_journal`.
 pub const VERSION: u64 = 2;
@@ -241,7 +241,10 @@ impl Journal {
 impl Display for Journal {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.header)?;
-        self.entries.iter().try_for_each(|entry| writeln!(f, "{entry}"))
+        for entry in &self.entries {
+            writeln!(f, "{entry}")?;
+        }
+        Ok(())
     }
 }
 
@@ -249,7 +252,8 @@ impl Display for Header {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Self { nodes, seed, command, is_virtual, fields } = self;
         let fields: Value = fields.0.iter().map(|(field, path)| (field.name(), path.as_str())).collect();
-        let (time, command) = (if *is_virtual { "virtual" } else { "real" }, Value::from(command.clone()));
+        let time = if *is_virtual { "virtual" } else { "real" };
+        let command = Value::from(command.clone());
         write!(f, r#"{{"quorumscope_journal":{VERSION},"nodes":{nodes},"seed":{seed},"#)?;
         write!(f, r#""time":"{time}","command":{command},"fields":{fields}}}"#)
     }
@@ -266,7 +270,9 @@ impl Display for Entry {
             }
             Event::Outcome { client, id, node, response } => {
                 write!(f, r#""outcome","client":"{client}","id":{id},"#)?;
-                node.iter().try_for_each(|node| write!(f, r#""node":"{node}","#))?;
+                if let Some(node) = node {
+                    write!(f, r#""node":"{node}","#)?;
+                }
                 write_response(f, response)
             }
             Event::Fault(fault) => write_fault(f, fault),
@@ -278,7 +284,7 @@ impl Display for Entry {
             Event::DataLoss { node, file, bytes } => {
                 write!(f, r#""data_loss","node":"{node}","file":{},"bytes":{bytes}"#, quoted(file))
             }
-            Event::Outage(nodes) => write!(f, r#""outage","nodes":{}"#, write_nodes(nodes)),
+            Event::Outage(nodes) => write!(f, r#""outage","nodes":{}"#, format_nodes(nodes)),
             Event::Aborted(text) => write!(f, r#""aborted","text":{}"#, quoted(text)),
             Event::End => f.write_str(r#""end""#),
         }?;
@@ -308,7 +314,10 @@ fn write_message(f: &mut Formatter<'_>, message: &Message) -> fmt::Result {
         Fate::Cut => f.write_str(r#""cut""#),
         Fate::Down => f.write_str(r#""down""#),
     }?;
-    write!(f, r#"{},"body":{body}"#, if *is_copy { r#","copy":true"# } else { "" })
+    if *is_copy {
+        f.write_str(r#","copy":true"#)?;
+    }
+    write!(f, r#","body":{body}"#)
 }
 
 fn write_operation(f: &mut Formatter<'_>, operation: Operation) -> fmt::Result {

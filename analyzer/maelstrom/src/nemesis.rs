@@ -22,7 +22,8 @@ use super::schedules::{Cluster, Instruction, LEADER, Role, Schedule};
 const RNG_STREAM: u64 = 0x_4E3E;
 
 /// The time to the first successful request, clamped to this range, serves as an estimate of the election time.
-const ELECTION_TIME: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(300), TimeDelta::from_secs(3));
+const MIN_ELECTION_TIME: TimeDelta = TimeDelta::from_millis(300);
+const MAX_ELECTION_TIME: TimeDelta = TimeDelta::from_secs(3);
 
 /// The time allowed for syncs within a round trip.
 const SYNC_ALLOWANCE: TimeDelta = TimeDelta::from_millis(20);
@@ -75,26 +76,26 @@ pub(super) struct Nemesis {
     /// One round of episodes.
     round: Vec<EpisodeKind>,
     /// The rest of the current round, last episode first.
-    upcoming: Vec<EpisodeKind>,
+    upcoming_episodes: Vec<EpisodeKind>,
     /// The episode of `FaultSource::Episode`.
-    only: Option<Episode>,
-    pub(super) played: Vec<Episode>,
+    sole_episode: Option<Episode>,
+    pub(super) played_episodes: Vec<Episode>,
     /// `None` while the cluster recovers.
     episode: Option<EpisodeKind>,
     instructions: VecDeque<Instruction>,
     /// The instruction that waits for the cluster, with its deadline.
     blocked: Option<(Instruction, Time)>,
     /// When `act` must be called next. `None` until the first request has succeeded.
-    pub(super) wake: Option<Time>,
+    pub(super) wake_at: Option<Time>,
     /// The nodes, indexed by role.
     nodes: Vec<NodeIndex>,
     /// The faults that last until an instruction or the end of the episode ends them.
-    open: Vec<(StepId, Action)>,
+    active_faults: Vec<(StepId, Action)>,
     /// The keys of the current episode, beginning with the one for `Instruction::Write`. No other request changes them,
     /// so the closing reads detect a lost write.
     keys: std::ops::RangeInclusive<u64>,
-    writes: u64,
-    observed: Observations,
+    write_count: u64,
+    observations: Observations,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +111,7 @@ struct Observations {
     /// The number of recent messages from each node.
     traffic: Vec<u32>,
     /// The leader's term when the blocked instruction began.
-    term_before: Option<u64>,
+    initial_term: Option<u64>,
     /// Whether the node of the blocked instruction has requested votes.
     has_campaigned: bool,
     /// Whether the blocked instruction has seen what it waits for.
@@ -126,7 +127,7 @@ pub(super) struct EarlyEnd {
 impl Nemesis {
     /// Returns `None` if no fault is enabled.
     pub(super) fn new(scenario: &Scenario, source: FaultSource) -> Option<Self> {
-        let (faults, only) = match source {
+        let (faults, sole_episode) = match source {
             FaultSource::Replay => return None,
             FaultSource::Generate(faults) => (faults, None),
             FaultSource::Episode(faults, episode) => (faults, Some(episode)),
@@ -142,21 +143,21 @@ impl Nemesis {
             faults,
             crashes: scenario.crashes,
             until: scenario.until,
-            cluster: Cluster { nodes, election: ELECTION_TIME.0, round_trip },
+            cluster: Cluster { nodes, election: MIN_ELECTION_TIME, round_trip },
             rng: Rng::new(scenario.seed, RNG_STREAM),
             round: schedules.map(EpisodeKind::Scheduled).chain([EpisodeKind::Random; RANDOM_PERIODS]).collect(),
-            upcoming: Vec::new(),
-            only,
-            played: Vec::new(),
+            upcoming_episodes: Vec::new(),
+            sole_episode,
+            played_episodes: Vec::new(),
             episode: None,
             instructions: VecDeque::new(),
             blocked: None,
-            wake: None,
+            wake_at: None,
             nodes: (0..scenario.nodes).map(NodeIndex).collect(),
-            open: Vec::new(),
+            active_faults: Vec::new(),
             keys: KEYS as u64..=KEYS as u64,
-            writes: 0,
-            observed: Observations { traffic: vec![0; nodes], ..Observations::default() },
+            write_count: 0,
+            observations: Observations { traffic: vec![0; nodes], ..Observations::default() },
         })
     }
 
@@ -167,16 +168,18 @@ impl Nemesis {
 
     /// Observes a message. Returns whether it must be dropped.
     pub(super) fn on_message(&mut self, now: Time, (from, to): Link, request: Option<RaftRequest>) -> bool {
-        self.observed.add(from, request);
-        let Some(((instruction, _), request)) = self.blocked.as_ref().zip(request) else { return false };
-        let term_before = self.observed.term_before;
+        self.observations.add(from, request);
+        let Some((instruction, _)) = &self.blocked else { return false };
+        let Some(request) = request else { return false };
+
+        let initial_term = self.observations.initial_term;
         match (instruction, request) {
-            (Instruction::Elect(_), RaftRequest::Append { term }) if Some(term) > term_before => {
+            (Instruction::Elect(_), RaftRequest::Append { term }) if Some(term) > initial_term => {
                 self.satisfy(now);
                 true
             }
             (Instruction::Transfer(role), RaftRequest::Append { term })
-                if from == self.nodes[*role] && Some(term) >= term_before =>
+                if from == self.nodes[*role] && Some(term) >= initial_term =>
             {
                 self.satisfy(now);
                 true
@@ -187,11 +190,14 @@ impl Nemesis {
             }
             // The successor times out first. With pre-votes, it wins only after the others have lost the leader too.
             (Instruction::Transfer(role), RaftRequest::Append { .. }) => {
-                to == self.nodes[*role] || self.observed.has_campaigned
+                to == self.nodes[*role] || self.observations.has_campaigned
             }
             (Instruction::Transfer(role), RaftRequest::Vote) => {
-                self.observed.has_campaigned |= from == self.nodes[*role];
-                from != self.nodes[*role]
+                let is_successor = from == self.nodes[*role];
+                if is_successor {
+                    self.observations.has_campaigned = true;
+                }
+                !is_successor
             }
             _ => false,
         }
@@ -200,9 +206,9 @@ impl Nemesis {
     /// Observes a request that the cluster has served.
     pub(super) fn on_success(&mut self, now: Time, operation: Operation) {
         let is_awaited = matches!(operation, Operation::Write { key, .. } if key == *self.keys.end());
-        if self.wake.is_none() {
-            self.cluster.election = TimeDelta(now.0).clamp(ELECTION_TIME.0, ELECTION_TIME.1);
-            self.wake = Some(now + self.cluster.election);
+        if self.wake_at.is_none() {
+            self.cluster.election = TimeDelta(now.0).clamp(MIN_ELECTION_TIME, MAX_ELECTION_TIME);
+            self.wake_at = Some(now + self.cluster.election);
         } else if is_awaited && matches!(self.blocked, Some((Instruction::Commit(_), _))) {
             self.satisfy(now);
         }
@@ -211,14 +217,14 @@ impl Nemesis {
     /// Executes instructions until one has to wait.
     pub(super) fn act(&mut self, now: Time, agenda: &mut Agenda) -> Result<(), EarlyEnd> {
         loop {
-            if let Some(wake) = self.poll(now, agenda)? {
-                self.wake = Some(wake);
+            if let Some(wake_at) = self.poll(now, agenda)? {
+                self.wake_at = Some(wake_at);
                 return Ok(());
             }
             match self.instructions.pop_front() {
                 Some(instruction) => self.execute(now, instruction, agenda),
                 None if self.episode.is_some() => self.begin_recovery(now, agenda),
-                None if self.only.is_some() && !self.played.is_empty() => {
+                None if self.sole_episode.is_some() && !self.played_episodes.is_empty() => {
                     return Err(EarlyEnd { outage: self.choose_outage() });
                 }
                 None => self.begin_episode(now, agenda),
@@ -228,7 +234,7 @@ impl Nemesis {
 
     /// Chooses the nodes to isolate at the end of the scenario: the largest minority that includes the leader.
     pub(super) fn choose_outage(&mut self) -> Vec<NodeIndex> {
-        if self.wake.is_none() || self.faults == FaultLevel::None || self.cluster.nodes < 3 {
+        if self.wake_at.is_none() || self.faults == FaultLevel::None || self.cluster.nodes < 3 {
             return Vec::new();
         }
         // A majority that is trying to commit keeps its members, in case it is stuck.
@@ -242,17 +248,17 @@ impl Nemesis {
     }
 
     fn satisfy(&mut self, now: Time) {
-        self.observed.is_satisfied = true;
+        self.observations.is_satisfied = true;
         // The steps of the current instant have already begun.
-        self.wake = Some(now + TimeDelta(1));
+        self.wake_at = Some(now + TimeDelta(1));
     }
 
     /// Advances the blocked instruction. Returns the time of the next poll, or `None` once it has completed.
     fn poll(&mut self, now: Time, agenda: &mut Agenda) -> Result<Option<Time>, EarlyEnd> {
         let Some((instruction, deadline)) = self.blocked.clone() else { return Ok(None) };
         match instruction {
-            Instruction::Elect(role) if self.observed.is_satisfied => self.assign_leader(role),
-            _ if self.observed.is_satisfied => {}
+            Instruction::Elect(role) if self.observations.is_satisfied => self.assign_leader(role),
+            _ if self.observations.is_satisfied => {}
             Instruction::Commit(majority) if now >= deadline => {
                 // The majority may be stuck. The closing phase gives it much more time, and decides.
                 return Err(EarlyEnd { outage: self.resolve(&self.cluster.except(&majority)) });
@@ -260,10 +266,11 @@ impl Nemesis {
             Instruction::Commit(majority) => {
                 // Followers need not forward requests, and the presumed leader may be wrong, so all nodes get a turn.
                 let members = self.resolve(&majority);
-                let leader = self.observed.presumed_leader();
-                let random = members[self.rng.below(members.len() as u64) as usize];
-                let node = if members.contains(&leader) && self.rng.below(4) > 0 { leader } else { random };
-                self.write(now, node, *self.keys.end(), agenda);
+                let leader = self.observations.presumed_leader();
+                let random_member = members[self.rng.below(members.len() as u64) as usize];
+                let prefers_leader = members.contains(&leader) && self.rng.below(4) > 0;
+                let node = if prefers_leader { leader } else { random_member };
+                self.send_write(now, node, *self.keys.end(), agenda);
                 return Ok(Some(now + self.cluster.heartbeat()));
             }
             _ if now < deadline => return Ok(Some(deadline)),
@@ -279,26 +286,27 @@ impl Nemesis {
             Instruction::Wait(duration) => self.block(instruction, now + duration),
             Instruction::Partition(side) => {
                 self.execute(now, Instruction::Heal, agenda);
-                self.start(now, Action::Cut(partition(self.nodes.len() as u32, &self.resolve(&side)), lasts), agenda);
+                let links = partition(self.nodes.len() as u32, &self.resolve(&side));
+                self.start_fault(now, Action::Cut(links, lasts), agenda);
             }
-            Instruction::Heal => self.end(now, agenda, |fault| matches!(fault, Action::Cut(..))),
+            Instruction::Heal => self.end_faults(now, agenda, |fault| matches!(fault, Action::Cut(..))),
             Instruction::Hold { from, to, window } => {
                 let pairs = from.iter().flat_map(|from| to.iter().map(|to| (self.nodes[*from], self.nodes[*to])));
-                self.start(now, Action::Hold { links: pairs.collect(), window, lasts }, agenda);
+                self.start_fault(now, Action::Hold { links: pairs.collect(), window, lasts }, agenda);
             }
-            Instruction::Release => self.end(now, agenda, |fault| matches!(fault, Action::Hold { .. })),
-            Instruction::Pause(nodes) => self.start(now, Action::Pause(self.resolve(&nodes), lasts), agenda),
+            Instruction::Release => self.end_faults(now, agenda, |fault| matches!(fault, Action::Hold { .. })),
+            Instruction::Pause(nodes) => self.start_fault(now, Action::Pause(self.resolve(&nodes), lasts), agenda),
             Instruction::Crash { nodes, at_sync } => {
-                self.start(now, Action::Crash { nodes: self.resolve(&nodes), at_sync, lasts }, agenda);
+                self.start_fault(now, Action::Crash { nodes: self.resolve(&nodes), at_sync, lasts }, agenda);
             }
             Instruction::Recover(role) => {
                 let node = self.nodes[role];
-                self.end(now, agenda, |fault| match fault {
+                self.end_faults(now, agenda, |fault| match fault {
                     Action::Pause(nodes, _) | Action::Crash { nodes, .. } => nodes.contains(&node),
                     _ => false,
                 });
             }
-            Instruction::Write(role) => self.write(now, self.nodes[role], *self.keys.start(), agenda),
+            Instruction::Write(role) => self.send_write(now, self.nodes[role], *self.keys.start(), agenda),
             Instruction::Read(role) => {
                 for key in self.keys.clone() {
                     agenda.add(now, Action::Request(self.nodes[role], Operation::Read { key }));
@@ -309,32 +317,37 @@ impl Nemesis {
                 self.block(instruction, now + self.cluster.elections(COMMIT_TIMEOUT));
             }
             Instruction::AwaitCandidate(_) | Instruction::Elect(_) | Instruction::Transfer(_) => {
-                let timeout = if self.observed.leader.is_some() { ELECTION_TIMEOUT } else { BLIND_ELECTION_TIMEOUT };
+                let timeout =
+                    if self.observations.leader.is_some() { ELECTION_TIMEOUT } else { BLIND_ELECTION_TIMEOUT };
                 self.block(instruction, now + self.cluster.elections(timeout));
             }
             Instruction::Inject(fault) => {
-                if let Some(action) = fault.resolve(self.nodes.len() as u32, self.observed.presumed_leader()) {
-                    self.start(now, action, agenda);
+                if let Some(action) = fault.resolve(self.nodes.len() as u32, self.observations.presumed_leader()) {
+                    self.start_fault(now, action, agenda);
                 }
             }
         }
     }
 
     fn begin_episode(&mut self, now: Time, agenda: &mut Agenda) {
-        if self.upcoming.is_empty() {
-            self.upcoming.clone_from(&self.round);
-            shuffle(&mut self.upcoming, &mut self.rng);
+        if self.upcoming_episodes.is_empty() {
+            self.upcoming_episodes.clone_from(&self.round);
+            shuffle(&mut self.upcoming_episodes, &mut self.rng);
             // Even a run with a single episode must expose a node that stores nothing.
-            self.upcoming.sort_by_key(|kind| *kind == EpisodeKind::Scheduled(Schedule::Blackout));
+            self.upcoming_episodes.sort_by_key(|kind| *kind == EpisodeKind::Scheduled(Schedule::Blackout));
         }
+
         shuffle(&mut self.nodes, &mut self.rng);
         self.assign_leader(LEADER);
-        self.keys = self.keys.end() + 1..=self.keys.end() + 1;
-        let kind = self.upcoming.pop().unwrap_or(EpisodeKind::Random);
-        let episode = self.only.unwrap_or(Episode { start: now, kind, seed: self.rng.bits() });
+        let first_key = self.keys.end() + 1;
+        self.keys = first_key..=first_key;
+
+        let kind = self.upcoming_episodes.pop().unwrap_or(EpisodeKind::Random);
+        let episode = self.sole_episode.unwrap_or(Episode { start: now, kind, seed: self.rng.bits() });
         let mut rng = Rng::new(episode.seed, RNG_STREAM);
-        self.played.push(Episode { start: now, ..episode });
+        self.played_episodes.push(Episode { start: now, ..episode });
         self.episode = Some(episode.kind);
+
         if let EpisodeKind::Scheduled(schedule) = episode.kind {
             agenda.suppresses_load = true;
             // Requests in flight complete before the schedule, and its last instruction has time to take effect.
@@ -348,7 +361,7 @@ impl Nemesis {
     }
 
     fn begin_recovery(&mut self, now: Time, agenda: &mut Agenda) {
-        self.end(now, agenda, |_| true);
+        self.end_faults(now, agenda, |_| true);
         self.episode = None;
         agenda.suppresses_load = false;
         // A member that returns with a higher term deposes the leader, so an immediate commit would prove little.
@@ -358,28 +371,29 @@ impl Nemesis {
 
     fn block(&mut self, instruction: Instruction, deadline: Time) {
         self.blocked = Some((instruction, deadline));
-        self.observed.term_before = self.observed.leader.map(|(term, _)| term);
-        self.observed.has_campaigned = false;
-        self.observed.is_satisfied = false;
+        self.observations.initial_term = self.observations.leader.map(|(term, _)| term);
+        self.observations.has_campaigned = false;
+        self.observations.is_satisfied = false;
     }
 
-    fn start(&mut self, now: Time, fault: Action, agenda: &mut Agenda) {
-        self.open.push((agenda.add(now, fault.clone()), fault));
+    fn start_fault(&mut self, now: Time, fault: Action, agenda: &mut Agenda) {
+        let id = agenda.add(now, fault.clone());
+        self.active_faults.push((id, fault));
     }
 
-    fn end(&mut self, now: Time, agenda: &mut Agenda, is_selected: impl Fn(&Action) -> bool) {
-        for (id, _) in self.open.extract_if(.., |(_, fault)| is_selected(fault)) {
+    fn end_faults(&mut self, now: Time, agenda: &mut Agenda, is_selected: impl Fn(&Action) -> bool) {
+        for (id, _) in self.active_faults.extract_if(.., |(_, fault)| is_selected(fault)) {
             agenda.end_early(id, now);
         }
     }
 
-    fn write(&mut self, now: Time, node: NodeIndex, key: u64, agenda: &mut Agenda) {
-        agenda.add(now, Action::Request(node, Operation::Write { key, value: FIRST_VALUE + self.writes }));
-        self.writes += 1;
+    fn send_write(&mut self, now: Time, node: NodeIndex, key: u64, agenda: &mut Agenda) {
+        agenda.add(now, Action::Request(node, Operation::Write { key, value: FIRST_VALUE + self.write_count }));
+        self.write_count += 1;
     }
 
     fn assign_leader(&mut self, role: Role) {
-        let leader = self.observed.presumed_leader();
+        let leader = self.observations.presumed_leader();
         if let Some(position) = self.nodes.iter().position(|node| *node == leader) {
             self.nodes.swap(position, role);
         }
@@ -409,8 +423,11 @@ impl Observations {
 
     /// The leader of the highest term or, if no message is recognized, the node that sends the most messages.
     fn presumed_leader(&self) -> NodeIndex {
-        let busiest = (0..).zip(&self.traffic).max_by_key(|(_, count)| **count).map_or(0, |(node, _)| node);
-        self.leader.map_or(NodeIndex(busiest), |(_, node)| node)
+        if let Some((_, leader)) = self.leader {
+            return leader;
+        }
+        let busiest = (0..).zip(&self.traffic).max_by_key(|(_, count)| **count);
+        NodeIndex(busiest.map_or(0, |(node, _)| node))
     }
 }
 

@@ -18,10 +18,10 @@ const RNG_STREAM: u64 = 0x_1057;
 const LOSS_PPM: u32 = 30_000;
 
 /// The share of delayed messages under heavy faults, in parts per million.
-const LATE_PPM: u32 = 70_000;
+const DELAY_PPM: u32 = 70_000;
 
 /// The maximum extra delay of a message.
-const DELAY_MS: u64 = 1_500;
+const MAX_DELAY_MS: u64 = 1_500;
 
 /// A sender and a receiver.
 pub(super) type Link = (NodeIndex, NodeIndex);
@@ -41,30 +41,40 @@ pub(super) struct Network {
     rng: Rng,
     /// Whether messages are currently lost and delayed at random.
     pub(super) is_lossy: bool,
-    /// The links of each active `Action::Hold`, and the end of its window.
-    holds: BTreeMap<StepId, (Vec<Link>, Time)>,
+    /// The active `Action::Hold` steps.
+    holds: BTreeMap<StepId, Hold>,
     /// The number of active faults that cut each link.
     cuts: BTreeMap<Link, u32>,
     /// The scenario's losses and delays that have not been applied to a message yet, sorted by time.
     planned: Vec<(Time, MessageFault)>,
     /// When each link was last used, and by how many messages at that instant.
-    used: BTreeMap<Link, (Time, u32)>,
+    last_use: BTreeMap<Link, (Time, u32)>,
     /// The randomly generated losses and delays.
     pub(super) generated: Vec<Step>,
 }
 
+struct Hold {
+    links: Vec<Link>,
+    /// Messages sent at this time or later are not held.
+    window_end: Time,
+}
+
 impl Network {
     pub(super) fn new(scenario: &Scenario) -> Self {
-        let fault =
-            |step: &Step| if let Action::MessageFault(fault) = step.action { Some((step.at, fault)) } else { None };
+        let mut planned = Vec::new();
+        for step in &scenario.steps {
+            if let Action::MessageFault(fault) = step.action {
+                planned.push((step.at, fault));
+            }
+        }
         Self {
             latency: scenario.latency,
             rng: Rng::new(scenario.seed, RNG_STREAM),
             is_lossy: false,
             holds: BTreeMap::new(),
             cuts: BTreeMap::new(),
-            planned: scenario.steps.iter().filter_map(fault).collect(),
-            used: BTreeMap::new(),
+            planned,
+            last_use: BTreeMap::new(),
             generated: Vec::new(),
         }
     }
@@ -80,7 +90,7 @@ impl Network {
     }
 
     pub(super) fn begin_hold(&mut self, id: StepId, links: Vec<Link>, window: TimeDelta) {
-        self.holds.insert(id, (links, id.at + window));
+        self.holds.insert(id, Hold { links, window_end: id.at + window });
     }
 
     pub(super) fn end_hold(&mut self, id: StepId) {
@@ -90,45 +100,85 @@ impl Network {
     /// Returns a message's route, or the reason why it is dropped. `now` is `None` before and after the scenario, when
     /// only cuts apply. `is_dropped` requests the loss of a message that would otherwise be in flight.
     pub(super) fn send(&mut self, now: Option<Time>, link: Link, is_dropped: bool) -> Result<Route, Fate> {
-        let normal = if self.cuts.contains_key(&link) { Err(Fate::Cut) } else { Ok(Route::Arrives(self.latency)) };
-        let Some(now) = now.filter(|_| link.0 != link.1) else { return normal };
-        let skip = self.count(now, link);
-        let planned = self.take_planned(now, link);
-        let normal = normal?;
-        let hold = self.holds.iter().find(|(_, (links, end))| now < *end && links.contains(&link));
-        if let Some((id, _)) = hold.filter(|_| planned.is_none()) {
-            return Ok(Route::Held(*id));
+        let normal_route =
+            if self.cuts.contains_key(&link) { Err(Fate::Cut) } else { Ok(Route::Arrives(self.latency)) };
+        let Some(now) = now else { return normal_route };
+        let (from, to) = link;
+        if from == to {
+            return normal_route;
         }
-        let loss = MessageFault { link, skip, delay: None };
-        let generated = if is_dropped || (self.is_lossy && self.rng.chance_ppm(LOSS_PPM)) {
-            Some(loss)
-        } else if self.is_lossy && self.rng.chance_ppm(LATE_PPM) {
-            Some(MessageFault { delay: Some(TimeDelta::from_millis(1 + self.rng.below(DELAY_MS))), ..loss })
-        } else {
-            None
-        };
-        self.generated.extend(generated.map(|fault| Step { at: now, action: Action::MessageFault(fault) }));
-        match planned.or(generated) {
-            None => Ok(normal),
-            Some(fault) => fault.delay.map(|by| Route::Arrives(TimeDelta(self.latency.0 + by.0))).ok_or(Fate::Lost),
+
+        // A message on a cut link is counted too, and uses up its planned fault.
+        let skip = self.count_message(now, link);
+        let planned_fault = self.take_planned(now, link);
+        let normal_route = normal_route?;
+
+        if planned_fault.is_none()
+            && let Some(id) = self.active_hold(now, link)
+        {
+            return Ok(Route::Held(id));
         }
+
+        let generated_fault = self.generate_fault(link, skip, is_dropped);
+        if let Some(fault) = generated_fault {
+            self.generated.push(Step { at: now, action: Action::MessageFault(fault) });
+        }
+
+        let Some(fault) = planned_fault.or(generated_fault) else { return Ok(normal_route) };
+        match fault.delay {
+            Some(delay) => Ok(Route::Arrives(TimeDelta(self.latency.0 + delay.0))),
+            None => Err(Fate::Lost),
+        }
+    }
+
+    /// Returns the step that holds a message sent on `link` at `now`.
+    fn active_hold(&self, now: Time, link: Link) -> Option<StepId> {
+        let (id, _) = self.holds.iter().find(|(_, hold)| now < hold.window_end && hold.links.contains(&link))?;
+        Some(*id)
+    }
+
+    /// Decides whether a message is lost or delayed.
+    fn generate_fault(&mut self, link: Link, skip: u32, is_dropped: bool) -> Option<MessageFault> {
+        if is_dropped || (self.is_lossy && self.rng.chance_ppm(LOSS_PPM)) {
+            return Some(MessageFault { link, skip, delay: None });
+        }
+        if self.is_lossy && self.rng.chance_ppm(DELAY_PPM) {
+            let delay = TimeDelta::from_millis(1 + self.rng.below(MAX_DELAY_MS));
+            return Some(MessageFault { link, skip, delay: Some(delay) });
+        }
+        None
     }
 
     /// Counts a message and returns the number of earlier messages on the same link at this instant.
-    fn count(&mut self, now: Time, link: Link) -> u32 {
-        let before = self.used.get(&link).filter(|(at, _)| *at == now).map_or(0, |(_, count)| *count);
-        self.used.insert(link, (now, before + 1));
-        before
+    fn count_message(&mut self, now: Time, link: Link) -> u32 {
+        let earlier_messages = match self.last_use.get(&link) {
+            Some(&(at, count)) if at == now => count,
+            _ => 0,
+        };
+        self.last_use.insert(link, (now, earlier_messages + 1));
+        earlier_messages
     }
 
+    /// Removes the planned faults that apply to the next message on `link`, and returns the last of them. The link's
+    /// other due faults skip this message.
     fn take_planned(&mut self, now: Time, link: Link) -> Option<MessageFault> {
-        let due = self.planned.partition_point(|(at, _)| *at <= now);
-        let meant = self.planned.extract_if(..due, |(_, fault)| {
-            let is_meant = fault.link == link && fault.skip == 0;
-            fault.skip = fault.skip.saturating_sub(u32::from(fault.link == link));
-            is_meant
-        });
-        meant.last().map(|(_, fault)| fault)
+        let mut due_count = self.planned.partition_point(|(at, _)| *at <= now);
+        let mut last_match = None;
+        let mut index = 0;
+        while index < due_count {
+            let (_, fault) = &mut self.planned[index];
+            if fault.link != link {
+                index += 1;
+            } else if fault.skip > 0 {
+                fault.skip -= 1;
+                index += 1;
+            } else {
+                last_match = Some(*fault);
+                self.planned.remove(index);
+                due_count -= 1;
+            }
+        }
+        last_match
     }
 }
 

@@ -22,47 +22,54 @@ pub(super) const ENTRY_BYTES: usize = 100;
 #[derive(Default)]
 pub(super) struct Streams {
     /// The bytes after the last line feed of stdout.
-    unfinished: Vec<u8>,
-    /// The start of the current second, and the lines and bytes on stdout since then.
-    second: (Time, usize, usize),
+    partial_line: Vec<u8>,
+    window: RateWindow,
     /// The bytes after the last line feed of stderr.
-    unfinished_log: Vec<u8>,
+    partial_log_line: Vec<u8>,
     log_bytes: usize,
-    last_log: Option<String>,
+    last_log_line: Option<String>,
+}
+
+/// The output on stdout within the current second.
+#[derive(Default)]
+struct RateWindow {
+    start: Time,
+    lines: usize,
+    bytes: usize,
 }
 
 impl Streams {
     /// Appends bytes from stdout and returns the completed lines, or `None` if the node exceeded its output limit.
-    pub(super) fn lines(&mut self, now: Time, bytes: &[u8]) -> Option<Vec<String>> {
-        if now - self.second.0 >= TimeDelta::from_secs(1) {
-            self.second = (now, 0, self.unfinished.len());
+    pub(super) fn push_stdout(&mut self, now: Time, bytes: &[u8]) -> Option<Vec<String>> {
+        if now - self.window.start >= TimeDelta::from_secs(1) {
+            self.window = RateWindow { start: now, lines: 0, bytes: self.partial_line.len() };
         }
         let mut lines = Vec::new();
-        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-            self.unfinished.extend_from_slice(piece);
-            self.second.2 += piece.len();
-            if self.second.1 >= FLOOD_LINES || self.second.2 > FLOOD_BYTES {
+        for chunk in bytes.split_inclusive(|byte| *byte == b'\n') {
+            self.partial_line.extend_from_slice(chunk);
+            self.window.bytes += chunk.len();
+            if self.window.lines >= FLOOD_LINES || self.window.bytes > FLOOD_BYTES {
                 return None;
             }
-            if piece.ends_with(b"\n") {
-                self.second.1 += 1;
-                lines.push(take_line(&mut self.unfinished));
+            if chunk.ends_with(b"\n") {
+                self.window.lines += 1;
+                lines.push(take_line(&mut self.partial_line));
             }
         }
         Some(lines)
     }
 
     /// Appends bytes from stderr and returns the completed lines. If `is_last`, a partial line is returned too.
-    pub(super) fn log(&mut self, bytes: &[u8], is_last: bool) -> Vec<String> {
+    pub(super) fn push_stderr(&mut self, bytes: &[u8], is_last: bool) -> Vec<String> {
         let mut lines = Vec::new();
-        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-            let room = LOG_LINE_BYTES - self.unfinished_log.len();
-            self.unfinished_log.extend_from_slice(&piece[..piece.len().min(room)]);
-            if piece.ends_with(b"\n") {
+        for chunk in bytes.split_inclusive(|byte| *byte == b'\n') {
+            let free_bytes = LOG_LINE_BYTES - self.partial_log_line.len();
+            self.partial_log_line.extend_from_slice(&chunk[..chunk.len().min(free_bytes)]);
+            if chunk.ends_with(b"\n") {
                 self.end_log_line(&mut lines);
             }
         }
-        if is_last && !self.unfinished_log.is_empty() {
+        if is_last && !self.partial_log_line.is_empty() {
             self.end_log_line(&mut lines);
         }
         lines
@@ -70,26 +77,26 @@ impl Streams {
 
     /// Forgets the incomplete lines of a process that has crashed.
     pub(super) fn discard_partial_lines(&mut self) {
-        self.unfinished.clear();
-        self.unfinished_log.clear();
-        self.last_log = None;
+        self.partial_line.clear();
+        self.partial_log_line.clear();
+        self.last_log_line = None;
     }
 
     fn end_log_line(&mut self, lines: &mut Vec<String>) {
-        let line = take_line(&mut self.unfinished_log);
+        let line = take_line(&mut self.partial_log_line);
         if self.log_bytes <= LOG_BYTES {
             self.log_bytes += line.len() + ENTRY_BYTES;
             let is_full = self.log_bytes > LOG_BYTES;
             lines.push(if is_full { "(Further stderr output of this node is omitted.)".into() } else { line.clone() });
         }
         if !line.is_empty() {
-            self.last_log = Some(line);
+            self.last_log_line = Some(line);
         }
     }
 
     /// Describes the failure that stopped a node.
-    pub(super) fn describe_failure(&self, node: NodeIndex, trouble: &NodeFailure) -> String {
-        let what = match trouble {
+    pub(super) fn describe_failure(&self, node: NodeIndex, failure: &NodeFailure) -> String {
+        let description = match failure {
             NodeFailure::Exited(code) => format!("exited with code {code}. A node must run until its stdin is closed"),
             NodeFailure::Killed(signal) => {
                 format!("was killed by signal {signal}. A node must run until its stdin is closed")
@@ -104,20 +111,22 @@ impl Streams {
                 "wrote more than {FLOOD_LINES} messages or {} MiB in one second. Look for an infinite loop that writes",
                 FLOOD_BYTES >> 20
             ),
-            NodeFailure::Unjudgeable(what) => return format!("{node} {what}."),
-            NodeFailure::Unsupported(what) => format!("{what}. Virtual time does not support this: add --real-time"),
+            NodeFailure::Unjudgeable(description) => return format!("{node} {description}."),
+            NodeFailure::Unsupported(description) => {
+                format!("{description}. Virtual time does not support this: add --real-time")
+            }
         };
-        format!("{node} {what}.{}", self.stderr_tail())
+        format!("{node} {description}.{}", self.stderr_tail())
     }
 
-    /// Describes why a node did not respond to `init`. `at_exit` is its output after stdin was closed.
-    pub(super) fn describe_silence(&self, node: NodeIndex, seconds: u64, at_exit: &[u8]) -> String {
+    /// Describes why a node did not respond to `init`. `output_at_exit` is its output after stdin was closed.
+    pub(super) fn describe_silence(&self, node: NodeIndex, seconds: u64, output_at_exit: &[u8]) -> String {
         let first_line = |bytes| shortened(String::from_utf8_lossy(bytes).lines().next().unwrap_or_default());
-        if !self.unfinished.is_empty() {
-            let line = first_line(&self.unfinished);
+        if !self.partial_line.is_empty() {
+            let line = first_line(&self.partial_line);
             format!("{node} wrote an unterminated line. End each message with a newline. The line: {line}")
-        } else if !at_exit.is_empty() {
-            let line = first_line(at_exit);
+        } else if !output_at_exit.is_empty() {
+            let line = first_line(output_at_exit);
             format!(
                 "{node} wrote its output only after its stdin was closed. Flush stdout after each line. The line: \
                  {line}"
@@ -129,7 +138,10 @@ impl Streams {
     }
 
     fn stderr_tail(&self) -> String {
-        self.last_log.as_ref().map(|line| format!(" Its last line on stderr: {}", shortened(line))).unwrap_or_default()
+        match &self.last_log_line {
+            Some(line) => format!(" Its last line on stderr: {}", shortened(line)),
+            None => String::new(),
+        }
     }
 }
 

@@ -126,7 +126,8 @@ impl Scenario {
     /// The number of faults, including the outage.
     #[must_use]
     pub fn faults(&self) -> usize {
-        self.steps.len() - self.requests() + usize::from(!self.outage.is_empty())
+        let fault_steps = self.steps.len() - self.requests();
+        if self.outage.is_empty() { fault_steps } else { fault_steps + 1 }
     }
 
     /// Ends requests and faults at this time, and removes the later steps.

@@ -126,7 +126,10 @@ impl Schedule {
     pub(super) fn instructions(self, cluster: Cluster, rng: &mut Rng) -> Vec<Instruction> {
         match self {
             Self::ChangingSides => cluster.changing_sides(),
-            Self::LaggingMember => cluster.lagging_member(BURSTS[rng.below(BURSTS.len() as u64) as usize], false),
+            Self::LaggingMember => {
+                let burst = BURSTS[rng.below(BURSTS.len() as u64) as usize];
+                cluster.lagging_member(burst, false)
+            }
             Self::RestartedMember => cluster.lagging_member(rng.below(2) as usize, true),
             Self::SuccessorRead => cluster.successor_read(),
             Self::OldResponses => cluster.old_responses(),
@@ -176,8 +179,15 @@ impl Cluster {
     }
 
     fn changing_sides(self) -> Vec<Instruction> {
-        let join = |side| [Partition(self.quorum_with(side)), Commit(self.quorum_with(side))];
-        [&join(LEADER)[..], &[Wait(self.elections(2))], &join(RIVAL), &join(LEADER)].concat()
+        vec![
+            Partition(self.quorum_with(LEADER)),
+            Commit(self.quorum_with(LEADER)),
+            Wait(self.elections(2)),
+            Partition(self.quorum_with(RIVAL)),
+            Commit(self.quorum_with(RIVAL)),
+            Partition(self.quorum_with(LEADER)),
+            Commit(self.quorum_with(LEADER)),
+        ]
     }
 
     fn lagging_member(self, burst: usize, restarts: bool) -> Vec<Instruction> {
@@ -207,7 +217,9 @@ impl Cluster {
         // With five nodes, one old and one new response make a false majority.
         let second_minority: Vec<Role> = (0..self.minority().len()).collect();
         let mut instructions = vec![Hold { from: self.except(&[LEADER]), to: vec![LEADER], window: self.round_trip }];
-        instructions.extend((second_minority.len() > 1).then(|| Partition(self.minority())));
+        if second_minority.len() > 1 {
+            instructions.push(Partition(self.minority()));
+        }
         instructions.extend(vec![Write(LEADER); 8]);
         instructions.extend([
             Wait(self.round_trip),

@@ -36,32 +36,33 @@ struct Search<F> {
 impl<F: FnMut(&Scenario) -> Trial> Search<F> {
     /// Whether the round dropped a step. `None` if the caller ends the search.
     fn round(&mut self) -> Option<bool> {
-        let before = self.best.steps.len();
-        self.cut_tail()?;
+        let initial_len = self.best.steps.len();
+        self.truncate_after_failure()?;
         if !self.best.outage.is_empty() {
             self.try_candidate(Scenario { outage: Vec::new(), ..self.best.clone() })?;
         }
-        let mut halves = Bisection::of(self.best.steps.len());
-        while let Some(part) = halves.next(self.best.steps.len()) {
+
+        let mut bisection = Bisection::of(self.best.steps.len());
+        while let Some(part) = bisection.next(self.best.steps.len()) {
             // Group steps by kind, because a failure often needs no losses at all, or only a few requests.
             let mut indexes: Vec<usize> = (0..self.best.steps.len()).collect();
-            indexes.sort_by_key(|index| kind(&self.best.steps[*index]));
-            let dropped = &mut indexes[part];
-            dropped.sort_unstable();
+            indexes.sort_by_key(|index| sort_rank(&self.best.steps[*index]));
+            let dropped_indexes = &mut indexes[part];
+            dropped_indexes.sort_unstable();
             let mut candidate = self.best.clone();
-            for index in dropped.iter().rev() {
+            for index in dropped_indexes.iter().rev() {
                 candidate.steps.remove(*index);
             }
             if self.try_candidate(candidate)? {
-                self.cut_tail()?;
+                self.truncate_after_failure()?;
             } else {
-                halves.keep();
+                bisection.keep();
             }
         }
-        Some(self.best.steps.len() < before)
+        Some(self.best.steps.len() < initial_len)
     }
 
-    fn cut_tail(&mut self) -> Option<()> {
+    fn truncate_after_failure(&mut self) -> Option<()> {
         let until = self.failed_at + TimeDelta(1);
         if until < self.best.until {
             let mut candidate = self.best.clone();
@@ -75,7 +76,8 @@ impl<F: FnMut(&Scenario) -> Trial> Search<F> {
     fn try_candidate(&mut self, candidate: Scenario) -> Option<bool> {
         match (self.trial)(&candidate) {
             Trial::Fails(at) => {
-                (self.best, self.failed_at) = (candidate, at);
+                self.best = candidate;
+                self.failed_at = at;
                 Some(true)
             }
             Trial::Passes => Some(false),
@@ -84,10 +86,11 @@ impl<F: FnMut(&Scenario) -> Trial> Search<F> {
     }
 }
 
-fn kind(step: &Step) -> u8 {
+fn sort_rank(step: &Step) -> u8 {
     match step.action {
         Action::Request(..) => 0,
-        Action::MessageFault(fault) => 1 + u8::from(fault.delay.is_some()),
+        Action::MessageFault(fault) if fault.delay.is_none() => 1,
+        Action::MessageFault(_) => 2,
         Action::Pause(..) => 3,
         Action::Hold { .. } => 4,
         Action::Cut(..) => 5,

@@ -11,25 +11,26 @@ use super::{
 
 const HEAVY: FaultSource = FaultSource::Generate(FaultLevel::Heavy);
 
-const HEAD: &str = "workload = \"lin-kv\"\nnodes = 3\nseed = 1\nuntil = \"1s\"\nlatency = \"1ms\"\n";
+const HEADER: &str = "workload = \"lin-kv\"\nnodes = 3\nseed = 1\nuntil = \"1s\"\nlatency = \"1ms\"\n";
 
 /// A node that acknowledges every request and sends three messages to `n0` for each.
-struct Chatty;
+struct EchoNode;
 
-impl NodeUnderTest for Chatty {
+impl NodeUnderTest for EchoNode {
     fn step(&mut self, _: Time, input: Input<'_>) -> Output {
         let Input::Line(line) = input else { return Output::default() };
         let Ok(Value::Object(line)) = serde_json::from_str(line) else { panic!("not a message: {line}") };
-        let (me, body) = (&line["dest"], &line["body"]);
+        let node = &line["dest"];
+        let body = &line["body"];
         let Some(kind) = body["type"].as_str() else { return Output::default() };
         let response = json!({ "type": format!("{kind}_ok"), "in_reply_to": body["msg_id"] });
-        let response = json!({ "src": me, "dest": line["src"], "body": response });
-        let news = format!("{}\n", json!({ "src": me, "dest": "n0", "body": {} })).repeat(3);
-        Output { stdout: format!("{response}\n{news}").into(), began_sync: kind == "write", ..Output::default() }
+        let response = json!({ "src": node, "dest": line["src"], "body": response });
+        let messages = format!("{}\n", json!({ "src": node, "dest": "n0", "body": {} })).repeat(3);
+        Output { stdout: format!("{response}\n{messages}").into(), began_sync: kind == "write", ..Output::default() }
     }
 }
 
-impl Hosts for Chatty {
+impl Hosts for EchoNode {
     fn start(&mut self, _: NodeIndex, _: u32) -> Result<Box<dyn NodeUnderTest>, HostError> {
         Ok(Box::new(Self))
     }
@@ -41,7 +42,7 @@ impl Hosts for Chatty {
 
 fn play(scenario: &Scenario, faults: FaultSource) -> FinishedRun {
     let options = RunOptions { faults, max_messages: None, recognize: &|_| None };
-    run(Header::default(), scenario, options, &mut Chatty).expect("the nodes start")
+    run(Header::default(), scenario, options, &mut EchoNode).expect("the nodes start")
 }
 
 #[test]
@@ -52,10 +53,8 @@ fn recorded_scenario_replays_run_exactly() {
         let generated = play(&load, HEAVY);
         let file = generated.scenario.to_toml();
         assert!(generated.journal.entries.iter().any(|entry| entry.event == Event::Heal));
-        assert_eq!(
-            play(&Scenario::from_toml(&file).expect("a scenario"), FaultSource::Replay).journal,
-            generated.journal
-        );
+        let parsed = Scenario::from_toml(&file).expect("a scenario");
+        assert_eq!(play(&parsed, FaultSource::Replay).journal, generated.journal);
         assert_ne!(play(&load, FaultSource::Replay).digest(), generated.digest());
         files += &file;
     }
@@ -76,7 +75,7 @@ fn hold_and_crash_decide_message_fates() {
             { at = "320ms", read = { node = "n1", key = 0 } },
             { at = "360ms", read = { node = "n1", key = 0 } },
         ]"#;
-    let run = play(&Scenario::from_toml(&format!("{HEAD}{steps}")).expect("a scenario"), FaultSource::Replay);
+    let run = play(&Scenario::from_toml(&format!("{HEADER}{steps}")).expect("a scenario"), FaultSource::Replay);
     let fate = |sent_ms: u64| {
         run.journal.entries.iter().find_map(|entry| match &entry.event {
             Event::Message(message) if entry.at == Time(sent_ms * 1_000) => Some(message.fate),
@@ -91,11 +90,15 @@ fn hold_and_crash_decide_message_fates() {
 fn shrink_keeps_only_required_steps() {
     let scenario = play(&Scenario::generate(3, 1, Time(10_000_000)), HEAVY).scenario;
     let cut = scenario.steps.iter().rfind(|step| matches!(step.action, Action::Cut(..))).expect("a cut");
-    let needed = [scenario.steps[3].clone(), cut.clone()];
+    let required_steps = [scenario.steps[3].clone(), cut.clone()];
     let shrunk = shrink(&scenario, cut.at, |candidate| {
-        if needed.iter().all(|step| candidate.steps.contains(step)) { Trial::Fails(cut.at) } else { Trial::Passes }
+        if required_steps.iter().all(|step| candidate.steps.contains(step)) {
+            Trial::Fails(cut.at)
+        } else {
+            Trial::Passes
+        }
     });
-    assert_eq!((shrunk.steps, shrunk.until), (needed.to_vec(), cut.at + TimeDelta(1)));
+    assert_eq!((shrunk.steps, shrunk.until), (required_steps.to_vec(), cut.at + TimeDelta(1)));
 }
 
 #[test]
@@ -107,14 +110,14 @@ fn invalid_step_is_rejected_with_line_number() {
         ("crash = { nodes = [\"n1\"], for = \"1s\" }", "needs crashes = "),
     ] {
         let rejection =
-            Scenario::from_toml(&format!("{HEAD}[[step]]\nat = \"0s\"\n{step}")).expect_err("the step is invalid");
+            Scenario::from_toml(&format!("{HEADER}[[step]]\nat = \"0s\"\n{step}")).expect_err("the step is invalid");
         assert!(rejection.line == Some(8) && rejection.message.contains(error), "{rejection}");
     }
 }
 
 #[test]
 fn outage_must_leave_a_majority() {
-    let error = Scenario::from_toml(&format!("{HEAD}outage = [\"n0\", \"n1\"]")).expect_err("two of three");
+    let error = Scenario::from_toml(&format!("{HEADER}outage = [\"n0\", \"n1\"]")).expect_err("two of three");
     assert!(error.message.contains("fewer than half"), "{error}");
 }
 

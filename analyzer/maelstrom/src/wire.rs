@@ -30,7 +30,7 @@ pub(super) enum Dest {
 }
 
 /// Parses a line of a node's output.
-pub(super) fn read(text: &str, nodes: u32) -> Result<Line, String> {
+pub(super) fn parse_line(text: &str, nodes: u32) -> Result<Line, String> {
     let Ok(mut line) = serde_json::from_str::<Value>(text) else {
         return Err("wrote a line to stdout that is not JSON. Write one message per line, and log to stderr".into());
     };
@@ -40,8 +40,8 @@ pub(super) fn read(text: &str, nodes: u32) -> Result<Line, String> {
             "wrote a line that is not a message. A message needs the strings src and dest, and the object body".into(),
         );
     };
-    let number = |prefix| dest.strip_prefix(prefix).and_then(|number| number.parse::<u32>().ok());
-    let dest = match (number('n'), number('c')) {
+    let number_after = |prefix| dest.strip_prefix(prefix).and_then(|number| number.parse::<u32>().ok());
+    let dest = match (number_after('n'), number_after('c')) {
         (Some(node), _) if node < nodes => Dest::Node(NodeIndex(node)),
         (_, Some(client)) => Dest::Client(ClientIndex(client)),
         _ if SERVICES.contains(&dest) => {
@@ -61,8 +61,8 @@ pub(super) fn envelope(id: usize, src: &str, dest: NodeIndex, body: &str) -> Str
 
 /// The body of `init`.
 pub(super) fn init(node: NodeIndex, nodes: u32) -> String {
-    let all: Vec<_> = (0..nodes).map(|number| NodeIndex(number).to_string()).collect();
-    json!({ "type": "init", "msg_id": INIT_ID, "node_id": node.to_string(), "node_ids": all }).to_string()
+    let node_ids: Vec<_> = (0..nodes).map(|number| NodeIndex(number).to_string()).collect();
+    json!({ "type": "init", "msg_id": INIT_ID, "node_id": node.to_string(), "node_ids": node_ids }).to_string()
 }
 
 /// The body of a request.
@@ -77,7 +77,7 @@ pub(super) fn request(id: u64, operation: Operation) -> String {
 
 /// Parses the response to a request.
 pub(super) fn parse_response(body: &Value, operation: Operation) -> Result<Response, String> {
-    let asked = match operation {
+    let request_type = match operation {
         Operation::Read { .. } => "read",
         Operation::Write { .. } => "write",
         Operation::Cas { .. } => "cas",
@@ -87,9 +87,9 @@ pub(super) fn parse_response(body: &Value, operation: Operation) -> Result<Respo
             Ok(Response::Error { code, text: shortened(body["text"].as_str().unwrap_or_default()) })
         }
         ("error", None) => Err("replied with an error that has no code. Set code to an integer".into()),
-        ("read_ok", _) if asked == "read" => Ok(Response::Value(body["value"].to_string())),
-        (kind, _) if kind.strip_suffix("_ok") == Some(asked) => Ok(Response::Ok),
-        _ => Err(format!("replied to a {asked} with the wrong type. Reply with {asked}_ok or error")),
+        ("read_ok", _) if request_type == "read" => Ok(Response::Value(body["value"].to_string())),
+        (kind, _) if kind.strip_suffix("_ok") == Some(request_type) => Ok(Response::Ok),
+        _ => Err(format!("replied to a {request_type} with the wrong type. Reply with {request_type}_ok or error")),
     }
 }
 

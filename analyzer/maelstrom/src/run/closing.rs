@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use quorumscope_core::types::{Time, TimeDelta};
 
-use super::{Due, Phase, Run, Stop};
+use super::{Phase, QueuedEvent, Run, Stop};
 use crate::clients::closing_requests;
 use crate::journal::{Event, NodeIndex, Operation};
 use crate::network::partition;
@@ -24,7 +24,7 @@ pub(super) struct Closing {
     /// The reachable nodes. The first receives the next request.
     targets: VecDeque<NodeIndex>,
     /// The id of the pending request.
-    pub(super) awaited: u64,
+    pub(super) pending_id: u64,
     /// Whether a request has failed. Followers may not serve requests, so the client then stays with a node that does.
     has_retried: bool,
     deadline: Time,
@@ -34,13 +34,13 @@ impl Run<'_> {
     /// Ends the scenario and all its faults.
     pub(super) fn begin_closing(&mut self) -> Result<(), Stop> {
         let outage = self.scenario.outage.clone();
-        let active = self.agenda.close();
+        let active_faults = self.agenda.close();
         self.begin_stage(&outage);
         if !outage.is_empty() {
             self.set_cut(&partition(self.scenario.nodes, &outage), true);
         }
-        for (id, fault) in active {
-            self.finish(id, fault)?;
+        for (id, fault) in active_faults {
+            self.end_step(id, fault)?;
         }
         self.record(if outage.is_empty() { Event::Heal } else { Event::Outage(outage) });
         Ok(())
@@ -48,32 +48,41 @@ impl Run<'_> {
 
     pub(super) fn send_closing_request(&mut self) -> Result<(), Stop> {
         let Phase::Closing(closing) = &self.phase else { return Ok(()) };
-        match closing.remaining.front().zip(closing.targets.front()) {
-            Some((operation, node)) if self.now < closing.deadline => self.send_request(*node, *operation),
-            None if closing.targets.len() < self.members.len() => {
-                self.network.set_cut(&partition(self.scenario.nodes, &self.scenario.outage), false);
-                self.record(Event::Heal);
-                self.begin_stage(&[]);
-                Ok(())
+        if let Some(&operation) = closing.remaining.front()
+            && let Some(&node) = closing.targets.front()
+        {
+            if self.now >= closing.deadline {
+                return Err(Stop::Done);
             }
-            Some(_) | None => Err(Stop::Done),
+            return self.send_request(node, operation);
         }
+
+        let has_outage = closing.targets.len() < self.members.len();
+        if !has_outage {
+            return Err(Stop::Done);
+        }
+        self.network.set_cut(&partition(self.scenario.nodes, &self.scenario.outage), false);
+        self.record(Event::Heal);
+        self.begin_stage(&[]);
+        Ok(())
     }
 
     pub(super) fn on_closing_outcome(&mut self, id: u64, is_served: bool) {
         let Phase::Closing(closing) = &mut self.phase else { return };
-        if closing.awaited != id {
+        if closing.pending_id != id {
             return;
         }
         if is_served {
             closing.remaining.pop_front();
             closing.deadline = self.now + TIMEOUT;
+        } else {
+            closing.has_retried = true;
         }
-        closing.has_retried |= !is_served;
         if !is_served || !closing.has_retried {
             closing.targets.rotate_left(1);
         }
-        self.queue.push(self.now + if is_served { TimeDelta(1) } else { BACKOFF }, Due::ClosingRequest);
+        let delay = if is_served { TimeDelta(1) } else { BACKOFF };
+        self.queue.push(self.now + delay, QueuedEvent::ClosingRequest);
     }
 
     fn begin_stage(&mut self, isolated: &[NodeIndex]) {
@@ -83,7 +92,7 @@ impl Run<'_> {
         }
         let targets = self.nodes().filter(|node| !isolated.contains(node)).collect();
         let deadline = self.now + TIMEOUT;
-        self.phase = Phase::Closing(Closing { remaining, targets, awaited: 0, has_retried: false, deadline });
-        self.queue.push(self.now + BACKOFF, Due::ClosingRequest);
+        self.phase = Phase::Closing(Closing { remaining, targets, pending_id: 0, has_retried: false, deadline });
+        self.queue.push(self.now + BACKOFF, QueuedEvent::ClosingRequest);
     }
 }

@@ -13,7 +13,7 @@ use crate::scenario::{Action, CrashMode};
 const RNG_STREAM: u64 = 0x_70E2 << 48;
 
 impl Run<'_> {
-    pub(super) fn begin(&mut self, id: StepId, action: Action) -> Result<(), Stop> {
+    pub(super) fn begin_step(&mut self, id: StepId, action: Action) -> Result<(), Stop> {
         match action {
             Action::Request(node, operation) => self.send_request(node, operation)?,
             // `Network::new` has already loaded the losses and delays.
@@ -30,7 +30,7 @@ impl Run<'_> {
             }
             Action::Crash { nodes, at_sync: true, .. } => {
                 for node in nodes {
-                    self.member(node).armed.insert(id);
+                    self.member(node).crashes_at_sync.insert(id);
                 }
             }
             Action::Crash { nodes, at_sync: false, .. } => {
@@ -42,13 +42,13 @@ impl Run<'_> {
         Ok(())
     }
 
-    pub(super) fn finish(&mut self, id: StepId, action: Action) -> Result<(), Stop> {
+    pub(super) fn end_step(&mut self, id: StepId, action: Action) -> Result<(), Stop> {
         match action {
             Action::Request(..) | Action::MessageFault(_) => {}
             Action::Cut(links, _) => self.set_cut(&links, false),
             Action::Hold { .. } => {
                 self.network.end_hold(id);
-                for (node, delivery) in self.held.remove(&id).unwrap_or_default() {
+                for (node, delivery) in self.held_messages.remove(&id).unwrap_or_default() {
                     self.deliver(node, delivery)?;
                 }
             }
@@ -63,7 +63,7 @@ impl Run<'_> {
             }
             Action::Crash { nodes, .. } => {
                 for node in nodes {
-                    self.member(node).armed.remove(&id);
+                    self.member(node).crashes_at_sync.remove(&id);
                     self.member(node).crashes.remove(&id);
                     self.restart_if_due(node)?;
                 }
@@ -73,8 +73,8 @@ impl Run<'_> {
     }
 
     pub(super) fn set_cut(&mut self, links: &[Link], is_cut: bool) {
-        let cut = self.network.set_cut(links, is_cut);
-        self.record(Event::Fault(Fault::Cut(cut)));
+        let cut_links = self.network.set_cut(links, is_cut);
+        self.record(Event::Fault(Fault::Cut(cut_links)));
     }
 
     /// Kills a node, and keeps it down until the step `id` ends.
@@ -84,14 +84,18 @@ impl Run<'_> {
         if member.process.take().is_none() {
             return Ok(());
         }
+
         member.deadline = None;
         member.has_started = false;
         member.incarnation += 1;
         member.streams.discard_partial_lines();
-        for entry in core::mem::take(&mut member.inbox).into_iter().filter_map(|delivery| delivery.entry) {
-            self.journal.settle(entry, Fate::Down);
+        for delivery in core::mem::take(&mut member.inbox) {
+            if let Some(entry) = delivery.entry {
+                self.journal.settle(entry, Fate::Down);
+            }
         }
         self.record(Event::Fault(Fault::Crash(node)));
+
         if self.scenario.crashes == CrashMode::Power {
             // Half of the steps lose everything on all their nodes, because one intact copy usually hides a bug.
             let mut rng = Rng::new(self.scenario.seed, RNG_STREAM + id.at.0);

@@ -17,7 +17,6 @@ use siphasher::sip::SipHasher13;
 use super::agenda::{Agenda, StepId, Transition};
 use super::budget::Budget;
 use super::clients::{Clients, is_success};
-
 use super::journal::{ClientIndex, Event, Fate, Header, Journal, Message, NodeIndex, Operation, Response};
 use super::nemesis::{Episode, FaultSource, Nemesis};
 use super::network::{Network, Route};
@@ -28,7 +27,7 @@ use super::{HostError, Hosts, Input, NodeFailure, NodeUnderTest, RaftRequest, SY
 use closing::Closing;
 
 /// The timeout for `init_ok`, as in Maelstrom.
-const INIT_SECONDS: u64 = 10;
+const INIT_TIMEOUT_SECONDS: u64 = 10;
 
 /// The timeout for a client request, as in Maelstrom.
 const CLIENT_TIMEOUT: TimeDelta = TimeDelta::from_secs(1);
@@ -72,7 +71,7 @@ pub fn run(
         recognize: options.recognize,
         members: (0..scenario.nodes).map(|_| NodeSlot::default()).collect(),
         network: Network::new(scenario),
-        held: BTreeMap::new(),
+        held_messages: BTreeMap::new(),
         clients: Clients::default(),
         queue: Queue::default(),
         agenda: Agenda::new(&scenario.steps),
@@ -95,7 +94,7 @@ pub fn run(
     run.record(Event::End);
     run.scenario.steps = run.agenda.steps().cloned().chain(run.network.generated).collect();
     run.scenario.steps.sort_by_key(|step| step.at);
-    let episodes = run.nemesis.map(|nemesis| nemesis.played).unwrap_or_default();
+    let episodes = run.nemesis.map(|nemesis| nemesis.played_episodes).unwrap_or_default();
     Ok(FinishedRun { journal: run.journal, scenario: run.scenario, episodes })
 }
 
@@ -122,9 +121,9 @@ struct Run<'a> {
     members: Vec<NodeSlot>,
     network: Network,
     /// The messages that each active `Action::Hold` will deliver, with their receivers.
-    held: BTreeMap<StepId, Vec<(NodeIndex, Delivery)>>,
+    held_messages: BTreeMap<StepId, Vec<(NodeIndex, Delivery)>>,
     clients: Clients,
-    queue: Queue<Due>,
+    queue: Queue<QueuedEvent>,
     agenda: Agenda,
     nemesis: Option<Nemesis>,
     budget: Budget,
@@ -152,7 +151,7 @@ struct NodeSlot {
     /// The active steps that keep the node down.
     crashes: BTreeSet<StepId>,
     /// The active steps that will crash the node during its next sync.
-    armed: BTreeSet<StepId>,
+    crashes_at_sync: BTreeSet<StepId>,
     /// The lines that arrived while the node was paused or restarting.
     inbox: Vec<Delivery>,
 }
@@ -173,7 +172,7 @@ enum Phase {
     Closing(Closing),
 }
 
-enum Due {
+enum QueuedEvent {
     InitTimeout(NodeIndex),
     Deadline(NodeIndex),
     Arrival(NodeIndex, Delivery),
@@ -185,7 +184,7 @@ enum Due {
 
 /// Where the next event comes from, in order of priority within an instant.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
+enum EventSource {
     EndOfScenario,
     Nemesis,
     Agenda,
@@ -217,61 +216,64 @@ impl Run<'_> {
         while let Some((at, source)) = self.next_event() {
             self.now = at;
             match source {
-                Source::EndOfScenario => {
+                EventSource::EndOfScenario => {
                     if let Some(nemesis) = &mut self.nemesis {
                         self.scenario.outage = nemesis.choose_outage();
                     }
                     self.begin_closing()?;
                 }
-                Source::Nemesis => self.wake_nemesis()?,
-                Source::Agenda => match self.agenda.pop() {
-                    Some((Transition::Begin, id, action)) => self.begin(id, action)?,
-                    Some((Transition::End, id, action)) => self.finish(id, action)?,
+                EventSource::Nemesis => self.wake_nemesis()?,
+                EventSource::Agenda => match self.agenda.pop() {
+                    Some((Transition::Begin, id, action)) => self.begin_step(id, action)?,
+                    Some((Transition::End, id, action)) => self.end_step(id, action)?,
                     None => {}
                 },
-                Source::Queue => self.on_due()?,
+                EventSource::Queue => self.on_queued_event()?,
             }
         }
         Ok(())
     }
 
-    fn next_event(&self) -> Option<(Time, Source)> {
-        let queued = self.queue.next_time().map(|at| (at, Source::Queue));
+    fn next_event(&self) -> Option<(Time, EventSource)> {
+        let queued = self.queue.next_time().map(|at| (at, EventSource::Queue));
         let Phase::Playing { origin } = self.phase else { return queued };
-        let scripted = [
-            (Some(self.scenario.until), Source::EndOfScenario),
-            (self.nemesis.as_ref().and_then(|nemesis| nemesis.wake), Source::Nemesis),
-            (self.agenda.next_time(), Source::Agenda),
-        ];
-        scripted.into_iter().filter_map(|(at, source)| Some((origin + TimeDelta(at?.0), source))).chain(queued).min()
+
+        // The scenario, the nemesis and the agenda count their times from `origin`.
+        let absolute = |at: Time| origin + TimeDelta(at.0);
+        let end = Some((absolute(self.scenario.until), EventSource::EndOfScenario));
+        let wake_at = self.nemesis.as_ref().and_then(|nemesis| nemesis.wake_at);
+        let nemesis = wake_at.map(|at| (absolute(at), EventSource::Nemesis));
+        let agenda = self.agenda.next_time().map(|at| (absolute(at), EventSource::Agenda));
+        [end, nemesis, agenda, queued].into_iter().flatten().min()
     }
 
     fn wake_nemesis(&mut self) -> Result<(), Stop> {
-        let Some((now, nemesis)) = self.scenario_time().zip(self.nemesis.as_mut()) else { return Ok(()) };
+        let Some(now) = self.scenario_time() else { return Ok(()) };
+        let Some(nemesis) = &mut self.nemesis else { return Ok(()) };
         let Err(end) = nemesis.act(now, &mut self.agenda) else { return Ok(()) };
         self.scenario.until = now;
         self.scenario.outage = end.outage;
         self.begin_closing()
     }
 
-    fn on_due(&mut self) -> Result<(), Stop> {
-        let Some((_, due)) = self.queue.pop() else { return Ok(()) };
-        match due {
-            Due::InitTimeout(node) => self.on_init_timeout(node)?,
-            Due::Deadline(node) => self.on_deadline(node)?,
-            Due::Arrival(node, delivery) => self.deliver(node, delivery)?,
-            Due::DeliverInbox(node) => self.deliver_inbox(node)?,
-            Due::CrashDuringSync(node) => {
-                for id in core::mem::take(&mut self.member(node).armed) {
+    fn on_queued_event(&mut self) -> Result<(), Stop> {
+        let Some((_, event)) = self.queue.pop() else { return Ok(()) };
+        match event {
+            QueuedEvent::InitTimeout(node) => self.on_init_timeout(node)?,
+            QueuedEvent::Deadline(node) => self.on_deadline(node)?,
+            QueuedEvent::Arrival(node, delivery) => self.deliver(node, delivery)?,
+            QueuedEvent::DeliverInbox(node) => self.deliver_inbox(node)?,
+            QueuedEvent::CrashDuringSync(node) => {
+                for id in core::mem::take(&mut self.member(node).crashes_at_sync) {
                     self.crash(node, id)?;
                 }
             }
-            Due::ClientTimeout(client, id) => {
+            QueuedEvent::ClientTimeout(client, id) => {
                 if let Some(operation) = self.clients.end(client, id) {
-                    self.conclude(client, id, operation, None, Response::Timeout);
+                    self.complete_request(client, id, operation, None, Response::Timeout);
                 }
             }
-            Due::ClosingRequest => self.send_closing_request()?,
+            QueuedEvent::ClosingRequest => self.send_closing_request()?,
         }
         Ok(())
     }
@@ -284,29 +286,38 @@ impl Run<'_> {
 
     fn send_init(&mut self, node: NodeIndex) -> Result<(), Stop> {
         self.start_init_timeout(node);
-        self.step(node, Input::Line(&wire::envelope(0, "c0", node, &wire::init(node, self.scenario.nodes))))
+        let body = wire::init(node, self.scenario.nodes);
+        let line = wire::envelope(0, "c0", node, &body);
+        self.step(node, Input::Line(&line))
     }
 
     fn start_init_timeout(&mut self, node: NodeIndex) {
-        let deadline = self.now + TimeDelta::from_secs(INIT_SECONDS);
+        let deadline = self.now + TimeDelta::from_secs(INIT_TIMEOUT_SECONDS);
         self.member(node).init_deadline = Some(deadline);
-        self.queue.push(deadline, Due::InitTimeout(node));
+        self.queue.push(deadline, QueuedEvent::InitTimeout(node));
     }
 
     fn on_init_timeout(&mut self, node: NodeIndex) -> Result<(), Stop> {
         let now = self.now;
         let member = self.member(node);
         let is_late = !member.has_started && member.pauses == 0 && member.init_deadline == Some(now);
-        let Some(process) = member.process.as_mut().filter(|_| is_late) else { return Ok(()) };
-        let at_exit = process.step(now, Input::End).stdout;
-        Err(Stop::Misbehaviour(node, member.streams.describe_silence(node, INIT_SECONDS, &at_exit)))
+        if !is_late {
+            return Ok(());
+        }
+        let Some(process) = &mut member.process else { return Ok(()) };
+        let output_at_exit = process.step(now, Input::End).stdout;
+        Err(Stop::Misbehaviour(node, member.streams.describe_silence(node, INIT_TIMEOUT_SECONDS, &output_at_exit)))
     }
 
     fn on_deadline(&mut self, node: NodeIndex) -> Result<(), Stop> {
         let now = self.now;
         let member = self.member(node);
-        let is_due = member.pauses == 0 && member.deadline.take_if(|deadline| *deadline <= now).is_some();
-        if is_due { self.step(node, Input::Nothing) } else { Ok(()) }
+        let is_due = member.deadline.is_some_and(|deadline| deadline <= now);
+        if member.pauses > 0 || !is_due {
+            return Ok(());
+        }
+        member.deadline = None;
+        self.step(node, Input::Nothing)
     }
 
     fn deliver(&mut self, node: NodeIndex, delivery: Delivery) -> Result<(), Stop> {
@@ -335,65 +346,81 @@ impl Run<'_> {
         let member = &mut self.members[node.0 as usize];
         let Some(process) = &mut member.process else { return Ok(()) };
         let output = process.step(now, input);
-        if output.began_sync && !member.armed.is_empty() {
+        if output.began_sync && !member.crashes_at_sync.is_empty() {
             // Other threads get time to respond before the sync completes.
-            self.queue.push(now + TimeDelta(SYNC_TIME.0 / 2), Due::CrashDuringSync(node));
+            self.queue.push(now + TimeDelta(SYNC_TIME.0 / 2), QueuedEvent::CrashDuringSync(node));
         }
-        let log = member.streams.log(&output.stderr, output.failure.is_some());
-        let lines = member.streams.lines(now, &output.stdout);
-        let next = output.next.map(|next| next.max(now + TimeDelta(1)));
-        if core::mem::replace(&mut member.deadline, next) != next
-            && let Some(next) = next
-        {
-            self.queue.push(next, Due::Deadline(node));
+
+        let stderr_lines = member.streams.push_stderr(&output.stderr, output.failure.is_some());
+        let stdout_lines = member.streams.push_stdout(now, &output.stdout);
+
+        let deadline = output.next.map(|next| next.max(now + TimeDelta(1)));
+        if member.deadline != deadline {
+            member.deadline = deadline;
+            if let Some(deadline) = deadline {
+                self.queue.push(deadline, QueuedEvent::Deadline(node));
+            }
         }
-        for text in log {
+
+        for text in stderr_lines {
             self.record(Event::Stderr { node, text });
         }
-        let trouble = if lines.is_some() { output.failure } else { Some(NodeFailure::Floods) };
-        for line in lines.unwrap_or_default() {
+        let Some(stdout_lines) = stdout_lines else { return Err(self.stop_reason(node, &NodeFailure::Floods)) };
+        for line in stdout_lines {
             self.on_line(node, &line)?;
         }
-        let Some(trouble) = trouble else { return Ok(()) };
-        let text = self.member(node).streams.describe_failure(node, &trouble);
-        Err(if matches!(trouble, NodeFailure::Unsupported(_) | NodeFailure::Unjudgeable(_)) {
+        match output.failure {
+            Some(failure) => Err(self.stop_reason(node, &failure)),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns how a node's failure ends the run.
+    fn stop_reason(&mut self, node: NodeIndex, failure: &NodeFailure) -> Stop {
+        let text = self.member(node).streams.describe_failure(node, failure);
+        if matches!(failure, NodeFailure::Unsupported(_) | NodeFailure::Unjudgeable(_)) {
             Stop::Aborted(text)
         } else {
             Stop::Misbehaviour(node, text)
-        })
+        }
     }
 
     fn on_line(&mut self, node: NodeIndex, text: &str) -> Result<(), Stop> {
-        let blame =
-            |what: String| Stop::Misbehaviour(node, format!("{node} {what}. The line: {}", wire::shortened(text)));
-        let line = wire::read(text, self.scenario.nodes).map_err(blame)?;
+        let misbehaviour = |description: String| {
+            Stop::Misbehaviour(node, format!("{node} {description}. The line: {}", wire::shortened(text)))
+        };
+        let line = wire::parse_line(text, self.scenario.nodes).map_err(misbehaviour)?;
         let client = match line.dest {
             Dest::Node(to) => return self.send(node, to, &line.src, &line.body),
             Dest::Client(client) => client,
         };
         let Some(id) = line.body["in_reply_to"].as_u64() else {
-            return Err(blame("replied to a client without in_reply_to. Set it to the request's msg_id".into()));
+            return Err(misbehaviour("replied to a client without in_reply_to. Set it to the request's msg_id".into()));
         };
+
         // A restarting node may respond to old requests while it replays its log.
         let is_replaying = self.member(node).is_restarting() && id != INIT_ID;
         if !self.member(node).has_started && !is_replaying {
             if id != INIT_ID || line.body["type"] != "init_ok" {
-                return Err(blame(format!("must first reply to init with type init_ok and in_reply_to {INIT_ID}")));
+                return Err(misbehaviour(format!(
+                    "must first reply to init with type init_ok and in_reply_to {INIT_ID}"
+                )));
             }
             self.on_init_ok(node);
             return Ok(());
         }
+
         // A response after the client's timeout is ignored and is not an error.
         let Some(operation) = self.clients.end(client, id) else { return Ok(()) };
-        let response = wire::parse_response(&line.body, operation).map_err(blame)?;
-        self.conclude(client, id, operation, Some(node), response);
+        let response = wire::parse_response(&line.body, operation).map_err(misbehaviour)?;
+        self.complete_request(client, id, operation, Some(node), response);
         Ok(())
     }
 
     /// The last `init_ok` starts the scenario.
     fn on_init_ok(&mut self, node: NodeIndex) {
         self.member(node).has_started = true;
-        self.queue.push_urgent(self.now, Due::DeliverInbox(node));
+        self.queue.push_urgent(self.now, QueuedEvent::DeliverInbox(node));
         if matches!(self.phase, Phase::Starting) && self.members.iter().all(|member| member.has_started) {
             self.phase = Phase::Playing { origin: self.now };
         }
@@ -403,17 +430,21 @@ impl Run<'_> {
         let kind = body["type"].to_string();
         let body = body.to_string();
         self.budget.charge(self.now, &kind, body.len() + src.len()).map_err(Stop::Aborted)?;
+
         let mut is_dropped = false;
-        if let Some((now, nemesis)) = self.scenario_time().zip(self.nemesis.as_mut()) {
+        if let Some(now) = self.scenario_time()
+            && let Some(nemesis) = &mut self.nemesis
+        {
             is_dropped = nemesis.on_message(now, (from, to), (self.recognize)(&body));
             self.network.is_lossy = nemesis.is_lossy();
         }
+
         let entry = self.journal.entries.len();
         let delivery = Delivery { line: wire::envelope(entry, src, to, &body), entry: Some(entry) };
         let route = self.network.send(self.scenario_time(), (from, to), is_dropped);
         match route {
-            Ok(Route::Arrives(latency)) => self.queue.push(self.now + latency, Due::Arrival(to, delivery)),
-            Ok(Route::Held(id)) => self.held.entry(id).or_default().push((to, delivery)),
+            Ok(Route::Arrives(latency)) => self.queue.push(self.now + latency, QueuedEvent::Arrival(to, delivery)),
+            Ok(Route::Held(id)) => self.held_messages.entry(id).or_default().push((to, delivery)),
             Err(_) => {}
         }
         let fate = route.err().unwrap_or(Fate::InFlight);
@@ -424,16 +455,16 @@ impl Run<'_> {
     fn send_request(&mut self, node: NodeIndex, operation: Operation) -> Result<(), Stop> {
         let (client, id) = self.clients.begin(operation);
         if let Phase::Closing(closing) = &mut self.phase {
-            closing.awaited = id;
+            closing.pending_id = id;
         }
         let line = wire::envelope(self.journal.entries.len(), &client.to_string(), node, &wire::request(id, operation));
         self.record(Event::Request { client, id, node, operation });
-        self.queue.push(self.now + CLIENT_TIMEOUT, Due::ClientTimeout(client, id));
+        self.queue.push(self.now + CLIENT_TIMEOUT, QueuedEvent::ClientTimeout(client, id));
         self.deliver(node, Delivery { line, entry: None })
     }
 
     /// Records the outcome of a request. In the closing phase, also schedules the next request.
-    fn conclude(
+    fn complete_request(
         &mut self,
         client: ClientIndex,
         id: u64,
@@ -443,7 +474,10 @@ impl Run<'_> {
     ) {
         let is_served = is_success(operation, &response);
         self.record(Event::Outcome { client, id, node, response });
-        if is_served && let Some((now, nemesis)) = self.scenario_time().zip(self.nemesis.as_mut()) {
+        if is_served
+            && let Some(now) = self.scenario_time()
+            && let Some(nemesis) = &mut self.nemesis
+        {
             nemesis.on_success(now, operation);
         }
         self.on_closing_outcome(id, is_served);
