@@ -5,8 +5,8 @@ use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use yew::prelude::*;
 
-use crate::model::{Action, Model, Notice};
-use crate::{js, parts};
+use crate::model::{Action, Finding, Model, Notice, View};
+use crate::{js, parts, words};
 
 /// A request from a component or from the browser.
 #[derive(Clone)]
@@ -29,28 +29,61 @@ pub struct App {
     model: Model,
     on: Callback<Message>,
     /// Whether the selection has changed since the last render and must be scrolled into view.
-    reveal: bool,
+    must_reveal: bool,
     /// The element that gets the focus after the next render.
-    focus: Option<&'static str>,
+    pending_focus: Option<&'static str>,
 }
 
 impl App {
     fn act(&mut self, action: Action) {
-        let watched = |model: &Model| model.view.as_ref().map_or((0, None), |view| (view.tick_ms(), view.selected));
-        let (period_before, selected_before) = watched(&self.model);
-        let shows_box = |model: &Model| model.pasting || model.view.is_none();
-        let (showed_box, is_toggle) = (shows_box(&self.model), matches!(action, Action::TogglePaste));
+        let old_tick_ms = self.tick_ms();
+        let old_selection = self.selection();
+        let showed_paste_box = self.shows_paste_box();
+        let is_toggle = matches!(action, Action::TogglePaste);
+
         self.model.apply(action);
-        match (showed_box, shows_box(&self.model)) {
-            (false, true) => self.focus = Some("#pasted"),
-            (true, false) if is_toggle => self.focus = Some("[data-testid=paste]"),
+
+        match (showed_paste_box, self.shows_paste_box()) {
+            (false, true) => self.pending_focus = Some("#pasted"),
+            (true, false) if is_toggle => self.pending_focus = Some("[data-testid=paste]"),
             _ => {}
         }
-        let (period_ms, selected) = watched(&self.model);
-        if period_ms != period_before {
-            js::tick_every(period_ms);
+        let tick_ms = self.tick_ms();
+        if tick_ms != old_tick_ms {
+            js::tick_every(tick_ms);
         }
-        self.reveal |= selected != selected_before;
+        if self.selection() != old_selection {
+            self.must_reveal = true;
+        }
+    }
+
+    fn tick_ms(&self) -> u32 {
+        self.model.view.as_ref().map_or(0, View::tick_ms)
+    }
+
+    fn selection(&self) -> Option<Finding> {
+        self.model.view.as_ref()?.selected
+    }
+
+    fn shows_paste_box(&self) -> bool {
+        self.model.pasting || self.model.view.is_none()
+    }
+
+    /// The analysis with all its groups, if one is open.
+    fn full_analysis(&self) -> Option<&Analysis> {
+        self.model.whole.as_ref().map(|index| &index.analysis)
+    }
+
+    fn continue_in_laboratory(&mut self) {
+        let Some(view) = &self.model.view else { return };
+        let notice = match laboratory_link(&view.index.analysis, view.cursor) {
+            Ok((url, description)) => {
+                js::open_tab(&url);
+                Notice::Continued(description)
+            }
+            Err(reason) => Notice::Problems(vec![words::no_what_if(&reason)]),
+        };
+        self.act(Action::SetNotice(Some(notice)));
     }
 }
 
@@ -59,30 +92,32 @@ impl Component for App {
     type Properties = ();
 
     fn create(context: &Context<Self>) -> Self {
-        Self { model: Model::default(), on: context.link().callback(|message| message), reveal: false, focus: None }
+        Self {
+            model: Model::default(),
+            on: context.link().callback(|message| message),
+            must_reveal: false,
+            pending_focus: None,
+        }
     }
 
     fn update(&mut self, _: &Context<Self>, message: Message) -> bool {
-        match (message, self.model.view.as_ref().zip(self.model.whole.as_ref())) {
-            (Message::Act(action), _) => self.act(action),
-            (Message::CancelReading, _) => {
+        match message {
+            Message::Act(action) => self.act(action),
+            Message::CancelReading => {
                 js::cancel();
                 self.act(Action::SetNotice(None));
             }
-            (Message::SaveAnalysis, Some((_, whole))) => {
-                js::save("analysis.json", &serde_json::to_string(&whole.analysis).unwrap_or_default());
+            Message::SaveAnalysis => {
+                if let Some(analysis) = self.full_analysis() {
+                    js::save("analysis.json", &serde_json::to_string(analysis).unwrap_or_default());
+                }
             }
-            (Message::SaveReport, Some((_, whole))) => js::save("report.md", &report::markdown(&whole.analysis)),
-            (Message::Continue, Some((view, _))) => match laboratory(&view.index.analysis, view.cursor) {
-                Ok((address, about)) => {
-                    js::open_tab(&address);
-                    self.act(Action::SetNotice(Some(Notice::Continued(about))));
+            Message::SaveReport => {
+                if let Some(analysis) = self.full_analysis() {
+                    js::save("report.md", &report::markdown(analysis));
                 }
-                Err(reason) => {
-                    self.act(Action::SetNotice(Some(Notice::Problems(vec![crate::words::no_what_if(&reason)]))))
-                }
-            },
-            (Message::SaveAnalysis | Message::SaveReport | Message::Continue, None) => {}
+            }
+            Message::Continue => self.continue_in_laboratory(),
         }
         true
     }
@@ -92,17 +127,20 @@ impl Component for App {
     }
 
     fn rendered(&mut self, _: &Context<Self>, _: bool) {
-        if std::mem::take(&mut self.reveal) {
+        if std::mem::take(&mut self.must_reveal) {
             js::reveal();
         }
-        self.focus.take().into_iter().for_each(js::focus);
+        if let Some(selector) = self.pending_focus.take() {
+            js::focus(selector);
+        }
     }
 }
 
 /// Returns a laboratory URL that simulates the cluster from `at` onwards, and a description of how that run differs.
-fn laboratory(analysis: &Analysis, at: Timestamp) -> Result<(String, String), String> {
+fn laboratory_link(analysis: &Analysis, at: Timestamp) -> Result<(String, String), String> {
     let toml = quorumscope_analysis::import::what_if(analysis, at).map_err(|error| error.to_string())?;
     let scenario = Scenario::from_toml(&toml).map_err(|error| error.to_string())?;
-    let about = scenario.about.clone();
-    Ok((format!("index.html{}", share::encode(&ShareLink::to(scenario))), about))
+    let description = scenario.about.clone();
+    let fragment = share::encode(&ShareLink::to(scenario));
+    Ok((format!("index.html{fragment}"), description))
 }

@@ -10,7 +10,7 @@ use quorumscope_analysis::{Analysis, Arrow, Axis, Check, LaneId, LineId, Mark, S
 pub const MAX_TRACKS: u8 = 4;
 
 /// The maximum number of simultaneous marks to scan when ordering a message among them.
-const MAX_AT_ONCE: usize = 64;
+const MAX_SIMULTANEOUS_MARKS: usize = 64;
 
 /// A reference-counted index. Equality is by identity, so components compare it in constant time.
 #[derive(Clone)]
@@ -37,11 +37,11 @@ pub struct Lookups {
     /// The points at which a step of the cursor stops.
     pub stops: Vec<Timestamp>,
     /// The content of each lane.
-    pub lanes: Vec<Content>,
+    pub lanes: Vec<LaneContent>,
     /// Each span's track in its lane; `None` for a role.
     pub tracks: Vec<Option<u8>>,
     /// The indices of the spans that cite an input line involved in a violation.
-    pub violating: Vec<usize>,
+    pub violating_spans: Vec<usize>,
     /// The sorted indices of the arrows that cite an input line involved in a violation.
     pub violating_arrows: Vec<usize>,
     /// The positions in `analysis.values` of each variable, by owner and name.
@@ -58,7 +58,7 @@ pub enum Event {
 
 /// The content of a lane.
 #[derive(Clone, Default)]
-pub struct Content {
+pub struct LaneContent {
     pub has_roles: bool,
     pub has_marks: bool,
     /// The end of the last span on each track.
@@ -76,30 +76,51 @@ pub fn is_role(kind: SpanKind) -> bool {
 }
 
 /// Returns a sort key for simultaneous events: a message follows the mark that reports it and precedes its effect.
-fn place_at_instant(analysis: &Analysis, event: Event) -> usize {
+fn order_within_instant(analysis: &Analysis, event: Event) -> usize {
+    // Marks get the odd keys, so that a message fits before or after each.
+    let mark_key = |index: usize| 2 * index + 1;
     let arrow = match event {
-        Event::Mark(n) => return 2 * n + 1,
+        Event::Mark(index) => return mark_key(index),
         Event::Span(_) => return usize::MAX,
-        Event::Arrow(n) => &analysis.arrows[n],
+        Event::Arrow(index) => &analysis.arrows[index],
     };
+
     let first = analysis.marks.partition_point(|mark| mark.at < arrow.sent);
-    let marks = (first..).zip(&analysis.marks[first..]).take_while(|(_, mark)| mark.at == arrow.sent).take(MAX_AT_ONCE);
-    let of = |lane| marks.clone().filter(move |(_, mark)| mark.lane == Some(lane));
-    let tells = of(arrow.from).find(|(_, mark)| mark.lines.iter().any(|line| arrow.lines.contains(line)));
-    let effect = of(arrow.to).last().filter(|_| arrow.received == Some(arrow.sent) && of(arrow.from).next().is_none());
-    tells.map(|(n, _)| 2 * n + 2).or(effect.map(|(n, _)| 2 * n)).unwrap_or(usize::MAX)
+    let mut sender_has_mark = false;
+    let mut last_receiver_mark = None;
+    for (index, mark) in analysis.marks.iter().enumerate().skip(first).take(MAX_SIMULTANEOUS_MARKS) {
+        if mark.at != arrow.sent {
+            break;
+        }
+        if mark.lane == Some(arrow.from) {
+            let reports_message = mark.lines.iter().any(|line| arrow.lines.contains(line));
+            if reports_message {
+                return mark_key(index) + 1;
+            }
+            sender_has_mark = true;
+        }
+        if mark.lane == Some(arrow.to) {
+            last_receiver_mark = Some(index);
+        }
+    }
+
+    let arrives_instantly = arrow.received == Some(arrow.sent);
+    match last_receiver_mark {
+        Some(index) if arrives_instantly && !sender_has_mark => mark_key(index) - 1,
+        _ => usize::MAX,
+    }
 }
 
-impl Content {
+impl LaneContent {
     /// Adds a span, and returns its track.
-    fn place(&mut self, position: usize, span: &Span) -> Option<u8> {
+    fn add_span(&mut self, position: usize, span: &Span) -> Option<u8> {
         self.spans.push(position);
         if is_role(span.kind) {
             self.has_roles = true;
             return None;
         }
-        let free = self.tracks.iter().position(|end| *end <= span.from).unwrap_or(self.tracks.len());
-        let track = free.min(usize::from(MAX_TRACKS) - 1);
+        let free_track = self.tracks.iter().position(|end| *end <= span.from).unwrap_or(self.tracks.len());
+        let track = free_track.min(usize::from(MAX_TRACKS) - 1);
         match self.tracks.get_mut(track) {
             Some(end) => *end = span.until.max(*end),
             None => self.tracks.push(span.until),
@@ -110,41 +131,71 @@ impl Content {
 
 impl Index {
     pub fn new(analysis: Analysis) -> Self {
-        let mut lanes = vec![Content::default(); analysis.lanes.len()];
-        let place = |(position, span): (usize, &Span)| lanes.get_mut(span.lane.0 as usize)?.place(position, span);
-        let tracks = analysis.spans.iter().enumerate().map(place).collect();
+        let mut lanes = vec![LaneContent::default(); analysis.lanes.len()];
+        let mut tracks = Vec::with_capacity(analysis.spans.len());
+        for (position, span) in analysis.spans.iter().enumerate() {
+            let track = match lanes.get_mut(span.lane.0 as usize) {
+                Some(content) => content.add_span(position, span),
+                None => None,
+            };
+            tracks.push(track);
+        }
         for lane in analysis.marks.iter().filter_map(|mark| mark.lane) {
-            lanes.get_mut(lane.0 as usize).into_iter().for_each(|content| content.has_marks = true);
+            if let Some(content) = lanes.get_mut(lane.0 as usize) {
+                content.has_marks = true;
+            }
         }
 
-        let mut events: Vec<_> = analysis.marks.iter().enumerate().map(|(n, mark)| (mark.at, Event::Mark(n))).collect();
-        let lasting = analysis.spans.iter().enumerate().filter(|(_, span)| !is_role(span.kind));
-        events.extend(lasting.map(|(n, span)| (span.from, Event::Span(n))));
-        events.extend(analysis.arrows.iter().enumerate().map(|(n, arrow)| (arrow.sent, Event::Arrow(n))));
-        events.sort_by_cached_key(|(at, event)| (*at, place_at_instant(&analysis, *event), *event));
-
-        // A step-based analysis may end after its last step, so that the last state has a width. That end is not a
-        // stop.
-        let mut stops = vec![analysis.begin, if analysis.axis == Axis::Step { analysis.begin } else { analysis.end }];
-        stops.extend(events.iter().map(|(at, _)| *at));
-        stops.extend(analysis.spans.iter().map(|span| span.from).chain(analysis.values.iter().map(|value| value.at)));
-        stops.extend(analysis.stderr.iter().map(|line| line.at));
-        stops.sort();
-        stops.dedup();
+        let events = sorted_events(&analysis);
+        let stops = cursor_stops(&analysis, &events);
 
         let mut variables = BTreeMap::<_, BTreeMap<String, Vec<usize>>>::new();
         for (position, value) in analysis.values.iter().enumerate() {
-            variables.entry(value.lane).or_default().entry(value.name.clone()).or_default().push(position);
+            let lane_variables = variables.entry(value.lane).or_default();
+            lane_variables.entry(value.name.clone()).or_default().push(position);
         }
 
-        let failed = analysis.checks.iter().filter(|check| check.holds == Some(false));
-        let mut lines: Vec<LineId> = failed.flat_map(|check| check.lines.iter().copied()).collect();
-        lines.sort();
-        let violates = |quoted: &[LineId]| quoted.iter().any(|line| lines.binary_search(line).is_ok());
-        let violating = (0..analysis.spans.len()).filter(|n| violates(&analysis.spans[*n].lines)).collect();
+        let failed_checks = analysis.checks.iter().filter(|check| check.holds == Some(false));
+        let mut violating_lines: Vec<LineId> = failed_checks.flat_map(|check| check.lines.iter().copied()).collect();
+        violating_lines.sort();
+        let violates = |lines: &[LineId]| lines.iter().any(|line| violating_lines.binary_search(line).is_ok());
+        let violating_spans = (0..analysis.spans.len()).filter(|n| violates(&analysis.spans[*n].lines)).collect();
         let violating_arrows = (0..analysis.arrows.len()).filter(|n| violates(&analysis.arrows[*n].lines)).collect();
-        Self(Rc::new(Lookups { analysis, events, stops, lanes, tracks, violating, violating_arrows, variables }))
+
+        Self(Rc::new(Lookups { analysis, events, stops, lanes, tracks, violating_spans, violating_arrows, variables }))
     }
+}
+
+fn sorted_events(analysis: &Analysis) -> Vec<(Timestamp, Event)> {
+    let mut events = Vec::new();
+    for (index, mark) in analysis.marks.iter().enumerate() {
+        events.push((mark.at, Event::Mark(index)));
+    }
+    for (index, span) in analysis.spans.iter().enumerate() {
+        if !is_role(span.kind) {
+            events.push((span.from, Event::Span(index)));
+        }
+    }
+    for (index, arrow) in analysis.arrows.iter().enumerate() {
+        events.push((arrow.sent, Event::Arrow(index)));
+    }
+    events.sort_by_cached_key(|(at, event)| (*at, order_within_instant(analysis, *event), *event));
+    events
+}
+
+fn cursor_stops(analysis: &Analysis, events: &[(Timestamp, Event)]) -> Vec<Timestamp> {
+    let mut stops = vec![analysis.begin];
+    // A step-based analysis may end after its last step, so that the last state has a width. That end is not a stop.
+    if analysis.axis != Axis::Step {
+        stops.push(analysis.end);
+    }
+    stops.extend(events.iter().map(|(at, _)| *at));
+    stops.extend(analysis.spans.iter().map(|span| span.from));
+    stops.extend(analysis.values.iter().map(|value| value.at));
+    stops.extend(analysis.stderr.iter().map(|line| line.at));
+    stops.sort();
+    stops.dedup();
+    stops
 }
 
 impl Lookups {
@@ -163,29 +214,48 @@ impl Lookups {
     }
 
     pub fn stop_after(&self, at: Timestamp) -> Option<Timestamp> {
-        self.stops.get(self.stops.partition_point(|stop| *stop <= at)).copied()
+        let next = self.stops.partition_point(|stop| *stop <= at);
+        self.stops.get(next).copied()
     }
 
     pub fn stop_before(&self, at: Timestamp) -> Option<Timestamp> {
-        self.stops.get(self.stops.partition_point(|stop| *stop < at).checked_sub(1)?).copied()
+        let earlier_count = self.stops.partition_point(|stop| *stop < at);
+        self.stops[..earlier_count].last().copied()
     }
 
     /// Snaps `point` to the nearest stop within `reach`, if there is one. On a step axis it always snaps.
     pub fn snap(&self, point: f64, reach: f64) -> Timestamp {
         let at = (point.round() as Timestamp).min(self.analysis.end).max(self.analysis.begin);
-        let near = [self.stop_before(at), self.stop_after(at.saturating_sub(1))].into_iter().flatten();
-        let reaches = |stop: &Timestamp| self.analysis.axis == Axis::Step || stop.abs_diff(at) as f64 <= reach;
-        near.filter(reaches).min_by_key(|stop| stop.abs_diff(at)).unwrap_or(at)
+        let neighbours = [self.stop_before(at), self.stop_after(at.saturating_sub(1))].into_iter().flatten();
+        let is_in_reach = |stop: &Timestamp| self.analysis.axis == Axis::Step || stop.abs_diff(at) as f64 <= reach;
+        neighbours.filter(is_in_reach).min_by_key(|stop| stop.abs_diff(at)).unwrap_or(at)
     }
 
     /// Returns the spans of a lane that are active at `at`. The final spans are still active when the analysis ends.
     pub fn spans_at(&self, lane: LaneId, at: Timestamp) -> Vec<&Span> {
-        let positions = self.lanes.get(lane.0 as usize).map_or(&[][..], |content| &content.spans);
-        let started = positions.iter().map(|n| &self.analysis.spans[*n]).take_while(|span| span.from <= at);
-        let holding = started
-            .filter(|span| at < span.until || (at == span.until && (at == self.analysis.end || !is_role(span.kind))));
-        let (roles, others): (Vec<_>, Vec<_>) = holding.partition(|span| is_role(span.kind));
-        roles.last().into_iter().chain(others.iter().take(MAX_TRACKS.into())).copied().collect()
+        let Some(content) = self.lanes.get(lane.0 as usize) else { return Vec::new() };
+        let mut role = None;
+        let mut spans = Vec::new();
+        for position in &content.spans {
+            let span = &self.analysis.spans[*position];
+            if span.from > at {
+                break;
+            }
+            let includes_end = at == self.analysis.end || !is_role(span.kind);
+            let is_active = at < span.until || (at == span.until && includes_end);
+            if !is_active {
+                continue;
+            }
+            if is_role(span.kind) {
+                role = Some(span);
+            } else if spans.len() < usize::from(MAX_TRACKS) {
+                spans.push(span);
+            }
+        }
+        if let Some(role) = role {
+            spans.insert(0, role);
+        }
+        spans
     }
 
     /// The messages that show a violation.
@@ -196,19 +266,31 @@ impl Lookups {
 
     /// Returns the lines that a member has written to stderr up to `at`, newest first.
     pub fn stderr_at(&self, lane: LaneId, at: Timestamp) -> impl Iterator<Item = &Mark> {
-        let written = &self.analysis.stderr[..self.analysis.stderr.partition_point(|line| line.at <= at)];
-        written.iter().rev().filter(move |line| line.lane == Some(lane))
+        let count = self.analysis.stderr.partition_point(|line| line.at <= at);
+        self.analysis.stderr[..count].iter().rev().filter(move |line| line.lane == Some(lane))
     }
 
     /// The variables of a lane at a point, each with whether the last stop changed it.
     pub fn values_at(&self, lane: Option<LaneId>, at: Timestamp) -> impl Iterator<Item = (&Value, bool)> {
-        let (values, stop) = (&self.analysis.values, self.stop_before(at.saturating_add(1)));
-        self.variables.get(&lane).into_iter().flat_map(BTreeMap::values).filter_map(move |positions| {
-            let (last, earlier) = positions[..positions.partition_point(|n| values[*n].at <= at)].split_last()?;
-            let now = &values[*last];
-            let before = earlier.iter().rev().map(|n| &values[*n]).find(|value| value.at < now.at);
-            let differs = before.map_or(now.at > self.analysis.begin, |before| before.value != now.value);
-            Some((now, Some(now.at) == stop && differs))
+        let last_stop = self.stop_before(at.saturating_add(1));
+        let variables = self.variables.get(&lane).into_iter().flat_map(BTreeMap::values);
+        variables.filter_map(move |positions| {
+            let (value, is_change) = self.latest_value(positions, at)?;
+            Some((value, is_change && Some(value.at) == last_stop))
         })
+    }
+
+    /// Returns a variable's value at `at`, and whether it differs from the previous one. `positions` is its history.
+    fn latest_value(&self, positions: &[usize], at: Timestamp) -> Option<(&Value, bool)> {
+        let values = &self.analysis.values;
+        let count = positions.partition_point(|position| values[*position].at <= at);
+        let (last, earlier) = positions[..count].split_last()?;
+        let current = &values[*last];
+        let previous = earlier.iter().rev().map(|position| &values[*position]).find(|value| value.at < current.at);
+        let is_change = match previous {
+            Some(previous) => previous.value != current.value,
+            None => current.at > self.analysis.begin,
+        };
+        Some((current, is_change))
     }
 }

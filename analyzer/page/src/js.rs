@@ -119,9 +119,9 @@ impl Page {
         self.act(Action::SetNotice(Some(Notice::Trace(name))));
     }
 
-    /// Reports that the user supplied more than `most` files.
-    pub fn too_many(&self, most: u32) {
-        self.report_problem(words::too_many(most));
+    /// Reports that the user supplied more than `max_files` files.
+    pub fn too_many(&self, max_files: u32) {
+        self.report_problem(words::too_many(max_files));
     }
 
     /// Reports that the browser could not read the files.
@@ -131,7 +131,8 @@ impl Page {
 
     /// Reports that the analysis could not be fetched from the server.
     pub fn unreachable(&self, address: &str, reason: &str, live: bool) {
-        self.act(Action::Offline(if live { words::OFFLINE.into() } else { words::unreachable(address, reason) }));
+        let text = if live { words::OFFLINE.into() } else { words::unreachable(address, reason) };
+        self.act(Action::Offline(text));
     }
 
     /// Reports that the URL refers to a file on another origin.
@@ -151,7 +152,9 @@ impl Page {
             "save-analysis" => Some(Message::SaveAnalysis),
             _ => Action::of_command(name, value).map(Message::Act),
         };
-        message.into_iter().for_each(|message| self.0.send_message(message));
+        if let Some(message) = message {
+            self.0.send_message(message);
+        }
     }
 
     /// Sets the timeline's width in pixels.

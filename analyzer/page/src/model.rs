@@ -14,10 +14,14 @@ const FRAMES_PER_WINDOW: f64 = 300.0;
 const STEP_MS: u32 = 900;
 /// The name of each speed, and its factor.
 pub const SPEEDS: [(&str, f64); 3] = [(words::SLOW, 0.25), (words::NORMAL, 1.0), (words::FAST, 4.0)];
+/// The position of the normal speed in [`SPEEDS`].
+const NORMAL_SPEED: usize = 1;
+/// The width of the picture and of the timeline until the browser has measured them.
+const DEFAULT_WIDTH_PX: f64 = 800.0;
 /// The margin at each end of the timeline.
 const STRIP_MARGIN_PX: f64 = 8.0;
 /// The snapping distance of a click. A pointer that moves further than this starts a drag.
-const REACH_PX: f64 = 5.0;
+const SNAP_PX: f64 = 5.0;
 /// The minimum time shown before and after a selected leader change: a few election timeouts.
 const CONTEXT_US: f64 = 3e6;
 /// The equivalent of `CONTEXT_US` on a step axis.
@@ -63,12 +67,12 @@ pub struct View {
     /// The position in [`SPEEDS`].
     pub speed: usize,
     /// The index of the leader at whose change playback will stop.
-    leg: Option<usize>,
+    target_leader: Option<usize>,
     pub selected: Option<Finding>,
     /// The picture's width in pixels.
     pub width: f64,
     /// The timeline's width in pixels.
-    strip: f64,
+    strip_width: f64,
     /// The currently pressed pointers.
     pointers: Vec<Pointer>,
 }
@@ -78,6 +82,15 @@ pub struct View {
 pub enum Finding {
     Leader(usize),
     Check(usize),
+}
+
+/// The part of the axis that a selected finding occupies.
+struct Extent {
+    cursor: Timestamp,
+    from: Timestamp,
+    until: Timestamp,
+    /// The minimum time shown before `from` and after `until`.
+    min_context_us: f64,
 }
 
 /// The surface on which a pointer was pressed.
@@ -93,7 +106,7 @@ struct Pointer {
     id: i32,
     surface: Surface,
     x: f64,
-    drags: bool,
+    is_dragging: bool,
 }
 
 #[derive(Clone)]
@@ -138,10 +151,10 @@ pub enum Action {
         id: i32,
         x: f64,
     },
-    /// Releases a pointer. `clicks` is false if the browser cancelled it.
+    /// Releases a pointer. `is_click` is false if the browser cancelled it.
     Release {
         id: i32,
-        clicks: bool,
+        is_click: bool,
     },
 }
 
@@ -171,6 +184,21 @@ impl Action {
     }
 }
 
+impl Finding {
+    /// Finds the same finding in a newer version of the analysis.
+    fn relocate(self, old: &Analysis, new: &Analysis) -> Option<Self> {
+        match self {
+            // A long `watch` session drops its oldest leaders, so indices can shift.
+            Self::Leader(leader) => {
+                let start = old.leaders.get(leader)?.from;
+                new.leaders.iter().position(|leadership| leadership.from == start).map(Self::Leader)
+            }
+            Self::Check(check) if check < new.checks.len() => Some(self),
+            Self::Check(_) => None,
+        }
+    }
+}
+
 impl Model {
     pub fn apply(&mut self, action: Action) {
         match action {
@@ -182,41 +210,55 @@ impl Model {
                 let problems = if problems.is_empty() { vec![words::NOTHING.into()] } else { problems.clone() };
                 self.notice = Some(Notice::Problems(problems));
             }
-            Action::Show { index, live, update } => match &mut self.view {
-                Some(view) if update => {
-                    self.whole = Some(index.clone());
-                    view.update(index, live);
-                    self.notice.take_if(|notice| !matches!(notice, Notice::Trace(_) | Notice::Continued(_)));
+            Action::Show { index, live, update } => self.show(index, live, update),
+            Action::Group(group) => self.show_group(group),
+            other => {
+                if let Some(view) = &mut self.view {
+                    view.apply(&other);
                 }
-                view => {
-                    self.whole = Some(index.clone());
-                    *view = Some(View::new(
-                        index,
-                        live,
-                        view.as_ref().map_or((800.0, 800.0), |old| (old.width, old.strip)),
-                    ));
-                    (self.notice, self.pasting) = (None, false);
-                }
-            },
-            Action::Group(group) => {
-                let (Some(whole), Some(view)) = (&self.whole, &mut self.view) else { return };
-                let other = group.checked_sub(1).and_then(|place| whole.analysis.other_groups.get(place));
-                let index = other.map_or_else(|| whole.clone(), |analysis| Index::new(analysis.clone()));
-                *view = View { stored: view.stored, ..View::new(index, view.live, (view.width, view.strip)) };
             }
-            other => self.view.iter_mut().for_each(|view| view.apply(&other)),
         }
+    }
+
+    fn show(&mut self, index: Index, live: bool, is_update: bool) {
+        self.whole = Some(index.clone());
+        if is_update && let Some(view) = &mut self.view {
+            view.update(index, live);
+            if !matches!(self.notice, Some(Notice::Trace(_) | Notice::Continued(_))) {
+                self.notice = None;
+            }
+            return;
+        }
+
+        let view = match &self.view {
+            Some(old) => View::new(index, live, old.width, old.strip_width),
+            None => View::new(index, live, DEFAULT_WIDTH_PX, DEFAULT_WIDTH_PX),
+        };
+        self.view = Some(view);
+        self.notice = None;
+        self.pasting = false;
+    }
+
+    fn show_group(&mut self, group: usize) {
+        let Some(whole) = &self.whole else { return };
+        let Some(view) = &mut self.view else { return };
+        let other_group = group.checked_sub(1).and_then(|position| whole.analysis.other_groups.get(position));
+        let index = match other_group {
+            Some(analysis) => Index::new(analysis.clone()),
+            None => whole.clone(),
+        };
+        *view = View { stored: view.stored, ..View::new(index, view.live, view.width, view.strip_width) };
     }
 }
 
 impl View {
     /// Opens on the first violation, or else on the whole analysis. The cursor starts at the end if the analysis is
     /// live or ends without a leader.
-    fn new(index: Index, live: bool, (width, strip): (f64, f64)) -> Self {
+    fn new(index: Index, live: bool, width: f64, strip_width: f64) -> Self {
         let analysis = &index.analysis;
-        let first = analysis.leaders.first().map_or(analysis.begin, |first| first.from);
-        let cursor = if live || analysis.leaderless.is_some() { analysis.end } else { first };
-        let violation = analysis.checks.iter().position(|check| check.holds == Some(false)).filter(|_| !live);
+        let first_election = analysis.leaders.first().map_or(analysis.begin, |first| first.from);
+        let cursor = if live || analysis.leaderless.is_some() { analysis.end } else { first_election };
+        let violation = analysis.checks.iter().position(|check| check.holds == Some(false));
         let window = Window::whole(analysis);
         let mut view = Self {
             index,
@@ -225,21 +267,24 @@ impl View {
             window,
             cursor,
             playing: false,
-            speed: 1,
-            leg: None,
+            speed: NORMAL_SPEED,
+            target_leader: None,
             selected: None,
             width,
-            strip,
+            strip_width,
             pointers: vec![],
         };
-        violation.into_iter().for_each(|check| view.select(Finding::Check(check)));
+        if !live && let Some(check) = violation {
+            view.select(Finding::Check(check));
+        }
         view
     }
 
     /// Switches to a newer version of the analysis. A cursor or window at the end follows the new end; otherwise they
     /// stay.
     fn update(&mut self, index: Index, live: bool) {
-        let (old, new) = (&self.index.analysis, &index.analysis);
+        let old = &self.index.analysis;
+        let new = &index.analysis;
         if self.window == Window::whole(old) {
             self.window = Window::whole(new);
         } else if self.cursor == old.end && self.window.contains(old.end) {
@@ -247,15 +292,9 @@ impl View {
         }
         self.window = self.window.within(new);
         self.cursor = if self.cursor == old.end { new.end } else { self.cursor.min(new.end).max(new.begin) };
-        // A long `watch` session drops its oldest leaders, so indices can shift.
-        self.selected = self.selected.and_then(|finding| match finding {
-            Finding::Leader(n) => {
-                let from = old.leaders.get(n)?.from;
-                new.leaders.iter().position(|leader| leader.from == from).map(Finding::Leader)
-            }
-            Finding::Check(n) => new.checks.get(n).map(|_| finding),
-        });
-        (self.index, self.live) = (index, live);
+        self.selected = self.selected.and_then(|finding| finding.relocate(old, new));
+        self.index = index;
+        self.live = live;
     }
 
     pub fn analysis(&self) -> &Analysis {
@@ -267,7 +306,7 @@ impl View {
     }
 
     pub fn overview(&self) -> Scale {
-        let right = (self.strip - STRIP_MARGIN_PX).max(STRIP_MARGIN_PX + 1.0);
+        let right = (self.strip_width - STRIP_MARGIN_PX).max(STRIP_MARGIN_PX + 1.0);
         Scale { window: Window::whole(self.analysis()), left: STRIP_MARGIN_PX, right }
     }
 
@@ -275,7 +314,7 @@ impl View {
     pub fn tick_ms(&self) -> u32 {
         match (self.playing, self.analysis().axis) {
             (false, _) => 0,
-            (true, Axis::Step) => (f64::from(STEP_MS) / SPEEDS[self.speed].1) as u32,
+            (true, Axis::Step) => (f64::from(STEP_MS) / self.speed_factor()) as u32,
             (true, Axis::Wall | Axis::Elapsed) => FRAME_MS,
         }
     }
@@ -289,14 +328,15 @@ impl View {
             | Action::Group(_) => {}
             Action::Stored(is_kept) => self.stored = Some(is_kept),
             Action::Resize(width) => self.width = width,
-            Action::ResizeStrip(width) => self.strip = width,
+            Action::ResizeStrip(width) => self.strip_width = width,
             Action::Speed(speed) => self.speed = speed.min(SPEEDS.len() - 1),
             Action::Faster => self.apply(&Action::Speed(self.speed + 1)),
             Action::Slower => self.speed = self.speed.saturating_sub(1),
-            Action::PlayToMark if self.playing && self.leg.is_some() => self.select_neighbour(true),
+            Action::PlayToMark if self.playing && self.target_leader.is_some() => self.select_neighbour(true),
             Action::PlayToMark => {
                 let analysis = self.analysis();
-                self.leg = (0..analysis.leaders.len()).find(|n| change(analysis, *n) > self.cursor);
+                self.target_leader =
+                    (0..analysis.leaders.len()).find(|n| leader_change_time(analysis, *n) > self.cursor);
                 self.playing = self.cursor < self.index.last();
             }
             Action::Select(finding) => self.select(finding),
@@ -306,7 +346,8 @@ impl View {
             Action::Forward => self.pause_at(self.index.stop_after(self.cursor).unwrap_or(self.cursor)),
             Action::Back => self.pause_at(self.index.stop_before(self.cursor).unwrap_or(self.cursor)),
             Action::TogglePlay => {
-                (self.playing, self.leg) = (!self.playing, None);
+                self.playing = !self.playing;
+                self.target_leader = None;
                 if self.playing && self.cursor >= self.index.last() {
                     self.seek(Timestamp::MIN);
                 }
@@ -317,20 +358,25 @@ impl View {
             Action::Fit => self.window = Window::whole(self.analysis()),
             Action::Press { id, surface, x } => {
                 self.pointers.retain(|other| other.id != id && other.surface == surface);
-                self.pointers.push(Pointer { id, surface, x, drags: false });
+                self.pointers.push(Pointer { id, surface, x, is_dragging: false });
                 if surface != Surface::Lanes {
-                    self.point(surface, x);
+                    self.seek_to_pixel(surface, x);
                 }
             }
             Action::Move { id, x } => self.drag(id, x),
-            Action::Release { id, clicks } => {
+            Action::Release { id, is_click } => {
                 let Some(position) = self.pointers.iter().position(|pointer| pointer.id == id) else { return };
-                let Pointer { surface, x, drags, .. } = self.pointers.remove(position);
-                if clicks && !drags && surface == Surface::Lanes {
-                    self.point(surface, x);
+                let Pointer { surface, x, is_dragging, .. } = self.pointers.remove(position);
+                if is_click && !is_dragging && surface == Surface::Lanes {
+                    self.seek_to_pixel(surface, x);
                 }
             }
         }
+    }
+
+    fn speed_factor(&self) -> f64 {
+        let (_, factor) = SPEEDS[self.speed];
+        factor
     }
 
     fn set_window(&mut self, window: Window) {
@@ -354,15 +400,19 @@ impl View {
         if !self.playing {
             return;
         }
-        self.seek(match self.analysis().axis {
+        let next = match self.analysis().axis {
             Axis::Step => self.index.stop_after(self.cursor).unwrap_or(Timestamp::MAX),
-            Axis::Wall | Axis::Elapsed => self
-                .cursor
-                .saturating_add((self.window.length() * SPEEDS[self.speed].1 / FRAMES_PER_WINDOW).ceil() as Timestamp),
-        });
+            Axis::Wall | Axis::Elapsed => {
+                let frame_length = self.window.length() * self.speed_factor() / FRAMES_PER_WINDOW;
+                self.cursor.saturating_add(frame_length.ceil() as Timestamp)
+            }
+        };
+        self.seek(next);
         self.playing = self.cursor < self.index.last();
-        if let Some(n) = self.leg.filter(|n| change(self.analysis(), *n) <= self.cursor) {
-            self.select(Finding::Leader(n));
+        if let Some(leader) = self.target_leader
+            && leader_change_time(self.analysis(), leader) <= self.cursor
+        {
+            self.select(Finding::Leader(leader));
         }
     }
 
@@ -375,9 +425,10 @@ impl View {
         self.set_window(self.window.zoomed(factor, anchor, self.analysis().axis));
     }
 
-    fn point(&mut self, surface: Surface, x: f64) {
+    fn seek_to_pixel(&mut self, surface: Surface, x: f64) {
         let scale = if surface == Surface::Overview { self.overview() } else { self.scale() };
-        let at = self.index.snap(scale.at(x.max(scale.left).min(scale.right)), REACH_PX * scale.per_pixel());
+        let x = x.max(scale.left).min(scale.right);
+        let at = self.index.snap(scale.at(x), SNAP_PX * scale.per_pixel());
         if surface == Surface::Overview {
             self.set_window(self.window.centred(at as f64));
         }
@@ -387,67 +438,93 @@ impl View {
     /// One pointer on the lanes pans, and two pinch. Elsewhere a pointer scrubs.
     fn drag(&mut self, id: i32, x: f64) {
         let Some(pointer) = self.pointers.iter().find(|pointer| pointer.id == id).copied() else { return };
-        let other = self.pointers.iter().find(|other| other.id != id).map(|other| other.x);
-        match (pointer.surface, other) {
-            (Surface::Ruler | Surface::Overview, _) => self.point(pointer.surface, x),
-            (Surface::Lanes, Some(other)) => {
-                let distance = |x: f64| (x - other).abs().max(REACH_PX);
-                self.zoom(distance(pointer.x) / distance(x), Some(other));
+        let other_x = self.pointers.iter().find(|other| other.id != id).map(|other| other.x);
+        match (pointer.surface, other_x) {
+            (Surface::Ruler | Surface::Overview, _) => self.seek_to_pixel(pointer.surface, x),
+            (Surface::Lanes, Some(other_x)) => {
+                let distance = |x: f64| (x - other_x).abs().max(SNAP_PX);
+                self.zoom(distance(pointer.x) / distance(x), Some(other_x));
             }
-            (Surface::Lanes, None) if pointer.drags || (x - pointer.x).abs() > REACH_PX => {
+            (Surface::Lanes, None) if pointer.is_dragging || (x - pointer.x).abs() > SNAP_PX => {
                 self.apply(&Action::Pan(pointer.x - x));
             }
             (Surface::Lanes, None) => return,
         }
-        for each in &mut self.pointers {
-            (each.x, each.drags) = (if each.id == id { x } else { each.x }, true);
+        for pointer in &mut self.pointers {
+            if pointer.id == id {
+                pointer.x = x;
+            }
+            pointer.is_dragging = true;
         }
     }
 
     fn select(&mut self, finding: Finding) {
         self.selected = Some(finding);
-        let analysis = &self.index.analysis;
-        let (at, from, until, least) = match finding {
-            Finding::Leader(n) => {
-                let Some(leadership) = analysis.leaders.get(n) else { return };
-                let at = change(analysis, n);
-                let next =
-                    analysis.leaders.get(n + 1).filter(|_| leadership.until.is_some()).map_or(at, |next| next.from);
-                (at, at.min(next), at.max(next), CONTEXT_US)
-            }
-            Finding::Check(n) => {
-                let Some((check, at)) = analysis.checks.get(n).and_then(|check| Some((check, check.at?))) else {
-                    return;
-                };
-                let spans = self.index.violating.iter().map(|n| &analysis.spans[*n]);
-                let spans = spans.filter(|span| span.lines.iter().any(|line| check.lines.contains(line)));
-                let arrows =
-                    self.index.arrows_of(check).map(|arrow| (arrow.sent, arrow.received.unwrap_or(arrow.sent)));
-                let shown = spans.map(|span| (span.from, span.until)).chain(arrows);
-                let (from, until) = shown.fold((at, at), |all, one| (all.0.min(one.0), all.1.max(one.1)));
-                (at, from, until, if from == until { CONTEXT_US } else { 0.0 })
-            }
+        let extent = match finding {
+            Finding::Leader(leader) => self.leader_change_extent(leader),
+            Finding::Check(check) => self.violation_extent(check),
         };
-        let least = if analysis.axis == Axis::Step { CONTEXT_STEPS } else { least };
-        let context = least.max((until as f64 - from as f64) / 2.0);
+        let Some(Extent { cursor, from, until, min_context_us }) = extent else { return };
+
+        let min_context = if self.analysis().axis == Axis::Step { CONTEXT_STEPS } else { min_context_us };
+        let context = min_context.max((until as f64 - from as f64) / 2.0);
         self.set_window(Window { from: from as f64 - context, until: until as f64 + context });
-        self.pause_at(at);
+        self.pause_at(cursor);
+    }
+
+    /// The interval from the end of a leadership to the start of the next.
+    fn leader_change_extent(&self, leader: usize) -> Option<Extent> {
+        let analysis = self.analysis();
+        let has_ended = analysis.leaders.get(leader)?.until.is_some();
+        let cursor = leader_change_time(analysis, leader);
+        let next_start = match analysis.leaders.get(leader + 1) {
+            Some(next) if has_ended => next.from,
+            _ => cursor,
+        };
+        Some(Extent { cursor, from: cursor.min(next_start), until: cursor.max(next_start), min_context_us: CONTEXT_US })
+    }
+
+    /// The interval that covers a violation and the spans and messages that show it.
+    fn violation_extent(&self, check: usize) -> Option<Extent> {
+        let analysis = self.analysis();
+        let check = analysis.checks.get(check)?;
+        let cursor = check.at?;
+        let mut from = cursor;
+        let mut until = cursor;
+        for position in &self.index.violating_spans {
+            let span = &analysis.spans[*position];
+            if span.lines.iter().any(|line| check.lines.contains(line)) {
+                from = from.min(span.from);
+                until = until.max(span.until);
+            }
+        }
+        for arrow in self.index.arrows_of(check) {
+            from = from.min(arrow.sent);
+            until = until.max(arrow.received.unwrap_or(arrow.sent));
+        }
+        let min_context_us = if from == until { CONTEXT_US } else { 0.0 };
+        Some(Extent { cursor, from, until, min_context_us })
     }
 
     fn select_neighbour(&mut self, forward: bool) {
         let analysis = self.analysis();
-        let mut all = 0..analysis.leaders.len();
-        let found = match (self.selected, forward) {
-            (Some(Finding::Leader(n)), true) if change(analysis, n) == self.cursor => all.nth(n + 1),
-            (Some(Finding::Leader(n)), false) if change(analysis, n) == self.cursor => n.checked_sub(1),
-            (_, true) => all.find(|n| change(analysis, *n) > self.cursor),
-            (_, false) => all.rfind(|n| change(analysis, *n) < self.cursor),
+        let mut leaders = 0..analysis.leaders.len();
+        let neighbour = match (self.selected, forward) {
+            (Some(Finding::Leader(n)), true) if leader_change_time(analysis, n) == self.cursor => leaders.nth(n + 1),
+            (Some(Finding::Leader(n)), false) if leader_change_time(analysis, n) == self.cursor => n.checked_sub(1),
+            (_, true) => leaders.find(|n| leader_change_time(analysis, *n) > self.cursor),
+            (_, false) => leaders.rfind(|n| leader_change_time(analysis, *n) < self.cursor),
         };
-        found.into_iter().for_each(|n| self.select(Finding::Leader(n)));
+        if let Some(leader) = neighbour {
+            self.select(Finding::Leader(leader));
+        }
     }
 }
 
 /// When a leadership ended, or when it began if it has not ended.
-pub fn change(analysis: &Analysis, leader: usize) -> Timestamp {
-    analysis.leaders.get(leader).map_or(analysis.end, |leadership| leadership.until.unwrap_or(leadership.from))
+pub fn leader_change_time(analysis: &Analysis, leader: usize) -> Timestamp {
+    match analysis.leaders.get(leader) {
+        Some(leadership) => leadership.until.unwrap_or(leadership.from),
+        None => analysis.end,
+    }
 }

@@ -1,6 +1,6 @@
 //! The geometry of the picture. Shapes within a few pixels of each other merge, so the number of shapes is bounded.
 
-use quorumscope_analysis::{LaneId, LaneKind, MarkKind, Span, SpanKind, Timestamp};
+use quorumscope_analysis::{Arrow, LaneId, LaneKind, MarkKind, Span, SpanKind, Timestamp};
 
 use crate::index::{Index, is_role};
 use crate::window::Scale;
@@ -27,7 +27,16 @@ const SENTENCE_PX: f64 = 220.0;
 const FLAGS_HEIGHT: f64 = 17.0;
 const TRACK_HEIGHT: f64 = 19.0;
 /// Up to this many lanes get tall rows in a wide picture.
-const FEW_LANES: usize = 5;
+const MAX_TALL_LANES: usize = 5;
+
+/// A picture counts as wide if it extends beyond this x coordinate.
+const WIDE_PX: f64 = 800.0;
+/// The distance between the end of an arrow and the line of its lane.
+const ARROW_INSET_PX: f64 = 5.0;
+/// The space around the label of a bar, on both sides together.
+const LABEL_PADDING_PX: f64 = 8.0;
+/// The width of bold text relative to normal text.
+const BOLD_FACTOR: f64 = 1.35;
 
 /// The subject of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,13 +50,15 @@ pub enum RowSubject {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Row {
-    pub owner: RowSubject,
+    pub subject: RowSubject,
     /// The y coordinate of the row's name, line and arrow ends.
     pub middle: f64,
-    flags: f64,
+    /// The y coordinate of the row's flags.
+    flags_y: f64,
     /// The height of the row's role bars.
-    role: f64,
-    tracks: f64,
+    role_height: f64,
+    /// The y coordinate at which the first track begins.
+    tracks_top: f64,
 }
 
 /// A span, or several merged spans that overlap on screen.
@@ -83,11 +94,17 @@ pub struct Flag {
     pub count: usize,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Point {
+    pub x: f64,
+    pub y: f64,
+}
+
 /// The arrow of a message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stroke {
-    pub from: (f64, f64),
-    pub to: (f64, f64),
+    pub from: Point,
+    pub to: Point,
     pub received: bool,
     /// Whether the message was lost, in which case the arrow stops short of the receiver.
     pub is_lost: bool,
@@ -112,16 +129,20 @@ pub struct Scene {
 impl Scene {
     pub fn new(index: &Index, scale: Scale) -> Self {
         let lanes = shown_lanes(index, scale);
-        let (rows, height) = rows(index, &lanes, lanes.len() <= FEW_LANES && scale.right > 800.0);
+        let is_tall = lanes.len() <= MAX_TALL_LANES && scale.right > WIDE_PX;
+        let (rows, height) = rows(index, &lanes, is_tall);
         let mut positions = vec![None; index.lanes.len()];
         for (position, row) in rows.iter().enumerate() {
-            if let RowSubject::Lane(lane) = row.owner {
+            if let RowSubject::Lane(lane) = row.subject {
                 positions[lane.0 as usize] = Some(position);
             }
         }
         let layout = Layout { index, scale, rows: &rows, positions };
-        let outlines = index.violating.iter().filter_map(|n| Some(layout.area(*n)?.1)).take(MAX_SHAPES).collect();
-        let (bars, flags, strokes) = (layout.bars(), layout.flags(), layout.strokes());
+        let violating_areas = index.violating_spans.iter().filter_map(|position| layout.area(*position));
+        let outlines = violating_areas.map(|(_, area)| area).take(MAX_SHAPES).collect();
+        let bars = layout.bars();
+        let flags = layout.flags();
+        let strokes = layout.strokes();
         Self { height, hidden: index.lanes.len() - lanes.len(), bars, flags, strokes, outlines, rows }
     }
 }
@@ -134,59 +155,101 @@ pub fn shown_lanes(index: &Index, scale: Scale) -> Vec<LaneId> {
     let kind = |lane: &LaneId| analysis.lanes[lane.0 as usize].kind;
     let mut lanes: Vec<_> = (0..analysis.lanes.len() as u32).map(LaneId).collect();
     if lanes.len() > MAX_LANES {
-        let mut weights = vec![0_u8; lanes.len()];
-        let all =
-            analysis.spans.iter().map(|span| (span, 1)).chain(index.violating.iter().map(|n| (&analysis.spans[*n], 2)));
-        for (span, weight) in all.filter(|(span, _)| scale.window.overlaps(span.from, span.until)) {
-            weights.get_mut(span.lane.0 as usize).into_iter().for_each(|old| *old = weight);
-        }
-        lanes.retain(|lane| kind(lane) != LaneKind::Client || weights[lane.0 as usize] > 0);
-        lanes.sort_by_key(|lane| (weights[lane.0 as usize] < 2, kind(lane) == LaneKind::Client));
+        let relevances = lane_relevances(index, scale);
+        let relevance = |lane: &LaneId| relevances[lane.0 as usize];
+        lanes.retain(|lane| kind(lane) != LaneKind::Client || relevance(lane) != Relevance::Idle);
+        lanes.sort_by_key(|lane| (relevance(lane) != Relevance::Violating, kind(lane) == LaneKind::Client));
         lanes.truncate(MAX_LANES);
     }
-    let violates = |lane: &LaneId| index.violating.iter().any(|n| analysis.spans[*n].lane == *lane);
-    let place = |lane: &LaneId| match kind(lane) {
+    let violates = |lane: &LaneId| index.violating_spans.iter().any(|n| analysis.spans[*n].lane == *lane);
+    let rank = |lane: &LaneId| match kind(lane) {
         LaneKind::Faults => 0,
         LaneKind::Member => 2,
         LaneKind::Client if analysis.arrows.is_empty() => 1,
-        LaneKind::Client => 4 - u8::from(violates(lane)),
+        LaneKind::Client if violates(lane) => 3,
+        LaneKind::Client => 4,
     };
-    lanes.sort_by_key(|lane| (place(lane), *lane));
+    lanes.sort_by_key(|lane| (rank(lane), *lane));
     lanes
 }
 
+/// What a lane shows within the window.
+#[derive(Clone, Copy, PartialEq)]
+enum Relevance {
+    Idle,
+    Active,
+    Violating,
+}
+
+fn lane_relevances(index: &Index, scale: Scale) -> Vec<Relevance> {
+    let mut relevances = vec![Relevance::Idle; index.analysis.lanes.len()];
+    let mut set_if_visible = |span: &Span, relevance: Relevance| {
+        if scale.window.overlaps(span.from, span.until)
+            && let Some(slot) = relevances.get_mut(span.lane.0 as usize)
+        {
+            *slot = relevance;
+        }
+    };
+    for span in &index.analysis.spans {
+        set_if_visible(span, Relevance::Active);
+    }
+    for position in &index.violating_spans {
+        set_if_visible(&index.analysis.spans[*position], Relevance::Violating);
+    }
+    relevances
+}
+
 /// The rows and their total height.
-fn rows(index: &Index, lanes: &[LaneId], tall: bool) -> (Vec<Row>, f64) {
-    let (role_height, gap) = if tall { (32.0, 14.0) } else { (24.0, 6.0) };
-    let analysis = &index.analysis;
-    let changes = analysis.leaders.iter().any(|leadership| leadership.ending.is_some()).then_some(RowSubject::Changes);
-    let system = analysis.marks.iter().any(|mark| mark.lane.is_none()).then_some(RowSubject::System);
+fn rows(index: &Index, lanes: &[LaneId], is_tall: bool) -> (Vec<Row>, f64) {
+    let role_bar_height = if is_tall { 32.0 } else { 24.0 };
+    let gap = if is_tall { 14.0 } else { 6.0 };
+
+    let mut rows = Vec::new();
     let mut top = gap / 2.0;
-    let owners = changes.into_iter().chain(system).chain(lanes.iter().map(|lane| RowSubject::Lane(*lane)));
-    let rows = owners.map(|owner| {
-        let (has_roles, has_marks, tracks) = match owner {
+    for subject in row_subjects(index, lanes) {
+        let (has_roles, has_marks, track_count) = match subject {
             RowSubject::Lane(lane) => {
                 let content = &index.lanes[lane.0 as usize];
-                (content.has_roles, content.has_marks, content.tracks.len() as f64)
+                (content.has_roles, content.has_marks, content.tracks.len())
             }
-            RowSubject::Changes | RowSubject::System => (false, false, 0.0),
+            RowSubject::Changes | RowSubject::System => (false, false, 0),
         };
-        let (role, is_bare) = (if has_roles { role_height } else { 0.0 }, !has_roles && tracks == 0.0);
+        let has_bars = has_roles || track_count > 0;
+        let role_height = if has_roles { role_bar_height } else { 0.0 };
+
         // In a lane without bars, the flags sit on the line with their labels above it.
-        let body = top + if has_marks && !is_bare { FLAGS_HEIGHT } else { 0.0 };
-        let first = if is_bare {
-            2.0 * FLAGS_HEIGHT
-        } else if has_roles {
-            role_height
-        } else {
+        let body_top = if has_marks && has_bars { top + FLAGS_HEIGHT } else { top };
+        let first_line_height = if has_roles {
+            role_bar_height
+        } else if has_bars {
             TRACK_HEIGHT
+        } else {
+            2.0 * FLAGS_HEIGHT
         };
-        let middle = body + first / 2.0;
-        let row = Row { owner, middle, role, flags: if is_bare { middle } else { body - 8.0 }, tracks: body + role };
-        top = body + first.max(role + tracks * TRACK_HEIGHT) + if owner == RowSubject::Changes { -6.0 } else { gap };
-        row
-    });
-    (rows.collect(), top)
+        let middle = body_top + first_line_height / 2.0;
+        let flags_y = if has_bars { body_top - 8.0 } else { middle };
+        rows.push(Row { subject, middle, flags_y, role_height, tracks_top: body_top + role_height });
+
+        let body_height = f64::max(first_line_height, role_height + track_count as f64 * TRACK_HEIGHT);
+        let gap_below = if subject == RowSubject::Changes { -6.0 } else { gap };
+        top = body_top + body_height + gap_below;
+    }
+    (rows, top)
+}
+
+/// The subjects of the rows, from top to bottom.
+fn row_subjects(index: &Index, lanes: &[LaneId]) -> Vec<RowSubject> {
+    let mut subjects = Vec::new();
+    if index.analysis.leaders.iter().any(|leadership| leadership.ending.is_some()) {
+        subjects.push(RowSubject::Changes);
+    }
+    if index.analysis.marks.iter().any(|mark| mark.lane.is_none()) {
+        subjects.push(RowSubject::System);
+    }
+    for lane in lanes {
+        subjects.push(RowSubject::Lane(*lane));
+    }
+    subjects
 }
 
 struct Layout<'a> {
@@ -198,25 +261,33 @@ struct Layout<'a> {
 }
 
 impl Layout<'_> {
-    fn row(&self, lane: LaneId) -> Option<(usize, &Row)> {
-        let position = (*self.positions.get(lane.0 as usize)?)?;
-        Some((position, &self.rows[position]))
+    /// Returns a lane's position in `rows`, if the lane is shown.
+    fn row_index(&self, lane: LaneId) -> Option<usize> {
+        *self.positions.get(lane.0 as usize)?
     }
 
     /// Returns the minimum shape width at which `lines` full lines stay within `MAX_SHAPES`.
-    fn grain(&self, lines: usize, least: f64) -> f64 {
-        least.max((self.scale.right - self.scale.left) / (MAX_SHAPES / lines.max(1) - 1) as f64)
+    fn grain(&self, lines: usize, min_width: f64) -> f64 {
+        let shapes_per_line = MAX_SHAPES / lines.max(1) - 1;
+        min_width.max((self.scale.right - self.scale.left) / shapes_per_line as f64)
     }
 
     /// Returns a span's row index and area, if it is visible.
     fn area(&self, position: usize) -> Option<(usize, Area)> {
         let span = &self.index.analysis.spans[position];
-        let (number, row) = self.row(span.lane).filter(|_| self.scale.window.overlaps(span.from, span.until))?;
+        let row_index = self.row_index(span.lane)?;
+        if !self.scale.window.overlaps(span.from, span.until) {
+            return None;
+        }
+
+        let row = &self.rows[row_index];
         let (top, height) = match self.index.tracks[position] {
-            None => (row.middle - row.role / 2.0, row.role),
-            Some(track) => (row.tracks + f64::from(track) * TRACK_HEIGHT + 2.0, TRACK_HEIGHT - 3.0),
+            None => (row.middle - row.role_height / 2.0, row.role_height),
+            Some(track) => (row.tracks_top + f64::from(track) * TRACK_HEIGHT + 2.0, TRACK_HEIGHT - 3.0),
         };
-        Some((number, Area { left: self.scale.clipped(span.from), right: self.scale.clipped(span.until), top, height }))
+        let left = self.scale.clipped(span.from);
+        let right = self.scale.clipped(span.until);
+        Some((row_index, Area { left, right, top, height }))
     }
 
     fn bars(&self) -> Vec<Bar> {
@@ -228,100 +299,171 @@ impl Layout<'_> {
                 lines[row * per_row + track].push((area, span));
             }
         }
-        // Lines with few spans keep their detail, however crowded the others are.
-        let total: usize = lines.iter().map(Vec::len).sum();
-        let used = lines.iter().filter(|line| !line.is_empty()).count();
-        let grain = |line: &[_]| {
-            if total <= MAX_SHAPES || line.len() <= MAX_SHAPES / used { BAR_PX } else { self.grain(used, BAR_PX) }
-        };
-        let merged = lines.iter().flat_map(|line| merge(line, grain(line), |span| span.kind));
-        merged.map(|(area, span, count)| bar(area, span, count)).collect()
+
+        let span_count: usize = lines.iter().map(Vec::len).sum();
+        let used_lines = lines.iter().filter(|line| !line.is_empty()).count();
+        let mut bars = Vec::new();
+        for line in &lines {
+            // Lines with few spans keep their detail, however crowded the others are.
+            let keeps_detail = span_count <= MAX_SHAPES || line.len() <= MAX_SHAPES / used_lines;
+            let grain = if keeps_detail { BAR_PX } else { self.grain(used_lines, BAR_PX) };
+            for (area, span, count) in merge(line, grain, |span| span.kind) {
+                bars.push(bar(area, span, count));
+            }
+        }
+        bars
     }
 
     fn flags(&self) -> Vec<Flag> {
         let analysis = &self.index.analysis;
         let mut lines: Vec<Vec<Flag>> = vec![Vec::new(); self.rows.len()];
-        let grain = self.grain(self.rows.len(), FLAG_PX);
-        let mut add = |row: usize, at: Timestamp, kind: Option<MarkKind>, count: usize, text: &dyn Fn() -> String| {
-            let (x, line) = (self.scale.x(at as f64), &mut lines[row]);
-            match line.last_mut() {
-                _ if !self.scale.window.contains(at) => {}
-                Some(last) if x < last.x + grain => {
-                    last.count += count;
-                    if mark_rank(kind) > mark_rank(last.kind) {
-                        (last.kind, last.title) = (kind, text());
-                    }
-                }
-                _ => {
-                    let Row { flags: y, middle, .. } = self.rows[row];
-                    let on_line = kind.is_some() && y == middle;
-                    line.push(Flag { x, y, kind, on_line, label: String::new(), title: text(), count });
+        let find_row = |subject| self.rows.iter().position(|row| row.subject == subject);
+
+        if let Some(row) = find_row(RowSubject::Changes) {
+            let mut endings = Vec::new();
+            for leadership in &analysis.leaders {
+                if let Some(at) = leadership.until
+                    && let Some(ending) = &leadership.ending
+                {
+                    endings.push((at, ending));
                 }
             }
-        };
-        let find = |owner| self.rows.iter().position(|row| row.owner == owner);
-        let mut endings: Vec<_> =
-            analysis.leaders.iter().filter_map(|one| Some((one.until?, one.ending.as_ref()?))).collect();
-        endings.sort_by_key(|(at, _)| *at);
-        for (at, ending) in endings {
-            find(RowSubject::Changes).into_iter().for_each(|row| add(row, at, None, 1, &|| words::cause(ending)));
+            endings.sort_by_key(|(at, _)| *at);
+            for (at, ending) in endings {
+                self.add_flag(&mut lines[row], row, at, None, 1, &|| words::cause(ending));
+            }
         }
-        let system = find(RowSubject::System);
+
+        let system_row = find_row(RowSubject::System);
         for mark in &analysis.marks {
-            if let Some(row) = mark.lane.map_or(system, |lane| Some(self.row(lane)?.0)) {
-                add(row, mark.at, Some(mark.kind), mark.count as usize, &|| mark.text.clone());
+            let row = match mark.lane {
+                Some(lane) => self.row_index(lane),
+                None => system_row,
+            };
+            if let Some(row) = row {
+                self.add_flag(&mut lines[row], row, mark.at, Some(mark.kind), mark.count as usize, &|| {
+                    mark.text.clone()
+                });
             }
         }
+
         for line in &mut lines {
-            let mut limit = self.scale.right + 16.0;
-            for flag in line.iter_mut().rev() {
-                let max_width = limit - flag.x - 14.0;
-                flag.label = match flag.kind {
-                    None => shorten(&flag.title, max_width / 1.15),
-                    Some(_) if max_width >= SENTENCE_PX || fits(&flag.title, max_width) => {
-                        shorten(&flag.title, max_width)
-                    }
-                    Some(_) => String::new(),
-                };
-                limit = flag.x;
-            }
+            self.label_flags(line);
         }
         lines.concat()
     }
 
+    /// Appends a flag to the flags of a row, or merges it into the last one if that is too close.
+    fn add_flag(
+        &self,
+        line: &mut Vec<Flag>,
+        row: usize,
+        at: Timestamp,
+        kind: Option<MarkKind>,
+        count: usize,
+        title: &dyn Fn() -> String,
+    ) {
+        if !self.scale.window.contains(at) {
+            return;
+        }
+
+        let x = self.scale.x(at as f64);
+        if let Some(last) = line.last_mut()
+            && x < last.x + self.grain(self.rows.len(), FLAG_PX)
+        {
+            last.count += count;
+            if mark_rank(kind) > mark_rank(last.kind) {
+                last.kind = kind;
+                last.title = title();
+            }
+            return;
+        }
+
+        let Row { flags_y: y, middle, .. } = self.rows[row];
+        let on_line = kind.is_some() && y == middle;
+        line.push(Flag { x, y, kind, on_line, label: String::new(), title: title(), count });
+    }
+
+    /// Gives each flag of a row the label that fits before the next flag.
+    fn label_flags(&self, line: &mut [Flag]) {
+        let mut limit = self.scale.right + 16.0;
+        for flag in line.iter_mut().rev() {
+            let max_width = limit - flag.x - 14.0;
+            if flag.kind.is_none() {
+                flag.label = shorten(&flag.title, max_width / 1.15);
+            } else if max_width >= SENTENCE_PX || fits(&flag.title, max_width) {
+                flag.label = shorten(&flag.title, max_width);
+            }
+            limit = flag.x;
+        }
+    }
+
     /// Of the messages between two lanes, one is drawn every few pixels. Those of a violation are all drawn.
     fn strokes(&self) -> Vec<Stroke> {
-        let (window, count) = (self.scale.window, self.rows.len());
-        let visible = self.index.analysis.arrows.iter().enumerate().filter_map(|(n, arrow)| {
-            let rows = (self.row(arrow.from)?, self.row(arrow.to)?);
-            let is_in = window.overlaps(arrow.sent, arrow.received.unwrap_or(arrow.sent));
-            (is_in && arrow.from != arrow.to).then_some((n, arrow, rows))
-        });
-        let pair = |rows: ((usize, &Row), (usize, &Row))| rows.0.0 * count + rows.1.0;
-        let mut last = vec![None; count * count];
-        visible.clone().for_each(|(.., rows)| last[pair(rows)] = Some(f64::MIN));
-        let grain = self.grain(last.iter().flatten().count().min(MAX_SHAPES / 2), FLAG_PX / 2.0);
-        let drawn = visible.filter_map(|(n, arrow, rows)| {
-            let (x, violates) = (self.scale.clipped(arrow.sent), self.index.violating_arrows.binary_search(&n).is_ok());
-            last[pair(rows)].as_mut().filter(|last| violates || x >= **last + grain).map(|last| *last = x)?;
-            let (from, to) = (rows.0.1.middle, rows.1.1.middle);
-            let inset = (to - from).signum() * 5.0;
-            let (sent, received) = (arrow.sent as f64, arrow.received.unwrap_or(arrow.sent) as f64);
-            // An end outside the window is cut off where the message crosses the edge.
-            let point = |at: f64, y: f64| {
-                let inside = at.max(window.from).min(window.until);
-                let y = if inside == at { y } else { from + (to - from) * (inside - sent) / (received - sent) };
-                (self.scale.x(inside), y)
-            };
-            let end = if arrow.is_lost { to - inset.signum() * (rows.1.1.role / 2.0 + LOST_PX) } else { to - inset };
-            let (from, mut to, title) = (point(sent, from + inset), point(received, end), arrow.text.clone());
-            to.0 += if arrow.is_lost { 2.0 * LOST_PX } else { 0.0 };
-            Some(Stroke { from, to, received: arrow.received.is_some(), is_lost: arrow.is_lost, violates, title })
-        });
-        let (violating, mut others): (Vec<_>, Vec<_>) = drawn.partition(|stroke| stroke.violates);
-        others.truncate(MAX_SHAPES.saturating_sub(violating.len()));
-        others.extend(violating.into_iter().take(MAX_SHAPES));
-        others
+        let arrows = &self.index.analysis.arrows;
+        let row_count = self.rows.len();
+
+        // The x coordinate of the last stroke for each pair of rows, or `None` if the pair has no visible message.
+        let mut last_xs: Vec<Option<f64>> = vec![None; row_count * row_count];
+        for (sender, receiver) in arrows.iter().filter_map(|arrow| self.arrow_rows(arrow)) {
+            last_xs[sender * row_count + receiver] = Some(f64::MIN);
+        }
+        let pair_count = last_xs.iter().flatten().count();
+        let grain = self.grain(pair_count.min(MAX_SHAPES / 2), FLAG_PX / 2.0);
+
+        let mut strokes = Vec::new();
+        let mut violating_strokes = Vec::new();
+        for (position, arrow) in arrows.iter().enumerate() {
+            let Some((sender, receiver)) = self.arrow_rows(arrow) else { continue };
+            let Some(last_x) = &mut last_xs[sender * row_count + receiver] else { continue };
+            let x = self.scale.clipped(arrow.sent);
+            let violates = self.index.violating_arrows.binary_search(&position).is_ok();
+            if violates || x >= *last_x + grain {
+                *last_x = x;
+                let stroke = self.stroke(arrow, &self.rows[sender], &self.rows[receiver], violates);
+                if violates {
+                    violating_strokes.push(stroke);
+                } else {
+                    strokes.push(stroke);
+                }
+            }
+        }
+
+        strokes.truncate(MAX_SHAPES.saturating_sub(violating_strokes.len()));
+        strokes.extend(violating_strokes.into_iter().take(MAX_SHAPES));
+        strokes
+    }
+
+    /// Returns the row indices of a message's sender and receiver, if the message is visible.
+    fn arrow_rows(&self, arrow: &Arrow) -> Option<(usize, usize)> {
+        let is_in_window = self.scale.window.overlaps(arrow.sent, arrow.received.unwrap_or(arrow.sent));
+        if !is_in_window || arrow.from == arrow.to {
+            return None;
+        }
+        Some((self.row_index(arrow.from)?, self.row_index(arrow.to)?))
+    }
+
+    fn stroke(&self, arrow: &Arrow, sender: &Row, receiver: &Row, violates: bool) -> Stroke {
+        let sent = arrow.sent as f64;
+        let received = arrow.received.unwrap_or(arrow.sent) as f64;
+        let height = receiver.middle - sender.middle;
+        let direction = height.signum();
+
+        // An end outside the window is cut off where the message crosses the edge.
+        let clip = |at: f64, y: f64| {
+            let clipped_at = at.max(self.scale.window.from).min(self.scale.window.until);
+            let y = if clipped_at == at { y } else { sender.middle + height * (clipped_at - sent) / (received - sent) };
+            Point { x: self.scale.x(clipped_at), y }
+        };
+
+        let end_inset = if arrow.is_lost { receiver.role_height / 2.0 + LOST_PX } else { ARROW_INSET_PX };
+        let from = clip(sent, sender.middle + direction * ARROW_INSET_PX);
+        let mut to = clip(received, receiver.middle - direction * end_inset);
+        if arrow.is_lost {
+            to.x += 2.0 * LOST_PX;
+        }
+        let title = arrow.text.clone();
+        Stroke { from, to, received: arrow.received.is_some(), is_lost: arrow.is_lost, violates, title }
     }
 }
 
@@ -331,11 +473,11 @@ fn merge<T: Copy>(line: &[(Area, T)], grain: f64, kind: impl Fn(T) -> SpanKind) 
     let mut merged: Vec<(Area, T, usize)> = Vec::new();
     for &(area, item) in line {
         match merged.last_mut() {
-            Some((last, shown, count)) if area.right <= last.right => {
+            Some((last, representative, count)) if area.right <= last.right => {
                 *count += 1;
                 let is_narrow = last.right - last.left < 2.0 * grain;
-                if is_narrow && span_rank(kind(item)) > span_rank(kind(*shown)) {
-                    *shown = item;
+                if is_narrow && span_rank(kind(item)) > span_rank(kind(*representative)) {
+                    *representative = item;
                 }
             }
             last => {
@@ -348,7 +490,8 @@ fn merge<T: Copy>(line: &[(Area, T)], grain: f64, kind: impl Fn(T) -> SpanKind) 
 }
 
 fn bar(area: Area, span: &Span, count: usize) -> Bar {
-    let (title, max_width) = (words::span(span), area.right - area.left - 8.0);
+    let title = words::span(span);
+    let max_width = area.right - area.left - LABEL_PADDING_PX;
     let label = if is_role(span.kind) {
         let choices =
             [title.clone(), words::role(span.kind).into(), span.term.map(|term| term.to_string()).unwrap_or_default()];
@@ -361,27 +504,29 @@ fn bar(area: Area, span: &Span, count: usize) -> Bar {
 
 /// Returns a bar for each leadership period, for the overview.
 pub fn leadership_bars(index: &Index, scale: Scale, top: f64, height: f64) -> Vec<Bar> {
-    let mut line: Vec<_> = (index.analysis.leaders.iter())
-        .map(|one| {
-            let (left, right) = (scale.clipped(one.from), scale.clipped(one.until.unwrap_or(index.analysis.end)));
-            (Area { left, right, top, height }, one)
-        })
-        .collect();
-    line.sort_by_key(|(_, one)| one.from);
-    let bars = merge(&line, BAR_PX, |_| SpanKind::Leader).into_iter().map(|(area, one, count)| {
-        let name = index.name(one.leader);
-        let label = shorten(name, area.right - area.left - 8.0);
-        Bar { area, kind: SpanKind::Leader, term: one.term, label, title: name.into(), count }
-    });
-    bars.collect()
+    let mut line = Vec::new();
+    for leadership in &index.analysis.leaders {
+        let left = scale.clipped(leadership.from);
+        let right = scale.clipped(leadership.until.unwrap_or(index.analysis.end));
+        line.push((Area { left, right, top, height }, leadership));
+    }
+    line.sort_by_key(|(_, leadership)| leadership.from);
+
+    let mut bars = Vec::new();
+    for (area, leadership, count) in merge(&line, BAR_PX, |_| SpanKind::Leader) {
+        let name = index.name(leadership.leader);
+        let label = shorten(name, area.right - area.left - LABEL_PADDING_PX);
+        bars.push(Bar { area, kind: SpanKind::Leader, term: leadership.term, label, title: name.into(), count });
+    }
+    bars
 }
 
 /// Returns the x coordinates of the overview columns that contain events.
 pub fn activity(index: &Index, scale: Scale) -> Vec<f64> {
-    let columns =
-        (0..((scale.right - scale.left) / BAR_PX) as u32).map(|column| scale.left + f64::from(column) * BAR_PX);
-    let before = |x: f64| index.events.partition_point(|(at, _)| (*at as f64) < scale.at(x));
-    columns.filter(|x| before(*x) < before(x + BAR_PX)).collect()
+    let column_count = ((scale.right - scale.left) / BAR_PX) as u32;
+    let columns = (0..column_count).map(|column| scale.left + f64::from(column) * BAR_PX);
+    let events_before = |x: f64| index.events.partition_point(|(at, _)| (*at as f64) < scale.at(x));
+    columns.filter(|x| events_before(*x) < events_before(x + BAR_PX)).collect()
 }
 
 /// Of two merged spans, the one with the higher rank is shown.
@@ -411,20 +556,25 @@ fn fits(text: &str, max_width: f64) -> bool {
 
 /// Truncates a text to `max_width` pixels.
 pub fn shorten(text: &str, max_width: f64) -> String {
-    match (max_width / LETTER_PX) as usize {
-        _ if fits(text, max_width) => text.into(),
-        ..MIN_LETTERS => String::new(),
-        letters => text.chars().take(letters - 1).chain(['…']).collect(),
+    if fits(text, max_width) {
+        return text.into();
     }
+    let max_letters = (max_width / LETTER_PX) as usize;
+    if max_letters < MIN_LETTERS {
+        return String::new();
+    }
+    text.chars().take(max_letters - 1).chain(['…']).collect()
 }
 
 /// Fits a lane's name into `max_width` pixels of bold text. Member names tend to differ at the end, so the middle is
 /// elided.
-pub fn name(name: &str, max_width: f64) -> String {
-    let (letters, most) = (name.chars().count(), (max_width / (LETTER_PX * 1.35)) as usize);
-    if letters <= most {
+pub fn elide_name(name: &str, max_width: f64) -> String {
+    let letters = name.chars().count();
+    let max_letters = (max_width / (LETTER_PX * BOLD_FACTOR)) as usize;
+    if letters <= max_letters {
         return name.into();
     }
-    let head = most.saturating_sub(1) / 2;
-    name.chars().take(head).chain(['…']).chain(name.chars().skip(letters + head + 1 - most)).collect()
+    let head_len = max_letters.saturating_sub(1) / 2;
+    let tail_start = letters + head_len + 1 - max_letters;
+    name.chars().take(head_len).chain(['…']).chain(name.chars().skip(tail_start)).collect()
 }

@@ -25,7 +25,7 @@ fn mark(lane: u32, at: Timestamp, kind: MarkKind) -> Mark {
 }
 
 /// Of two members, the first leads until 40 s and the second from 42 s.
-fn change(end_s: Timestamp) -> Analysis {
+fn leader_change(end_s: Timestamp) -> Analysis {
     let ending = Ending {
         cause: Cause::Paused,
         sure: false,
@@ -52,9 +52,12 @@ fn show(analysis: Analysis, update: bool) -> Action {
     Action::Show { index: Index::new(analysis), live: update, update }
 }
 
-fn after(analysis: Analysis, actions: impl IntoIterator<Item = Action>) -> View {
+fn view_after(analysis: Analysis, actions: impl IntoIterator<Item = Action>) -> View {
     let mut model = Model::default();
-    [show(analysis, false)].into_iter().chain(actions).for_each(|action| model.apply(action));
+    model.apply(show(analysis, false));
+    for action in actions {
+        model.apply(action);
+    }
     model.view.expect("the analysis has lanes")
 }
 
@@ -78,7 +81,7 @@ fn large_input_merges_into_bounded_scene() {
         arrows: points().map(arrow).collect(),
         ..Analysis::default()
     };
-    let scene = scene_of(&after(analysis, [Action::Resize(3000.0)]));
+    let scene = scene_of(&view_after(analysis, [Action::Resize(3000.0)]));
     for shapes in [scene.bars.len(), scene.flags.len(), scene.strokes.len()] {
         assert!((MAX_SHAPES / 2..=MAX_SHAPES).contains(&shapes), "{shapes}");
     }
@@ -88,22 +91,22 @@ fn large_input_merges_into_bounded_scene() {
 
 #[test]
 fn brief_leadership_stays_visible_when_zoomed_out() {
-    let mut analysis = change(86_400);
+    let mut analysis = leader_change(86_400);
     let roles = [(0, 1000, SpanKind::Follower), (1000, 1001, SpanKind::Candidate), (1001, 1002, SpanKind::Leader)];
     analysis.spans = roles.map(|(from, until, kind)| span(0, from * SECOND, until * SECOND, kind)).into();
-    let kinds: Vec<_> = scene_of(&after(analysis, [])).bars.iter().map(|bar| bar.kind).collect();
+    let kinds: Vec<_> = scene_of(&view_after(analysis, [])).bars.iter().map(|bar| bar.kind).collect();
     assert_eq!(kinds, [SpanKind::Follower, SpanKind::Leader]);
 }
 
 #[test]
 fn overlapping_operations_get_tracks_above_members() {
-    let mut analysis = change(100);
+    let mut analysis = leader_change(100);
     analysis.lanes.extend(lanes(1, LaneKind::Client));
     analysis.spans = [(0, 30), (10, 20), (30, 50)].map(|(a, b)| span(2, a * SECOND, b * SECOND, SpanKind::Done)).into();
-    let scene = scene_of(&after(analysis, []));
-    let owners: Vec<_> = scene.rows.iter().map(|row| row.owner).collect();
+    let scene = scene_of(&view_after(analysis, []));
+    let subjects: Vec<_> = scene.rows.iter().map(|row| row.subject).collect();
     assert_eq!(
-        owners,
+        subjects,
         [RowSubject::Changes, RowSubject::Lane(LaneId(2)), RowSubject::Lane(LaneId(0)), RowSubject::Lane(LaneId(1))]
     );
     let [first, third, second] = [0, 1, 2].map(|n| scene.bars[n].area);
@@ -116,7 +119,7 @@ fn large_history_opens_on_outlined_violation() {
     spans[499].lines = vec![LineId(7)];
     let check = Check { name: "".into(), holds: Some(false), text: "".into(), at: Some(600), lines: vec![LineId(7)] };
     let lanes = lanes(500, LaneKind::Client);
-    let view = after(Analysis { end: 100 * SECOND, lanes, spans, checks: vec![check], ..Analysis::default() }, []);
+    let view = view_after(Analysis { end: 100 * SECOND, lanes, spans, checks: vec![check], ..Analysis::default() }, []);
     assert_eq!((view.selected, view.cursor), (Some(Finding::Check(0)), 600));
     assert!(view.window.length() < 3e6);
     let scene = scene_of(&view);
@@ -125,18 +128,27 @@ fn large_history_opens_on_outlined_violation() {
 
 #[test]
 fn violating_messages_survive_thinning() {
-    let mut analysis = change(100);
+    let mut analysis = leader_change(100);
     analysis.lanes.extend(lanes(1, LaneKind::Client));
     let arrow = |n: u32| {
-        let (from, to, sent) = (LaneId(0), LaneId(1), Timestamp::from(n) * 1_000);
-        Arrow { from, to, sent, received: None, is_lost: true, text: "".into(), lines: vec![LineId(n)] }
+        let sent = Timestamp::from(n) * 1_000;
+        Arrow {
+            from: LaneId(0),
+            to: LaneId(1),
+            sent,
+            received: None,
+            is_lost: true,
+            text: "".into(),
+            lines: vec![LineId(n)],
+        }
     };
     analysis.arrows = (0..100_000).map(arrow).collect();
-    let (at, lines) = (Some(analysis.arrows[60_002].sent), [40_001, 60_001, 60_002].map(LineId).into());
+    let at = Some(analysis.arrows[60_002].sent);
+    let lines = [40_001, 60_001, 60_002].map(LineId).into();
     analysis.checks = vec![Check { name: "".into(), holds: Some(false), text: "".into(), at, lines }];
-    let scene = scene_of(&after(analysis, []));
+    let scene = scene_of(&view_after(analysis, []));
     assert_eq!(scene.strokes.iter().filter(|stroke| stroke.violates).count(), 3);
-    assert_eq!(scene.rows.last().map(|row| row.owner), Some(RowSubject::Lane(LaneId(2))));
+    assert_eq!(scene.rows.last().map(|row| row.subject), Some(RowSubject::Lane(LaneId(2))));
 }
 
 #[test]
@@ -155,12 +167,12 @@ fn ticks_use_round_values_and_minimal_precision() {
 
 #[test]
 fn long_name_is_elided_in_the_middle() {
-    assert_eq!(scene::name("etcd-control-plane-2", 80.0), "etc…ne-2");
+    assert_eq!(scene::elide_name("etcd-control-plane-2", 80.0), "etc…ne-2");
 }
 
 #[test]
 fn selecting_leader_change_zooms_to_transition() {
-    let view = after(change(100), [Action::NextLeader]);
+    let view = view_after(leader_change(100), [Action::NextLeader]);
     assert_eq!((view.selected, view.cursor), (Some(Finding::Leader(0)), 40 * SECOND));
     assert_eq!(view.window, Window { from: 37e6, until: 45e6 });
     assert_eq!(scene_of(&view).flags[0].label, "probably paused or starved");
@@ -168,35 +180,43 @@ fn selecting_leader_change_zooms_to_transition() {
 
 #[test]
 fn zoom_keeps_anchor_and_respects_limits() {
-    let (whole, zoomed) = (after(change(100), []), after(change(100), [Action::Zoom(0.25, Some(300.0))]));
+    let whole = view_after(leader_change(100), []);
+    let zoomed = view_after(leader_change(100), [Action::Zoom(0.25, Some(300.0))]);
     assert!((whole.scale().at(300.0) - zoomed.scale().at(300.0)).abs() < 1.0);
     assert_eq!(zoomed.window.length().round(), (whole.window.length() / 4.0).round());
-    assert_eq!(after(change(100), vec![Action::ZOOM_IN; 60]).window.length().round(), 100.0);
-    assert_eq!(after(change(100), [Action::ZOOM_IN, Action::ZOOM_OUT, Action::ZOOM_OUT]).window, whole.window);
+    assert_eq!(view_after(leader_change(100), vec![Action::ZOOM_IN; 60]).window.length().round(), 100.0);
+    assert_eq!(
+        view_after(leader_change(100), [Action::ZOOM_IN, Action::ZOOM_OUT, Action::ZOOM_OUT]).window,
+        whole.window
+    );
 }
 
 #[test]
 fn drag_pans_click_snaps_and_pinch_zooms() {
     let press = |id, x| Action::Press { id, surface: Surface::Lanes, x };
-    let (to, release) = (|id, x| Action::Move { id, x }, Action::Release { id: 1, clicks: true });
-    let start = after(change(100), [Action::NextLeader]);
-    let then = |actions: &[Action]| after(change(100), [&[Action::NextLeader], actions].concat());
+    let move_to = |id, x| Action::Move { id, x };
+    let release = Action::Release { id: 1, is_click: true };
+    let start = view_after(leader_change(100), [Action::NextLeader]);
+    let continue_with = |actions: &[Action]| view_after(leader_change(100), [&[Action::NextLeader], actions].concat());
 
-    let dragged = then(&[press(1, 400.0), to(1, 300.0), release.clone()]);
+    let dragged = continue_with(&[press(1, 400.0), move_to(1, 300.0), release.clone()]);
     assert_eq!(dragged.cursor, start.cursor);
     assert!((dragged.scale().at(300.0) - start.scale().at(400.0)).abs() < 1.0);
 
     let x = start.scale().x(41e6) + 3.0;
-    let clicked = then(&[press(1, x), to(1, x + 1.0), release.clone()]);
+    let clicked = continue_with(&[press(1, x), move_to(1, x + 1.0), release.clone()]);
     assert_eq!((clicked.cursor, clicked.window), (41 * SECOND, start.window));
 
-    let pinched = then(&[press(1, 300.0), press(2, 400.0), to(2, 500.0), release]);
+    let pinched = continue_with(&[press(1, 300.0), press(2, 400.0), move_to(2, 500.0), release]);
     assert_eq!((pinched.window.length().round(), pinched.cursor), (4e6, start.cursor));
 }
 
 #[test]
 fn playback_scrolls_window_and_stops_at_end() {
-    let view = after(change(100), [Action::NextLeader, Action::TogglePlay].into_iter().chain(vec![Action::Tick; 3000]));
+    let view = view_after(
+        leader_change(100),
+        [Action::NextLeader, Action::TogglePlay].into_iter().chain(vec![Action::Tick; 3000]),
+    );
     assert_eq!((view.cursor, view.tick_ms()), (100 * SECOND, 0));
     assert!(view.window.contains(view.cursor) && view.window.length() < 9e6);
 }
@@ -207,7 +227,9 @@ fn step_highlights_only_changed_variables() {
     let values =
         vec![value(0, "x", "0"), value(0, "y", "0"), value(1, "x", "1"), value(1, "y", "0"), value(2, "y", "1")];
     let index = Index::new(Analysis { axis: Axis::Step, end: 2, values, ..Analysis::default() });
-    let state = |at| index.values_at(None, at).map(|(one, changed)| (one.value.as_str(), changed)).collect::<Vec<_>>();
+    let state = |at| {
+        index.values_at(None, at).map(|(variable, changed)| (variable.value.as_str(), changed)).collect::<Vec<_>>()
+    };
     assert_eq!(state(0), [("0", false), ("0", false)]);
     assert_eq!(state(1), [("1", true), ("0", false)]);
     assert_eq!(state(2), [("1", false), ("1", true)]);
@@ -215,17 +237,18 @@ fn step_highlights_only_changed_variables() {
 
 #[test]
 fn live_update_follows_only_from_the_end() {
-    let before = after(change(100), [Action::NextLeader]);
-    let kept = after(change(100), [Action::NextLeader, show(change(110), true)]);
+    let before = view_after(leader_change(100), [Action::NextLeader]);
+    let kept = view_after(leader_change(100), [Action::NextLeader, show(leader_change(110), true)]);
     assert_eq!((kept.window, kept.cursor, kept.selected), (before.window, before.cursor, before.selected));
-    let following = after(change(100), [Action::Seek(Timestamp::MAX), Action::ZOOM_IN, show(change(200), true)]);
+    let following =
+        view_after(leader_change(100), [Action::Seek(Timestamp::MAX), Action::ZOOM_IN, show(leader_change(200), true)]);
     assert!(following.cursor == 200 * SECOND && following.window.contains(following.cursor));
 }
 
 #[test]
 fn empty_import_keeps_current_view() {
     let mut model = Model::default();
-    model.apply(show(change(100), false));
+    model.apply(show(leader_change(100), false));
     model.apply(show(Analysis { problems: vec!["a.bin is binary.".into()], ..Analysis::default() }, false));
     assert_eq!(model.notice, Some(Notice::Problems(vec!["a.bin is binary.".into()])));
     assert_eq!(model.view.map(|view| view.analysis().leaders.len()), Some(2));
@@ -237,7 +260,8 @@ fn extreme_timestamps_do_not_panic() {
         for axis in [Axis::Wall, Axis::Elapsed, Axis::Step] {
             let keys = ["end", "less-time", "step-back", "play", "next-mark", "more-time", "lead-on", "start"]
                 .map(|name| Action::of_command(name, "").unwrap());
-            let view = after(Analysis { axis, begin, end, ..change(100) }, keys.into_iter().chain([Action::Tick]));
+            let view =
+                view_after(Analysis { axis, begin, end, ..leader_change(100) }, keys.into_iter().chain([Action::Tick]));
             assert!(view.scale().ticks(axis).len() < 20 && scene_of(&view).bars.len() <= 2);
         }
     }
@@ -246,43 +270,50 @@ fn extreme_timestamps_do_not_panic() {
 #[test]
 fn play_to_next_stops_at_leader_change() {
     for speed in [0, 1, 99] {
-        let view =
-            after(change(100), [Action::Speed(speed), Action::PlayToMark].into_iter().chain(vec![Action::Tick; 600]));
+        let view = view_after(
+            leader_change(100),
+            [Action::Speed(speed), Action::PlayToMark].into_iter().chain(vec![Action::Tick; 600]),
+        );
         assert_eq!((view.cursor, view.playing, view.selected), (40 * SECOND, false, Some(Finding::Leader(0))));
     }
-    assert_eq!(after(change(100), [Action::PlayToMark, Action::PlayToMark]).cursor, 40 * SECOND);
+    assert_eq!(view_after(leader_change(100), [Action::PlayToMark, Action::PlayToMark]).cursor, 40 * SECOND);
 }
 
 #[test]
 fn simultaneous_vote_precedes_election_win() {
-    let told = |lane, line| Mark { lines: vec![LineId(line)], ..mark(lane, 5, MarkKind::Election) };
-    let (from, to, text) = (LaneId(0), LaneId(1), "vote".to_owned());
+    let logged_mark = |lane, line| Mark { lines: vec![LineId(line)], ..mark(lane, 5, MarkKind::Election) };
+    let from = LaneId(0);
+    let to = LaneId(1);
+    let text = "vote".to_owned();
     let arrows = vec![Arrow { from, to, sent: 5, received: Some(5), is_lost: false, text, lines: vec![LineId(0)] }];
     let order = |marks| {
-        let index = Index::new(Analysis { marks, arrows: arrows.clone(), ..change(60) });
+        let index = Index::new(Analysis { marks, arrows: arrows.clone(), ..leader_change(60) });
         index.events.iter().map(|(_, event)| *event).collect::<Vec<_>>()
     };
-    assert_eq!(order(vec![told(0, 0), told(1, 1)]), [Event::Mark(0), Event::Arrow(0), Event::Mark(1)]);
-    assert_eq!(order(vec![told(1, 1)]), [Event::Arrow(0), Event::Mark(0)]);
+    assert_eq!(order(vec![logged_mark(0, 0), logged_mark(1, 1)]), [Event::Mark(0), Event::Arrow(0), Event::Mark(1)]);
+    assert_eq!(order(vec![logged_mark(1, 1)]), [Event::Arrow(0), Event::Mark(0)]);
 }
 
 #[test]
 fn paste_box_stays_open_until_import_succeeds() {
     let mut model = Model::default();
-    for action in
-        [show(change(60), false), Action::TogglePaste, show(Analysis::default(), false), show(change(70), true)]
-    {
+    for action in [
+        show(leader_change(60), false),
+        Action::TogglePaste,
+        show(Analysis::default(), false),
+        show(leader_change(70), true),
+    ] {
         model.apply(action);
     }
     assert!(model.pasting);
-    model.apply(show(change(60), false));
+    model.apply(show(leader_change(60), false));
     assert!(!model.pasting);
 }
 
 #[test]
 fn each_group_has_its_own_view() {
-    let whole = || Analysis { other_groups: vec![change(70)], ..change(60) };
-    let view = after(whole(), [Action::Stored(true), Action::Select(Finding::Leader(1)), Action::Group(1)]);
+    let whole = || Analysis { other_groups: vec![leader_change(70)], ..leader_change(60) };
+    let view = view_after(whole(), [Action::Stored(true), Action::Select(Finding::Leader(1)), Action::Group(1)]);
     assert_eq!((view.analysis().end, view.selected, view.stored), (70 * SECOND, None, Some(true)));
-    assert_eq!(after(whole(), [Action::Group(1), Action::Group(0)]).analysis().end, 60 * SECOND);
+    assert_eq!(view_after(whole(), [Action::Group(1), Action::Group(0)]).analysis().end, 60 * SECOND);
 }

@@ -31,9 +31,9 @@ impl Window {
     pub fn whole(analysis: &Analysis) -> Self {
         let length = (analysis.end as f64 - analysis.begin as f64).max(min_length(analysis.axis));
         // A step's label is drawn to its right, so leave space after the last one.
-        let after = if analysis.axis == Axis::Step { 0.5 } else { 0.0 };
+        let padding = if analysis.axis == Axis::Step { 0.5 } else { 0.0 };
         let from = analysis.begin as f64 - length * MARGIN;
-        Self { from, until: from + length * (1.0 + 2.0 * MARGIN) + after }
+        Self { from, until: from + length * (1.0 + 2.0 * MARGIN) + padding }
     }
 
     pub fn length(self) -> f64 {
@@ -48,8 +48,8 @@ impl Window {
         from as f64 <= self.until && until as f64 >= self.from
     }
 
-    pub fn shifted(self, by: f64) -> Self {
-        Self { from: self.from + by, until: self.until + by }
+    pub fn shifted(self, offset: f64) -> Self {
+        Self { from: self.from + offset, until: self.until + offset }
     }
 
     pub fn centred(self, at: f64) -> Self {
@@ -113,23 +113,24 @@ impl Scale {
 
     /// Returns the x coordinate and label of each tick.
     pub fn ticks(self, axis: Axis) -> Vec<(f64, String)> {
-        let step = round_step(self.per_pixel() * if axis == Axis::Step { TICK_PX / 2.0 } else { TICK_PX }, axis);
+        let label_px = if axis == Axis::Step { TICK_PX / 2.0 } else { TICK_PX };
+        let step = round_step(self.per_pixel() * label_px, axis);
         let first = (self.window.from / step as f64).ceil() as i64;
-        let most = ((self.right - self.left) / TICK_PX * 2.0) as i64 + 1;
-        let points = (0..most).filter_map(|count| first.checked_add(count)?.checked_mul(step));
+        let max_ticks = ((self.right - self.left) / TICK_PX * 2.0) as i64 + 1;
+        let points = (0..max_ticks).filter_map(|count| first.checked_add(count)?.checked_mul(step));
         points.filter(|at| self.window.contains(*at)).map(|at| (self.x(at as f64), label(axis, at, step))).collect()
     }
 }
 
-/// Returns the smallest round tick interval that is at least `wanted`.
-fn round_step(wanted: f64, axis: Axis) -> i64 {
-    let decimal =
+/// Returns the smallest round tick interval that is at least `min_step`.
+fn round_step(min_step: f64, axis: Axis) -> i64 {
+    let decimal_steps =
         |unit: i64| (0..18).flat_map(move |power| [1, 2, 5].map(|n| unit.saturating_mul(n * 10_i64.pow(power))));
-    let enough = |step: &i64| *step as f64 >= wanted;
-    let step = if axis == Axis::Wall && wanted > 5.0 * SECOND as f64 {
-        ROUND_SECONDS.map(|seconds| seconds * SECOND).into_iter().chain(decimal(DAY)).find(enough)
+    let is_long_enough = |step: &i64| *step as f64 >= min_step;
+    let step = if axis == Axis::Wall && min_step > 5.0 * SECOND as f64 {
+        ROUND_SECONDS.map(|seconds| seconds * SECOND).into_iter().chain(decimal_steps(DAY)).find(is_long_enough)
     } else {
-        decimal(1).find(enough)
+        decimal_steps(1).find(is_long_enough)
     };
     step.unwrap_or(i64::MAX)
 }
@@ -141,12 +142,15 @@ fn label(axis: Axis, at: Timestamp, step: i64) -> String {
     match axis {
         Axis::Step => at.to_string(),
         Axis::Elapsed => {
-            let (sign, us) = (if at < 0 { "-" } else { "" }, at.unsigned_abs());
+            let sign = if at < 0 { "-" } else { "" };
+            let us = at.unsigned_abs();
             format!("{sign}{}{} s", us / 1_000_000, fraction(us % 1_000_000))
         }
-        Axis::Wall if step >= 60 * SECOND && at % DAY == 0 => time::format(axis, at).chars().take(10).collect(),
+        Axis::Wall if step >= 60 * SECOND && at % DAY == 0 => {
+            time::format(axis, at).chars().take("YYYY-MM-DD".len()).collect()
+        }
         Axis::Wall => {
-            let clock: String = time::of_day(at).chars().take(8).collect();
+            let clock: String = time::of_day(at).chars().take("hh:mm:ss".len()).collect();
             clock + &fraction(at.rem_euclid(SECOND).unsigned_abs())
         }
     }

@@ -105,6 +105,8 @@ pub const NO_EVENTS: &str = "This analysis has no events.";
 pub const CHANGED: &str = " (changed)";
 pub const IDLE: &str = "Nothing is in progress.";
 
+const DAY_US: u64 = 86_400_000_000;
+
 fn count(n: usize, noun: &str) -> String {
     format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
 }
@@ -121,8 +123,8 @@ pub fn trace(name: &str) -> String {
     format!("{name} is a Quorumscope trace. ")
 }
 
-pub fn too_many(most: u32) -> String {
-    format!("Too many files (more than {most}). Choose the folder that contains the logs.")
+pub fn too_many(max_files: u32) -> String {
+    format!("Too many files (more than {max_files}). Choose the folder that contains the logs.")
 }
 
 pub fn unreadable(reason: &str) -> String {
@@ -142,8 +144,8 @@ pub fn headline(analysis: &Analysis) -> String {
     let verdict = report::of_checks(analysis);
     if !verdict.is_empty() {
         // The list of checks has the reasons.
-        let firsts = verdict.iter().filter_map(|sentences| sentences.split(". ").next());
-        return firsts.map(|sentence| sentence.trim_end_matches('.')).collect::<Vec<_>>().join(". ");
+        let first_sentences = verdict.iter().filter_map(|sentences| sentences.split(". ").next());
+        return first_sentences.map(|sentence| sentence.trim_end_matches('.')).collect::<Vec<_>>().join(". ");
     }
     if let Some(leaderless) = &analysis.leaderless {
         return leaderless.explanation.split(": ").next().unwrap_or_default().to_owned();
@@ -165,7 +167,8 @@ pub fn group(analysis: &Analysis) -> String {
 
 /// Describes the input formats and the time range that they cover.
 pub fn extent(analysis: &Analysis) -> String {
-    let (formats, length) = (analysis.formats.join(", "), length(analysis.axis, analysis.begin, analysis.end));
+    let formats = analysis.formats.join(", ");
+    let length = length(analysis.axis, analysis.begin, analysis.end);
     match analysis.axis {
         Axis::Wall => format!("{formats} · {length} from {} UTC", time::format(analysis.axis, analysis.begin)),
         Axis::Elapsed | Axis::Step => format!("{formats} · {length}"),
@@ -181,14 +184,17 @@ pub fn length(axis: Axis, from: Timestamp, until: Timestamp) -> String {
 
 /// Formats a time, omitting the date if the analysis is shorter than a day.
 pub fn instant(analysis: &Analysis, at: Timestamp) -> String {
-    let is_short = analysis.axis == Axis::Wall && analysis.end.abs_diff(analysis.begin) < 86_400_000_000;
+    let is_short = analysis.axis == Axis::Wall && analysis.end.abs_diff(analysis.begin) < DAY_US;
     if is_short { time::of_day(at) } else { time::format(analysis.axis, at) }
 }
 
 /// Formats the time at which a value was last reported, if that is before the cursor. Logs report an index only
 /// occasionally.
 pub fn reported_at(analysis: &Analysis, at: Timestamp, cursor: Timestamp) -> Option<String> {
-    (analysis.axis != Axis::Step && at < cursor).then(|| format!(" at {}", instant(analysis, at)))
+    if analysis.axis == Axis::Step || at >= cursor {
+        return None;
+    }
+    Some(format!(" at {}", instant(analysis, at)))
 }
 
 pub fn reign(analysis: &Analysis, leadership: &Leadership) -> String {
@@ -212,11 +218,11 @@ pub fn cause(ending: &Ending) -> String {
 }
 
 pub fn tally(causes: &[(Cause, usize)]) -> String {
-    causes.iter().map(|(cause, times)| format!("{times} × {}", cause.name())).collect::<Vec<_>>().join(", ")
+    causes.iter().map(|(cause, occurrences)| format!("{occurrences} × {}", cause.name())).collect::<Vec<_>>().join(", ")
 }
 
-pub fn page(first: usize, last: usize, all: usize) -> String {
-    format!("{first} to {last} of {all}")
+pub fn page(first: usize, last: usize, total: usize) -> String {
+    format!("{first} to {last} of {total}")
 }
 
 pub fn verdict(check: &Check) -> &'static str {
@@ -228,12 +234,13 @@ pub fn verdict(check: &Check) -> &'static str {
 }
 
 pub fn offset(name: &str, clock: Offset) -> String {
-    let side = if clock.ahead_us < 0 { "behind" } else { "ahead" };
-    let (by, within) = (time::duration(clock.ahead_us.saturating_abs()), time::duration(clock.uncertainty_us));
+    let direction = if clock.ahead_us < 0 { "behind" } else { "ahead" };
+    let amount = time::duration(clock.ahead_us.saturating_abs());
+    let uncertainty = time::duration(clock.uncertainty_us);
     match (clock.ahead_us, clock.uncertainty_us) {
         (0, 0) => format!("{name}: no offset"),
-        (0, _) => format!("{name}: no offset, ± {within}"),
-        _ => format!("{name}: {by} {side}, ± {within}"),
+        (0, _) => format!("{name}: no offset, ± {uncertainty}"),
+        _ => format!("{name}: {amount} {direction}, ± {uncertainty}"),
     }
 }
 

@@ -11,7 +11,7 @@ use crate::model::{Action, Finding};
 use crate::words;
 
 /// The number of leaders per page of the list.
-const PAGE: usize = 50;
+const PAGE_SIZE: usize = 50;
 
 #[derive(PartialEq, Properties)]
 pub struct Props {
@@ -19,12 +19,12 @@ pub struct Props {
     /// The analysis with all its groups.
     pub whole: Index,
     pub selected: Option<Finding>,
-    pub kept: Option<bool>,
+    pub stored: Option<bool>,
     pub on: On,
 }
 
 #[function_component]
-pub fn Answer(props: &Props) -> Html {
+pub fn Findings(props: &Props) -> Html {
     let analysis = &props.index.analysis;
     let clocks: Vec<_> =
         analysis.lanes.iter().filter_map(|lane| Some(words::offset(&lane.name, lane.clock?))).collect();
@@ -35,7 +35,7 @@ pub fn Answer(props: &Props) -> Html {
             if !analysis.coverage.is_empty() { <p data-testid="coverage">{ &analysis.coverage }</p> }
             { for report::troubles(analysis).into_iter().map(|trouble| html! { <p>{ trouble }</p> }) }
             <p class="quiet">{ words::extent(analysis) }</p>
-            if let Some(is_kept) = props.kept {
+            if let Some(is_kept) = props.stored {
                 <p class="quiet kept" data-testid="kept" role="status">{ if is_kept { words::KEPT } else { words::NOT_KEPT } }
                     if is_kept { <button data-testid="forget" onclick={|_| crate::js::forget_files()}>{ words::FORGET }</button> }
                 </p>
@@ -62,17 +62,18 @@ pub fn Answer(props: &Props) -> Html {
 
 /// Renders the group selector for a server that runs several consensus groups, with each group's headline.
 fn groups(props: &Props) -> Html {
-    let (whole, on) = (&props.whole.analysis, props.on.clone());
+    let whole = &props.whole.analysis;
     if whole.group.is_empty() {
         return Html::default();
     }
-    let chosen = move |event: Event| on.emit(Action::Group(crate::js::chosen_option(&event)).into());
+    let on = props.on.clone();
+    let on_change = move |event: Event| on.emit(Action::Group(crate::js::chosen_option(&event)).into());
     let option = |group: &Analysis| {
         html! { <option selected={group.group == props.index.analysis.group}>{ words::group(group) }</option> }
     };
     html! {
         <label class="groups">{ words::groups(whole.other_groups.len() + 1) }
-            <select data-testid="groups" onchange={chosen}>{ for [whole].into_iter().chain(&whole.other_groups).map(option) }</select>
+            <select data-testid="groups" onchange={on_change}>{ for [whole].into_iter().chain(&whole.other_groups).map(option) }</select>
         </label>
     }
 }
@@ -87,11 +88,11 @@ fn sentences(title: &'static str, name: &'static str, sentences: &[String]) -> H
 }
 
 /// Renders a finding. Selecting it moves the picture there and expands its evidence.
-fn finding(props: &Props, which: Finding, class: &'static str, summary: Html, proof: impl Fn() -> Html) -> Html {
-    let selected = props.selected == Some(which);
+fn finding(props: &Props, id: Finding, class: &'static str, summary: Html, proof: impl Fn() -> Html) -> Html {
+    let selected = props.selected == Some(id);
     html! {
         <li class={classes!("finding", class, selected.then_some("selected"))}>
-            <button aria-expanded={selected.to_string()} onclick={emits(&props.on, Action::Select(which))}>{ summary }</button>
+            <button aria-expanded={selected.to_string()} onclick={emits(&props.on, Action::Select(id))}>{ summary }</button>
             if selected { <div class="proof">{ proof() }</div> }
         </li>
     }
@@ -99,22 +100,27 @@ fn finding(props: &Props, which: Finding, class: &'static str, summary: Html, pr
 
 fn checks(props: &Props, title: &'static str, violated: bool) -> Html {
     let analysis = &props.index.analysis;
-    let chosen = analysis.checks.iter().enumerate().filter(|(_, check)| (check.holds == Some(false)) == violated);
-    let entries: Vec<_> = chosen.clone().take(MAX_LISTED).map(|(n, one)| check(props, n, one)).collect();
-    let rest = chosen.count() - entries.len();
+    let checks = analysis.checks.iter().enumerate().filter(|(_, check)| (check.holds == Some(false)) == violated);
+    let entries: Vec<_> =
+        checks.clone().take(MAX_LISTED).map(|(position, item)| check(props, position, item)).collect();
+    let omitted_count = checks.count() - entries.len();
     html! {
         if !entries.is_empty() {
             <h3>{ title }</h3>
             <ul data-testid={if violated { "violations" } else { "checks" }}>
                 { for entries }
-                if rest > 0 { <li class="quiet">{ words::more(rest) }</li> }
+                if omitted_count > 0 { <li class="quiet">{ words::more(omitted_count) }</li> }
             </ul>
         }
     }
 }
 
 fn check(props: &Props, position: usize, check: &Check) -> Html {
-    let class = check.holds.map_or("open", |holds| if holds { "holds" } else { "broken" });
+    let class = match check.holds {
+        Some(true) => "holds",
+        Some(false) => "broken",
+        None => "open",
+    };
     let summary = html! {
         <><span class="head"><b>{ &check.name }</b><span class="quiet">{ words::verdict(check) }</span></span><span>{ &check.text }</span></>
     };
@@ -135,14 +141,14 @@ fn evidence(props: &Props, check: &Check) -> Html {
             </button></li>
         }
     };
-    let all: Vec<_> = index.arrows_of(check).take(MAX_LISTED).map(message).collect();
+    let messages: Vec<_> = index.arrows_of(check).take(MAX_LISTED).map(message).collect();
     let lines = quotes(&index.analysis, &check.lines);
-    if all.is_empty() {
+    if messages.is_empty() {
         return lines;
     }
     html! {
         <>
-            <ol class="happenings" data-testid="contradiction">{ for all }</ol>
+            <ol class="happenings" data-testid="contradiction">{ for messages }</ol>
             <details><summary>{ words::QUOTED_LINES }</summary>{ lines }</details>
         </>
     }
@@ -150,15 +156,15 @@ fn evidence(props: &Props, check: &Check) -> Html {
 
 /// The answer to "Why is there no leader?". Each fact opens to the lines that show it.
 fn leaderless(analysis: &Analysis) -> Html {
-    let Some(answer) = &analysis.leaderless else { return Html::default() };
+    let Some(leaderless) = &analysis.leaderless else { return Html::default() };
     let fact = |fact: &Fact| statement(analysis, &fact.text, &fact.lines);
     html! {
         <>
             <h3>{ words::NO_LEADER }</h3>
             <div class="finding leaderless" data-testid="leaderless">
-                <p class="cause">{ &answer.explanation }</p>
-                <ul>{ listed(answer.facts.iter().map(fact)) }</ul>
-                if !answer.next.is_empty() { <p><b>{ words::NEXT_STEP }</b>{ &answer.next }</p> }
+                <p class="cause">{ &leaderless.explanation }</p>
+                <ul>{ listed(leaderless.facts.iter().map(fact)) }</ul>
+                if !leaderless.next.is_empty() { <p><b>{ words::NEXT_STEP }</b>{ &leaderless.next }</p> }
             </div>
         </>
     }
@@ -177,56 +183,58 @@ fn statement(analysis: &Analysis, text: &str, lines: &[LineId]) -> Html {
 
 /// The answer to "Why is this member stuck?". Members with the same remedy share a box.
 fn impairments(analysis: &Analysis) -> Html {
-    let group = |alike: &[Impairment]| {
+    let group = |impairments: &[Impairment]| {
         html! {
             <div class="finding leaderless" data-testid="impairment">
-                <ul>{ listed(alike.iter().map(|one| statement(analysis, &report::impairment(one), &one.lines))) }</ul>
-                <p><b>{ words::NEXT_STEP }</b>{ &alike[0].next }</p>
+                <ul>{ listed(impairments.iter().map(|item| statement(analysis, &report::impairment(item), &item.lines))) }</ul>
+                <p><b>{ words::NEXT_STEP }</b>{ &impairments[0].next }</p>
             </div>
         }
     };
     html! {
         if !analysis.impairments.is_empty() {
             <h3>{ words::IMPAIRMENTS }</h3>
-            { for analysis.impairments.chunk_by(|one, other| one.next == other.next).take(MAX_LISTED).map(group) }
+            { for analysis.impairments.chunk_by(|left, right| left.next == right.next).take(MAX_LISTED).map(group) }
         }
     }
 }
 
 fn warnings(analysis: &Analysis) -> Html {
-    let is_all = report::is_summary_only(analysis);
-    let all = analysis.warnings.iter().map(|warning| statement(analysis, &report::warning(warning), &warning.lines));
+    let is_summary_only = report::is_summary_only(analysis);
+    let statements =
+        analysis.warnings.iter().map(|warning| statement(analysis, &report::warning(warning), &warning.lines));
     html! {
         if !analysis.warnings.is_empty() {
             <details class="warnings" data-testid="warnings" open={analysis.leaders.is_empty()}>
-                <summary>{ if is_all { words::WARNINGS } else { words::OTHER_WARNINGS } }</summary>
-                <ul>{ listed(all) }</ul>
+                <summary>{ if is_summary_only { words::WARNINGS } else { words::OTHER_WARNINGS } }</summary>
+                <ul>{ listed(statements) }</ul>
             </details>
         }
     }
 }
 
 fn leaders(props: &Props) -> Html {
-    let all = &props.index.analysis.leaders;
-    let first = if let Some(Finding::Leader(n)) = props.selected { n / PAGE * PAGE } else { 0 };
-    let end = all.len().min(first + PAGE);
-    let turn = |label: &'static str, to: Option<usize>| {
+    let leaderships = &props.index.analysis.leaders;
+    let page = if let Some(Finding::Leader(position)) = props.selected { position / PAGE_SIZE } else { 0 };
+    let first = page * PAGE_SIZE;
+    let end = leaderships.len().min(first + PAGE_SIZE);
+    let page_button = |label: &'static str, to: Option<usize>| {
         html! {
             <button disabled={to.is_none()} onclick={to.map(|n| emits(&props.on, Action::Select(Finding::Leader(n))))}>{ label }</button>
         }
     };
     html! {
-        if !all.is_empty() {
+        if !leaderships.is_empty() {
             <h3>{ words::LEADERS }</h3>
-            if all.len() > PAGE {
-                <p class="quiet">{ tally(all) }</p>
+            if leaderships.len() > PAGE_SIZE {
+                <p class="quiet">{ tally(leaderships) }</p>
                 <div class="pages">
-                    { turn(words::EARLIER, first.checked_sub(PAGE)) }
-                    <span class="quiet">{ words::page(first + 1, end, all.len()) }</span>
-                    { turn(words::LATER, (end < all.len()).then_some(end)) }
+                    { page_button(words::EARLIER, first.checked_sub(PAGE_SIZE)) }
+                    <span class="quiet">{ words::page(first + 1, end, leaderships.len()) }</span>
+                    { page_button(words::LATER, (end < leaderships.len()).then_some(end)) }
                 </div>
             }
-            <ol data-testid="leaders">{ for (first..end).map(|n| leader(props, n, &all[n])) }</ol>
+            <ol data-testid="leaders">{ for (first..end).map(|n| leader(props, n, &leaderships[n])) }</ol>
         }
     }
 }
@@ -238,12 +246,13 @@ fn tally(leaders: &[Leadership]) -> String {
         *counts.entry(ending.cause).or_insert(0_usize) += 1;
     }
     let mut counts: Vec<_> = counts.into_iter().collect();
-    counts.sort_by_key(|(_, times)| usize::MAX - times);
+    counts.sort_by_key(|(_, count)| usize::MAX - count);
     words::tally(&counts)
 }
 
 fn leader(props: &Props, position: usize, leadership: &Leadership) -> Html {
-    let (analysis, ending) = (&props.index.analysis, leadership.ending.as_ref());
+    let analysis = &props.index.analysis;
+    let ending = leadership.ending.as_ref();
     let summary = html! {
         <>
             <span class="head">

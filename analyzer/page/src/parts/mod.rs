@@ -28,7 +28,7 @@ pub fn page(model: &Model, on: &On) -> Html {
             <section aria-label={words::NOTICE} aria-live="polite">{ model.notice.as_ref().map(|notice| banner(notice, on)).unwrap_or_default() }</section>
             if let (Some(view), Some(whole)) = (&model.view, &model.whole) {
                 <main class="told">
-                    <findings::Answer index={view.index.clone()} whole={whole.clone()} selected={view.selected} kept={view.stored} on={on.clone()} />
+                    <findings::Findings index={view.index.clone()} whole={whole.clone()} selected={view.selected} stored={view.stored} on={on.clone()} />
                     <picture::Picture view={view.clone()} on={on.clone()} />
                     { now::now(view, on) }
                 </main>
@@ -41,7 +41,8 @@ pub fn page(model: &Model, on: &On) -> Html {
 }
 
 fn emits<E>(on: &On, message: impl Into<Message>) -> Callback<E> {
-    let (on, message) = (on.clone(), message.into());
+    let on = on.clone();
+    let message: Message = message.into();
     Callback::from(move |_| on.emit(message.clone()))
 }
 
@@ -86,10 +87,10 @@ enum Choice {
 }
 
 fn chooser(label: Html, choice: Choice, class: &'static str) -> Html {
-    let chosen = move |event: Event| js::open_chosen(&event, choice == Choice::More);
+    let on_change = move |event: Event| js::open_chosen(&event, choice == Choice::More);
     html! {
         <label class={classes!("chooser", class)}>{ label }
-            <input class="aloud" type="file" multiple=true webkitdirectory={choice == Choice::Directory} onchange={chosen} />
+            <input class="aloud" type="file" multiple=true webkitdirectory={choice == Choice::Directory} onchange={on_change} />
         </label>
     }
 }
@@ -111,11 +112,11 @@ fn paste_box(has_analysis: bool) -> Html {
 fn banner(notice: &Notice, on: &On) -> Html {
     let text = match notice {
         Notice::Reading { done, total } => {
-            let share = (*total > 0.0).then(|| (done / total).to_string());
+            let fraction = if *total > 0.0 { Some((done / total).to_string()) } else { None };
             return html! {
                 <div class="banner" data-testid="reading" aria-live="off">
                     <span>{ words::reading(*done, *total) }</span>
-                    <progress aria-label={words::READING} value={share} />
+                    <progress aria-label={words::READING} value={fraction} />
                     <button onclick={emits(on, Message::CancelReading)}>{ words::CANCEL }</button>
                 </div>
             };
@@ -126,8 +127,9 @@ fn banner(notice: &Notice, on: &On) -> Html {
             html! { <p>{ words::trace(name) }<a href="index.html">{ words::OPEN_IN_LABORATORY }</a></p> }
         }
     };
+    let is_problem = !matches!(notice, Notice::Continued(_));
     html! {
-        <div class={classes!("banner", (!matches!(notice, Notice::Continued(_))).then_some("problem"))} data-testid="notice">{ text }
+        <div class={classes!("banner", is_problem.then_some("problem"))} data-testid="notice">{ text }
             <button class="plain square small" aria-label={words::CLOSE} onclick={emits(on, Action::SetNotice(None))}>{ glyph(Icon::Close) }</button>
         </div>
     }
@@ -148,7 +150,7 @@ fn welcome() -> Html {
                 { paste_box(false) }
                 <p class="quiet">{ words::PRIVATE }</p>
             </div>
-            <dl class="formats">{ for words::FORMATS.iter().map(|(kind, which)| html! { <><dt>{ *kind }</dt><dd>{ *which }</dd></> }) }</dl>
+            <dl class="formats">{ for words::FORMATS.iter().map(|(kind, examples)| html! { <><dt>{ *kind }</dt><dd>{ *examples }</dd></> }) }</dl>
             <div class="manual"><a href="docs/how-to/logs.html">{ words::MANUAL }</a></div>
         </main>
     }
@@ -156,11 +158,11 @@ fn welcome() -> Html {
 
 /// The first items of a list, and how many are left out.
 fn listed(items: impl ExactSizeIterator<Item = Html>) -> Html {
-    let rest = items.len().saturating_sub(MAX_LISTED);
+    let omitted_count = items.len().saturating_sub(MAX_LISTED);
     html! {
         <>
             { for items.take(MAX_LISTED).map(|item| html! { <li>{ item }</li> }) }
-            if rest > 0 { <li>{ words::more(rest) }</li> }
+            if omitted_count > 0 { <li>{ words::more(omitted_count) }</li> }
         </>
     }
 }

@@ -11,9 +11,10 @@ use crate::words;
 
 /// The maximum number of variables shown per lane, which is more than fit on a screen.
 const MAX_VARIABLES: usize = 60;
-/// The number of events listed before the current one. `EVENTS` is the total.
+/// The number of events listed before the current one.
 const EVENTS_BEFORE: usize = 2;
-const EVENTS: usize = 14;
+/// The total number of events listed.
+const MAX_EVENTS: usize = 14;
 /// The number of recent stderr lines shown per member.
 const STDERR_LINES: usize = 3;
 
@@ -40,17 +41,22 @@ pub fn now(view: &View, on: &On) -> Html {
 }
 
 fn state(view: &View, lane: LaneId) -> Option<Html> {
-    let (spans, variables) = (view.index.spans_at(lane, view.cursor), variables(view, Some(lane)));
-    let about = view.analysis().lanes.get(lane.0 as usize)?;
-    let known: Vec<_> = [&about.id, &about.address].into_iter().flatten().map(String::as_str).collect();
-    let keeps_place = about.kind == LaneKind::Member && view.index.lanes[lane.0 as usize].has_roles;
-    (keeps_place || !spans.is_empty() || variables.is_some()).then(|| html! {
+    let spans = view.index.spans_at(lane, view.cursor);
+    let variables = variables(view, Some(lane));
+    let lane_info = view.analysis().lanes.get(lane.0 as usize)?;
+    let identifiers: Vec<_> = [&lane_info.id, &lane_info.address].into_iter().flatten().map(String::as_str).collect();
+    let is_always_shown = lane_info.kind == LaneKind::Member && view.index.lanes[lane.0 as usize].has_roles;
+    if !is_always_shown && spans.is_empty() && variables.is_none() {
+        return None;
+    }
+
+    Some(html! {
         <li>
-            <b>{ &about.name }</b>
+            <b>{ &lane_info.name }</b>
             <div>
                 <div class="doing">
                     { for spans.iter().map(|span| html! { <span class="chip" data-hue={hue(span.term)}>{ words::span(span) }</span> }) }
-                    if !known.is_empty() { <span class="quiet">{ known.join(" · ") }</span> }
+                    if !identifiers.is_empty() { <span class="quiet">{ identifiers.join(" · ") }</span> }
                 </div>
                 { variables.unwrap_or_default() }
                 { stderr(view, lane) }
@@ -61,25 +67,27 @@ fn state(view: &View, lane: LaneId) -> Option<Html> {
 
 /// Renders a member's last stderr lines up to the cursor, including further lines written exactly at the cursor.
 fn stderr(view: &View, lane: LaneId) -> Html {
-    let written = view.index.stderr_at(lane, view.cursor).take(MAX_LISTED).enumerate();
-    let shown = written.take_while(|(n, line)| *n < STDERR_LINES || line.at == view.cursor);
-    let mut lines: Vec<_> = shown
-        .map(|(_, line)| {
-            html! {
-                <li class={classes!((line.at == view.cursor).then_some("fresh"))}>
-                    <span class="when">{ words::instant(view.analysis(), line.at) }</span><span title={line.text.clone()}>{ &line.text }</span>
-                </li>
-            }
-        })
-        .collect();
+    let mut lines = Vec::new();
+    for line in view.index.stderr_at(lane, view.cursor).take(MAX_LISTED) {
+        let is_fresh = line.at == view.cursor;
+        if lines.len() >= STDERR_LINES && !is_fresh {
+            break;
+        }
+        lines.push(html! {
+            <li class={classes!(is_fresh.then_some("fresh"))}>
+                <span class="when">{ words::instant(view.analysis(), line.at) }</span><span title={line.text.clone()}>{ &line.text }</span>
+            </li>
+        });
+    }
     lines.reverse();
     html! { if !lines.is_empty() { <ol class="stderr" aria-label={words::STDERR} data-testid="stderr">{ for lines }</ol> } }
 }
 
 fn variables(view: &View, lane: Option<LaneId>) -> Option<Html> {
-    let mut all = view.index.values_at(lane, view.cursor);
-    let shown: Vec<_> = (all.by_ref().take(MAX_VARIABLES))
-        .map(|(value, changed)| html! {
+    let mut values = view.index.values_at(lane, view.cursor);
+    let mut entries = Vec::new();
+    for (value, changed) in values.by_ref().take(MAX_VARIABLES) {
+        entries.push(html! {
             <div class={classes!(changed.then_some("changed"))}>
                 <dt>{ &value.name }</dt>
                 <dd>
@@ -88,27 +96,30 @@ fn variables(view: &View, lane: Option<LaneId>) -> Option<Html> {
                     if changed { <span class="aloud">{ words::CHANGED }</span> }
                 </dd>
             </div>
-        })
-        .collect();
-    let rest = all.count();
-    (!shown.is_empty()).then(|| {
-        html! {
-            <>
-                <dl class={classes!("variables", lane.is_none().then_some("system"))}>{ for shown }</dl>
-                if rest > 0 { <p class="quiet">{ words::more(rest) }</p> }
-            </>
-        }
+        });
+    }
+    if entries.is_empty() {
+        return None;
+    }
+
+    let omitted_count = values.count();
+    Some(html! {
+        <>
+            <dl class={classes!("variables", lane.is_none().then_some("system"))}>{ for entries }</dl>
+            if omitted_count > 0 { <p class="quiet">{ words::more(omitted_count) }</p> }
+        </>
     })
 }
 
 /// Renders the events around the cursor. The latest ones at or before it are highlighted and show their input lines.
 fn events(view: &View, on: &On) -> Html {
-    let all = &view.index.events;
-    let past = all.partition_point(|(at, _)| *at <= view.cursor);
-    let current = past.checked_sub(1).map(|last| all[last].0);
-    let first = all.partition_point(|(at, _)| Some(*at) < current);
+    let events = &view.index.events;
+    let past_count = events.partition_point(|(at, _)| *at <= view.cursor);
+    let current_time = events[..past_count].last().map(|(at, _)| *at);
+    let first = events.partition_point(|(at, _)| Some(*at) < current_time);
     let entry = |(position, (at, event)): (usize, &(Timestamp, Event))| {
-        let ((text, lines), is_current) = (describe(&view.index, *event), Some(*at) == current);
+        let (text, lines) = describe(&view.index, *event);
+        let is_current = Some(*at) == current_time;
         html! {
             <li key={position} aria-current={is_current.then_some("true")}>
                 <button onclick={emits(on, Action::Seek(*at))}><span class="when">{ words::instant(view.analysis(), *at) }</span><span>{ text }</span></button>
@@ -116,29 +127,34 @@ fn events(view: &View, on: &On) -> Html {
             </li>
         }
     };
-    let spoken =
-        all.get(first).filter(|_| !view.playing && current.is_some()).map(|(_, event)| describe(&view.index, *event).0);
+    let mut announcement = String::new();
+    if !view.playing
+        && current_time.is_some()
+        && let Some((_, event)) = events.get(first)
+    {
+        (announcement, _) = describe(&view.index, *event);
+    }
     html! {
         <>
-            <ol class="happenings" data-testid="events">{ for all.iter().enumerate().skip(first.saturating_sub(EVENTS_BEFORE)).take(EVENTS).map(entry) }</ol>
-            <p class="aloud" aria-live="polite">{ spoken.unwrap_or_default() }</p>
+            <ol class="happenings" data-testid="events">{ for events.iter().enumerate().skip(first.saturating_sub(EVENTS_BEFORE)).take(MAX_EVENTS).map(entry) }</ol>
+            <p class="aloud" aria-live="polite">{ announcement }</p>
         </>
     }
 }
 
 fn describe(index: &Index, event: Event) -> (String, &[LineId]) {
-    let of = |lane: Option<LaneId>, text: String| match lane.map(|lane| index.name(lane)) {
+    let with_lane_name = |lane: Option<LaneId>, text: String| match lane.map(|lane| index.name(lane)) {
         Some(name) if !text.split([' ', '\'', ':', ')']).any(|word| word == name) => format!("{name}: {text}"),
         Some(_) | None => text,
     };
     match event {
         Event::Mark(n) => {
             let mark = &index.analysis.marks[n];
-            (of(mark.lane, words::merged(&mark.text, mark.count as usize)), &mark.lines)
+            (with_lane_name(mark.lane, words::merged(&mark.text, mark.count as usize)), &mark.lines)
         }
         Event::Span(n) => {
             let span = &index.analysis.spans[n];
-            (of(Some(span.lane), words::span(span)), &span.lines)
+            (with_lane_name(Some(span.lane), words::span(span)), &span.lines)
         }
         Event::Arrow(n) => {
             let arrow = &index.analysis.arrows[n];

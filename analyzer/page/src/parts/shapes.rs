@@ -5,26 +5,29 @@ use yew::prelude::*;
 
 use super::{MAX_LISTED, hue};
 use crate::index::Index;
-use crate::model::change;
+use crate::model::leader_change_time;
 use crate::scene::{self, Area, Bar, Flag, Row, RowSubject, Scene, Stroke};
 use crate::window::Scale;
 use crate::words;
 
 /// Above this many messages, arrows are drawn faintly so that the roles stay readable.
-const FEW_STROKES: usize = 40;
+const MAX_OPAQUE_STROKES: usize = 40;
 /// The minimum distance between two timeline marks.
 const MARK_PX: f64 = 13.0;
 
+/// Formats a coordinate with one decimal place.
 pub fn px(value: f64) -> String {
     let tenths = (value * 10.0).round() as i64;
-    format!("{}{}.{}", if tenths < 0 { "-" } else { "" }, tenths.unsigned_abs() / 10, tenths.unsigned_abs() % 10)
+    let sign = if tenths < 0 { "-" } else { "" };
+    let magnitude = tenths.unsigned_abs();
+    format!("{sign}{}.{}", magnitude / 10, magnitude % 10)
 }
 
 pub fn lanes(index: &Index, scene: &Scene, scale: Scale, width: f64) -> Html {
-    let upright = |x: f64, top: f64| format!("M{} {}V{}", px(x), px(top), px(scene.height));
-    let grid: String = scale.ticks(index.analysis.axis).iter().map(|(x, _)| upright(*x, 0.0)).collect();
+    let vertical_line = |x: f64, top: f64| format!("M{} {}V{}", px(x), px(top), px(scene.height));
+    let grid: String = scale.ticks(index.analysis.axis).iter().map(|(x, _)| vertical_line(*x, 0.0)).collect();
     let changes: String =
-        scene.flags.iter().filter(|flag| flag.kind.is_none()).map(|flag| upright(flag.x, flag.y)).collect();
+        scene.flags.iter().filter(|flag| flag.kind.is_none()).map(|flag| vertical_line(flag.x, flag.y)).collect();
     html! {
         <svg width={px(width)} height={px(scene.height)} role="img" aria-label={words::PICTURE}>
             <defs>
@@ -35,13 +38,13 @@ pub fn lanes(index: &Index, scene: &Scene, scale: Scale, width: f64) -> Html {
                 <marker id="cross" viewBox="0 0 8 8" refX="4" refY="4" markerWidth="8" markerHeight="8" markerUnits="userSpaceOnUse"><path d="M1 1l6 6m0-6-6 6" /></marker>
             </defs>
             <path class="rule" d={grid} />
-            <g>{ for scene.rows.iter().map(|one| row(index, one, scale)) }</g>
+            <g>{ for scene.rows.iter().map(|item| row(index, item, scale)) }</g>
             <path class="drop-line" d={changes} />
             <g>{ for scene.bars.iter().map(bar) }</g>
-            <g class={classes!((scene.strokes.len() > FEW_STROKES).then_some("crowded"))}>{ for scene.strokes.iter().map(stroke) }</g>
+            <g class={classes!((scene.strokes.len() > MAX_OPAQUE_STROKES).then_some("crowded"))}>{ for scene.strokes.iter().map(stroke) }</g>
             <g>{ for scene.flags.iter().map(flag) }</g>
             <g>{ for scene.outlines.iter().map(outline) }</g>
-            { breaches(index, scale, scene.height) }
+            { violation_lines(index, scale, scene.height) }
         </svg>
     }
 }
@@ -58,40 +61,42 @@ pub fn overview(index: &Index, scale: Scale) -> Html {
         }
     };
     let mut changes: Vec<_> =
-        (0..index.analysis.leaders.len()).map(|n| scale.clipped(change(&index.analysis, n))).collect();
+        (0..index.analysis.leaders.len()).map(|n| scale.clipped(leader_change_time(&index.analysis, n))).collect();
     changes.dedup_by(|next, kept| (*next - *kept).abs() < MARK_PX);
     let ticks = scale
         .ticks(index.analysis.axis)
         .into_iter()
         .filter(|(x, _)| (scale.left + 20.0..scale.right - 20.0).contains(x));
+    let (_, change_glyph) = glyph(None);
     html! {
         <>
             <g>{ for scene::leadership_bars(index, scale, 26.0, 24.0).iter().map(band) }</g>
             <path class="activity" d={activity} />
-            <g class="mark leader">{ for changes.iter().map(|x| html! { <path d={format!("M{} 15{}", px(*x), sign(None).1)} /> }) }</g>
+            <g class="mark leader">{ for changes.iter().map(|x| html! { <path d={format!("M{} 15{}", px(*x), change_glyph)} /> }) }</g>
             <g class="tick">{ for ticks.map(|(x, label)| html! { <><path d={format!("M{} 60v4", px(x))} /><text x={px(x)} y="75">{ label }</text></> }) }</g>
-            { breaches(index, scale, 60.0) }
+            { violation_lines(index, scale, 60.0) }
         </>
     }
 }
 
 /// Renders a vertical line at each check violation.
-fn breaches(index: &Index, scale: Scale, height: f64) -> Html {
+fn violation_lines(index: &Index, scale: Scale, height: f64) -> Html {
     let points = index.analysis.checks.iter().filter(|check| check.holds == Some(false)).filter_map(|check| check.at);
     let points = points.filter(|at| scale.window.contains(*at)).take(MAX_LISTED);
-    html! { <path class="breach" d={points.map(|at| format!("M{} 0V{}", px(scale.clipped(at)), px(height))).collect::<String>()} /> }
+    let path: String = points.map(|at| format!("M{} 0V{}", px(scale.clipped(at)), px(height))).collect();
+    html! { <path class="breach" d={path} /> }
 }
 
 fn row(index: &Index, row: &Row, scale: Scale) -> Html {
-    let (name, minor) = match row.owner {
+    let (name, is_minor) = match row.subject {
         RowSubject::Changes => (words::CAUSE, true),
         RowSubject::System => (words::SYSTEM, true),
         RowSubject::Lane(lane) => (index.name(lane), false),
     };
     html! {
         <g>
-            <text class={classes!("row-name", minor.then_some("minor"))} x={px(scale.left - 8.0)} y={px(row.middle + 4.0)}>{ scene::name(name, scale.left - 10.0) }</text>
-            if row.owner != RowSubject::Changes { <path class="thread" d={format!("M{} {}H{}", px(scale.left), px(row.middle), px(scale.right))} /> }
+            <text class={classes!("row-name", is_minor.then_some("minor"))} x={px(scale.left - 8.0)} y={px(row.middle + 4.0)}>{ scene::elide_name(name, scale.left - 10.0) }</text>
+            if row.subject != RowSubject::Changes { <path class="thread" d={format!("M{} {}H{}", px(scale.left), px(row.middle), px(scale.right))} /> }
         </g>
     }
 }
@@ -134,7 +139,7 @@ fn outline(area: &Area) -> Html {
 }
 
 /// Returns the CSS class and the relative SVG path of a flag.
-fn sign(kind: Option<MarkKind>) -> (&'static str, &'static str) {
+fn glyph(kind: Option<MarkKind>) -> (&'static str, &'static str) {
     match kind {
         None => ("change", "m0 5-6-10h12z"),
         Some(MarkKind::Process) => ("process", "m-4.5-4.5h9v9h-9z"),
@@ -148,7 +153,7 @@ fn sign(kind: Option<MarkKind>) -> (&'static str, &'static str) {
 }
 
 fn flag(flag: &Flag) -> Html {
-    let (class, path) = sign(flag.kind);
+    let (class, path) = glyph(flag.kind);
     html! {
         <g class={classes!("flag", class)} transform={format!("translate({} {})", px(flag.x), px(flag.y))}>
             { tooltip(&flag.title, flag.count) }
@@ -159,8 +164,14 @@ fn flag(flag: &Flag) -> Html {
 }
 
 fn stroke(stroke: &Stroke) -> Html {
-    let path = format!("M{} {}L{} {}", px(stroke.from.0), px(stroke.from.1), px(stroke.to.0), px(stroke.to.1));
-    let fate = if stroke.is_lost { Some("lost") } else { (!stroke.received).then_some("unanswered") };
+    let path = format!("M{} {}L{} {}", px(stroke.from.x), px(stroke.from.y), px(stroke.to.x), px(stroke.to.y));
+    let fate = if stroke.is_lost {
+        Some("lost")
+    } else if stroke.received {
+        None
+    } else {
+        Some("unanswered")
+    };
     html! { <path class={classes!("sent", fate, stroke.violates.then_some("violates"))} d={path}>{ tooltip(&stroke.title, 1) }</path> }
 }
 
@@ -180,7 +191,7 @@ pub fn legend(scene: &Scene) -> Html {
                 entry(bar(&Bar { area, kind, term: None, label: String::new(), title: String::new(), count: 1 }), words::role(kind))
             }) }
             { for marks.into_iter().map(|kind| {
-                let (class, path) = sign(Some(kind));
+                let (class, path) = glyph(Some(kind));
                 entry(html! { <g class={classes!("flag", class)} transform="translate(10 7)"><path d={path} /></g> }, words::mark(kind))
             }) }
             if !scene.strokes.is_empty() { { entry(html! { <path class="sent" d="M1 7h16" /> }, words::MESSAGE) } }

@@ -9,27 +9,38 @@ use super::shapes::{self, px};
 use crate::model::{SPEEDS, Surface};
 use crate::{js, words};
 
+/// The minimum width of the lens, which marks the visible window on the timeline.
+const MIN_LENS_PX: f64 = 3.0;
+
 /// The bottom bar. It uses the laboratory's CSS classes, so it looks the same.
 #[function_component]
 pub fn Timeline(Props { view, on }: &Props) -> Html {
     let strip = use_node_ref();
-    use_effect_with(strip.clone(), |strip| strip.cast::<Element>().iter().for_each(js::measure_strip));
-    let (analysis, scale) = (view.analysis(), view.overview());
-    let whole = use_memo((view.index.clone(), scale), |(index, scale)| shapes::overview(index, *scale));
+    use_effect_with(strip.clone(), |strip| {
+        if let Some(element) = strip.cast::<Element>() {
+            js::measure_strip(&element);
+        }
+    });
+
+    let analysis = view.analysis();
+    let scale = view.overview();
+    let overview = use_memo((view.index.clone(), scale), |(index, scale)| shapes::overview(index, *scale));
     let pointers = Pointers { on: on.clone(), origin: strip.clone() };
-    let (from, until) = (scale.x(view.window.from), scale.x(view.window.until));
-    let share = (view.cursor as f64 - analysis.begin as f64) / (analysis.end as f64 - analysis.begin as f64).max(1.0);
+    let lens_left = scale.x(view.window.from);
+    let lens_width = (scale.x(view.window.until) - lens_left).max(MIN_LENS_PX);
+    let length = (analysis.end as f64 - analysis.begin as f64).max(1.0);
+    let progress = (view.cursor as f64 - analysis.begin as f64) / length;
     html! {
         <footer class="time" aria-label={words::TIMELINE}>
             <div class="controls">
                 <shell-transport playing={view.playing.to_string()} speeds={SPEEDS.map(|(name, _)| name).join("|")} speed={view.speed.to_string()} />
             </div>
-            <div class="strip" ref={strip} role="slider" tabindex="0" aria-label={words::CURSOR} aria-valuenow={px(share * 100.0)}
+            <div class="strip" ref={strip} role="slider" tabindex="0" aria-label={words::CURSOR} aria-valuenow={px(progress * 100.0)}
                 aria-valuetext={time::format(analysis.axis, view.cursor)} onpointerdown={pointers.pressed(Surface::Overview)}
                 onpointermove={pointers.moved()} onpointerup={pointers.released(true)} onpointercancel={pointers.released(false)}>
                 <svg aria-hidden="true">
-                    { (*whole).clone() }
-                    if view.window != scale.window { <rect class="lens" x={px(from)} width={px((until - from).max(3.0))} y="23" height="36" rx="4" /> }
+                    { (*overview).clone() }
+                    if view.window != scale.window { <rect class="lens" x={px(lens_left)} width={px(lens_width)} y="23" height="36" rx="4" /> }
                     <g class="cursor" transform={format!("translate({} 0)", px(scale.x(view.cursor as f64)))}><path d="M0 8V60" /><circle cy="8" r="5" /></g>
                 </svg>
             </div>
