@@ -26,7 +26,10 @@ use crate::{api, tabs};
 pub use offline::{RetiredState, check_backup, check_needs_no_backup};
 
 /// Capacity of the queue of spans awaiting export.
-const SPAN_QUEUE: usize = 4_096;
+const SPAN_QUEUE_CAPACITY: usize = 4_096;
+
+/// The number of connections that may wait to be accepted.
+const LISTEN_BACKLOG: u32 = 4_096;
 
 /// Default trace sampling rate: one in this many commands.
 const SAMPLE_ONE_IN: u64 = 1_000;
@@ -59,7 +62,8 @@ impl Daemon {
         let opened = runtime::open(&config.replica()).await?;
         let (listener, api) = listen(&config)?;
         let (peers, packets) = Peers::start(&config.replica(), opened.incarnation).await?;
-        let ((tracing, spans), tabs) = (span_queue(&config), tabs::connect_if_configured(&config)?);
+        let (tracing, spans) = span_queue(&config);
+        let tabs = tabs::connect_if_configured(&config)?;
         tracing::info!(
             node = %config.node.id,
             cluster = format!("{:016x}", config.cluster.id),
@@ -69,10 +73,9 @@ impl Daemon {
             %api,
             "started"
         );
-        let (disk, options) = (
-            opened.disk.clone(),
-            Options { hooks: Box::new(hooks), tracing, tabs, ..kv::options_for(config.node.id, &config.cluster) },
-        );
+        let disk = opened.disk.clone();
+        let options =
+            Options { hooks: Box::new(hooks), tracing, tabs, ..kv::options_for(config.node.id, &config.cluster) };
         let node = Node::of(opened.start((peers.clone(), packets), options)?);
         let context = api::Context { config: Arc::new(config), node: (*node).clone(), peers, disk };
         let mut tasks = JoinSet::new();
@@ -134,16 +137,17 @@ fn check_kind(config: &NodeConfig) -> Result<(), NodeError> {
 /// Waits until a node or the task that serves its API fails, and returns the reason.
 pub async fn failure(node: &Handle, api: &mut JoinSet<String>) -> String {
     tokio::select! {
-        fact = node.failure() => fact,
-        Some(ended) = api.join_next() => ended.unwrap_or_else(|error| error.to_string()),
+        reason = node.failure() => reason,
+        Some(result) = api.join_next() => result.unwrap_or_else(|error| error.to_string()),
     }
 }
 
 /// Creates the queue from the replicas to the span exporter. Replicas create no spans unless there is a collector.
 pub fn span_queue(config: &NodeConfig) -> (Option<Tracing>, mpsc::Receiver<TraceSpan>) {
-    let (spans, exported) = mpsc::channel(SPAN_QUEUE);
+    let (sender, receiver) = mpsc::channel(SPAN_QUEUE_CAPACITY);
     let one_in = config.telemetry.sample_one_in.unwrap_or(SAMPLE_ONE_IN).max(1);
-    (config.telemetry.otlp_endpoint.is_some().then_some((spans, one_in)), exported)
+    let tracing = if config.telemetry.otlp_endpoint.is_some() { Some((sender, one_in)) } else { None };
+    (tracing, receiver)
 }
 
 /// Binds the API address. The default backlog is too small for a thousand clients connecting at once.
@@ -153,7 +157,7 @@ pub fn listen(config: &NodeConfig) -> Result<(TcpListener, SocketAddr), NodeErro
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
-        let listener = socket.listen(4_096)?;
+        let listener = socket.listen(LISTEN_BACKLOG)?;
         listener.local_addr().map(|bound| (listener, bound))
     };
     bind().map_err(|error| NodeError::Listen(address, error))

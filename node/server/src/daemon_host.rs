@@ -24,7 +24,7 @@ use crate::api::client::{Client, ClientError};
 use crate::host::{CLIENT, links_between};
 
 /// The number of REST clients, and so of concurrent operations.
-const CLIENTS: usize = 8;
+const CLIENT_COUNT: usize = 8;
 
 /// How long a client retries an operation.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
@@ -55,7 +55,11 @@ pub struct ProcessRequest {
 }
 
 /// An operation that has ended, and the client that is free again.
-type Finished = (Client, RequestNumber, Result<Option<String>, ClientError>);
+struct FinishedOperation {
+    client: Client,
+    number: RequestNumber,
+    result: Result<Option<String>, ClientError>,
+}
 
 /// The host of a relay room that shows daemons.
 pub struct DaemonHost {
@@ -66,13 +70,13 @@ pub struct DaemonHost {
     link: RelayLink,
     clock: Clock,
     /// The daemons that are connected to the relay.
-    running: BTreeSet<NodeId>,
+    running_nodes: BTreeSet<NodeId>,
     cut: BTreeSet<(Endpoint, Endpoint)>,
     /// ID of the most recent `LinksCut` record.
     last_cut: Option<RecordId>,
     admin: Client,
-    idle: Vec<Client>,
-    operations: JoinSet<Finished>,
+    idle_clients: Vec<Client>,
+    operations: JoinSet<FinishedOperation>,
     last_request: RequestNumber,
     sequence: u64,
     unpublished: Vec<Record>,
@@ -96,18 +100,22 @@ impl DaemonHost {
         // The file does not list nodes that were added later.
         let client = &ClientConfig { endpoints: endpoints.values().cloned().collect(), ..client.clone() };
         let mut abilities = vec![Capability::Propose, Capability::Crash, Capability::Links];
-        abilities.extend((!first.cluster.protocol.is_byzantine()).then_some(Capability::Snapshot));
+        if !first.cluster.protocol.is_byzantine() {
+            abilities.push(Capability::Snapshot);
+        }
         let nodes = endpoints.keys().copied().collect();
         let cluster = ClusterInfo { nodes, clients: vec![CLIENT], abilities, ..Daemon::describe(first) };
         Ok(Self {
             admin: Client::new(client, ADMIN_TIMEOUT)?,
-            idle: (0..CLIENTS).map(|_| Client::new(client, OPERATION_TIMEOUT)).collect::<Result<_, _>>()?,
+            idle_clients: (0..CLIENT_COUNT)
+                .map(|_| Client::new(client, OPERATION_TIMEOUT))
+                .collect::<Result<_, _>>()?,
             link: RelayLink::spawn(relay, cluster.epoch_unix_us),
             clock: Clock::since_epoch(cluster.epoch_unix_us),
             cluster,
             endpoints,
             supervisor,
-            running: BTreeSet::new(),
+            running_nodes: BTreeSet::new(),
             cut: BTreeSet::new(),
             last_cut: None,
             operations: JoinSet::new(),
@@ -132,7 +140,7 @@ impl DaemonHost {
                     Some(LinkEvent::Up) => {
                         self.link.up = true;
                         // The relay lists the connected daemons next.
-                        self.running.clear();
+                        self.running_nodes.clear();
                     }
                     Some(LinkEvent::Down) => self.link.on_down(),
                     Some(LinkEvent::Frame(frame)) => self.on_frame(frame).await,
@@ -151,7 +159,9 @@ impl DaemonHost {
                 self.link.send(&Frame::Done { number, problem });
             }
             Frame::Joined(node) => self.on_joined(node).await,
-            Frame::Left(node) => _ = self.running.remove(&node),
+            Frame::Left(node) => {
+                self.running_nodes.remove(&node);
+            }
             Frame::Resync { round } => {
                 // A cause marks the record as a repetition.
                 if self.last_cut.is_some() {
@@ -168,7 +178,7 @@ impl DaemonHost {
 
     /// A restarted daemon has forgotten its injected faults.
     async fn on_joined(&mut self, node: NodeId) {
-        self.running.insert(node);
+        self.running_nodes.insert(node);
         if !self.cut.is_empty()
             && let Err(problem) = self.inject_cuts(node).await
         {
@@ -184,13 +194,18 @@ impl DaemonHost {
             Command::Snapshot(node) => {
                 return self.administer(node, Method::POST, "/raft/snapshot", String::new()).await;
             }
-            Command::Cut(Direction { from: from @ Endpoint::Node(a), to: to @ Endpoint::Node(b) }) => {
-                self.endpoint(a).and(self.endpoint(b))?;
+            Command::Cut(Direction { from: from @ Endpoint::Node(sender), to: to @ Endpoint::Node(receiver) }) => {
+                self.endpoint(sender)?;
+                self.endpoint(receiver)?;
                 self.cut.insert((from, to));
             }
-            Command::HealLink(Direction { from, to }) => _ = self.cut.remove(&(from, to)),
+            Command::HealLink(Direction { from, to }) => {
+                self.cut.remove(&(from, to));
+            }
             Command::Partition(groups) => {
-                groups.iter().flatten().try_for_each(|node| self.endpoint(*node).map(drop))?;
+                for node in groups.iter().flatten() {
+                    self.endpoint(*node)?;
+                }
                 self.cut = links_between(&groups, &self.cluster.nodes);
             }
             Command::Heal => self.cut.clear(),
@@ -200,8 +215,10 @@ impl DaemonHost {
         }
         self.last_cut = Some(self.record_cuts(None));
         self.publish();
+
+        // Every daemon is tried, and the first error is returned.
         let mut result = Ok(());
-        for node in self.running.clone() {
+        for node in self.running_nodes.clone() {
             result = result.and(self.inject_cuts(node).await);
         }
         result
@@ -213,7 +230,7 @@ impl DaemonHost {
         drop(self.supervisor.send(ProcessRequest { node, action, done }).await);
         let result = result.await.map_err(|_| ErrorCode::ShuttingDown.with("the cluster is stopping"))?;
         if action == ProcessAction::Kill && result.is_ok() {
-            self.running.remove(&node);
+            self.running_nodes.remove(&node);
         }
         result.map_err(|reason| ErrorCode::WrongState.with(reason))
     }
@@ -234,33 +251,43 @@ impl DaemonHost {
     /// Starts an operation. The records show its first attempt and its result, but not the client's retries.
     fn propose(&mut self, to: Option<NodeId>, operation: &[u8]) -> Result<(), Problem> {
         let operation = Operation::decode(operation).ok_or_else(|| ErrorCode::Malformed.with(UNSUPPORTED))?;
-        let last_used = self.idle.last().map(Client::target);
-        let is_last_used = |node: &&NodeId| self.endpoints.get(node).map(String::as_str) == last_used;
-        let to = to.or_else(|| self.running.iter().find(is_last_used).or(self.running.first()).copied());
+        let to = to.or_else(|| self.default_target());
         let to = to.ok_or_else(|| ErrorCode::WrongState.with("all nodes are down; restart one"))?;
         let endpoint = self.endpoint(to)?;
         let busy = || ErrorCode::Busy.with("too many operations are pending; wait for one to complete");
-        let mut client = self.idle.pop().ok_or_else(busy)?;
+        let mut client = self.idle_clients.pop().ok_or_else(busy)?;
         client.set_target(&endpoint);
 
         self.last_request.0 += 1;
         let number = self.last_request;
-        let asked = Body::RequestSent { client: CLIENT, number, to, operation: operation.to_string(), attempt: 1 };
-        let message = self.record(None, None, asked);
-        if self.running.contains(&to) {
+        let request_sent =
+            Body::RequestSent { client: CLIENT, number, to, operation: operation.to_string(), attempt: 1 };
+        let message = self.record(None, None, request_sent);
+        if self.running_nodes.contains(&to) {
             self.record(Some(to), Some(message), Body::Delivered { message });
         } else {
             self.record(None, Some(message), Body::Dropped { message, reason: DropReason::ReceiverDown });
         }
         self.operations.spawn(async move {
             let result = send(&mut client, operation).await;
-            (client, number, result)
+            FinishedOperation { client, number, result }
         });
         Ok(())
     }
 
-    fn on_finished(&mut self, (client, number, result): Finished) {
-        self.idle.push(client);
+    /// The running daemon that the next client last used, or else the first running one.
+    fn default_target(&self) -> Option<NodeId> {
+        let last_endpoint = self.idle_clients.last().map(Client::target);
+        for node in &self.running_nodes {
+            if self.endpoints.get(node).map(String::as_str) == last_endpoint {
+                return Some(*node);
+            }
+        }
+        self.running_nodes.first().copied()
+    }
+
+    fn on_finished(&mut self, FinishedOperation { client, number, result }: FinishedOperation) {
+        self.idle_clients.push(client);
         let (verdict, result) = match result {
             Ok(value) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into())),
             Err(error @ ClientError::Unknown(_)) => (Verdict::Unknown, error.to_string()),

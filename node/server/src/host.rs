@@ -49,6 +49,9 @@ pub(crate) const CLIENT: ClientId = ClientId(1);
 /// How long to wait for the relay to report that a killed node has disconnected.
 const DISCONNECT_TIMEOUT: TimeDelta = TimeDelta::from_secs(2);
 
+/// The number of report requests that may wait for the host.
+const REPORT_QUEUE_CAPACITY: usize = 16;
+
 /// Configuration for a `Host`.
 #[derive(Clone, Debug)]
 pub struct HostSettings {
@@ -117,9 +120,9 @@ impl Host {
     /// # Errors
     /// Same as [`Self::start`].
     pub fn start_with(settings: HostSettings, tabs: Tabs) -> Result<(Self, Presenter), HostError> {
-        let mut owner = HostLoop::new(settings)?;
-        let presenter = owner.admit_tabs(tabs, None)?;
-        Ok((Self::run(owner)?, presenter))
+        let mut host_loop = HostLoop::new(settings)?;
+        let presenter = host_loop.admit_tabs(tabs, None)?;
+        Ok((Self::run(host_loop)?, presenter))
     }
 
     /// Lets browser tabs join an existing cluster of daemons, without starting any nodes. `cluster` describes the
@@ -135,26 +138,26 @@ impl Host {
     ) -> Result<(Self, Presenter), HostError> {
         let config = quorumscope_node::runtime::settings::timed(&daemon.replica());
         let stored = StoredCluster { id: cluster.id, secret: random_secret()?, stores: Vec::new() };
-        let mut owner = HostLoop::of(HostSettings { config, ..settings }, cluster, stored)?;
+        let mut host_loop = HostLoop::of(HostSettings { config, ..settings }, cluster, stored)?;
         let keys = daemon.cluster.members.iter().map(|member| (member.id, member.key));
-        let presenter = owner.admit_tabs(tabs, Some(keys.collect()))?;
-        Ok((Self::run(owner)?, presenter))
+        let presenter = host_loop.admit_tabs(tabs, Some(keys.collect()))?;
+        Ok((Self::run(host_loop)?, presenter))
     }
 
-    fn run(mut owner: HostLoop) -> Result<Self, HostError> {
-        for node in owner.nodes.keys().copied().collect::<Vec<_>>() {
-            owner.start(node)?;
+    fn run(mut host_loop: HostLoop) -> Result<Self, HostError> {
+        for node in host_loop.nodes.keys().copied().collect::<Vec<_>>() {
+            host_loop.start(node)?;
         }
-        let starts = owner.nodes.values().next().map_or(0, |first| first.store.state().incarnation.0);
-        owner.skip_client_runs(starts.saturating_sub(1));
-        let (report_requests, requests) = mpsc::channel(16);
-        Ok(Self { report_requests, task: tokio::spawn(owner.run(requests)) })
+        let start_count = host_loop.nodes.values().next().map_or(0, |first| first.store.state().incarnation.0);
+        host_loop.skip_client_runs(start_count.saturating_sub(1));
+        let (report_requests, requests) = mpsc::channel(REPORT_QUEUE_CAPACITY);
+        Ok(Self { report_requests, task: tokio::spawn(host_loop.run(requests)) })
     }
 
     /// Returns a node's report of its current state, or `None` if the node is not running.
     pub async fn report(&self, node: NodeId) -> Option<NodeReport> {
-        let (ask, response) = oneshot::channel();
-        self.report_requests.send((node, ask)).await.ok()?;
+        let (report_sender, response) = oneshot::channel();
+        self.report_requests.send((node, report_sender)).await.ok()?;
         response.await.ok().flatten()
     }
 
@@ -177,8 +180,9 @@ enum Lifecycle {
     /// Killed, but still connected to the relay. The crash is recorded after the disconnect, so that none of the node's
     /// records follow it.
     Stopping {
-        order: u64,
-        until: MonoTime,
+        /// The crash command to acknowledge after the disconnect.
+        command_number: u64,
+        deadline: MonoTime,
     },
     Running {
         node: Node,
@@ -206,8 +210,8 @@ impl HostLoop {
     fn new(settings: HostSettings) -> Result<Self, HostError> {
         settings.config.validate()?;
         let voters = settings.config.voters.clone();
-        let after = voters.last().map_or(0, |last| last.0);
-        let spares = (1..=settings.spares).map(|number| NodeId(after.saturating_add(number)));
+        let last_voter = voters.last().map_or(0, |last| last.0);
+        let spares = (1..=settings.spares).map(|number| NodeId(last_voter.saturating_add(number)));
         let nodes: Vec<NodeId> = voters.iter().copied().chain(spares).collect();
         let stored = stores::prepare(&settings, &nodes)?;
         let cluster = ClusterInfo {
@@ -226,7 +230,8 @@ impl HostLoop {
 
     fn of(settings: HostSettings, cluster: ClusterInfo, stored: StoredCluster) -> Result<Self, HostError> {
         // The hello omits the cluster ID, because starting a new round changes it.
-        let (room, token) = (settings.room.clone(), settings.host_token.clone());
+        let room = settings.room.clone();
+        let token = settings.host_token.clone();
         let hello = Hello { role: Role::Host, room, token, cluster: None };
         let keys = ClusterKeys::new(stored.secret, &cluster.nodes);
         Ok(Self {
@@ -260,9 +265,9 @@ impl HostLoop {
                     None => break,
                 },
                 event = tabs::next(self.tabs.as_mut()) => self.on_tabs(event).await,
-                question = requests.recv() => {
-                    let Some((node, response)) = question else { break };
-                    let report = match self.nodes.get(&node).map(|owned| &owned.state) {
+                request = requests.recv() => {
+                    let Some((node, response)) = request else { break };
+                    let report = match self.nodes.get(&node).map(|hosted| &hosted.state) {
                         Some(Lifecycle::Running { node, .. }) => node.report().await,
                         Some(Lifecycle::Down | Lifecycle::Stopping { .. }) | None => None,
                     };
@@ -302,18 +307,24 @@ impl HostLoop {
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
-        let ending = self.nodes.values().filter_map(|owned| match owned.state {
-            Lifecycle::Stopping { until, .. } => Some(until),
+        let disconnect_deadlines = self.nodes.values().filter_map(|hosted| match hosted.state {
+            Lifecycle::Stopping { deadline, .. } => Some(deadline),
             Lifecycle::Down | Lifecycle::Running { .. } => None,
         });
-        ending.chain(self.client.next_deadline()).min()
+        disconnect_deadlines.chain(self.client.next_deadline()).min()
     }
 
     fn on_wake(&mut self) {
         let now = self.clock.now().mono;
-        let late = |owned: &HostedNode| matches!(owned.state, Lifecycle::Stopping { until, .. } if until <= now);
-        let gone: Vec<NodeId> = self.nodes.iter().filter(|(_, owned)| late(owned)).map(|(node, _)| *node).collect();
-        for node in gone {
+        let mut overdue_nodes = Vec::new();
+        for (node, hosted) in &self.nodes {
+            if let Lifecycle::Stopping { deadline, .. } = hosted.state
+                && deadline <= now
+            {
+                overdue_nodes.push(*node);
+            }
+        }
+        for node in overdue_nodes {
             self.on_disconnect(node);
         }
         self.wake_client(now);
@@ -334,9 +345,9 @@ impl HostLoop {
     async fn on_frame(&mut self, frame: Frame) {
         match frame {
             Frame::Command { number, command } => match self.execute(number, command).await {
-                Ok(CommandProgress::Done) => self.done(number, None),
+                Ok(CommandProgress::Done) => self.acknowledge(number, None),
                 Ok(CommandProgress::Pending) => {}
-                Err(problem) => self.done(number, Some(problem)),
+                Err(problem) => self.acknowledge(number, Some(problem)),
             },
             Frame::Answer(response) => self.on_response(response),
             Frame::Returned { message, reason } => {
@@ -368,13 +379,13 @@ impl HostLoop {
     /// Handles a node's disconnect. If the node was killed, all its records are now in the stream, so the crash can be
     /// recorded.
     fn on_disconnect(&mut self, node: NodeId) {
-        let Some(owned) = self.nodes.get_mut(&node) else { return };
-        if let Lifecycle::Stopping { order, .. } = owned.state {
-            owned.state = Lifecycle::Down;
-            let survived = owned.store.last_write_id();
-            let crashed = self.record(Some(node), None, Body::Crashed { survived });
-            self.record_down(node, Some(crashed));
-            self.done(order, None);
+        let Some(hosted) = self.nodes.get_mut(&node) else { return };
+        if let Lifecycle::Stopping { command_number, .. } = hosted.state {
+            hosted.state = Lifecycle::Down;
+            let last_write = hosted.store.last_write_id();
+            let crash_record = self.record(Some(node), None, Body::Crashed { survived: last_write });
+            self.record_down(node, Some(crash_record));
+            self.acknowledge(command_number, None);
         }
     }
 
@@ -394,10 +405,10 @@ impl HostLoop {
             clock: self.clock,
         };
         let tabs = self.tabs.as_ref().map(|tabs| tabs.connect(node, &self.keys)).transpose()?;
-        if let Some(owned) = self.nodes.get_mut(&node) {
-            let started = owned.store.start(settings, self.keys.of_node(node), Options { tabs, ..kv::options() });
-            let started = started.map_err(|error| HostError::Node(node, stores::add_remedy(error)))?;
-            owned.state = Lifecycle::Running { node: Node::of(started), paused: false };
+        if let Some(hosted) = self.nodes.get_mut(&node) {
+            let running_node = hosted.store.start(settings, self.keys.of_node(node), Options { tabs, ..kv::options() });
+            let running_node = running_node.map_err(|error| HostError::Node(node, stores::add_remedy(error)))?;
+            hosted.state = Lifecycle::Running { node: Node::of(running_node), paused: false };
         }
         Ok(())
     }

@@ -37,14 +37,17 @@ pub(crate) fn connect_if_configured(config: &NodeConfig) -> Result<Option<Box<dy
         return Ok(None);
     };
     let url = config.relay.tabs_url.as_ref().unwrap_or(&relay.url);
-    Ok(Some(connect(url, Room::new(&relay.hello.token, host), Key::new(config.secret()), ReplicaLink::default())?))
+    let room = Room::new(&relay.hello.token, host);
+    let connection = connect(url, room, Key::new(config.secret()), ReplicaLink::default())?;
+    Ok(Some(connection))
 }
 
 /// Connects to the switch endpoint of the relay at this URL, ignoring its path. A `None` event signals a disconnect.
 pub(crate) fn connect_to_switch(relay: &str, seed: u64) -> Socket<Option<Bytes>> {
     let (scheme, rest) = relay.split_once("://").unwrap_or(("ws", relay));
     let scheme = if matches!(scheme, "https" | "wss") { "wss" } else { "ws" };
-    let url = format!("{scheme}://{}{}", rest.split('/').next().unwrap_or(rest), quorumscope_live::frame::PATH);
+    let authority = rest.split('/').next().unwrap_or(rest);
+    let url = format!("{scheme}://{authority}{}", quorumscope_live::frame::PATH);
     Socket::spawn(url, None, seed, |frame| Some(Some(frame)), || None)
 }
 
@@ -59,8 +62,9 @@ impl TabRoom for Connection {
             TabPeer::Pbft(node) => self.link.on_frame(&mut self.member, now, frame, node),
         };
         if let Some(rejection) = rejection
-            && self.rejection.replace(rejection) != Some(rejection)
+            && self.rejection != Some(rejection)
         {
+            self.rejection = Some(rejection);
             tracing::warn!("no tab can reach this node: {rejection}");
         }
     }

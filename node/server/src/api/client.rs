@@ -104,11 +104,11 @@ pub struct Client {
     timeout: Duration,
     /// Base URL for the next attempt: a configured endpoint, or the leader named in a redirect.
     target: String,
-    /// The session ID and the last request number used in it.
-    session: Option<(String, u64)>,
+    /// The open session, with the last request number used in it.
+    session: Option<SessionRequest>,
     prefers_one_off: bool,
     /// `None` if the client does not verify responses.
-    verifying: Option<Arc<VerifyingClient>>,
+    verifier: Option<Arc<VerifyingClient>>,
 }
 
 impl Clone for Client {
@@ -120,10 +120,17 @@ impl Clone for Client {
             ca: self.ca.clone(),
             target: self.target.clone(),
             session: None,
-            verifying: self.verifying.clone(),
+            verifier: self.verifier.clone(),
             ..*self
         }
     }
+}
+
+/// Identifies a write, so that the cluster applies it at most once.
+#[derive(Clone)]
+struct SessionRequest {
+    session: String,
+    number: u64,
 }
 
 #[derive(Default, Deserialize)]
@@ -148,27 +155,34 @@ impl Client {
     /// Fails if no endpoint is configured, an endpoint or `trust` is invalid, or the token, the credential or the CA
     /// certificate cannot be read.
     pub fn new(config: &ClientConfig, timeout: Duration) -> Result<Self, ClientError> {
-        let bad = |problem: &dyn ToString| ClientError::Config(problem.to_string());
+        let config_error = |problem: &dyn ToString| ClientError::Config(problem.to_string());
         let endpoints = config
             .endpoints
             .iter()
-            .map(|url| quorumscope_node::setup::config::base_url(url).map_err(|error| bad(&error)));
+            .map(|url| quorumscope_node::setup::config::base_url(url).map_err(|error| config_error(&error)));
         let endpoints = endpoints.collect::<Result<Vec<_>, _>>()?;
-        let target = endpoints.first().ok_or_else(|| bad(&"specify at least one endpoint"))?.clone();
-        let tls = config.ca.as_deref().map(tls::connector).transpose().map_err(|error| bad(&error))?;
+        let target = endpoints.first().ok_or_else(|| config_error(&"specify at least one endpoint"))?.clone();
+        let tls = config.ca.as_deref().map(tls::connector).transpose().map_err(|error| config_error(&error))?;
         if tls.is_none() && endpoints.iter().any(|url| url.starts_with("https:")) {
-            return Err(bad(&"an https endpoint needs the cluster's ca.crt; set `ca` to its path"));
+            return Err(config_error(&"an https endpoint needs the cluster's ca.crt; set `ca` to its path"));
         }
-        let token = config.token().map_err(|error| bad(&error))?;
+
+        let token = config.token().map_err(|error| config_error(&error))?;
         if token.as_deref().is_some_and(Credential::is_credential) {
-            return Err(bad(&"the token file holds a credential; use it as `credential_file` or --credential-file"));
+            return Err(config_error(
+                &"the token file holds a credential; use it as `credential_file` or --credential-file",
+            ));
         }
         let bearer = token.map(|token| format!("Bearer {token}").try_into());
-        let authorization = bearer.transpose().map_err(|_| bad(&"the token file must contain exactly one line"))?;
+        let authorization =
+            bearer.transpose().map_err(|_| config_error(&"the token file must contain exactly one line"))?;
+
         let ca = config.ca.clone();
-        let verifying = match (&config.trust, &config.credential_file) {
+        let verifier = match (&config.trust, &config.credential_file) {
             (Some(trust), _) => Some(VerifyingClient::new(config, trust, &endpoints, tls.clone(), timeout)?),
-            (None, Some(_)) => return Err(bad(&"a credential needs the [trust] section of the cluster's client.toml")),
+            (None, Some(_)) => {
+                return Err(config_error(&"a credential needs the [trust] section of the cluster's client.toml"));
+            }
             (None, None) => None,
         };
         Ok(Self {
@@ -180,7 +194,7 @@ impl Client {
             target,
             session: None,
             prefers_one_off: false,
-            verifying,
+            verifier,
         })
     }
 
@@ -197,14 +211,14 @@ impl Client {
     /// The latest epoch that the client has verified, with its voters. `None` if the client does not verify responses.
     #[must_use]
     pub fn trusted_voters(&self) -> Option<TrustedVoters> {
-        self.verifying.as_ref().map(|verifying| verifying.trusted_voters())
+        self.verifier.as_ref().map(|verifier| verifier.trusted_voters())
     }
 
     /// Returns the responses that a verifying client and its clones have not accepted since the last call: the latest
     /// of each kind for each endpoint. The requests may have succeeded at another replica.
     #[must_use]
     pub fn take_failures(&self) -> Vec<ReplicaFailure> {
-        self.verifying.as_ref().map(|verifying| verifying.take_failures()).unwrap_or_default()
+        self.verifier.as_ref().map(|verifier| verifier.take_failures()).unwrap_or_default()
     }
 
     /// Path of the configured `ca.crt`. `config generate` writes the operator's other files to the same directory.
@@ -231,13 +245,13 @@ impl Client {
 
     /// The base URL that the next request tries first.
     pub(crate) fn target(&self) -> &str {
-        self.verifying.as_ref().map_or(&self.target, |verifying| verifying.preferred())
+        self.verifier.as_ref().map_or(&self.target, |verifier| verifier.preferred())
     }
 
     /// Makes the next request try `endpoint` first.
     pub fn set_target(&mut self, endpoint: &str) {
-        if let Some(verifying) = &self.verifying {
-            verifying.prefer(endpoint);
+        if let Some(verifier) = &self.verifier {
+            verifier.prefer(endpoint);
         }
         self.target = endpoint.into();
     }
@@ -253,11 +267,8 @@ impl Client {
     /// # Errors
     /// Same as [`Self::set`]. A request with an unknown outcome is not retried.
     pub async fn post(&mut self, path: &str, body: &Value) -> Result<Value, ClientError> {
-        parse(
-            &self
-                .call(&Call { body: body.to_string().into(), ..Call::new(CallKind::Once, Method::POST, path) })
-                .await?,
-        )
+        let call = Call { body: body.to_string().into(), ..Call::new(CallKind::Once, Method::POST, path) };
+        parse(&self.call(&call).await?)
     }
 
     /// Sends a `POST` whose `body` names a session or only reads, and returns the JSON response. Copies may reach
@@ -276,7 +287,8 @@ impl Client {
     /// Same as [`Self::set`].
     pub async fn request(&mut self, method: Method, path: &str, body: impl Into<Bytes>) -> Result<Value, ClientError> {
         let kind = if method == Method::GET { CallKind::Read } else { CallKind::Idempotent };
-        parse(&self.call(&Call { body: body.into(), ..Call::new(kind, method, path) }).await?)
+        let call = Call { body: body.into(), ..Call::new(kind, method, path) };
+        parse(&self.call(&call).await?)
     }
 
     /// Downloads a backup. Use [`quorumscope_node::setup::backup::decode`] to verify and decode it.
@@ -296,8 +308,12 @@ impl Client {
         if response.status() == StatusCode::NOT_FOUND {
             return Err("it has no /raft/status; upgrade it, or try `federation status` or `shards show`".into());
         }
-        let status = serde_json::from_slice(response.body()).ok().filter(|_| response.status().is_success());
-        status.ok_or_else(|| format!("it returned {}", response.status()))
+        if response.status().is_success()
+            && let Ok(status) = serde_json::from_slice(response.body())
+        {
+            return Ok(status);
+        }
+        Err(format!("it returned {}", response.status()))
     }
 
     /// Checks `/ready` on one node, without retries or failover.
@@ -309,8 +325,10 @@ impl Client {
         if response.status().is_success() {
             return Ok(());
         }
-        Err(parse(response.body())
-            .map_or_else(|_| format!("it returned {}", response.status()), |it: Problem| it.detail))
+        match parse::<Problem>(response.body()) {
+            Ok(problem) => Err(problem.detail),
+            Err(_) => Err(format!("it returned {}", response.status())),
+        }
     }
 
     async fn get_from(&self, endpoint: &str, path: &str) -> Result<Response<Bytes>, String> {
@@ -324,10 +342,10 @@ impl Client {
     /// Closes the client's session, which lets the cluster free the cached response to the last write (including the
     /// previous value). If that fails, the session expires after ten minutes. The next write opens a new session.
     pub async fn close(&mut self) {
-        if let Some(verifying) = &self.verifying {
-            verifying.close().await;
+        if let Some(verifier) = &self.verifier {
+            verifier.close().await;
         }
-        if let Some((session, _)) = self.session.take() {
+        if let Some(SessionRequest { session, .. }) = self.session.take() {
             let target = format!("/sessions/{session}");
             let call = Call::new(CallKind::Read, Method::DELETE, &target);
             drop(self.exchange(&call, SHORT_TIMEOUT.min(self.timeout)).await);
@@ -341,14 +359,19 @@ impl Client {
         }
         let Some(lifetime_ms) = one_off::lifetime_ms(self.timeout) else { return Ok(None) };
         let target = format!("/sessions?one_off_ms={lifetime_ms}");
-        let SessionBody { session, time_ms } =
-            parse(&self.call(&Call::new(CallKind::Read, Method::POST, &target)).await?)?;
-        Ok(time_ms.is_none_or(one_off::is_current).then_some(session))
+        let SessionBody { session, time_ms } = self.request_session(&target).await?;
+        let clocks_agree = time_ms.is_none_or(one_off::is_current);
+        Ok(if clocks_agree { Some(session) } else { None })
+    }
+
+    async fn request_session(&mut self, target: &str) -> Result<SessionBody, ClientError> {
+        let call = Call::new(CallKind::Read, Method::POST, target);
+        parse(&self.call(&call).await?)
     }
 
     async fn write(&mut self, mut call: Call<'_>) -> Result<Response<Bytes>, ClientError> {
         if let Some(session) = self.one_off_session().await? {
-            call.session = Some((session, super::one_off::NUMBER.0));
+            call.session = Some(SessionRequest { session, number: super::one_off::NUMBER.0 });
             match self.exchange(&call, self.timeout).await {
                 // No attempt was applied or ever will be, so continue in an ordinary session.
                 Err(ClientError::Rejected { code, .. }) if code == "declined" || code == "no-session" => {}
@@ -357,15 +380,14 @@ impl Client {
         }
         loop {
             let is_new = self.session.is_none();
-            let (session, last) = match self.session.take() {
-                Some(session) => session,
-                None => (
-                    parse::<SessionBody>(&self.call(&Call::new(CallKind::Read, Method::POST, "/sessions")).await?)?
-                        .session,
-                    1,
-                ),
+            let last = match self.session.take() {
+                Some(last) => last,
+                None => {
+                    let SessionBody { session, .. } = self.request_session("/sessions").await?;
+                    SessionRequest { session, number: 1 }
+                }
             };
-            self.session = Some((session, last + 1));
+            self.session = Some(SessionRequest { session: last.session, number: last.number + 1 });
             call.session = self.session.clone();
             match self.exchange(&call, self.timeout).await {
                 // The session has expired and no attempt was applied, so retry in a new session.

@@ -27,7 +27,7 @@ const SPAN_INTERVAL: Duration = Duration::from_millis(500);
 const BATCHES_PER_METRICS: u64 = 20;
 
 /// Maximum number of spans per batch. Excess spans are dropped, because encoding runs on the event loop's thread.
-const MAX_BATCH: usize = 512;
+const MAX_BATCH_SPANS: usize = 512;
 
 /// Timeout for an export, and also the backoff after a failed one.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,15 +35,25 @@ const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// OTLP enum values: cumulative temporality, the internal span kind, and the two span status codes.
 const CUMULATIVE: u8 = 2;
 const INTERNAL: u8 = 1;
-const OK: u8 = 1;
-const ERROR: u8 = 2;
+const STATUS_OK: u8 = 1;
+const STATUS_ERROR: u8 = 2;
+
+/// Maximum size of a collector's response.
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
+
+/// The period that cumulative metrics cover, in Unix microseconds.
+#[derive(Clone, Copy)]
+struct Interval {
+    start_us: u64,
+    end_us: u64,
+}
 
 struct Exporter<'a> {
     config: &'a NodeConfig,
     endpoint: &'a str,
     started_us: u64,
     /// Random hash key that makes trace and span IDs differ across nodes and restarts.
-    ids: RandomState,
+    id_hasher: RandomState,
     spans_sent: u64,
 }
 
@@ -51,30 +61,43 @@ struct Exporter<'a> {
 /// multi-group nodes.
 pub(super) async fn export<S: Service>(api: &S, mut spans: Option<mpsc::Receiver<TraceSpan>>) -> Infallible {
     let Some(endpoint) = &api.config.telemetry.otlp_endpoint else { return std::future::pending().await };
-    let (started_us, ids) = (unix_now_us(), RandomState::new());
-    let mut exporter = Exporter { config: &api.config, endpoint, started_us, ids, spans_sent: 0 };
-    let (mut failing, mut round) = (false, 0);
+    let started_us = unix_now_us();
+    let id_hasher = RandomState::new();
+    let mut exporter = Exporter { config: &api.config, endpoint, started_us, id_hasher, spans_sent: 0 };
+    let mut is_failing = false;
+    let mut round = 0;
     loop {
-        tokio::time::sleep(if failing { EXPORT_TIMEOUT } else { SPAN_INTERVAL }).await;
-        let waiting = spans.as_ref().map_or(0, mpsc::Receiver::len);
-        let mut batch: Vec<_> = (0..waiting).map_while(|_| spans.as_mut()?.try_recv().ok()).collect();
-        batch.truncate(MAX_BATCH);
-        let metrics = if failing || round % BATCHES_PER_METRICS == 0 { S::measure(api).await.ok() } else { None };
-        let sent = tokio::time::timeout(EXPORT_TIMEOUT, exporter.send(&batch, metrics));
-        let error = sent.await.unwrap_or_else(|_| Err("the request timed out".into())).err();
+        tokio::time::sleep(if is_failing { EXPORT_TIMEOUT } else { SPAN_INTERVAL }).await;
+        let batch = spans.as_mut().map(take_batch).unwrap_or_default();
+        let are_metrics_due = is_failing || round % BATCHES_PER_METRICS == 0;
+        let metrics = if are_metrics_due { S::measure(api).await.ok() } else { None };
+        let request = tokio::time::timeout(EXPORT_TIMEOUT, exporter.send(&batch, metrics));
+        let error = request.await.unwrap_or_else(|_| Err("the request timed out".into())).err();
         match &error {
-            Some(error) if !failing => tracing::warn!(error, "OTLP export failed; dropping telemetry"),
-            None if failing => tracing::info!("OTLP export recovered"),
+            Some(error) if !is_failing => tracing::warn!(error, "OTLP export failed; dropping telemetry"),
+            None if is_failing => tracing::info!("OTLP export recovered"),
             Some(_) | None => {}
         }
-        (failing, round) = (error.is_some(), round + 1);
+        is_failing = error.is_some();
+        round += 1;
     }
+}
+
+/// Removes the queued spans, and returns as many as fit in a batch.
+fn take_batch(spans: &mut mpsc::Receiver<TraceSpan>) -> Vec<TraceSpan> {
+    let mut batch = Vec::new();
+    for _ in 0..spans.len() {
+        let Ok(span) = spans.try_recv() else { break };
+        batch.push(span);
+    }
+    batch.truncate(MAX_BATCH_SPANS);
+    batch
 }
 
 impl Exporter<'_> {
     async fn send(&mut self, spans: &[TraceSpan], metrics: Option<Vec<Metric>>) -> Result<(), String> {
-        let (resource, scope) =
-            (self.resource(), json!({ "name": "quorumscope", "version": env!("CARGO_PKG_VERSION") }));
+        let resource = self.resource();
+        let scope = json!({ "name": "quorumscope", "version": env!("CARGO_PKG_VERSION") });
         if !spans.is_empty() {
             let spans: Vec<_> = spans.iter().map(|span| self.span(span)).collect();
             let scopes = json!([{ "scope": scope, "spans": spans }]);
@@ -82,10 +105,10 @@ impl Exporter<'_> {
             self.post("/v1/traces", &body).await?;
         }
         if let Some(mut metrics) = metrics {
-            let times = (self.started_us, unix_now_us());
+            let interval = Interval { start_us: self.started_us, end_us: unix_now_us() };
             metrics.sort_by_key(|row| (row.name, row.unit));
-            let series = metrics.chunk_by(|one, other| (one.name, one.unit) == (other.name, other.unit));
-            let metrics: Vec<_> = series.filter_map(|groups| metric(groups, times)).collect();
+            let series = metrics.chunk_by(|left, right| (left.name, left.unit) == (right.name, right.unit));
+            let metrics: Vec<_> = series.filter_map(|groups| metric(groups, interval)).collect();
             let scopes = json!([{ "scope": scope, "metrics": metrics }]);
             let body = json!({ "resourceMetrics": [{ "resource": resource, "scopeMetrics": scopes }] });
             self.post("/v1/metrics", &body).await?;
@@ -102,44 +125,49 @@ impl Exporter<'_> {
     fn resource(&self) -> Json {
         let config = self.config;
         json!({ "attributes": [
-            text("service.name", "quorumscope"),
-            text("service.namespace", &format!("{:016x}", config.cluster.id)),
-            text("service.instance.id", &config.node.id.to_string()),
-            text("consensus.protocol", config.cluster.protocol.name()),
+            string_attribute("service.name", "quorumscope"),
+            string_attribute("service.namespace", &format!("{:016x}", config.cluster.id)),
+            string_attribute("service.instance.id", &config.node.id.to_string()),
+            string_attribute("consensus.protocol", config.cluster.protocol.name()),
         ] })
     }
 
     fn span(&mut self, span: &TraceSpan) -> Json {
         self.spans_sent += 1;
         // OTLP forbids all-zero IDs.
-        let id = |kind: u8, number: u64| format!("{:016x}", self.ids.hash_one((kind, number)).max(1));
+        let id = |kind: u8, number: u64| format!("{:016x}", self.id_hasher.hash_one((kind, number)).max(1));
         let root = id(0, span.trace);
-        let (own, parent) = if span.is_root { (root, String::new()) } else { (id(1, self.spans_sent), root) };
-        let number = |(key, value): &(&str, u64)| json!({ "key": key, "value": { "intValue": i64::try_from(*value).unwrap_or(i64::MAX).to_string() } });
+        let (span_id, parent_span_id) =
+            if span.is_root { (root, String::new()) } else { (id(1, self.spans_sent), root) };
+        let (start_us, end_us) = span.unix_us;
+        let attributes: Vec<_> = span.attributes.iter().map(|(key, value)| integer_attribute(key, *value)).collect();
         json!({
             "traceId": id(2, span.trace) + &id(3, span.trace),
-            "spanId": own,
-            "parentSpanId": parent,
+            "spanId": span_id,
+            "parentSpanId": parent_span_id,
             "name": span.name,
             "kind": INTERNAL,
-            "startTimeUnixNano": nanos(span.unix_us.0),
-            "endTimeUnixNano": nanos(span.unix_us.1),
-            "attributes": span.attributes.iter().map(number).collect::<Vec<_>>(),
-            "status": { "code": if span.ok { OK } else { ERROR } },
+            "startTimeUnixNano": nanos(start_us),
+            "endTimeUnixNano": nanos(end_us),
+            "attributes": attributes,
+            "status": { "code": if span.ok { STATUS_OK } else { STATUS_ERROR } },
         })
     }
 }
 
 async fn post(connection: &mut Connection, path: &str, body: &Json) -> Result<(), String> {
     let request = Request::post(path).header(CONTENT_TYPE, "application/json");
-    let response =
-        connection.send(request, body.to_string().into(), 64 << 10).await.map_err(|error| error.to_string())?;
+    let response = connection
+        .send(request, body.to_string().into(), MAX_RESPONSE_BYTES)
+        .await
+        .map_err(|error| error.to_string())?;
     if response.status().is_success() { Ok(()) } else { Err(format!("{path} returned {}", response.status())) }
 }
 
 /// Encodes one metric with the data points of all groups that report it.
-fn metric(groups: &[Metric], times: (u64, u64)) -> Option<Json> {
-    let (first, points) = (groups.first()?, Vec::from_iter(groups.iter().flat_map(|group| points(group, times))));
+fn metric(groups: &[Metric], interval: Interval) -> Option<Json> {
+    let first = groups.first()?;
+    let points: Vec<_> = groups.iter().flat_map(|group| points(group, interval)).collect();
     let (kind, data) = match first.value {
         Value::Counter(_) | Value::Counters(..) => {
             ("sum", json!({ "aggregationTemporality": CUMULATIVE, "isMonotonic": true, "dataPoints": points }))
@@ -150,18 +178,19 @@ fn metric(groups: &[Metric], times: (u64, u64)) -> Option<Json> {
     Some(json!({ "name": first.name, "description": first.help, "unit": first.unit, kind: data }))
 }
 
-fn points(metric: &Metric, (start_us, now_us): (u64, u64)) -> Vec<Json> {
+fn points(metric: &Metric, interval: Interval) -> Vec<Json> {
     let point = |label: Option<Json>, mut point: Json| {
-        point["attributes"] = metric.group.iter().map(|group| text("group", group)).chain(label).collect();
-        point["startTimeUnixNano"] = nanos(start_us).into();
-        point["timeUnixNano"] = nanos(now_us).into();
+        point["attributes"] = metric.group.iter().map(|group| string_attribute("group", group)).chain(label).collect();
+        point["startTimeUnixNano"] = nanos(interval.start_us).into();
+        point["timeUnixNano"] = nanos(interval.end_us).into();
         point
     };
     match &metric.value {
         Value::Counter(value) | Value::Gauge(value) => vec![point(None, json!({ "asDouble": value }))],
-        Value::Counters(label, values) | Value::Gauges(label, values) => {
-            values.iter().map(|(key, value)| point(Some(text(label, key)), json!({ "asDouble": value }))).collect()
-        }
+        Value::Counters(label, values) | Value::Gauges(label, values) => values
+            .iter()
+            .map(|(key, value)| point(Some(string_attribute(label, key)), json!({ "asDouble": value })))
+            .collect(),
         Value::Latency(counts, sum) => {
             let histogram = json!({
                 "count": counts.iter().sum::<u64>().to_string(),
@@ -174,8 +203,13 @@ fn points(metric: &Metric, (start_us, now_us): (u64, u64)) -> Vec<Json> {
     }
 }
 
-fn text(key: &str, value: &str) -> Json {
+fn string_attribute(key: &str, value: &str) -> Json {
     json!({ "key": key, "value": { "stringValue": value } })
+}
+
+fn integer_attribute(key: &str, value: u64) -> Json {
+    let value = i64::try_from(value).unwrap_or(i64::MAX);
+    json!({ "key": key, "value": { "intValue": value.to_string() } })
 }
 
 /// Converts microseconds to nanoseconds, as a string because OTLP/JSON encodes 64-bit integers that way.

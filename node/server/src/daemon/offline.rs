@@ -45,16 +45,14 @@ impl Daemon {
     pub fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), NodeError> {
         check_kind(config)?;
         check_backup(config, backup)?;
-        let (_, old) = backup::decode(backup).map_err(NodeError::input)?;
-        let meta = offline::restored_meta(&config.replica(), &old.meta);
-        let rewind = config.cluster.library().restore_rewind(old.meta.log_time);
+        let (_, saved) = backup::decode(backup).map_err(NodeError::input)?;
+        let meta = offline::restored_meta(&config.replica(), &saved.meta);
+        let rewind = config.cluster.library().restore_rewind(saved.meta.log_time);
         let (digest, data) =
-            kv::restored(&old, meta.index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
-        let log_time = WallTime(old.meta.log_time.0 - rewind.0);
-        offline::format(
-            &config.replica(),
-            Some(Snapshot { meta: SnapshotMeta { log_time, digest, ..meta }, data: data.into() }),
-        )
+            kv::restored(&saved, meta.index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
+        let log_time = WallTime(saved.meta.log_time.0 - rewind.0);
+        let snapshot = Snapshot { meta: SnapshotMeta { log_time, digest, ..meta }, data: data.into() };
+        offline::format(&config.replica(), Some(snapshot))
     }
 
     /// Retires a surviving node of a Raft or Paxos cluster that has lost its majority, and returns its state as a

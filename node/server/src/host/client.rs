@@ -104,9 +104,9 @@ impl HostLoop {
                     let number = request.number();
                     let bundle = self.sign_request(&request);
                     for to in recipients {
-                        let asked =
+                        let request_sent =
                             Body::RequestSent { client: CLIENT, number, to, operation: text.to_string(), attempt };
-                        self.record_and_send(cause, asked, to, |host, id| match &bundle {
+                        self.record_and_send(cause, request_sent, to, |host, id| match &bundle {
                             Some(bundle) => host.send_signed(to, id, Arc::clone(bundle)),
                             None => host.send_unsigned(to, id, request.clone()),
                         });
@@ -138,18 +138,19 @@ impl HostLoop {
     fn record_and_send(
         &mut self,
         cause: Option<RecordId>,
-        asked: Body,
+        request_sent: Body,
         to: NodeId,
         send: impl FnOnce(&mut Self, RecordId) -> bool,
     ) {
-        let id = self.record(None, cause, asked);
+        let id = self.record(None, cause, request_sent);
         self.record(None, Some(id), Body::Departed { message: id, arrives: None, duplicate: false });
         // Publish the request record first, so that it precedes the node's response in the stream.
         self.publish();
         let is_cut = self.cut.contains(&(Endpoint::Client(CLIENT), Endpoint::Node(to)));
-        if is_cut || !send(self, id) {
-            let reason = if is_cut { DropReason::Cut } else { DropReason::ReceiverDown };
-            self.record(None, Some(id), Body::Dropped { message: id, reason });
+        if is_cut {
+            self.record(None, Some(id), Body::Dropped { message: id, reason: DropReason::Cut });
+        } else if !send(self, id) {
+            self.record(None, Some(id), Body::Dropped { message: id, reason: DropReason::ReceiverDown });
         }
     }
 

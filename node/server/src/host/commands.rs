@@ -17,10 +17,16 @@ use quorumscope_core::wire::{ErrorCode, Problem};
 
 use super::{CLIENT, DISCONNECT_TIMEOUT, HostLoop, HostedNode, Lifecycle};
 
+/// A disk with at most this delay is described as running at full speed.
+const FULL_SPEED_DELAY_MS: u64 = 2;
+
+/// A disk with at least this delay is described as hung.
+const HUNG_DELAY_MS: u64 = 3_600_000;
+
 impl HostLoop {
-    pub(super) async fn execute(&mut self, order: u64, command: Command) -> Result<CommandProgress, Problem> {
-        if let Some(done) = self.execute_on_tab(&command) {
-            return done.map(|()| CommandProgress::Done);
+    pub(super) async fn execute(&mut self, command_number: u64, command: Command) -> Result<CommandProgress, Problem> {
+        if let Some(result) = self.execute_on_tab(&command) {
+            return result.map(|()| CommandProgress::Done);
         }
         let protocol = self.settings.protocol;
         if let Some(feature) = super::protocol::missing_feature(protocol, &command) {
@@ -28,13 +34,13 @@ impl HostLoop {
         }
         match command {
             Command::Propose { to, operation } => self.propose(to, &operation)?,
-            Command::Crash(node) => return self.crash(node, order).await,
+            Command::Crash(node) => return self.crash(node, command_number).await,
             Command::Restart(node) => self.restart(node)?,
             Command::Pause(node) => self.set_paused(node, true).await?,
             Command::Resume(node) => self.set_paused(node, false).await?,
             Command::Timeout(node) => self.fire_timer(node).await?,
             Command::Snapshot(node) => self.take_snapshot(node).await?,
-            Command::Disk { node, latency: (_, longest) } => self.slow_disk(node, longest)?,
+            Command::Disk { node, latency: (_, max_latency) } => self.slow_disk(node, max_latency)?,
             Command::Transfer { from, to } => self.transfer(from, to).await?,
             Command::Reconfigure { node, change } => self.change_members(node, change).await?,
             Command::Read { to, consistency, query } => self.read(to, consistency, &query)?,
@@ -92,18 +98,18 @@ impl HostLoop {
         to_result(id, "change the membership", response)
     }
 
-    async fn crash(&mut self, id: NodeId, order: u64) -> Result<CommandProgress, Problem> {
-        let until = self.clock.now().mono + DISCONNECT_TIMEOUT;
-        let owned = hosted_node(&mut self.nodes, id)?;
-        match std::mem::replace(&mut owned.state, Lifecycle::Down) {
+    async fn crash(&mut self, id: NodeId, command_number: u64) -> Result<CommandProgress, Problem> {
+        let deadline = self.clock.now().mono + DISCONNECT_TIMEOUT;
+        let hosted = hosted_node(&mut self.nodes, id)?;
+        match std::mem::replace(&mut hosted.state, Lifecycle::Down) {
             Lifecycle::Running { node, .. } => {
-                owned.state = Lifecycle::Stopping { order, until };
-                owned.store.clear_faults();
+                hosted.state = Lifecycle::Stopping { command_number, deadline };
+                hosted.store.clear_faults();
                 node.kill().await;
                 Ok(CommandProgress::Pending)
             }
             state @ (Lifecycle::Down | Lifecycle::Stopping { .. }) => {
-                owned.state = state;
+                hosted.state = state;
                 Err(ErrorCode::WrongState.with(format!("{id} is already down")))
             }
         }
@@ -152,8 +158,8 @@ impl HostLoop {
     fn slow_disk(&mut self, node: NodeId, delay: TimeDelta) -> Result<(), Problem> {
         hosted_node(&mut self.nodes, node)?.store.set_delay(Duration::from_micros(delay.0));
         let text = match delay.0 / 1_000 {
-            0..=2 => format!("the disk of {node} runs at full speed"),
-            3_600_000.. => format!("the disk of {node} hangs"),
+            0..=FULL_SPEED_DELAY_MS => format!("the disk of {node} runs at full speed"),
+            HUNG_DELAY_MS.. => format!("the disk of {node} hangs"),
             millis => format!("the disk of {node} waits {millis} ms before each write"),
         };
         self.record(Some(node), None, Body::ConditionChanged { text });
@@ -180,12 +186,16 @@ impl HostLoop {
         Ok(())
     }
 
-    fn check_known(&self, end: Endpoint) -> Result<(), Problem> {
-        let known = match end {
+    fn check_known(&self, endpoint: Endpoint) -> Result<(), Problem> {
+        let is_known = match endpoint {
             Endpoint::Node(node) => self.cluster.nodes.contains(&node),
             Endpoint::Client(client) => client == CLIENT,
         };
-        if known { Ok(()) } else { Err(ErrorCode::UnknownNode.with(format!("there is no {end} in this cluster"))) }
+        if is_known {
+            Ok(())
+        } else {
+            Err(ErrorCode::UnknownNode.with(format!("there is no {endpoint} in this cluster")))
+        }
     }
 
     /// Partitions the network so that nodes can reach only their own group. Unlisted nodes form one additional group.
@@ -205,9 +215,16 @@ impl HostLoop {
 
 /// Returns the directed links between `nodes` of different groups. Unlisted nodes form one additional group.
 pub(crate) fn links_between(groups: &[Vec<NodeId>], nodes: &[NodeId]) -> BTreeSet<(Endpoint, Endpoint)> {
-    let group = |node: &NodeId| groups.iter().position(|group| group.contains(node));
-    let pairs = nodes.iter().flat_map(|a| nodes.iter().map(move |b| (a, b)));
-    pairs.filter(|(a, b)| group(a) != group(b)).map(|(a, b)| (Endpoint::Node(*a), Endpoint::Node(*b))).collect()
+    let group_of = |node: &NodeId| groups.iter().position(|group| group.contains(node));
+    let mut links = BTreeSet::new();
+    for from in nodes {
+        for to in nodes {
+            if group_of(from) != group_of(to) {
+                links.insert((Endpoint::Node(*from), Endpoint::Node(*to)));
+            }
+        }
+    }
+    links
 }
 
 /// Whether a command has completed, or will complete asynchronously.

@@ -36,12 +36,12 @@ impl HostLoop {
 /// The commands that the page may send, sorted.
 pub(super) fn capabilities(protocol: ProtocolKind) -> Vec<Capability> {
     use Capability::{Crash, Links, Members, Pause, Propose, Read, Snapshot, Timeout, Transfer};
-    let own: &[Capability] = match protocol {
+    let protocol_specific: &[Capability] = match protocol {
         ProtocolKind::Raft => &[Snapshot, Transfer, Members, Read],
         ProtocolKind::Paxos => &[Snapshot, Members, Read],
         ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid => &[],
     };
-    [&[Propose, Crash, Pause, Timeout, Links], own].concat()
+    [&[Propose, Crash, Pause, Timeout, Links], protocol_specific].concat()
 }
 
 /// Returns the name of the feature that `command` needs, if a hosted cluster of `protocol` lacks it.
@@ -53,7 +53,7 @@ pub(super) fn missing_feature(protocol: ProtocolKind, command: &Command) -> Opti
         Command::Read { .. } => (Capability::Read, "reads without a log entry; propose a get instead"),
         _ => return None,
     };
-    (!capabilities(protocol).contains(&capability)).then_some(name)
+    if capabilities(protocol).contains(&capability) { None } else { Some(name) }
 }
 
 fn paxos_settings(raft: &raft::Config) -> paxos::Settings {
@@ -67,11 +67,11 @@ fn paxos_settings(raft: &raft::Config) -> paxos::Settings {
 }
 
 fn pbft_settings(cluster: u64, raft: &raft::Config) -> pbft::Settings {
-    let longest = raft.election_timeout.1;
+    let (_, max_timeout) = raft.election_timeout;
     pbft::Settings {
         checkpoint_interval: CHECKPOINT_INTERVAL,
         window: 4 * CHECKPOINT_INTERVAL,
-        request_timeout: (times(2, longest), times(16, longest)),
+        request_timeout: (times(2, max_timeout), times(16, max_timeout)),
         complain_on_timeout: true,
         retransmit: times(2, raft.heartbeat),
         ..pbft::Settings::new(cluster, raft.voters.clone())
@@ -79,16 +79,16 @@ fn pbft_settings(cluster: u64, raft: &raft::Config) -> pbft::Settings {
 }
 
 fn hotstuff_settings(raft: &raft::Config) -> hotstuff::Settings {
-    let (shortest, longest) = raft.election_timeout;
+    let (min_timeout, max_timeout) = raft.election_timeout;
     hotstuff::Settings {
-        view_timeout: longest,
-        max_view_timeout: times(16, longest),
-        fetch_retry: shortest,
+        view_timeout: max_timeout,
+        max_view_timeout: times(16, max_timeout),
+        fetch_retry: min_timeout,
         checkpoint_interval: CHECKPOINT_INTERVAL,
         ..hotstuff::Settings::default()
     }
 }
 
-fn times(factor: u64, span: TimeDelta) -> TimeDelta {
-    TimeDelta(span.0.saturating_mul(factor))
+fn times(factor: u64, duration: TimeDelta) -> TimeDelta {
+    TimeDelta(duration.0.saturating_mul(factor))
 }

@@ -20,7 +20,10 @@ impl HostLoop {
 
     /// Returns the cut links, excluding those of tabs that the live view does not show.
     pub(super) fn shown_cuts(&self) -> Vec<(Endpoint, Endpoint)> {
-        let is_shown = |end: &Endpoint| !matches!(end, Endpoint::Node(node) if !self.cluster.nodes.contains(node));
+        let is_shown = |endpoint: &Endpoint| match endpoint {
+            Endpoint::Node(node) => self.cluster.nodes.contains(node),
+            Endpoint::Client(_) => true,
+        };
         self.cut.iter().filter(|(from, to)| is_shown(from) && is_shown(to)).copied().collect()
     }
 
@@ -32,7 +35,7 @@ impl HostLoop {
         }
         self.resync_tabs();
         for node in self.cluster.nodes.clone() {
-            if let Some(Lifecycle::Down) = self.nodes.get(&node).map(|owned| &owned.state) {
+            if let Some(Lifecycle::Down) = self.nodes.get(&node).map(|hosted| &hosted.state) {
                 self.record_down(node, None);
             }
         }
@@ -40,7 +43,7 @@ impl HostLoop {
 
     /// Records the persistent state of a node that is down.
     pub(super) fn record_down(&mut self, node: NodeId, cause: Option<RecordId>) {
-        let Some(state) = self.nodes.get(&node).map(|owned| owned.store.state()) else { return };
+        let Some(state) = self.nodes.get(&node).map(|hosted| hosted.store.state()) else { return };
         self.record(Some(node), cause, Body::NodeState(Box::new(state)));
     }
 
@@ -65,7 +68,7 @@ impl HostLoop {
         self.link.publish(&mut self.unpublished, self.clock.global(self.clock.now().mono));
     }
 
-    pub(super) fn done(&mut self, number: u64, problem: Option<Problem>) {
+    pub(super) fn acknowledge(&mut self, number: u64, problem: Option<Problem>) {
         self.publish();
         self.link.send(&Frame::Done { number, problem });
     }

@@ -35,13 +35,16 @@ pub(super) fn prepare(settings: &HostSettings, nodes: &[NodeId]) -> Result<Store
         let stores = nodes.iter().map(|node| store(settings, id, *node)).collect();
         StoredCluster { id, secret, stores }
     };
-    let new = cluster(random_seed()?, random_secret()?);
-    let Some(data) = &settings.data else { return Ok(new) };
+    let new_cluster = cluster(random_seed()?, random_secret()?);
+    let Some(data) = &settings.data else { return Ok(new_cluster) };
     let unusable = |problem: String| HostError::Data(data.clone(), problem);
-    match find(data, settings).map_err(unusable)? {
+    match find_cluster_id(data, settings).map_err(unusable)? {
         Some(id) if settings.protocol.is_byzantine() => Ok(cluster(id, read_secret(data).map_err(unusable)?)),
-        Some(id) => Ok(cluster(id, new.secret)),
-        None => format(data, settings, &new).map(|()| new).map_err(|error| unusable(error.to_string())),
+        Some(id) => Ok(cluster(id, new_cluster.secret)),
+        None => {
+            format(data, settings, &new_cluster).map_err(|error| unusable(error.to_string()))?;
+            Ok(new_cluster)
+        }
     }
 }
 
@@ -59,26 +62,26 @@ pub(super) fn add_remedy(error: NodeError) -> NodeError {
 fn store(settings: &HostSettings, cluster: u64, node: NodeId) -> HostedStore {
     let identity = Identity { cluster, node, key: [0; 32], protocol: settings.protocol.to_string() };
     let dir = settings.data.as_ref().map(|data| DiskSettings::new(data.join(node.to_string()), identity));
-    let dir = dir.map(|usual| DiskSettings { segment_bytes: SEGMENT_BYTES, ..usual });
+    let dir = dir.map(|defaults| DiskSettings { segment_bytes: SEGMENT_BYTES, ..defaults });
     HostedStore::new(settings.protocol, cluster, node, &settings.config.voters, dir)
 }
 
 /// The options of `serve` that must not change during a cluster's life.
-fn shape(settings: &HostSettings) -> String {
+fn fixed_options(settings: &HostSettings) -> String {
     let size = format!("--nodes {} --spares {}", settings.config.voters.len(), settings.spares);
     if settings.protocol == ProtocolKind::Raft { size } else { format!("{size} --protocol {}", settings.protocol) }
 }
 
 /// Returns the ID of the cluster in `data`, or `None` if the directory is empty or missing.
-fn find(data: &Path, settings: &HostSettings) -> Result<Option<u64>, String> {
+fn find_cluster_id(data: &Path, settings: &HostSettings) -> Result<Option<u64>, String> {
     let Ok(text) = std::fs::read_to_string(data.join(CLUSTER_FILE)) else {
         let has_files = data.read_dir().is_ok_and(|mut files| files.next().is_some());
         return if has_files { Err("it contains other files; choose an empty directory".into()) } else { Ok(None) };
     };
-    let (id, stored) = text.trim().split_once(' ').unwrap_or_default();
-    if stored != shape(settings) {
+    let (id, stored_options) = text.trim().split_once(' ').unwrap_or_default();
+    if stored_options != fixed_options(settings) {
         return Err(format!(
-            "it contains another cluster; start that cluster with {stored}, or choose an empty directory"
+            "it contains another cluster; start that cluster with {stored_options}, or choose an empty directory"
         ));
     }
     Ok(Some(u64::from_str_radix(id, 16).unwrap_or_default()))
@@ -92,11 +95,13 @@ fn read_secret(data: &Path) -> Result<[u8; 32], String> {
 }
 
 fn format(data: &Path, settings: &HostSettings, cluster: &StoredCluster) -> io::Result<()> {
-    cluster.stores.iter().try_for_each(HostedStore::format).map_err(io::Error::other)?;
+    for store in &cluster.stores {
+        store.format().map_err(io::Error::other)?;
+    }
     if settings.protocol.is_byzantine() {
         write_private(&data.join(SECRET_FILE), &cluster.secret)?;
     }
-    write_private(&data.join(CLUSTER_FILE), format!("{:016x} {}\n", cluster.id, shape(settings)).as_bytes())
+    write_private(&data.join(CLUSTER_FILE), format!("{:016x} {}\n", cluster.id, fixed_options(settings)).as_bytes())
 }
 
 /// Writes and syncs a file that only its owner can read.
@@ -104,7 +109,7 @@ pub(super) fn write_private(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut options = std::fs::File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut written = options.write(true).create(true).truncate(true).open(file)?;
-    written.write_all(bytes)?;
-    written.sync_all()
+    let mut output = options.write(true).create(true).truncate(true).open(file)?;
+    output.write_all(bytes)?;
+    output.sync_all()
 }

@@ -75,21 +75,11 @@ impl Tabs {
     /// # Errors
     /// Fails if the file is unreadable or is not a host state file, or if the OS provides no randomness.
     pub fn open(settings: TabSettings, token: Option<String>) -> Result<Self, HostError> {
-        let unusable = |file: &Path, problem: String| HostError::Data(file.into(), problem);
-        let kept = match settings.file.as_deref().map(|file| (file, std::fs::read(file))) {
-            Some((file, Ok(bytes))) => serde_json::from_slice(&bytes).map_err(|_| {
-                unusable(
-                    file,
-                    "this is not a tab host's state file; specify another file, or delete it to give all tabs new ids"
-                        .into(),
-                )
-            })?,
-            Some((file, Err(error))) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(unusable(file, error.to_string()));
-            }
-            Some(_) | None => HostState::new(random_secret()?),
+        let state = match &settings.file {
+            Some(file) => load_state(file)?,
+            None => HostState::new(random_secret()?),
         };
-        Ok(Self { settings, state: kept, token })
+        Ok(Self { settings, state, token })
     }
 
     /// Returns the token with which the host opens a room on the relay.
@@ -114,7 +104,7 @@ pub(super) struct TabHost {
     /// The native nodes shown in the live view.
     natives: Vec<NodeId>,
     /// State not yet written to the state file. No frames are sent until it has been written.
-    unwritten: Option<HostState>,
+    unsaved_state: Option<HostState>,
     /// The error that currently prevents tabs from joining, if any.
     error: Option<String>,
     ticks: Interval,
@@ -127,13 +117,13 @@ pub(super) enum Event {
     Tick,
 }
 
-/// Waits for the next tab event. Never completes if `hosted` is `None`.
-pub(super) async fn next(hosted: Option<&mut TabHost>) -> Event {
-    let Some(hosted) = hosted else { return std::future::pending().await };
+/// Waits for the next tab event. Never completes if `tab_host` is `None`.
+pub(super) async fn next(tab_host: Option<&mut TabHost>) -> Event {
+    let Some(tab_host) = tab_host else { return std::future::pending().await };
     tokio::select! {
-        Some(frame) = hosted.socket.events.recv() => Event::Frame(frame),
-        Some((command, reject)) = hosted.presenter.commands.recv() => Event::PresenterCommand(command, reject),
-        _ = hosted.ticks.tick() => Event::Tick,
+        Some(frame) = tab_host.socket.events.recv() => Event::Frame(frame),
+        Some((command, reply)) = tab_host.presenter.commands.recv() => Event::PresenterCommand(command, reply),
+        _ = tab_host.ticks.tick() => Event::Tick,
     }
 }
 
@@ -163,11 +153,11 @@ impl TabHost {
         self.shared_keys = self.host.keys().len();
     }
 
-    fn write(&mut self) -> Result<(), HostError> {
-        if let (Some(file), Some(kept)) = (&self.settings.file, &self.unwritten) {
-            replace(file, kept).map_err(|error| HostError::Data(file.clone(), error.to_string()))?;
+    fn save_pending_state(&mut self) -> Result<(), HostError> {
+        if let (Some(file), Some(state)) = (&self.settings.file, &self.unsaved_state) {
+            save_state(file, state).map_err(|error| HostError::Data(file.clone(), error.to_string()))?;
         }
-        self.unwritten = None;
+        self.unsaved_state = None;
         Ok(())
     }
 }
@@ -182,7 +172,7 @@ impl HostLoop {
         let token = tabs.token();
         let config = &self.settings.config;
         // Tabs join daemons only under Raft, so no attack can reach a daemon.
-        let client_keys = self.client_keys().filter(|_| daemons.is_none());
+        let client_keys = if daemons.is_none() { self.client_keys() } else { None };
         let after_natives = NodeId(self.cluster.nodes.last().map_or(1, |last| last.0.saturating_add(1)));
         let settings = Settings {
             terms: ClusterParams {
@@ -202,33 +192,37 @@ impl HostLoop {
             client_keys,
         };
         let host = Host::new(settings, &tabs.state, &token, Entropy::new(random_secret()?), self.clock.now());
-        let (desk, presenter) = presenter::open(host.link(&tabs.settings.public_relay));
+        let (channels, presenter) = presenter::open(host.link(&tabs.settings.public_relay));
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let hosted = self.tabs.insert(TabHost {
+        let tab_host = self.tabs.insert(TabHost {
             socket: crate::tabs::connect_to_switch(&tabs.settings.relay, random_seed()?),
             natives: self.cluster.nodes.clone(),
-            unwritten: Some(host.persistent_state()),
+            unsaved_state: Some(host.persistent_state()),
             error: None,
             settings: tabs.settings,
             host,
             shared_keys: 0,
             ticks,
-            presenter: desk,
+            presenter: channels,
         });
-        hosted.share_keys(&self.keys);
-        hosted.write().map(|()| presenter)
+        tab_host.share_keys(&self.keys);
+        tab_host.save_pending_state()?;
+        Ok(presenter)
     }
 
     pub(super) async fn on_tabs(&mut self, event: Event) {
         self.set_tab_time();
-        let Some(hosted) = &mut self.tabs else { return };
+        let Some(tab_host) = &mut self.tabs else { return };
         match event {
             Event::Frame(frame) => {
-                let more = std::iter::from_fn(|| hosted.socket.events.try_recv().ok()).take(FRAMES_PER_TURN);
-                [frame].into_iter().chain(more).for_each(|frame| hosted.host.on_frame(frame.as_deref()));
+                tab_host.host.on_frame(frame.as_deref());
+                for _ in 0..FRAMES_PER_TURN {
+                    let Ok(frame) = tab_host.socket.events.try_recv() else { break };
+                    tab_host.host.on_frame(frame.as_deref());
+                }
             }
-            Event::PresenterCommand(command, reject) => self.on_presenter_command(&command, reject).await,
+            Event::PresenterCommand(command, reply) => self.on_presenter_command(&command, reply).await,
             Event::Tick => {
                 self.stop_bootstrap_node().await;
                 self.publish_overview();
@@ -239,17 +233,27 @@ impl HostLoop {
     /// Processes the tab host's pending output: persists its state, sends frames and queues records.
     pub(super) fn flush_tabs(&mut self) {
         self.set_tab_time();
-        let Some(hosted) = &mut self.tabs else { return };
-        let output = hosted.host.flush();
-        hosted.share_keys(&self.keys);
-        hosted.unwritten = output.state.or(hosted.unwritten.take());
-        match hosted.write() {
-            Ok(()) => output.frames.into_iter().for_each(|frame| _ = hosted.socket.send(frame)),
-            Err(error) => hosted.error = Some(error.to_string()),
+        let Some(tab_host) = &mut self.tabs else { return };
+        let output = tab_host.host.flush();
+        tab_host.share_keys(&self.keys);
+
+        if let Some(state) = output.state {
+            tab_host.unsaved_state = Some(state);
         }
-        hosted.error = output.rejection.map(|rejection| rejection.to_string()).or(hosted.error.take());
-        let nodes = [&hosted.natives, hosted.host.shown()].concat();
-        match (hosted.params().protocol, hosted.host.members()) {
+        match tab_host.save_pending_state() {
+            Ok(()) => {
+                for frame in output.frames {
+                    tab_host.socket.send(frame);
+                }
+            }
+            Err(error) => tab_host.error = Some(error.to_string()),
+        }
+        if let Some(rejection) = output.rejection {
+            tab_host.error = Some(rejection.to_string());
+        }
+
+        let nodes = [&tab_host.natives, tab_host.host.shown()].concat();
+        match (tab_host.params().protocol, tab_host.host.members()) {
             (RoomProtocol::Raft, _) => self.client.set_nodes(nodes.clone()),
             (RoomProtocol::Pbft, Some(members)) => self.client.set_nodes(members.voters.clone()),
             (RoomProtocol::Pbft, None) => {}
@@ -259,21 +263,24 @@ impl HostLoop {
             self.cluster.nodes = nodes;
             self.link.send(&Frame::Cluster(self.cluster.clone()));
         }
+
         self.unpublished.extend(output.records);
         if let Some(roster) = output.roster {
             self.record(None, None, Body::Roster(roster));
         }
-        output.notes.into_iter().for_each(|(tab, body)| _ = self.record(Some(tab), None, body));
-        output
-            .responses
-            .into_iter()
-            .filter(|it| it.client == super::CLIENT)
-            .for_each(|response| self.on_response(response));
+        for (tab, body) in output.notes {
+            self.record(Some(tab), None, body);
+        }
+        for response in output.responses {
+            if response.client == super::CLIENT {
+                self.on_response(response);
+            }
+        }
     }
 
     /// Returns the tab host if `node` is a tab.
     pub(super) fn host_of(&mut self, node: NodeId) -> Option<&mut Host> {
-        self.tabs.as_mut().map(|hosted| &mut hosted.host).filter(|host| host.has_tab(node))
+        self.tabs.as_mut().map(|tab_host| &mut tab_host.host).filter(|host| host.has_tab(node))
     }
 
     /// Passes the cut links to the tab host. Tab channels are end-to-end encrypted, so their endpoints enforce cuts
@@ -283,31 +290,37 @@ impl HostLoop {
             (Endpoint::Node(from), Endpoint::Node(to)) => Some((from, to)),
             (Endpoint::Client(_), _) | (_, Endpoint::Client(_)) => None,
         };
-        if let Some(hosted) = &mut self.tabs {
-            hosted.host.set_cut(self.cut.iter().filter_map(between_nodes).collect());
+        if let Some(tab_host) = &mut self.tabs {
+            tab_host.host.set_cut(self.cut.iter().filter_map(between_nodes).collect());
         }
     }
 
     pub(super) fn resync_tabs(&mut self) {
-        self.tabs.iter_mut().for_each(|hosted| hosted.host.resync());
+        if let Some(tab_host) = &mut self.tabs {
+            tab_host.host.resync();
+        }
     }
 
     fn set_tab_time(&mut self) {
         let now = self.clock.now();
-        self.tabs.iter_mut().for_each(|hosted| hosted.host.set_time(now, self.clock.global(now.mono)));
+        if let Some(tab_host) = &mut self.tabs {
+            tab_host.host.set_time(now, self.clock.global(now.mono));
+        }
     }
 
     /// In class mode, stops the native bootstrap node once a tab leads a membership that excludes it. Until then, the
     /// tabs may still need its log.
     async fn stop_bootstrap_node(&mut self) {
-        let Some(hosted) = self.tabs.as_mut().filter(|it| it.settings.mode != Mode::Natives && !it.natives.is_empty())
-        else {
+        let Some(tab_host) = &mut self.tabs else { return };
+        if !tab_host.is_class() || tab_host.natives.is_empty() {
             return;
-        };
-        let overview = hosted.host.overview();
-        let is_settled = hosted.host.is_settled();
-        if is_settled && !overview.is_founding && overview.leader.is_some_and(|leader| hosted.host.has_tab(leader)) {
-            hosted.natives.clear();
+        }
+
+        let overview = tab_host.host.overview();
+        let is_settled = tab_host.host.is_settled();
+        let tab_leads = overview.leader.is_some_and(|leader| tab_host.host.has_tab(leader));
+        if is_settled && !overview.is_founding && tab_leads {
+            tab_host.natives.clear();
             self.kill_all().await;
         }
     }
@@ -318,12 +331,15 @@ impl HostLoop {
         let voters = self.cluster.voters.clone();
         let native_keys = self.native_keys();
         let client_keys = self.client_keys();
-        if let Some(hosted) = &mut self.tabs {
-            hosted.host.begin_round(self.cluster.id, native_keys, client_keys);
-            hosted.natives.clone_from(&voters);
-            hosted.shared_keys = 0;
+        if let Some(tab_host) = &mut self.tabs {
+            tab_host.host.begin_round(self.cluster.id, native_keys, client_keys);
+            tab_host.natives.clone_from(&voters);
+            tab_host.shared_keys = 0;
         }
-        voters.into_iter().try_for_each(|node| self.start(node))
+        for node in voters {
+            self.start(node)?;
+        }
+        Ok(())
     }
 
     fn native_keys(&self) -> Vec<(NodeId, PublicKey)> {
@@ -331,18 +347,36 @@ impl HostLoop {
     }
 
     fn client_keys(&self) -> Option<ClientKeys> {
-        (self.settings.protocol == ProtocolKind::Pbft).then(|| ClientKeys {
+        if self.settings.protocol != ProtocolKind::Pbft {
+            return None;
+        }
+        Some(ClientKeys {
             operator: Key::new(self.keys.secret(Identity::Client(ClientId::OPERATOR))),
             client: (super::CLIENT, self.keys.public(Identity::Client(super::CLIENT))),
         })
     }
 }
 
+/// Reads the state file, or generates a new state if the file does not exist.
+fn load_state(file: &Path) -> Result<HostState, HostError> {
+    let bytes = match std::fs::read(file) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(HostState::new(random_secret()?)),
+        Err(error) => return Err(HostError::Data(file.into(), error.to_string())),
+    };
+    let problem = "this is not a tab host's state file; specify another file, or delete it to give all tabs new ids";
+    serde_json::from_slice(&bytes).map_err(|_| HostError::Data(file.into(), problem.into()))
+}
+
 /// Replaces the state file atomically and durably. The file is readable only by its owner, because it contains the
 /// host's secret key.
-fn replace(file: &Path, kept: &HostState) -> io::Result<()> {
-    let draft = file.with_added_extension("new");
-    super::stores::write_private(&draft, &serde_json::to_vec(kept)?)?;
-    std::fs::rename(draft, file)?;
-    std::fs::File::open(file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+fn save_state(file: &Path, state: &HostState) -> io::Result<()> {
+    let temporary_file = file.with_added_extension("new");
+    super::stores::write_private(&temporary_file, &serde_json::to_vec(state)?)?;
+    std::fs::rename(temporary_file, file)?;
+    let dir = match file.parent() {
+        Some(dir) if !dir.as_os_str().is_empty() => dir,
+        _ => Path::new("."),
+    };
+    std::fs::File::open(dir)?.sync_all()
 }

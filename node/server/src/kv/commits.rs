@@ -45,13 +45,18 @@ impl Handle {
         self.applied.clone().wait_for(|applied| *applied > index).await.ok()?;
         let read = self.read_replica(move |view, values| {
             let store = values.machine();
-            commits(view.log, store, view.applied, index)
-                .map(|run| (store.hold(&Cursor::after(store.revision_at(run.through))), run))
+            commits(view.log, store, view.applied, index).map(|batch| {
+                let cursor = Cursor::after(store.revision_at(batch.through));
+                (store.hold(&cursor), batch)
+            })
         });
-        Some(read.await?.map(|(next, run)| {
-            *hold = next;
-            run
-        }))
+        match read.await? {
+            Ok((next_hold, batch)) => {
+                *hold = next_hold;
+                Some(Ok(batch))
+            }
+            Err(error) => Some(Err(error)),
+        }
     }
 }
 
@@ -59,24 +64,33 @@ fn commits(log: &Log, store: &KeyValue, applied: LogIndex, after: LogIndex) -> R
     if after < log.base().index {
         return Err(Compacted);
     }
-    let (mut run, mut cursor) =
-        (Commits { effects: Vec::new(), through: after }, Cursor::after(store.revision_at(after)));
+
+    // The first index from `start` on whose revision is at least `revision`, but at most `applied`.
+    let index_of = |revision, start: LogIndex| {
+        let mut index = start;
+        while store.revision_at(index) < revision && index < applied {
+            index = index.next();
+        }
+        index
+    };
+
+    let mut effects = Vec::new();
+    let mut through = after;
+    let mut cursor = Cursor::after(store.revision_at(after));
     loop {
         let changes = store.changes("", &cursor, store.revision_at(applied)).map_err(|_| Compacted)?;
-        let mut reach = |revision| {
-            while store.revision_at(run.through) < revision && run.through < applied {
-                run.through = run.through.next();
-            }
-            run.through
-        };
         for (change, _) in changes.changes {
-            let entry = log.get(reach(change.revision)).ok_or(Compacted)?;
-            let ttl = matches!(change.kind, ChangeKind::Set(_)).then(|| ttl_of(entry)).flatten();
-            run.effects.push(Commit { index: entry.index, term: entry.term, change, ttl });
+            through = index_of(change.revision, through);
+            let entry = log.get(through).ok_or(Compacted)?;
+            let ttl = if matches!(change.kind, ChangeKind::Set(_)) { ttl_of(entry) } else { None };
+            effects.push(Commit { index: entry.index, term: entry.term, change, ttl });
         }
-        let end = store.revision_at(reach(changes.next.0.first().copied().unwrap_or_default()));
-        if changes.next == Cursor::after(end) || changes.next == cursor {
-            return Ok(run);
+
+        let next_revision = changes.next.0.first().copied().unwrap_or_default();
+        through = index_of(next_revision, through);
+        let is_at_entry_boundary = changes.next == Cursor::after(store.revision_at(through));
+        if is_at_entry_boundary || changes.next == cursor {
+            return Ok(Commits { effects, through });
         }
         cursor = changes.next;
     }

@@ -75,7 +75,8 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn update_one_off(&self, update: Update, write: OneOff) -> Result<UpdateResponse, ProposeError> {
-        self.0.execute_one_off(command_of(update.into()), write).await.and_then(decode).and_then(update_response)
+        let response = self.0.execute_one_off(command_of(update.into()), write).await?;
+        update_response(decode(response)?)
     }
 
     /// Reads a key and its revision. Byzantine protocols send all reads through the log, except stale reads.
@@ -83,11 +84,9 @@ impl Handle {
     /// # Errors
     /// Fails if the node cannot currently serve a read at this consistency level.
     pub async fn get(&self, key: String, consistency: ReadConsistency) -> Result<GetResponse, ProposeError> {
-        self.0
-            .read(Command::new(Operation::Read { key }.encode()), consistency)
-            .await
-            .and_then(decode)
-            .and_then(get_response)
+        let command = Command::new(Operation::Read { key }.encode());
+        let response = self.0.read(command, consistency).await?;
+        get_response(decode(response)?)
     }
 
     /// Reads a key through the log.
@@ -104,12 +103,12 @@ impl Handle {
     /// As for [`Self::get`].
     pub async fn list(&self, list: ListRequest, consistency: ReadConsistency) -> Result<ListResponse, ProposeError> {
         self.0.read(Command::barrier(), consistency).await?;
-        let listed = self.read_store(move |view| ListResponse {
+        let response = self.read_store(move |view| ListResponse {
             index: view.index,
             page: view.store.list(&list),
-            cursor: view.now(),
+            cursor: view.cursor(),
         });
-        listed.await.ok_or(ProposeError::Stopped)
+        response.await.ok_or(ProposeError::Stopped)
     }
 
     /// Returns the cursor just after the last change that this node has applied, and a hold on the later changes.
@@ -117,7 +116,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node has stopped.
     pub async fn cursor(&self) -> Result<(Cursor, HistoryHold), ProposeError> {
-        self.read_store(|view| (view.now(), view.store.hold(&view.now()))).await.ok_or(ProposeError::Stopped)
+        self.read_store(|view| (view.cursor(), view.store.hold(&view.cursor()))).await.ok_or(ProposeError::Stopped)
     }
 
     /// Waits until the cursor can advance, returns up to about 1 MiB of changes, and moves `hold` past them. Returns
@@ -131,16 +130,18 @@ impl Handle {
         let mut applied = self.applied.clone();
         loop {
             applied.mark_unchanged();
-            let (prefix, cursor) = (prefix.to_owned(), after.clone());
-            let read = self
-                .read_store(move |view| view.changes(&prefix, &cursor).map(|run| (view.store.hold(&run.next), run)));
-            let run;
-            (*hold, run) = match read.await? {
-                Ok(held) => held,
+            let prefix = prefix.to_owned();
+            let cursor = after.clone();
+            let read = self.read_store(move |view| {
+                view.changes(&prefix, &cursor).map(|batch| (view.store.hold(&batch.next), batch))
+            });
+            let (next_hold, batch) = match read.await? {
+                Ok(result) => result,
                 Err(error) => return Some(Err(error)),
             };
-            if run.next != *after {
-                return Some(Ok(run));
+            *hold = next_hold;
+            if batch.next != *after {
+                return Some(Ok(batch));
             }
             applied.changed().await.ok()?;
         }
@@ -162,7 +163,7 @@ impl Handle {
 }
 
 impl StoreView<'_> {
-    fn now(&self) -> Cursor {
+    fn cursor(&self) -> Cursor {
         Cursor::after(self.store.revision_at(self.index))
     }
 
@@ -179,10 +180,8 @@ fn update_response(
     Ok(UpdateResponse { index, term, written, previous })
 }
 
-fn get_response(
-    ExecuteResponse { index, term, result: response, .. }: ExecuteResponse,
-) -> Result<GetResponse, ProposeError> {
+fn get_response(ExecuteResponse { index, term, result, .. }: ExecuteResponse) -> Result<GetResponse, ProposeError> {
     // Any other result means that the request number was already used for another operation.
-    let Some(CommandResult::Item(item)) = response else { return Err(ProposeError::Forgotten) };
+    let Some(CommandResult::Item(item)) = result else { return Err(ProposeError::Forgotten) };
     Ok(GetResponse { index, term, item })
 }

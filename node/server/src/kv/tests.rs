@@ -24,14 +24,14 @@ use quorumscope_node::storage::disk::{Disk, DiskFaults};
 use quorumscope_node::storage::store::MemoryStore;
 
 const N1: NodeId = NodeId(1);
-const LONG: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Default)]
 struct HookLog(Arc<Mutex<Vec<String>>>);
 
 impl HookLog {
-    fn push(&self, what: String) {
-        self.0.lock().unwrap().push(what);
+    fn push(&self, message: String) {
+        self.0.lock().unwrap().push(message);
     }
 
     fn all(&self) -> Vec<String> {
@@ -78,8 +78,13 @@ fn settings(voters: u32) -> NodeSettings {
 }
 
 fn proposal(number: u64, payload: Payload) -> Proposal {
-    let (client, number, class) = (ClientId(7), RequestNumber(number), DurabilityClass::Critical);
-    Proposal { client, number, class, tags: Tags::new(), payload: payload.encode() }
+    Proposal {
+        client: ClientId(7),
+        number: RequestNumber(number),
+        class: DurabilityClass::Critical,
+        tags: Tags::new(),
+        payload: payload.encode(),
+    }
 }
 
 fn set(number: u64, value: &str) -> Proposal {
@@ -88,10 +93,10 @@ fn set(number: u64, value: &str) -> Proposal {
 }
 
 /// Opens a session, retrying until the node is the leader.
-async fn opened(node: &Node) -> ProposeResponse {
+async fn open_session(node: &Node) -> ProposeResponse {
     loop {
-        match node.propose(proposal(1, Payload::Open), LONG).await {
-            Ok(placed) => return placed,
+        match node.propose(proposal(1, Payload::Open), TIMEOUT).await {
+            Ok(response) => return response,
             Err(ProposeError::NotLeader { leader: None }) => tokio::time::sleep(Duration::from_millis(10)).await,
             Err(other) => panic!("{other}"),
         }
@@ -100,50 +105,53 @@ async fn opened(node: &Node) -> ProposeResponse {
 
 #[tokio::test]
 async fn proposal_returns_position_and_calls_hooks() {
-    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
+    let store = MemoryStore::formatted(9, N1, &[N1]);
+    let hook_log = HookLog::default();
     let node = start(1, &store, &hook_log);
-    let placed = opened(&node).await;
-    assert_eq!((placed.index, placed.term), (LogIndex(2), Term(1)));
-    let placed = node.propose(set(2, "1"), LONG).await.expect("the node is the leader");
-    assert_eq!((placed.index, placed.term), (LogIndex(3), Term(1)));
-    let response = placed.result.as_deref().and_then(SessionResponse::decode);
-    assert!(matches!(response, Some(SessionResponse::Result(_))), "{response:?}");
-    let hook_log = hook_log.all();
+    let response = open_session(&node).await;
+    assert_eq!((response.index, response.term), (LogIndex(2), Term(1)));
+    let response = node.propose(set(2, "1"), TIMEOUT).await.expect("the node is the leader");
+    assert_eq!((response.index, response.term), (LogIndex(3), Term(1)));
+    let session_response = response.result.as_deref().and_then(SessionResponse::decode);
+    assert!(matches!(session_response, Some(SessionResponse::Result(_))), "{session_response:?}");
+    let messages = hook_log.all();
     for message in ["Leader in t1", "led by Some(NodeId(1))", "committed 2 to 3", "applied 2 to 3"] {
-        assert_eq!(hook_log.iter().filter(|hook_log| *hook_log == message).count(), 1, "{message}: {hook_log:?}");
+        assert_eq!(messages.iter().filter(|logged| *logged == message).count(), 1, "{message}: {messages:?}");
     }
 }
 
 #[tokio::test]
 async fn leaderless_node_rejects_and_paused_node_times_out() {
-    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1, NodeId(2)]), HookLog::default());
+    let store = MemoryStore::formatted(9, N1, &[N1, NodeId(2)]);
+    let hook_log = HookLog::default();
     let node = start(2, &store, &hook_log);
-    let rejected = node.propose(set(1, "1"), LONG).await.expect_err("there is no leader");
-    assert_eq!(rejected, ProposeError::NotLeader { leader: None });
-    assert!(rejected.is_rejection());
+    let rejection = node.propose(set(1, "1"), TIMEOUT).await.expect_err("there is no leader");
+    assert_eq!(rejection, ProposeError::NotLeader { leader: None });
+    assert!(rejection.is_rejection());
     assert!(node.set_paused(true).await);
-    let late = node.propose(set(2, "1"), Duration::from_millis(20)).await.expect_err("the node is paused");
-    assert_eq!(late, ProposeError::TimedOut);
-    assert!(!late.is_rejection(), "the command may still commit");
+    let error = node.propose(set(2, "1"), Duration::from_millis(20)).await.expect_err("the node is paused");
+    assert_eq!(error, ProposeError::TimedOut);
+    assert!(!error.is_rejection(), "the command may still commit");
 }
 
 #[tokio::test]
 async fn graceful_stop_persists_all_writes() {
-    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
+    let store = MemoryStore::formatted(9, N1, &[N1]);
+    let hook_log = HookLog::default();
     let node = start(1, &store, &hook_log);
-    opened(&node).await;
-    node.propose(set(2, "1"), LONG).await.expect("the node is the leader");
-    tokio::time::timeout(LONG, node.stop()).await.expect("a lone leader stops at once");
+    open_session(&node).await;
+    node.propose(set(2, "1"), TIMEOUT).await.expect("the node is the leader");
+    tokio::time::timeout(TIMEOUT, node.stop()).await.expect("a lone leader stops at once");
     assert_eq!(store.image().last_index(), LogIndex(3));
-    let again = start(1, &store, &HookLog::default());
-    let placed = loop {
-        match again.propose(set(2, "1"), LONG).await {
+    let restarted_node = start(1, &store, &HookLog::default());
+    let response = loop {
+        match restarted_node.propose(set(2, "1"), TIMEOUT).await {
             Err(ProposeError::NotLeader { .. }) => tokio::time::sleep(Duration::from_millis(10)).await,
-            placed => break placed.expect("the node is the leader"),
+            response => break response.expect("the node is the leader"),
         }
     };
-    assert_eq!((placed.index, placed.term), (LogIndex(5), Term(2)));
-    again.kill().await;
+    assert_eq!((response.index, response.term), (LogIndex(5), Term(2)));
+    restarted_node.kill().await;
 }
 
 /// A full disk also triggers a snapshot, to compact the log.
@@ -151,7 +159,7 @@ async fn graceful_stop_persists_all_writes() {
 async fn full_disk_rejects_sets_but_accepts_deletes() {
     let store = MemoryStore::formatted(9, N1, &[N1]);
     let node = start(1, &store, &HookLog::default());
-    opened(&node).await;
+    open_session(&node).await;
     store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
     let set = Operation::Set { key: "x".into(), value: "1".into() };
     assert_eq!(node.execute(set, None).await, Err(ProposeError::DiskFull));
@@ -161,7 +169,7 @@ async fn full_disk_rejects_sets_but_accepts_deletes() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(LONG, compacted).await.expect("a snapshot");
+    tokio::time::timeout(TIMEOUT, compacted).await.expect("a snapshot");
 }
 
 /// A store that accepts `writes_left` writes. The next write blocks until `resume` is signalled and then fails.
@@ -198,42 +206,44 @@ const FULL: LogGap = LogGap { expected: LogIndex(3), found: LogIndex(9) };
 /// A full disk or a failed fsync must not be mistaken for success. Pending requests fail without a timeout.
 #[tokio::test]
 async fn store_failure_fails_pending_requests_immediately() {
-    let (go_on, waits) = std::sync::mpsc::channel();
+    let (resume_sender, resume_receiver) = std::sync::mpsc::channel();
     let image = DiskImage::formatted(9, N1, Membership::of(vec![N1]));
     // Three writes succeed: the term and vote, the leader's first entry, and the session.
-    let store = FailingStore { image, writes_left: 3, resume: waits };
+    let store = FailingStore { image, writes_left: 3, resume: resume_receiver };
     let node = Node::start(settings(1), store).expect("a formatted store");
-    opened(&node).await;
-    let (first, second, ()) = tokio::join!(node.propose(set(2, "1"), LONG), node.propose(set(3, "2"), LONG), async {
-        // Wait until both proposals are in flight to the store.
-        while node.report().await.is_none_or(|report| report.log.len() < 4) {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-        go_on.send(()).unwrap();
-    });
-    let failed = ProposeError::Storage(StoreError::from(FULL).to_string());
-    assert_eq!((first, second), (Err(failed.clone()), Err(failed.clone())));
-    assert_eq!(node.propose(set(4, "3"), LONG).await, Err(failed.clone()), "later requests fail too");
-    assert!(!failed.is_rejection());
+    open_session(&node).await;
+    let (first, second, ()) =
+        tokio::join!(node.propose(set(2, "1"), TIMEOUT), node.propose(set(3, "2"), TIMEOUT), async {
+            // Wait until both proposals are in flight to the store.
+            while node.report().await.is_none_or(|report| report.log.len() < 4) {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+            resume_sender.send(()).unwrap();
+        });
+    let failure = ProposeError::Storage(StoreError::from(FULL).to_string());
+    assert_eq!((first, second), (Err(failure.clone()), Err(failure.clone())));
+    assert_eq!(node.propose(set(4, "3"), TIMEOUT).await, Err(failure.clone()), "later requests fail too");
+    assert!(!failure.is_rejection());
     assert!(node.failure().await.starts_with("the store failed"));
-    assert!(failed.to_string().contains("(the write starts at index 9"), "{failed}");
+    assert!(failure.to_string().contains("(the write starts at index 9"), "{failure}");
 }
 
 #[tokio::test]
 async fn start_rejects_invalid_settings() {
     let mut settings = settings(1);
     settings.config.heartbeat = settings.config.election_timeout.0;
-    let rejected =
+    let rejection =
         Node::start(settings, MemoryStore::formatted(9, N1, &[N1])).expect_err("a heartbeat that is too long");
-    assert!(matches!(rejected, StartError::Config(ConfigError::Heartbeat { .. })), "{rejected}");
+    assert!(matches!(rejection, StartError::Config(ConfigError::Heartbeat { .. })), "{rejection}");
 }
 
 /// The store's membership takes precedence, and the hooks report that the settings differ.
 #[tokio::test]
 async fn stored_voters_override_settings_with_warning() {
-    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
+    let store = MemoryStore::formatted(9, N1, &[N1]);
+    let hook_log = HookLog::default();
     let node = start(3, &store, &hook_log);
-    opened(&node).await; // Succeeds because the store lists n1 as the only voter.
+    open_session(&node).await; // Succeeds because the store lists n1 as the only voter.
     let message = "the settings list the voters n1, n2, n3, but the store was created with n1: using the stored voters; \
                 to change the membership, send a request to the leader";
     assert_eq!(hook_log.all().first().map(String::as_str), Some(message));

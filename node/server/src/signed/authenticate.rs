@@ -15,7 +15,7 @@ use super::request::{RequestProof, message};
 use super::{Request, SignedBatch, merkle};
 
 /// The capacity of each cache. A full cache is cleared.
-const CACHED: usize = 1_024;
+const CACHE_CAPACITY: usize = 1_024;
 
 /// A request whose certificate and signature are valid. The certificate may have expired.
 pub(super) struct AuthenticRequest {
@@ -52,8 +52,9 @@ impl Authenticator {
 
     /// Returns the client that has signed `batch`.
     pub(crate) fn verify_batch(&mut self, batch: &SignedBatch) -> Option<Arc<ClientCertificate>> {
-        let client = self.certified(Hash256::of(&batch.certificate), &batch.certificate)?;
-        self.is_signed(client.key, batch.root(), batch.signature).then_some(client)
+        let client = self.verify_certificate(Hash256::of(&batch.certificate), &batch.certificate)?;
+        let is_signed = self.verify_signature(client.key, batch.root(), batch.signature);
+        if is_signed { Some(client) } else { None }
     }
 
     /// Returns the request in a log entry's payload, if its client has signed it.
@@ -61,33 +62,40 @@ impl Authenticator {
         let (request, rest) = postcard::take_from_bytes(payload).ok()?;
         let proof: RequestProof<'_> = postcard::from_bytes(rest).ok()?;
         let certificate = Hash256::of(proof.certificate);
-        let client = self.certified(certificate, proof.certificate)?;
+        let client = self.verify_certificate(certificate, proof.certificate)?;
         let hash = merkle::leaf(&certificate, payload.strip_suffix(rest)?);
-        let is_signed = self.is_signed(client.key, merkle::root_of(hash, &proof.path), proof.signature);
-        is_signed.then_some(AuthenticRequest { request, hash, client })
+        let root = merkle::root_of(hash, &proof.path);
+        if !self.verify_signature(client.key, root, proof.signature) {
+            return None;
+        }
+        Some(AuthenticRequest { request, hash, client })
     }
 
-    fn certified(&mut self, hash: Hash256, encoded: &[u8]) -> Option<Arc<ClientCertificate>> {
-        if let Some(known) = self.certificates.get(&hash) {
-            return Some(Arc::clone(known));
+    fn verify_certificate(&mut self, hash: Hash256, encoded: &[u8]) -> Option<Arc<ClientCertificate>> {
+        if let Some(client) = self.certificates.get(&hash) {
+            return Some(Arc::clone(client));
         }
-        let client = ClientCertificate::verify(encoded, &self.authority);
-        let client = Arc::new(client.filter(|client| client.capability.cluster == self.cluster)?);
-        if self.certificates.len() == CACHED {
+        let client = ClientCertificate::verify(encoded, &self.authority)?;
+        if client.capability.cluster != self.cluster {
+            return None;
+        }
+
+        let client = Arc::new(client);
+        if self.certificates.len() == CACHE_CAPACITY {
             self.certificates.clear();
         }
         self.certificates.insert(hash, Arc::clone(&client));
         Some(client)
     }
 
-    fn is_signed(&mut self, key: PublicKey, root: Hash256, signature: Signature) -> bool {
+    fn verify_signature(&mut self, key: PublicKey, root: Hash256, signature: Signature) -> bool {
         if self.batches.contains(&(key, root, signature)) {
             return true;
         }
         if !secret::verify(&key, &message(&root), &signature) {
             return false;
         }
-        if self.batches.len() == CACHED {
+        if self.batches.len() == CACHE_CAPACITY {
             self.batches.clear();
         }
         self.batches.insert((key, root, signature));

@@ -48,11 +48,16 @@ impl AuthenticatedStore {
     }
 
     fn accepts_unsigned(&self, entry: EntryRef<'_>) -> bool {
-        let is_write = || {
-            matches!(Payload::decode(entry.payload), Some(Payload::Command { command, .. })
-                if !command.is_empty() && !KeyValue::is_read_only(&command))
-        };
-        entry.client.0 & SIGNED_SESSION == 0 && !(self.signed_writes_only && is_write())
+        if entry.client.0 & SIGNED_SESSION != 0 {
+            return false;
+        }
+        if !self.signed_writes_only {
+            return true;
+        }
+        match Payload::decode(entry.payload) {
+            Some(Payload::Command { command, .. }) => command.is_empty() || KeyValue::is_read_only(&command),
+            _ => true,
+        }
     }
 
     /// Returns the encoded result, or `None` if no client has signed the entry. Such an entry gets no receipt: the
@@ -68,16 +73,17 @@ impl AuthenticatedStore {
     }
 
     fn execute(&mut self, signed: &AuthenticRequest, entry: EntryRef<'_>) -> Result<RequestResult, Rejection> {
-        let by = &signed.client.capability;
+        let capability = &signed.client.capability;
         let now = entry.log_time;
-        if now.0 / 1_000_000 >= by.expires_s {
+        let now_s = now.0 / 1_000_000;
+        if now_s >= capability.expires_s {
             return Err(Rejection::Expired);
         }
         if signed.request.client != Request::client_of(&signed.client.key, signed.request.nonce) {
             return Err(Rejection::Malformed);
         }
         match (&signed.request.payload, &signed.request.list) {
-            (Payload::OpenFor { owner }, None) if *owner == Owner::named(&by.subject) => {
+            (Payload::OpenFor { owner }, None) if *owner == Owner::named(&capability.subject) => {
                 let SessionResponse::Opened(id) = self.apply_in_session(signed, entry) else {
                     return Err(Rejection::NoSession);
                 };
@@ -89,10 +95,10 @@ impl AuthenticatedStore {
             }
             (Payload::Command { command, .. }, None) => self.execute_command(signed, entry, command),
             (Payload::Command { command, .. }, Some(list)) if command.is_empty() => {
-                Rejection::check_list(list, by)?;
+                Rejection::check_list(list, capability)?;
                 let store = self.values.machine();
                 let revision = store.revision_at(entry.index);
-                Ok(RequestResult::Page { page: readable_page(store, list, by), revision, now })
+                Ok(RequestResult::Page { page: readable_page(store, list, capability), revision, now })
             }
             (Payload::Open | Payload::OpenFor { .. } | Payload::RaiseFormat { .. }, _) | (_, Some(_)) => {
                 Err(Rejection::Malformed)
@@ -106,9 +112,9 @@ impl AuthenticatedStore {
         entry: EntryRef<'_>,
         command: &[u8],
     ) -> Result<RequestResult, Rejection> {
-        let by = &signed.client.capability;
+        let capability = &signed.client.capability;
         let operation = Operation::decode(command).ok_or(Rejection::Malformed)?;
-        Rejection::check_operation(&operation, by)?;
+        Rejection::check_operation(&operation, capability)?;
         if let Operation::Read { key } = &operation {
             return Ok(RequestResult::Item { item: self.values.machine().item(key), now: entry.log_time });
         }
@@ -129,7 +135,7 @@ impl AuthenticatedStore {
             | SessionResponse::NotHere
             | SessionResponse::Malformed => return Err(Rejection::NoSession),
         };
-        write_result(&result, entry.term, by.allows(Permission::Get, operation.key()))
+        write_result(&result, entry.term, capability.allows(Permission::Get, operation.key()))
     }
 
     fn apply_in_session(&mut self, signed: &AuthenticRequest, entry: EntryRef<'_>) -> SessionResponse {
@@ -145,12 +151,13 @@ fn write_result(result: &[u8], term: Term, may_get: bool) -> Result<RequestResul
     if !may_get && let WriteResult::Unmet { current: Some(revision) } = &mut written {
         *revision = 0;
     }
-    Ok(RequestResult::Written { term, written, previous: previous.filter(|_| may_get) })
+    let previous = if may_get { previous } else { None };
+    Ok(RequestResult::Written { term, written, previous })
 }
 
 /// The first non-empty page among the prefixes that the client may read.
-fn readable_page(store: &KeyValue, list: &ListRequest, by: &Capability) -> Page {
-    let mut prefixes = by.readable_prefixes(&list.prefix).into_iter().peekable();
+fn readable_page(store: &KeyValue, list: &ListRequest, capability: &Capability) -> Page {
+    let mut prefixes = capability.readable_prefixes(&list.prefix).into_iter().peekable();
     while let Some(prefix) = prefixes.next() {
         let page = store.list(&ListRequest { prefix: prefix.into(), ..list.clone() });
         if !page.items.is_empty() {

@@ -5,13 +5,16 @@
 
 use quorumscope_core::crypto::{Hash256, Hasher256};
 
+const LEAF_TAG: u8 = 0;
+const INNER_TAG: u8 = 1;
+
 /// The hash that identifies an encoded request. It covers the certificate, on which the result depends.
 pub(super) fn leaf(certificate: &Hash256, request: &[u8]) -> Hash256 {
-    Hasher256::new().update(&[0]).update(&certificate.0).update(request).finish()
+    Hasher256::new().update(&[LEAF_TAG]).update(&certificate.0).update(request).finish()
 }
 
-fn parent(one: Hash256, other: Hash256) -> Hash256 {
-    Hasher256::new().update(&[1]).update(&one.min(other).0).update(&one.max(other).0).finish()
+fn parent(left: Hash256, right: Hash256) -> Hash256 {
+    Hasher256::new().update(&[INNER_TAG]).update(&left.min(right).0).update(&left.max(right).0).finish()
 }
 
 /// The root that `path` leads to from `leaf`.
@@ -20,23 +23,36 @@ pub(super) fn root_of(leaf: Hash256, path: &[Hash256]) -> Hash256 {
 }
 
 /// The levels of a tree, from the leaves to the root. A node without a sibling moves up unchanged.
-pub(super) struct MerkleTree(Vec<Vec<Hash256>>);
+pub(super) struct MerkleTree {
+    levels: Vec<Vec<Hash256>>,
+}
 
 impl MerkleTree {
     pub(super) fn new(leaves: Vec<Hash256>) -> Self {
-        let above = |level: &Vec<Hash256>| {
-            let parents = level.chunks(2).filter_map(|pair| pair.iter().copied().reduce(parent));
-            (level.len() > 1).then(|| parents.collect())
-        };
-        Self(std::iter::successors(Some(leaves), above).collect())
+        let mut levels = Vec::new();
+        let mut level = leaves;
+        while level.len() > 1 {
+            let parents = level.chunks(2).filter_map(|pair| pair.iter().copied().reduce(parent)).collect();
+            levels.push(level);
+            level = parents;
+        }
+        levels.push(level);
+        Self { levels }
     }
 
     pub(super) fn root(&self) -> Hash256 {
-        self.0.last().and_then(|level| level.first()).copied().unwrap_or(Hash256::ZERO)
+        self.levels.last().and_then(|level| level.first()).copied().unwrap_or(Hash256::ZERO)
     }
 
     /// The siblings on the way from the leaf at `position` to the root.
     pub(super) fn path(&self, position: usize) -> Vec<Hash256> {
-        self.0.iter().enumerate().filter_map(|(height, level)| level.get((position >> height) ^ 1).copied()).collect()
+        let mut path = Vec::new();
+        for (height, level) in self.levels.iter().enumerate() {
+            let ancestor = position >> height;
+            if let Some(sibling) = level.get(ancestor ^ 1) {
+                path.push(*sibling);
+            }
+        }
+        path
     }
 }

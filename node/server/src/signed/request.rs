@@ -83,7 +83,8 @@ impl SignedBatch {
         let (batch, rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
         let has_list = batch.requests.iter().any(|request| request.list.is_some());
         let limit = if has_list { 1 } else { MAX_RECEIPT_REQUESTS };
-        (rest.is_empty() && (1..=limit).contains(&batch.requests.len())).then_some(batch)
+        let is_valid = rest.is_empty() && (1..=limit).contains(&batch.requests.len());
+        if is_valid { Some(batch) } else { None }
     }
 
     /// The hash of each request, as receipts name it.
@@ -100,11 +101,13 @@ impl SignedBatch {
     /// The payload of each request's log entry.
     pub(crate) fn entries(&self) -> Vec<Bytes> {
         let tree = MerkleTree::new(self.hashes());
-        let entry = |(position, request)| {
-            let path = tree.path(position);
-            encode(&(request, RequestProof { certificate: &self.certificate, signature: self.signature, path })).into()
-        };
-        self.requests.iter().enumerate().map(entry).collect()
+        let mut entries = Vec::new();
+        for (position, request) in self.requests.iter().enumerate() {
+            let proof =
+                RequestProof { certificate: &self.certificate, signature: self.signature, path: tree.path(position) };
+            entries.push(Bytes::from(encode(&(request, proof))));
+        }
+        entries
     }
 }
 
@@ -113,7 +116,8 @@ impl Request {
     #[must_use]
     pub fn client_of(key: &PublicKey, nonce: u128) -> ClientId {
         let hash = Hasher256::new().update(&key.0).update(&nonce.to_le_bytes()).finish();
-        ClientId(u64::from_le_bytes(std::array::from_fn(|position| hash.0[position])) | SIGNED_SESSION)
+        let first_bytes: [u8; 8] = std::array::from_fn(|position| hash.0[position]);
+        ClientId(u64::from_le_bytes(first_bytes) | SIGNED_SESSION)
     }
 
     /// The operation in the payload, if it has one.
@@ -125,7 +129,7 @@ impl Request {
 
 impl Rejection {
     /// Checks an operation against the API's limits and the client's permissions.
-    pub(crate) fn check_operation(operation: &Operation, by: &Capability) -> Result<(), Self> {
+    pub(crate) fn check_operation(operation: &Operation, capability: &Capability) -> Result<(), Self> {
         let key = operation.key();
         check_prefix(key)?;
         require(!key.is_empty(), Self::InvalidKey)?;
@@ -136,15 +140,15 @@ impl Rejection {
                 return Err(Self::Malformed);
             }
         };
-        require(by.allows(permission, key), Self::Forbidden(permission))
+        require(capability.allows(permission, key), Self::Forbidden(permission))
     }
 
     /// Checks a list against the API's limits and the client's permissions.
-    pub(crate) fn check_list(list: &ListRequest, by: &Capability) -> Result<(), Self> {
+    pub(crate) fn check_list(list: &ListRequest, capability: &Capability) -> Result<(), Self> {
         check_prefix(&list.prefix)?;
         check_prefix(list.after.as_deref().unwrap_or_default())?;
         require((1..=MAX_PAGE_KEYS).contains(&list.limit), Self::InvalidLimit)?;
-        require(!by.readable_prefixes(&list.prefix).is_empty(), Self::Forbidden(Permission::Get))
+        require(!capability.readable_prefixes(&list.prefix).is_empty(), Self::Forbidden(Permission::Get))
     }
 }
 
@@ -160,8 +164,8 @@ fn check_update(Update { action, condition, .. }: &Update) -> Result<Permission,
         Action::Set { ttl, .. } => *ttl,
         Action::Renew { ttl } => Some(*ttl),
     };
-    let allowed = TimeDelta::from_millis(1)..=TimeDelta::from_millis(MAX_TTL_MS);
-    require(ttl.is_none_or(|ttl| allowed.contains(&ttl)), Rejection::InvalidTtl)?;
+    let ttl_range = TimeDelta::from_millis(1)..=TimeDelta::from_millis(MAX_TTL_MS);
+    require(ttl.is_none_or(|ttl| ttl_range.contains(&ttl)), Rejection::InvalidTtl)?;
     Ok(Permission::Set)
 }
 
@@ -170,6 +174,6 @@ fn check_prefix(prefix: &str) -> Result<(), Rejection> {
     require(!prefix.starts_with('\0'), Rejection::InvalidKey)
 }
 
-fn require(holds: bool, otherwise: Rejection) -> Result<(), Rejection> {
-    if holds { Ok(()) } else { Err(otherwise) }
+fn require(condition: bool, rejection: Rejection) -> Result<(), Rejection> {
+    if condition { Ok(()) } else { Err(rejection) }
 }

@@ -145,8 +145,11 @@ impl BatchResponse {
     /// The digest that the receipt must be for. `requests` are the [hashes](super::SignedBatch::hashes) of the batch.
     #[must_use]
     pub fn digest(&self, requests: &[Hash256]) -> Hash256 {
-        let hash = |(request, Execution { index, result }): (_, &_)| receipt::execution_hash(request, *index, result);
-        receipt::digest(&Vec::from_iter(requests.iter().zip(&self.executions).map(hash)))
+        let mut hashes = Vec::new();
+        for (request, execution) in requests.iter().zip(&self.executions) {
+            hashes.push(receipt::execution_hash(request, execution.index, &execution.result));
+        }
+        receipt::digest(&hashes)
     }
 
     /// An upper bound on the size of an honest response to this many `requests`.

@@ -49,7 +49,7 @@ fn request(number: u64, payload: Payload) -> Request {
     }
 }
 
-/// A command in the session that [`Log::new`] opens.
+/// A command in the session that [`TestReplica::new`] opens.
 fn command(command: Bytes) -> Payload {
     Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(1), command }
 }
@@ -58,8 +58,8 @@ fn update(number: u64, update: Update) -> Request {
     request(number, command(Operation::from(update).encode()))
 }
 
-fn entry(by: &Credential, request: Request) -> Bytes {
-    SignedBatch::new(by, vec![request], None).entries().remove(0)
+fn entry(signer: &Credential, request: Request) -> Bytes {
+    SignedBatch::new(signer, vec![request], None).entries().remove(0)
 }
 
 fn set(number: u64, value: &'static str) -> Bytes {
@@ -70,18 +70,18 @@ fn open() -> Bytes {
     entry(&unrestricted(), request(1, Payload::OpenFor { owner: Owner::named("alice") }))
 }
 
-struct Log {
+struct TestReplica {
     store: AuthenticatedStore,
     index: LogIndex,
     time: WallTime,
 }
 
-impl Log {
+impl TestReplica {
     fn new(signed_writes_only: bool) -> Self {
         let store = AuthenticatedStore::new(NodeId(1), authenticator(), signed_writes_only);
-        let mut log = Self { store, index: LogIndex::ZERO, time: WallTime(0) };
-        assert_eq!(log.apply(&open()), Some(RequestResult::Opened(LogIndex(1))));
-        log
+        let mut replica = Self { store, index: LogIndex::ZERO, time: WallTime(0) };
+        assert_eq!(replica.apply(&open()), Some(RequestResult::Opened(LogIndex(1))));
+        replica
     }
 
     fn apply(&mut self, payload: &[u8]) -> Option<RequestResult> {
@@ -106,7 +106,7 @@ impl Log {
         Some(RequestResult::decode(&applied.unwrap().result).unwrap())
     }
 
-    fn x(&self) -> Option<&str> {
+    fn value_of_x(&self) -> Option<&str> {
         self.store.values.machine().get("x")
     }
 }
@@ -116,11 +116,13 @@ impl Log {
 fn only_the_gateway_copies_a_value_for_its_internal_session() {
     let shared = client_of(NodeId(1), 7);
     let internal = ClientId(shared.0 | 1 << 60);
-    let owned = Payload::OpenFor { owner: Owner::named("alice") };
+    let open_for_owner = Payload::OpenFor { owner: Owner::named("alice") };
     let write = command(Operation::from(Update::set("x", vec![7; 1_000])).encode());
     let read = command(Operation::Read { key: "x".into() }.encode());
     let one_off = OneOff { nonce: 5, deadline: WallTime(1_000) }.payload(Operation::Read { key: "y".into() }.encode());
-    for (client, open, copies) in [(internal, Payload::Open, 1), (internal, owned, 2), (shared, Payload::Open, 2)] {
+    for (client, open, copies) in
+        [(internal, Payload::Open, 1), (internal, open_for_owner, 2), (shared, Payload::Open, 2)]
+    {
         let mut stores = [1, 2].map(|node| AuthenticatedStore::new(NodeId(node), authenticator(), false));
         let mut results = Vec::new();
         let requests =
@@ -168,71 +170,75 @@ fn each_entry_of_a_batch_verifies_alone() {
 /// valid unsigned one, such as the proposer opening its own session. It must not touch the client's session.
 #[test]
 fn altered_entry_changes_no_key_and_gets_no_receipt() {
-    let mut log = Log::new(false);
+    let mut replica = TestReplica::new(false);
     let requests = vec![update(2, Update::set("x", "1")), update(3, Update::set("x", "2"))];
     let entries = SignedBatch::new(&unrestricted(), requests, None).entries();
-    log.apply(&entries[0]);
-    let before = log.store.values.machine().clone();
+    replica.apply(&entries[0]);
+    let initial_store = replica.store.values.machine().clone();
     for position in 0..entries[1].len() {
         let mut altered = entries[1].to_vec();
         altered[position] ^= 1;
-        assert_eq!((log.apply(&altered), log.store.values.machine()), (None, &before), "byte {position}");
-        assert_eq!((log.apply(&entries[1][..position]), log.store.values.machine()), (None, &before));
+        assert_eq!(
+            (replica.apply(&altered), replica.store.values.machine()),
+            (None, &initial_store),
+            "byte {position}"
+        );
+        assert_eq!((replica.apply(&entries[1][..position]), replica.store.values.machine()), (None, &initial_store));
     }
-    log.apply(&entries[1]);
-    assert_eq!(log.x(), Some("2"));
+    replica.apply(&entries[1]);
+    assert_eq!(replica.value_of_x(), Some("2"));
 }
 
 #[test]
 fn uncertified_keys_cannot_write() {
-    let mut log = Log::new(false);
+    let mut replica = TestReplica::new(false);
     let capability = unrestricted().capability;
     for forged in [
         Credential { key: key(3), ..unrestricted() },
         Credential::issue(key(2), capability.clone(), &key(3)),
         Credential::issue(key(2), Capability { cluster: 8, ..capability }, &key(1)),
     ] {
-        assert_eq!(log.apply(&entry(&forged, update(2, Update::set("x", "1")))), None);
+        assert_eq!(replica.apply(&entry(&forged, update(2, Update::set("x", "1")))), None);
     }
-    assert_eq!(log.x(), None);
+    assert_eq!(replica.value_of_x(), None);
 }
 
 #[test]
 fn replayed_write_takes_effect_once() {
-    let mut log = Log::new(false);
-    let first = log.apply(&set(2, "old"));
-    log.apply(&set(3, "new"));
-    assert_eq!(log.apply(&set(2, "old")), first);
-    log.apply(&entry(&unrestricted(), request(4, Payload::Close)));
-    log.apply(&open());
-    assert_eq!(log.apply(&set(2, "old")), Some(RequestResult::Rejected(Rejection::NoSession)));
-    assert_eq!(log.x(), Some("new"));
+    let mut replica = TestReplica::new(false);
+    let first = replica.apply(&set(2, "old"));
+    replica.apply(&set(3, "new"));
+    assert_eq!(replica.apply(&set(2, "old")), first);
+    replica.apply(&entry(&unrestricted(), request(4, Payload::Close)));
+    replica.apply(&open());
+    assert_eq!(replica.apply(&set(2, "old")), Some(RequestResult::Rejected(Rejection::NoSession)));
+    assert_eq!(replica.value_of_x(), Some("new"));
 }
 
 #[test]
 fn unsigned_entry_cannot_use_signed_session() {
-    let mut log = Log::new(false);
+    let mut replica = TestReplica::new(false);
     let victim = request(1, Payload::Close).client;
-    log.apply_as(victim, &update(2, Update::set("x", "forged")).payload.encode());
-    log.apply_as(victim, &Payload::Close.encode());
-    log.apply(&set(2, "1"));
-    assert_eq!(log.x(), Some("1"));
+    replica.apply_as(victim, &update(2, Update::set("x", "forged")).payload.encode());
+    replica.apply_as(victim, &Payload::Close.encode());
+    replica.apply(&set(2, "1"));
+    assert_eq!(replica.value_of_x(), Some("1"));
 }
 
 #[test]
 fn signed_writes_only_rejects_writes_of_nodes() {
     for (signed_writes_only, expected) in [(false, Some("1")), (true, None)] {
-        let mut log = Log::new(signed_writes_only);
-        log.apply(&Payload::Open.encode());
+        let mut replica = TestReplica::new(signed_writes_only);
+        replica.apply(&Payload::Open.encode());
         let command = Operation::from(Update::set("x", "1")).encode();
-        log.apply(&Payload::Command { session: log.index, acknowledged: RequestNumber(0), command }.encode());
-        assert_eq!(log.x(), expected);
+        replica.apply(&Payload::Command { session: replica.index, acknowledged: RequestNumber(0), command }.encode());
+        assert_eq!(replica.value_of_x(), expected);
     }
 }
 
 #[test]
 fn replicas_enforce_permissions_limits_and_expiry() {
-    let mut log = Log::new(false);
+    let mut replica = TestReplica::new(false);
     let writer = credential(&[Permission::Set], &["x", "\0"]);
     for (request, rejection) in [
         (update(2, Update::set("y", "1")), Rejection::Forbidden(Permission::Set)),
@@ -247,29 +253,29 @@ fn replicas_enforce_permissions_limits_and_expiry() {
         ),
         (request(2, Payload::RaiseFormat { level: 9 }), Rejection::Malformed),
     ] {
-        assert_eq!(log.apply(&entry(&writer, request)), Some(RequestResult::Rejected(rejection)));
+        assert_eq!(replica.apply(&entry(&writer, request)), Some(RequestResult::Rejected(rejection)));
     }
-    log.time = WallTime(EXPIRES_S * 1_000_000);
-    assert_eq!(log.apply(&set(2, "1")), Some(RequestResult::Rejected(Rejection::Expired)));
-    assert_eq!(log.x(), None);
+    replica.time = WallTime(EXPIRES_S * 1_000_000);
+    assert_eq!(replica.apply(&set(2, "1")), Some(RequestResult::Rejected(Rejection::Expired)));
+    assert_eq!(replica.value_of_x(), None);
 }
 
 #[test]
 fn results_hide_what_client_may_not_read() {
-    let mut log = Log::new(false);
+    let mut replica = TestReplica::new(false);
     for (number, key) in (2..).zip(["a", "b", "x"]) {
-        log.apply(&entry(&unrestricted(), update(number, Update::set(key, "secret"))));
+        replica.apply(&entry(&unrestricted(), update(number, Update::set(key, "secret"))));
     }
     let writer = credential(&[Permission::Set], &[""]);
-    let replaced = log.apply(&entry(&writer, update(5, Update::set("x", "1"))));
+    let replaced = replica.apply(&entry(&writer, update(5, Update::set("x", "1"))));
     assert!(matches!(replaced, Some(RequestResult::Written { previous: None, .. })));
-    let unmet = log.apply(&entry(&writer, update(6, Update::set("x", "1").when(Condition::absent()))));
+    let unmet = replica.apply(&entry(&writer, update(6, Update::set("x", "1").when(Condition::absent()))));
     assert!(matches!(unmet, Some(RequestResult::Written { written: WriteResult::Unmet { current: Some(0) }, .. })));
 
     let reader = credential(&[Permission::Get], &["x", "a"]);
     for (after, key, more) in [(None, "a", true), (Some("a".into()), "x", false)] {
         let list = Some(ListRequest { prefix: String::new(), after, limit: 10 });
-        let result = log.apply(&entry(&reader, Request { list, ..request(7, command(Bytes::new())) }));
+        let result = replica.apply(&entry(&reader, Request { list, ..request(7, command(Bytes::new())) }));
         let Some(RequestResult::Page { page, .. }) = result else { panic!("{result:?}") };
         assert_eq!((page.items.len(), &*page.items[0].0, page.more), (1, key, more));
     }
@@ -280,17 +286,17 @@ fn replica_cannot_replay_or_forge_one_off_write() {
     let deadline = WallTime(9);
     let payload = |nonce| OneOff { nonce, deadline }.payload(Operation::from(Update::set("x", "old")).encode());
     let write = |nonce| entry(&unrestricted(), request(5, payload(nonce)));
-    let mut log = Log::new(true);
-    assert_eq!(log.apply(&payload(1).encode()), None);
-    assert_eq!(log.x(), None);
+    let mut replica = TestReplica::new(true);
+    assert_eq!(replica.apply(&payload(1).encode()), None);
+    assert_eq!(replica.value_of_x(), None);
 
-    let first = log.apply(&write(1));
-    assert_eq!(log.x(), Some("old"));
-    log.apply(&set(2, "new"));
-    log.apply(&entry(&unrestricted(), request(3, Payload::Close)));
-    assert_eq!(log.apply(&write(1)), first);
-    assert_eq!(log.apply(&write(2)), Some(RequestResult::Rejected(Rejection::Declined)));
-    log.time = deadline;
-    assert_eq!(log.apply(&write(1)), Some(RequestResult::Rejected(Rejection::OneOffExpired)));
-    assert_eq!(log.x(), Some("new"));
+    let first = replica.apply(&write(1));
+    assert_eq!(replica.value_of_x(), Some("old"));
+    replica.apply(&set(2, "new"));
+    replica.apply(&entry(&unrestricted(), request(3, Payload::Close)));
+    assert_eq!(replica.apply(&write(1)), first);
+    assert_eq!(replica.apply(&write(2)), Some(RequestResult::Rejected(Rejection::Declined)));
+    replica.time = deadline;
+    assert_eq!(replica.apply(&write(1)), Some(RequestResult::Rejected(Rejection::OneOffExpired)));
+    assert_eq!(replica.value_of_x(), Some("new"));
 }

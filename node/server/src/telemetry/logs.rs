@@ -12,24 +12,24 @@ use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, MakeWriter};
 
-const VARIABLE: &str = "QUORUMSCOPE_LOG";
+const LEVEL_VARIABLE: &str = "QUORUMSCOPE_LOG";
 
 /// Initializes logging to standard error. `QUORUMSCOPE_LOG` sets the log level: `off`, `error`, `warn`, `info` (the
 /// default), `debug` or `trace`. Subsequent calls have no effect.
 pub fn init_logs() {
-    let requested = std::env::var(VARIABLE).ok().filter(|level| !level.is_empty()).map(|level| level.parse());
+    let requested = std::env::var(LEVEL_VARIABLE).ok().filter(|level| !level.is_empty()).map(|level| level.parse());
     let level = if let Some(Ok(level)) = requested { level } else { LevelFilter::INFO };
     let is_first = tracing::subscriber::set_global_default(json_lines(level, std::io::stderr)).is_ok();
     if is_first && matches!(requested, Some(Err(_))) {
-        tracing::warn!("{VARIABLE} must be off, error, warn, info, debug or trace; using info");
+        tracing::warn!("{LEVEL_VARIABLE} must be off, error, warn, info, debug or trace; using info");
     }
 }
 
 /// Returns a subscriber that writes events up to `level` as JSON lines. Write errors are ignored, so a closed standard
 /// error does not stop the node.
-fn json_lines(level: LevelFilter, to: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) -> impl Subscriber {
+fn json_lines(level: LevelFilter, writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) -> impl Subscriber {
     let builder = tracing_subscriber::fmt().log_internal_errors(false);
-    builder.with_max_level(level).with_writer(to).event_format(JsonLine).finish()
+    builder.with_max_level(level).with_writer(writer).event_format(JsonLine).finish()
 }
 
 /// Formats events in the layout that `quorumscope analyze` parses. The JSON formatter of `tracing_subscriber` uses
@@ -38,7 +38,8 @@ struct JsonLine;
 
 impl FormatEvent<Registry, DefaultFields> for JsonLine {
     fn format_event(&self, _: &FmtContext<Registry, DefaultFields>, mut line: Writer, event: &Event) -> fmt::Result {
-        let (level, target) = (event.metadata().level().as_str().to_ascii_lowercase(), event.metadata().target());
+        let level = event.metadata().level().as_str().to_ascii_lowercase();
+        let target = event.metadata().target();
         let fields = serde_json::to_string(&event.field_map()).map_err(|_| fmt::Error)?;
         write!(line, r#"{{"time":""#)?;
         SystemTime.format_time(&mut line)?;

@@ -29,16 +29,17 @@ impl Connection {
     pub async fn open(base: &str, tls: Option<&TlsConnector>) -> io::Result<Self> {
         let invalid = |problem: &str| io::Error::new(io::ErrorKind::InvalidInput, problem);
         let url: Uri = base.parse().map_err(|_| invalid("this is not a URL"))?;
-        let (tls, port) = match url.scheme_str() {
+        let (tls, default_port) = match url.scheme_str() {
             Some("http") => (None, 80),
             Some("https") => {
-                (Some(tls.ok_or_else(|| invalid("https needs the certificate of the cluster's CA"))?), 443)
+                let tls = tls.ok_or_else(|| invalid("https needs the certificate of the cluster's CA"))?;
+                (Some(tls), 443)
             }
             _ => return Err(invalid("the URL must start with http:// or https://")),
         };
         let authority = url.authority().ok_or_else(|| invalid("this URL has no host"))?;
         let name = authority.host().trim_matches(['[', ']']);
-        let stream = TcpStream::connect((name, authority.port_u16().unwrap_or(port))).await?;
+        let stream = TcpStream::connect((name, authority.port_u16().unwrap_or(default_port))).await?;
         stream.set_nodelay(true)?;
         let sender = match tls {
             None => handshake(stream).await?,

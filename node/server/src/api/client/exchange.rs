@@ -13,9 +13,9 @@ use hyper::{Method, Request, Response, StatusCode};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::pool::within;
+use super::pool::with_timeout;
 use super::retry::{ATTEMPT_TIMEOUT, Attempts, GRACE_PERIOD, Schedule, late_after};
-use super::{Client, ClientError, MAX_RESPONSE_BYTES, Problem};
+use super::{Client, ClientError, MAX_RESPONSE_BYTES, Problem, SessionRequest};
 
 /// Timeout for downloading a backup.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(600);
@@ -27,7 +27,7 @@ pub(super) struct Call<'a> {
     pub(super) method: Method,
     pub(super) target: &'a str,
     pub(super) body: Bytes,
-    pub(super) session: Option<(String, u64)>,
+    pub(super) session: Option<SessionRequest>,
     pub(super) condition: Option<(HeaderName, String)>,
     pub(super) kind: CallKind,
 }
@@ -53,7 +53,7 @@ struct Exchange<'a> {
     timeout: Duration,
     deadline: Instant,
     /// The number of copies that were sent and not rejected.
-    unresolved: AtomicUsize,
+    unresolved_copies: AtomicUsize,
     /// Held while a request that is not hedged is at a node.
     turn: Mutex<()>,
 }
@@ -89,8 +89,14 @@ impl Client {
         timeout: Duration,
     ) -> Result<Response<Bytes>, ClientError> {
         let deadline = Instant::now() + timeout;
-        let exchange =
-            Exchange { client: self, call, timeout, deadline, unresolved: AtomicUsize::new(0), turn: Mutex::new(()) };
+        let exchange = Exchange {
+            client: self,
+            call,
+            timeout,
+            deadline,
+            unresolved_copies: AtomicUsize::new(0),
+            turn: Mutex::new(()),
+        };
         let (url, result) = exchange.run().await?;
         self.target = url;
         result
@@ -106,12 +112,12 @@ impl Exchange<'_> {
         let mut transport_error = None;
         let mut redirect = None;
         loop {
-            let ended = tokio::select! {
+            let finished_attempt = tokio::select! {
                 biased;
-                ended = attempts.next() => ended,
+                finished_attempt = attempts.next() => finished_attempt,
                 () = self.timed_out() => None,
             };
-            let Some((url, outcome)) = ended else { break };
+            let Some((url, outcome)) = finished_attempt else { break };
             match outcome {
                 AttemptOutcome::Final(result) => return Ok((url, result)),
                 AttemptOutcome::Retry(Problem { leader_api: Some(leader), .. }) => {
@@ -125,6 +131,7 @@ impl Exchange<'_> {
                 AttemptOutcome::NoResponse(reason) => transport_error = Some(reason),
             }
         }
+
         // An error response from a live node says more than a connection error from a dead one.
         let reason = node_error.or(transport_error).or(redirect);
         let reason = reason.unwrap_or_else(|| format!("{}: timed out", self.client.target));
@@ -138,13 +145,15 @@ impl Exchange<'_> {
     }
 
     fn is_in_doubt(&self) -> bool {
-        !self.call.is_read() && self.unresolved.load(Relaxed) > 0
+        !self.call.is_read() && self.unresolved_copies.load(Relaxed) > 0
     }
 
     async fn attempt(&self, url: String) -> AttemptOutcome {
         if self.call.is_hedged() {
-            return self.judge(&url, within(ATTEMPT_TIMEOUT, self.send(&url, MAX_RESPONSE_BYTES)).await);
+            let response = with_timeout(ATTEMPT_TIMEOUT, self.send(&url, MAX_RESPONSE_BYTES)).await;
+            return self.classify(&url, response);
         }
+
         if let Err(error) = self.client.pool.probe(&url, ATTEMPT_TIMEOUT).await {
             return AttemptOutcome::NoResponse(format!("{url}: {error}"));
         }
@@ -153,6 +162,7 @@ impl Exchange<'_> {
         if self.client.endpoints.len() > 1 && self.client.pool.is_unready(&url, ATTEMPT_TIMEOUT).await {
             sleep(2 * late_after(self.timeout)).await;
         }
+
         // After a final outcome, `run` returns without polling the attempts that wait here.
         let _turn = self.turn.lock().await;
         if Instant::now() >= self.deadline {
@@ -160,14 +170,14 @@ impl Exchange<'_> {
         }
         let response = if self.call.kind == CallKind::Backup {
             tokio::select! {
-                response = within(BACKUP_TIMEOUT, self.send(&url, MAX_BACKUP_BYTES)) => response,
+                response = with_timeout(BACKUP_TIMEOUT, self.send(&url, MAX_BACKUP_BYTES)) => response,
                 error = self.client.pool.until_hung(&url, ATTEMPT_TIMEOUT) => Err(error),
             }
         } else {
             // This outlasts the deadline, so no second copy is sent while a hung node holds the first.
-            within(self.timeout.max(ATTEMPT_TIMEOUT), self.send(&url, MAX_RESPONSE_BYTES)).await
+            with_timeout(self.timeout.max(ATTEMPT_TIMEOUT), self.send(&url, MAX_RESPONSE_BYTES)).await
         };
-        match self.judge(&url, response) {
+        match self.classify(&url, response) {
             AttemptOutcome::Retry(Problem { detail, .. }) | AttemptOutcome::NoResponse(detail)
                 if self.call.kind == CallKind::Once && self.is_in_doubt() =>
             {
@@ -184,24 +194,25 @@ impl Exchange<'_> {
         if let Some(authorization) = &client.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
-        if let Some((session, number)) = &call.session {
+        if let Some(SessionRequest { session, number }) = &call.session {
             request = request.header("session", session).header("request-number", *number);
             request = request.header("acknowledged", number - 1);
         }
         if let Some((name, value)) = &call.condition {
             request = request.header(name, value);
         }
-        self.unresolved.fetch_add(1, Relaxed);
+
+        self.unresolved_copies.fetch_add(1, Relaxed);
         let response = connection.send(request, call.body.clone(), max_bytes).await?;
         let status = response.status();
         if status.is_redirection() || status.is_client_error() || status == StatusCode::SERVICE_UNAVAILABLE {
-            self.unresolved.fetch_sub(1, Relaxed);
+            self.unresolved_copies.fetch_sub(1, Relaxed);
         }
         client.pool.put(url, connection);
         Ok(response)
     }
 
-    fn judge(&self, url: &str, response: io::Result<Response<Bytes>>) -> AttemptOutcome {
+    fn classify(&self, url: &str, response: io::Result<Response<Bytes>>) -> AttemptOutcome {
         let response = match response {
             Ok(response) if response.status().is_success() => return AttemptOutcome::Final(Ok(response)),
             Ok(response) => response,
@@ -210,17 +221,17 @@ impl Exchange<'_> {
         let problem = Problem::of(url, response.status(), response.body());
         // A session gives these results to all copies of a request.
         let is_shared = matches!(problem.code.as_str(), "no-key" | "declined" | "fault");
-        let error = match response.status().as_u16() {
+        let error = match response.status() {
             // The server's error message refers to a command, which would be misleading for a read.
-            504 if self.call.is_read() => {
+            StatusCode::GATEWAY_TIMEOUT if self.call.is_read() => {
                 let detail = format!("{url} timed out waiting for a quorum");
                 return AttemptOutcome::Retry(Problem { detail, ..problem });
             }
-            504 if problem.code == "expired" => ClientError::Unknown(problem.detail),
+            StatusCode::GATEWAY_TIMEOUT if problem.code == "expired" => ClientError::Unknown(problem.detail),
             _ if Problem::is_transient(response.status()) => return AttemptOutcome::Retry(problem),
-            412 => ClientError::ConditionFailed(problem.detail),
+            StatusCode::PRECONDITION_FAILED => ClientError::ConditionFailed(problem.detail),
             _ if self.is_in_doubt() && !is_shared => ClientError::Unknown(problem.detail),
-            status => ClientError::Rejected { status, code: problem.code, detail: problem.detail },
+            status => ClientError::Rejected { status: status.as_u16(), code: problem.code, detail: problem.detail },
         };
         AttemptOutcome::Final(Err(error))
     }

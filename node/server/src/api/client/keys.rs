@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use hyper::Method;
-use hyper::header::{ETAG, HeaderName, IF_MATCH, IF_NONE_MATCH};
+use hyper::header::{ETAG, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorumscope_core::machine::kv::{self, Action, ListRequest, Update};
 use quorumscope_core::protocol::ReadConsistency;
@@ -133,7 +133,7 @@ impl Client {
         ttl: Duration,
         condition: Condition,
     ) -> Result<Option<WriteResponse>, ClientError> {
-        unless_absent(self.change(key, Action::Renew { ttl: time_delta(ttl) }, condition).await)
+        none_if_absent(self.change(key, Action::Renew { ttl: time_delta(ttl) }, condition).await)
     }
 
     /// Returns the key's value as a string, or `None` if the key does not exist.
@@ -141,11 +141,11 @@ impl Client {
     /// # Errors
     /// Fails if the value is not UTF-8; otherwise the same as [`Self::entry`].
     pub async fn get(&mut self, key: &str, consistency: ReadConsistency) -> Result<Option<String>, ClientError> {
-        let binary = |_| ClientError::Config("the value is not UTF-8 text; read it with `Client::entry`".into());
-        self.entry(key, consistency)
-            .await?
-            .map(|entry| String::from_utf8(entry.value.into()).map_err(binary))
-            .transpose()
+        let Some(entry) = self.entry(key, consistency).await? else { return Ok(None) };
+        match String::from_utf8(entry.value.into()) {
+            Ok(text) => Ok(Some(text)),
+            Err(_) => Err(ClientError::Config("the value is not UTF-8 text; read it with `Client::entry`".into())),
+        }
     }
 
     /// Returns the key's value, revision and TTL, or `None` if the key does not exist. A stale read is never verified.
@@ -153,14 +153,16 @@ impl Client {
     /// # Errors
     /// Fails if the cluster rejects the read or the request times out.
     pub async fn entry(&mut self, key: &str, consistency: ReadConsistency) -> Result<Option<Entry>, ClientError> {
-        if let Some(verifying) = &self.verifying
+        if let Some(verifier) = &self.verifier
             && consistency != ReadConsistency::Stale
         {
-            return verifying.entry(key).await;
+            return verifier.entry(key).await;
         }
-        let target = format!("/kv/{}?consistency={}", encode(key)?, name_of(consistency));
-        let response = unless_absent(self.call(&Call::new(CallKind::Read, Method::GET, &target)).await)?;
-        response.map(|response| Item { key: key.into(), ..parse(&response)? }.into_entry()).transpose()
+        let target = format!("/kv/{}?consistency={}", encode(key)?, consistency_name(consistency));
+        let call = Call::new(CallKind::Read, Method::GET, &target);
+        let Some(body) = none_if_absent(self.call(&call).await)? else { return Ok(None) };
+        let item = Item { key: key.into(), ..parse(&body)? };
+        item.into_entry().map(Some)
     }
 
     /// Lists up to `limit` keys that start with `prefix` and sort after `after`. Keys outside the token's prefixes are
@@ -181,18 +183,20 @@ impl Client {
             more: bool,
             cursor: String,
         }
-        if let Some(verifying) = &self.verifying
+        if let Some(verifier) = &self.verifier
             && consistency != ReadConsistency::Stale
         {
-            return verifying.list(ListRequest { prefix: prefix.into(), after: after.map(str::to_owned), limit }).await;
+            return verifier.list(ListRequest { prefix: prefix.into(), after: after.map(str::to_owned), limit }).await;
         }
-        let mut target = format!("/kv?prefix={}&limit={limit}&consistency={}", encode(prefix)?, name_of(consistency));
+        let mut target =
+            format!("/kv?prefix={}&limit={limit}&consistency={}", encode(prefix)?, consistency_name(consistency));
         if let Some(after) = after {
             target = format!("{target}&after={}", encode(after)?);
         }
-        let ListBody { items, more, cursor } =
-            parse(&self.call(&Call::new(CallKind::Read, Method::GET, &target)).await?)?;
-        Ok(Page { entries: items.into_iter().map(Item::into_entry).collect::<Result<_, _>>()?, more, cursor })
+        let call = Call::new(CallKind::Read, Method::GET, &target);
+        let ListBody { items, more, cursor } = parse(&self.call(&call).await?)?;
+        let entries = items.into_iter().map(Item::into_entry).collect::<Result<_, _>>()?;
+        Ok(Page { entries, more, cursor })
     }
 
     async fn change(&mut self, key: &str, action: Action, condition: Condition) -> Result<WriteResponse, ClientError> {
@@ -207,9 +211,9 @@ impl Client {
             #[serde(default)]
             previous_omitted: bool,
         }
-        if let Some(verifying) = &self.verifying {
+        if let Some(verifier) = &self.verifier {
             let update = Update { key: key.into(), action, condition: condition.for_store() };
-            return verifying.update(update, self.prefers_one_off).await;
+            return verifier.update(update, self.prefers_one_off).await;
         }
         let (method, body, ttl) = match action {
             Action::Set { value, ttl } => (Method::PUT, value, ttl),
@@ -220,9 +224,10 @@ impl Client {
         let target = format!("/kv/{}{query}", encode(key)?);
         let call = Call { body, condition: condition.header(), ..Call::new(CallKind::Write, method, &target) };
         let response = self.write(call).await?;
-        let revision = response.headers().get(ETAG).and_then(|tag| tag.to_str().ok()?.trim_matches('"').parse().ok());
+
+        let revision = response.headers().get(ETAG).and_then(parse_revision);
         let WriteBody { index, term, previous, previous_base64, previous_omitted } = parse(response.body())?;
-        Ok(WriteResponse { index, term, revision, previous: bytes_of(previous, previous_base64), previous_omitted })
+        Ok(WriteResponse { index, term, revision, previous: decode_value(previous, previous_base64), previous_omitted })
     }
 }
 
@@ -249,27 +254,35 @@ impl Condition {
 impl Item {
     pub(super) fn into_entry(self) -> Result<Entry, ClientError> {
         let Self { key, revision, value, value_base64, ttl_ms } = self;
-        let value = bytes_of(value, value_base64).ok_or_else(super::unexpected_response)?;
+        let value = decode_value(value, value_base64).ok_or_else(super::unexpected_response)?;
         Ok(Entry { key, value, revision, ttl: ttl_ms.map(Duration::from_millis) })
     }
+}
+
+/// Parses an `ETag`, which is a revision in quotes.
+fn parse_revision(etag: &HeaderValue) -> Option<u64> {
+    etag.to_str().ok()?.trim_matches('"').parse().ok()
 }
 
 fn time_delta(ttl: Duration) -> TimeDelta {
     TimeDelta(ttl.as_micros().try_into().unwrap_or(u64::MAX))
 }
 
-fn bytes_of(text: Option<String>, base64: Option<String>) -> Option<Bytes> {
-    base64.map_or(text.map(Bytes::from), |base64| BASE64.decode(base64).ok().map(Bytes::from))
+fn decode_value(text: Option<String>, base64: Option<String>) -> Option<Bytes> {
+    match base64 {
+        Some(base64) => BASE64.decode(base64).ok().map(Bytes::from),
+        None => text.map(Bytes::from),
+    }
 }
 
-fn unless_absent<T>(response: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+fn none_if_absent<T>(response: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match response {
         Err(ClientError::Rejected { code, .. }) if code == "no-key" => Ok(None),
         response => response.map(Some),
     }
 }
 
-fn name_of(consistency: ReadConsistency) -> &'static str {
+fn consistency_name(consistency: ReadConsistency) -> &'static str {
     match consistency {
         ReadConsistency::Index => "linearizable",
         ReadConsistency::Lease => "lease",

@@ -59,12 +59,12 @@ impl ConnectionPool {
 
     /// Succeeds if the node sends any response within `limit`. The request passes through the node's event loop.
     pub(super) async fn probe(&self, url: &str, limit: Duration) -> io::Result<()> {
-        within(limit, self.get(url, "/raft/status", MAX_RESPONSE_BYTES)).await.map(drop)
+        with_timeout(limit, self.get(url, "/raft/status", MAX_RESPONSE_BYTES)).await.map(drop)
     }
 
     /// Whether the node reports that it is not ready, or fails to respond within `limit`.
     pub(super) async fn is_unready(&self, url: &str, limit: Duration) -> bool {
-        match within(limit, self.get(url, "/ready", MAX_RESPONSE_BYTES)).await {
+        match with_timeout(limit, self.get(url, "/ready", MAX_RESPONSE_BYTES)).await {
             Ok(response) => response.status() == StatusCode::SERVICE_UNAVAILABLE,
             Err(_) => true,
         }
@@ -85,12 +85,12 @@ impl ConnectionPool {
     fn take_idle(&self, url: &str) -> Option<Connection> {
         let mut idle = lock(&self.idle);
         idle.retain(|(_, connection)| connection.is_open());
-        let position = idle.iter().position(|(known, _)| known == url)?;
+        let position = idle.iter().position(|(idle_url, _)| idle_url == url)?;
         idle.remove(position).map(|(_, connection)| connection)
     }
 }
 
-/// Fails with [`io::ErrorKind::TimedOut`] if `step` takes longer than `limit`.
-pub(super) async fn within<T>(limit: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    timeout(limit, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+/// Fails with [`io::ErrorKind::TimedOut`] if `operation` takes longer than `limit`.
+pub(super) async fn with_timeout<T>(limit: Duration, operation: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    timeout(limit, operation).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

@@ -35,7 +35,7 @@ const MAX_ENDPOINTS: usize = 256;
 /// The attempts of one request. Dropping it cancels those in flight, which a node may still execute.
 pub(super) struct Attempts<S, F: Future> {
     pub(super) schedule: Schedule,
-    began: Instant,
+    started_at: Instant,
     start: S,
     in_flight: FuturesUnordered<Join<Ready<String>, F>>,
 }
@@ -65,25 +65,25 @@ pub(super) fn late_after(timeout: Duration) -> Duration {
 impl<S: FnMut(String) -> F, F: Future> Attempts<S, F> {
     /// `start` makes one attempt at a base URL. Each attempt needs its own timeout.
     pub(super) fn new(schedule: Schedule, start: S) -> Self {
-        Self { schedule, began: Instant::now(), start, in_flight: FuturesUnordered::new() }
+        Self { schedule, started_at: Instant::now(), start, in_flight: FuturesUnordered::new() }
     }
 
     /// Returns the endpoint and the output of the next attempt that ends. Calling it again treats that attempt as
     /// failed. Returns `None` if no attempt is in flight or will start.
     pub(super) async fn next(&mut self) -> Option<(String, F::Output)> {
         loop {
-            let now = self.began.elapsed();
+            let now = self.started_at.elapsed();
             while let Some(url) = self.schedule.start(now) {
                 self.in_flight.push(join(ready(url.clone()), (self.start)(url)));
             }
-            let due = self.schedule.next_attempt(now).map(|(_, due)| due);
+            let due_at = self.schedule.next_attempt(now).map(|(_, due_at)| due_at);
             tokio::select! {
                 biased;
                 Some((url, output)) = self.in_flight.next() => {
-                    self.schedule.on_ended(self.began.elapsed(), &url);
+                    self.schedule.on_ended(self.started_at.elapsed(), &url);
                     return Some((url, output));
                 }
-                () = sleep_until(self.began + due.unwrap_or_default()), if due.is_some() => {}
+                () = sleep_until(self.started_at + due_at.unwrap_or_default()), if due_at.is_some() => {}
                 else => return None,
             }
         }
@@ -97,7 +97,7 @@ impl Schedule {
         schedule.redirect(first);
         for url in urls {
             match schedule.find(url) {
-                Some(known) => known.is_in_rotation = true,
+                Some(endpoint) => endpoint.is_in_rotation = true,
                 None => schedule.endpoints.push(EndpointState { is_in_rotation: true, ..EndpointState::new(url) }),
             }
         }
@@ -106,8 +106,8 @@ impl Schedule {
 
     /// Tries `url` next, unless an attempt there is in flight.
     pub(super) fn redirect(&mut self, url: &str) {
-        if let Some(known) = self.find(url) {
-            known.is_preferred = known.in_flight_since.is_none();
+        if let Some(endpoint) = self.find(url) {
+            endpoint.is_preferred = endpoint.in_flight_since.is_none();
         } else if self.endpoints.len() < MAX_ENDPOINTS {
             self.endpoints.push(EndpointState { is_preferred: true, ..EndpointState::new(url) });
         }
@@ -123,13 +123,14 @@ impl Schedule {
     /// The endpoint whose attempt began before the request was late, and is still in flight.
     pub(super) fn straggler(&self) -> Option<&str> {
         let is_early = |since| since < late_after(self.timeout);
-        self.endpoints.iter().find(|endpoint| endpoint.in_flight_since.is_some_and(is_early)).map(|it| it.url.as_str())
+        let endpoint = self.endpoints.iter().find(|endpoint| endpoint.in_flight_since.is_some_and(is_early))?;
+        Some(&endpoint.url)
     }
 
     /// Returns an endpoint to try at `now`, and marks it as in flight.
     fn start(&mut self, now: Duration) -> Option<String> {
-        let (position, due) = self.next_attempt(now)?;
-        if due > now {
+        let (position, due_at) = self.next_attempt(now)?;
+        if due_at > now {
             return None;
         }
         let endpoint = &mut self.endpoints[position];
@@ -143,10 +144,14 @@ impl Schedule {
         let is_waiting = self.endpoints.iter().any(|endpoint| endpoint.in_flight_since.is_some());
         let earliest = if is_waiting { now.max(late_after(self.timeout)) } else { now };
         let candidates = self.endpoints.iter().enumerate().filter(|(_, endpoint)| endpoint.is_candidate());
-        let (position, endpoint) =
-            candidates.min_by_key(|(_, it)| (it.ready_at.max(earliest), !it.is_preferred, it.ready_at))?;
-        let due = endpoint.ready_at.max(earliest);
-        (due <= self.timeout).then_some((position, due))
+        // The earliest endpoint wins, then a preferred one, then the one that has been ready for longest.
+        let (position, endpoint) = candidates
+            .min_by_key(|(_, endpoint)| (endpoint.ready_at.max(earliest), !endpoint.is_preferred, endpoint.ready_at))?;
+        let due_at = endpoint.ready_at.max(earliest);
+        if due_at > self.timeout {
+            return None;
+        }
+        Some((position, due_at))
     }
 
     fn on_ended(&mut self, now: Duration, url: &str) {
@@ -190,8 +195,8 @@ mod tests {
         let mut schedule = Schedule::new(&urls, first, Duration::from_millis(timeout_ms));
         let mut started = Vec::new();
         let mut now = Duration::ZERO;
-        while let Some((_, due)) = schedule.next_attempt(now) {
-            now = due;
+        while let Some((_, due_at)) = schedule.next_attempt(now) {
+            now = due_at;
             let url = schedule.start(now).unwrap();
             started.push(format!("{url}{}", now.as_millis()));
             if failing.contains(&url) {

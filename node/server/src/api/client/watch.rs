@@ -16,7 +16,7 @@ use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::keys::{Entry, Item, encode};
-use super::pool::within;
+use super::pool::with_timeout;
 use super::retry::{ATTEMPT_TIMEOUT, Attempts, LATE_AFTER, MIN_BACKOFF, Schedule};
 use super::{Client, ClientError, Connection, Problem, parse, unexpected_response};
 use crate::api::MAX_VALUE_BYTES;
@@ -57,12 +57,12 @@ pub struct Watch {
     target: String,
     cursor: Option<String>,
     stream: Option<(Connection, Incoming)>,
-    unread: EventParser,
+    parser: EventParser,
 }
 
 /// A node's response to the request for a watch.
 enum OpenResponse {
-    Stream { cursor: String, stream: (Connection, Incoming), unread: EventParser },
+    Stream { cursor: String, stream: (Connection, Incoming), parser: EventParser },
     Error(StatusCode, Problem),
 }
 
@@ -71,7 +71,7 @@ enum OpenResponse {
 struct EventParser {
     bytes: BytesMut,
     /// Length of the prefix of `bytes` that is known to contain no event terminator.
-    searched: usize,
+    searched_len: usize,
 }
 
 #[derive(Debug, Default, PartialEq)]
@@ -91,8 +91,9 @@ impl Client {
     /// Same as [`Watch::next`].
     pub async fn watch(&self, prefix: &str, after: Option<&str>) -> Result<Watch, ClientError> {
         let client = self.clone();
-        let (target, cursor) = (format!("/watch?prefix={}", encode(prefix)?), after.map(str::to_owned));
-        let mut watch = Watch { client, target, cursor, stream: None, unread: EventParser::default() };
+        let target = format!("/watch?prefix={}", encode(prefix)?);
+        let cursor = after.map(str::to_owned);
+        let mut watch = Watch { client, target, cursor, stream: None, parser: EventParser::default() };
         watch.connect().await?;
         Ok(watch)
     }
@@ -107,9 +108,11 @@ impl Watch {
     /// timeout. In the last case, calling `next` again retries.
     pub async fn next(&mut self) -> Result<WatchEvent, ClientError> {
         loop {
-            while let Some(Event { id, data }) = self.unread.next() {
-                let change = data.map(|data| change_of(&data)).transpose()?;
-                self.cursor = id.or(self.cursor.take());
+            while let Some(Event { id, data }) = self.parser.next() {
+                let change = data.map(|data| parse_change(&data)).transpose()?;
+                if id.is_some() {
+                    self.cursor = id;
+                }
                 if let Some(change) = change {
                     return Ok(change);
                 }
@@ -120,11 +123,11 @@ impl Watch {
             };
             let is_alive = tokio::select! {
                 biased;
-                read = self.unread.read(body, IDLE_TIMEOUT) => read.is_some(),
+                read = self.parser.read(body, IDLE_TIMEOUT) => read.is_some(),
                 _ = self.client.pool.until_hung(&self.client.target, LATE_AFTER) => false,
             };
             if !is_alive {
-                self.leave_node();
+                self.fail_over();
                 sleep(MIN_BACKOFF).await;
             }
         }
@@ -137,7 +140,7 @@ impl Watch {
     }
 
     /// Closes the stream, and selects the next endpoint. A stalled node would accept the watch again.
-    fn leave_node(&mut self) {
+    fn fail_over(&mut self) {
         self.stream = None;
         let Client { endpoints, target, .. } = &mut self.client;
         let next = endpoints.iter().rposition(|url| url == target).map_or(0, |position| position + 1);
@@ -149,28 +152,28 @@ impl Watch {
         let client = &self.client;
         let after = self.cursor.as_deref().map(|cursor| format!("&after={}", encode_cursor(cursor)));
         let target = format!("{}{}", self.target, after.unwrap_or_default());
-        let began = Instant::now();
-        let mut deadline = began + client.timeout;
+        let started_at = Instant::now();
+        let mut deadline = started_at + client.timeout;
         let schedule = Schedule::new(&client.endpoints, &client.target, client.timeout);
-        let mut attempts = Attempts::new(schedule, |url| within(ATTEMPT_TIMEOUT, open(client, url, &target)));
+        let mut attempts = Attempts::new(schedule, |url| with_timeout(ATTEMPT_TIMEOUT, open(client, url, &target)));
         let mut compacted = None;
         let mut node_error = None;
         let mut transport_error = format!("{}: timed out", client.target);
         while let Ok(Some((url, response))) = timeout_at(deadline, attempts.next()).await {
             match response {
-                Ok(OpenResponse::Stream { cursor, stream, unread }) => {
+                Ok(OpenResponse::Stream { cursor, stream, parser }) => {
                     drop(attempts);
                     self.client.target = url;
                     self.cursor = Some(cursor);
                     self.stream = Some(stream);
-                    self.unread = unread;
+                    self.parser = parser;
                     return Ok(());
                 }
                 Ok(OpenResponse::Error(StatusCode::GONE, problem)) => {
                     attempts.schedule.exclude(&url);
                     // The other nodes may be down, so they get only a short time to offer a longer history.
-                    let all_asked = Instant::now().max(began + LATE_AFTER);
-                    deadline = deadline.min(all_asked + LATE_AFTER);
+                    let all_tried_at = Instant::now().max(started_at + LATE_AFTER);
+                    deadline = deadline.min(all_tried_at + LATE_AFTER);
                     compacted = Some(ClientError::Compacted(problem.detail));
                 }
                 Ok(OpenResponse::Error(status, Problem { code, detail, .. })) => {
@@ -182,7 +185,10 @@ impl Watch {
                 Err(error) => transport_error = format!("{url}: {error}"),
             }
         }
-        Err(compacted.unwrap_or(ClientError::Unavailable(node_error.unwrap_or(transport_error))))
+        if let Some(error) = compacted {
+            return Err(error);
+        }
+        Err(ClientError::Unavailable(node_error.unwrap_or(transport_error)))
     }
 }
 
@@ -198,15 +204,15 @@ async fn open(client: &Client, url: String, target: &str) -> io::Result<OpenResp
         let body = Limited::new(body, MAX_EVENT_BYTES).collect().await.map_err(io::Error::other)?;
         return Ok(OpenResponse::Error(head.status, Problem::of(&url, head.status, &body.to_bytes())));
     }
-    let broken = || io::Error::other("no event stream");
-    let mut unread = EventParser::default();
+    let no_stream = || io::Error::other("no event stream");
+    let mut parser = EventParser::default();
     loop {
-        match unread.next() {
+        match parser.next() {
             Some(Event { id: Some(cursor), data: None }) => {
-                return Ok(OpenResponse::Stream { cursor, stream: (connection, body), unread });
+                return Ok(OpenResponse::Stream { cursor, stream: (connection, body), parser });
             }
-            Some(_) => return Err(broken()),
-            None => unread.read(&mut body, ATTEMPT_TIMEOUT).await.ok_or_else(broken)?,
+            Some(_) => return Err(no_stream()),
+            None => parser.read(&mut body, ATTEMPT_TIMEOUT).await.ok_or_else(no_stream)?,
         }
     }
 }
@@ -214,21 +220,22 @@ async fn open(client: &Client, url: String, target: &str) -> io::Result<OpenResp
 impl EventParser {
     /// Buffers the next chunk of the stream. Returns `None` if the stream ended or timed out, or if an event is too
     /// large.
-    async fn read(&mut self, body: &mut Incoming, time: Duration) -> Option<()> {
-        let frame = timeout(time, body.frame()).await.ok()??.ok()?;
+    async fn read(&mut self, body: &mut Incoming, limit: Duration) -> Option<()> {
+        let frame = timeout(limit, body.frame()).await.ok()??.ok()?;
         self.bytes.extend_from_slice(frame.data_ref()?);
-        (self.searched <= MAX_EVENT_BYTES).then_some(())
+        (self.searched_len <= MAX_EVENT_BYTES).then_some(())
     }
 
     fn next(&mut self) -> Option<Event> {
-        let from = self.searched.saturating_sub(1);
+        let from = self.searched_len.saturating_sub(1);
         let Some(end) = self.bytes[from..].windows(2).position(|pair| pair == b"\n\n") else {
-            self.searched = self.bytes.len();
+            self.searched_len = self.bytes.len();
             return None;
         };
-        let (text, mut event) = (self.bytes.split_to(from + end).freeze(), Event::default());
+        let text = self.bytes.split_to(from + end).freeze();
+        let mut event = Event::default();
         self.bytes.advance(2);
-        self.searched = 0;
+        self.searched_len = 0;
         for line in text.split(|byte| *byte == b'\n') {
             if let Some(id) = line.strip_prefix(b"id: ") {
                 event.id = Some(String::from_utf8_lossy(id).into_owned());
@@ -244,7 +251,7 @@ fn encode_cursor(cursor: &str) -> impl std::fmt::Display {
     percent_encoding::utf8_percent_encode(cursor, percent_encoding::NON_ALPHANUMERIC)
 }
 
-fn change_of(data: &[u8]) -> Result<WatchEvent, ClientError> {
+fn parse_change(data: &[u8]) -> Result<WatchEvent, ClientError> {
     #[derive(Deserialize)]
     struct Data {
         #[serde(rename = "type")]
@@ -253,7 +260,7 @@ fn change_of(data: &[u8]) -> Result<WatchEvent, ClientError> {
         item: Item,
     }
     let Data { kind, item } = parse(data)?;
-    let effect = match kind.as_str() {
+    let kind = match kind.as_str() {
         "set" => {
             let Entry { key, value, revision, .. } = item.into_entry()?;
             return Ok(WatchEvent { key, revision, kind: WatchEventKind::Set(value) });
@@ -262,7 +269,7 @@ fn change_of(data: &[u8]) -> Result<WatchEvent, ClientError> {
         "expire" => WatchEventKind::Expire,
         _ => return Err(unexpected_response()),
     };
-    Ok(WatchEvent { key: item.key, revision: item.revision, kind: effect })
+    Ok(WatchEvent { key: item.key, revision: item.revision, kind })
 }
 
 /// Parsing does not depend on chunk boundaries, and an incomplete event is not returned.
@@ -272,11 +279,16 @@ fn event_parser_handles_any_chunk_size() {
     let stream = b"id: 1\n\n:\n\nid: 2\ndata: {}\n\nid: 3\ndata: {}\n";
     let event = |id: &str, data: Option<&'static str>| Event { id: Some(id.into()), data: data.map(Bytes::from) };
     for size in 1..=stream.len() {
-        let (mut events, mut found) = (EventParser::default(), Vec::new());
+        let mut events = EventParser::default();
+        let mut parsed_events = Vec::new();
         for part in stream.chunks(size) {
             events.bytes.extend_from_slice(part);
-            found.extend(std::iter::from_fn(|| events.next()));
+            parsed_events.extend(std::iter::from_fn(|| events.next()));
         }
-        assert_eq!(found, [event("1", None), Event::default(), event("2", Some("{}"))], "parts of {size} bytes");
+        assert_eq!(
+            parsed_events,
+            [event("1", None), Event::default(), event("2", Some("{}"))],
+            "parts of {size} bytes"
+        );
     }
 }

@@ -117,14 +117,17 @@ async fn cached_token_still_expires() {
 #[tokio::test]
 async fn signed_proposal_resists_replay_and_tampering() {
     let key = SecretKey::from_bytes([3; 32]);
-    let (subject, allow, prefixes) = ("robot".to_owned(), vec![Operation::Set], vec!["app/".to_owned()]);
+    let subject = "robot".to_owned();
+    let allow = vec![Operation::Set];
+    let prefixes = vec!["app/".to_owned()];
     let signer = Signer { subject, key: key.public(), allow, prefixes };
     let with_signer = |config: &mut quorumscope_node::setup::config::NodeConfig| {
         config.federation.security.signers = vec![signer.clone()]
     };
     let cluster = Cluster::start(1, ProtocolKind::Raft, with_signer).await;
     cluster.leader().await;
-    let (url, id) = (cluster.url(0), cluster.configs[0].cluster.id);
+    let url = cluster.url(0);
+    let id = cluster.configs[0].cluster.id;
     let signed = |text: String| ("signed-by", format!("robot:{}", BASE64.encode(key.sign(text.as_bytes()).0)));
     let open = async |at: u64| {
         let headers = [signed(format!("quorumscope session 1\n{id:016x}\n{at}\n")), ("signed-at", at.to_string())];
@@ -132,15 +135,16 @@ async fn signed_proposal_resists_replay_and_tampering() {
     };
     assert_eq!(open(1).await.status, 401);
     let name = |response: TestResponse| response.json["session"].as_str().unwrap().to_owned();
-    let (session, other) =
-        (name(open(unix_now_us() / 1_000_000).await), name(cluster.request(0, "POST /sessions", "").await));
+    let session = name(open(unix_now_us() / 1_000_000).await);
+    let other = name(cluster.request(0, "POST /sessions", "").await);
     let headers = |id: u64, body: &str| {
         let signature = signed(format!("quorumscope proposal 1\n{id:016x}\n{session}\n2\n0\n{body}"));
         vec![signature, ("session", session.clone()), ("request-number", "2".into()), ("acknowledged", "0".into())]
     };
     let propose =
         async |headers: &[(&str, String)], body: &'static str| send(url, "POST /raft/propose", headers, body).await;
-    let (body, outside) = (r#"{"set":{"key":"app/x","value":"1"}}"#, r#"{"set":{"key":"web/x","value":"1"}}"#);
+    let body = r#"{"set":{"key":"app/x","value":"1"}}"#;
+    let outside = r#"{"set":{"key":"web/x","value":"1"}}"#;
 
     assert_eq!(propose(&headers(id, body), body).await.status, 200);
     cluster.client().set("app/x", "2", None).await.unwrap();

@@ -30,7 +30,8 @@ async fn idle_connections_do_not_evict_authenticated_clients() {
     let cluster = Cluster::of(1).await;
     cluster.leader().await;
     let address = cluster.limited(Limits { connections: 8, stall: 2 * TIMEOUT, ..Limits::default() }).await;
-    let (url, token) = (format!("http://{address}"), [bearer(&cluster.admin)]);
+    let url = format!("http://{address}");
+    let token = [bearer(&cluster.admin)];
     let mut early = Connection::open(&url, None).await.unwrap();
     assert_eq!(send_on(&mut early, "PUT /kv/x", &token, "1").await.status, 200);
     let mut idle = Vec::new();
@@ -47,7 +48,8 @@ async fn idle_connections_do_not_evict_authenticated_clients() {
 #[tokio::test]
 async fn stalled_and_invalid_requests_close_connection() {
     let cluster = Cluster::of(1).await;
-    let (stall, idle) = (Duration::from_millis(200), Duration::from_millis(400));
+    let stall = Duration::from_millis(200);
+    let idle = Duration::from_millis(400);
     let address = cluster.limited(Limits { stall, idle, ..Limits::default() }).await;
     let put = format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\n", cluster.admin);
     let endless = format!("{put}Transfer-Encoding: chunked\r\n\r\nfffff\r\n{}", "v".repeat(MAX_VALUE_BYTES + 1));
@@ -76,7 +78,8 @@ async fn slow_reader_is_dropped_and_budget_released() {
     let mut slow = open(address, &get).await;
     slow.read_u8().await.unwrap();
     // The budget has space for only one such response.
-    let (url, token) = (format!("http://{address}"), [bearer(&cluster.admin)]);
+    let url = format!("http://{address}");
+    let token = [bearer(&cluster.admin)];
     until(async || (send(&url, "GET /kv/large", &token, "").await.status == 200).then_some(())).await;
     assert!(rest_of(&mut slow).await.len() < MAX_VALUE_BYTES);
 }
@@ -86,7 +89,8 @@ async fn stalled_uploads_block_only_large_bodies() {
     let cluster = Cluster::of(1).await;
     cluster.client().set("large", &"v".repeat(60_000), None).await.unwrap();
     let address = cluster.limited(Limits { body_bytes: 70_000, stall: 2 * TIMEOUT, ..Limits::default() }).await;
-    let (url, token) = (format!("http://{address}"), [bearer(&cluster.admin)]);
+    let url = format!("http://{address}");
+    let token = [bearer(&cluster.admin)];
     let head =
         format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\nContent-Length: 99999\r\n\r\n", cluster.admin);
     let upload = open(address, &(head + &"v".repeat(12_000))).await;

@@ -121,7 +121,9 @@ impl Cluster {
     }
 
     fn capability(&self, operations: &[Operation], prefix: &str) -> Capability {
-        let (operations, prefixes, cluster) = (operations.into(), vec![prefix.into()], self.configs[0].cluster.id);
+        let operations = operations.into();
+        let prefixes = vec![prefix.into()];
+        let cluster = self.configs[0].cluster.id;
         Capability { subject: "alice".into(), operations, prefixes, expires_s: u64::MAX, cluster }
     }
 

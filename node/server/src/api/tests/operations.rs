@@ -44,7 +44,8 @@ async fn write_applies_once_after_lost_response() {
     let cluster = Cluster::of(1).await;
     cluster.leader().await;
     // The first endpoint is a proxy that closes the connection instead of forwarding a write's response.
-    let (proxy, node) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), cluster.configs[0].node.listen_api);
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let node = cluster.configs[0].node.listen_api;
     let endpoints = vec![format!("http://{}", proxy.local_addr().unwrap()), cluster.url(0).into()];
     let lost = tokio::spawn(async move {
         let (mut from_client, mut to_client) = proxy.accept().await.unwrap().0.into_split();
@@ -82,7 +83,8 @@ async fn events(cluster: &Cluster, token: &str, last: u64, count: usize) -> Vec<
 #[tokio::test]
 async fn commit_stream_filters_by_prefix_and_resumes() {
     let cluster = Cluster::of(1).await;
-    let (mut client, token) = (cluster.client(), cluster.sign(&cluster.capability(&[Operation::Get], "app/")));
+    let mut client = cluster.client();
+    let token = cluster.sign(&cluster.capability(&[Operation::Get], "app/"));
     let first = client.set("app/a", "1\n", None).await.unwrap();
     client.set("web/a", "2", None).await.unwrap();
     let (seen, last) = tokio::join!(events(&cluster, &token, 0, 2), client.delete("app/a"));
@@ -107,7 +109,8 @@ async fn commit_stream_returns_410_after_compaction() {
 #[tokio::test]
 async fn requested_snapshot_waits_for_running_snapshot() {
     let cluster = Cluster::start(1, ProtocolKind::Raft, |config| config.consensus.snapshot_threshold = Some(8)).await;
-    let (mut client, large) = (cluster.client(), "x".repeat(500_000));
+    let mut client = cluster.client();
+    let large = "x".repeat(500_000);
     for key in 0..16 {
         client.set(&key.to_string(), &large, None).await.unwrap();
     }

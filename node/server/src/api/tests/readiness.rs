@@ -34,7 +34,9 @@ async fn timed_out_read_is_reported_as_unavailable() {
 async fn pbft_replica_is_healthy_after_lone_timeout() {
     let mut nodes = Nodes::start(ordinary(4, ProtocolKind::Pbft), |_| {}).await;
     let consensus = async |nodes: &Nodes| nodes.request(1, "GET /health", "").await.json["checks"]["consensus"].clone();
-    [0, 2, 3].into_iter().for_each(|node| nodes.running[node] = None);
+    for node in [0, 2, 3] {
+        nodes.running[node] = None;
+    }
     let has_stalled = until(async || (consensus(&nodes).await["status"] != "healthy").then_some(()));
     tokio::select! { () = has_stalled => {}, response = nodes.request(1, "PUT /kv/x", "1") => assert_ne!(response.status, 200) }
     // Restart to drop the pending request, which would otherwise trigger a view change on the other replicas too.

@@ -47,7 +47,8 @@ async fn retired_survivor_bootstraps_new_cluster() {
     for node in [leader + 1, leader + 2, leader] {
         cluster.stop(node % 3).await;
     }
-    let (old, others) = (&cluster.configs[leader], [1, 2].map(|after| NodeId((leader as u32 + after) % 3 + 1)));
+    let old = &cluster.configs[leader];
+    let others = [1, 2].map(|after| NodeId((leader as u32 + after) % 3 + 1));
     assert!(Daemon::retire(old, &others[..1], &[]).unwrap_err().to_string().contains("a quorum survives"));
     let retired = Daemon::retire(old, &others, &[]).unwrap();
     assert!(matches!(Daemon::start(old.clone()).await, Err(NodeError::Store(StoreError::Retired))));
@@ -91,8 +92,8 @@ async fn large_values_do_not_accumulate() {
             let read = send(cluster.url(0), "POST /raft/propose", &headers, r#"{"get":{"key":"x"}}"#).await;
             assert_eq!(read.json["value"], value);
         }
-        let (bytes, history) =
-            (cluster.request(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64(), 12 * 10_000);
+        let bytes = cluster.request(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64();
+        let history = 12 * 10_000;
         assert!(bytes.unwrap() < history + 50_000);
     }
 }

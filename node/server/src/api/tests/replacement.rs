@@ -136,7 +136,8 @@ async fn is_replaced_backed_up_and_restored(protocol: ProtocolKind) {
     old.launch_successor().await;
     old.replace(0).await;
     old.client_at(4).set("after", "2", None).await.unwrap();
-    until(async || old.configs[..2].iter().all(|it| it.node.data.join("certificates").exists()).then_some(())).await;
+    until(async || old.configs[..2].iter().all(|config| config.node.data.join("certificates").exists()).then_some(()))
+        .await;
     for node in [0, 1, 3, 4] {
         old.stop(node).await;
     }
@@ -227,14 +228,17 @@ async fn voter_change_requires_operator_signature() {
 
     cluster.stop(3).await;
     let (thief, mut packets) = Peers::start(&cluster.configs[3].replica(), Incarnation(9)).await.unwrap();
-    let (id, client) = (cluster.configs[3].cluster.id, client_of(NodeId(4), 7));
+    let id = cluster.configs[3].cluster.id;
+    let client = client_of(NodeId(4), 7);
     let signer = Ed25519Signer::new(Identity::Node(NodeId(4)), cluster.configs[3].secret());
     let bundle = Bundle::signed(id, [Proposal::open_session(client, RequestNumber(1))].into_iter().collect(), &signer);
     let request = Packet::<()>::Requests(Arc::new(bundle)).encode();
     // A replica responds to a peer in an older epoch, which proves that it has read the preceding request.
     let behind = Packet::Message(1, pbft::Message::about_epochs(epoch::Message::Here { epoch: 0 })).encode();
     until(async || {
-        [&request, &behind].into_iter().for_each(|packet| _ = thief.send(NodeId(1), packet.clone()));
+        for packet in [&request, &behind] {
+            thief.send(NodeId(1), packet.clone());
+        }
         std::iter::from_fn(|| packets.try_recv().ok()).find(|(from, _)| *from == NodeId(1))
     })
     .await;

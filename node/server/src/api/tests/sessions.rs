@@ -35,7 +35,8 @@ async fn full_session_accepts_retry_after_acknowledgement() {
 
 #[tokio::test]
 async fn closing_session_frees_cached_previous_value() {
-    let (nodes, value) = (Nodes::start(ordinary(1, ProtocolKind::Raft), |_| {}).await, "x".repeat(100_000));
+    let nodes = Nodes::start(ordinary(1, ProtocolKind::Raft), |_| {}).await;
+    let value = "x".repeat(100_000);
     let snapshot_after = async |writes: usize| {
         for _ in 0..writes {
             let mut client = nodes.client();

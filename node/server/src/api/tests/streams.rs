@@ -56,7 +56,8 @@ async fn stalled_watcher_is_dropped_then_gets_410() {
 async fn client_watch_fails_over_to_another_node() {
     let mut nodes = Nodes::start(ordinary(3, ProtocolKind::Raft), |_| {}).await;
     // A new client connects to the first node.
-    let (mut watch, mut client) = (nodes.client().watch("k", None).await.unwrap(), nodes.client());
+    let mut watch = nodes.client().watch("k", None).await.unwrap();
+    let mut client = nodes.client();
     for round in 0..2 {
         let values = [0, 1].map(|count| format!("{round}.{count}"));
         for value in &values {

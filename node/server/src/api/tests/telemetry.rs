@@ -56,7 +56,8 @@ async fn otlp_exports_prometheus_metrics_and_spans() {
         let mut missing: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
         // API metrics are not exported over OTLP.
         missing.retain(|line| !line.starts_with("consensus_api_"));
-        let (mut root, mut spans) = (None, Vec::new());
+        let mut root = None;
+        let mut spans = Vec::new();
         let is_child =
             |root: &Value, span: &Value| span["parentSpanId"] == root["spanId"] && span["traceId"] == root["traceId"];
         while !missing.is_empty() || root.is_none() {

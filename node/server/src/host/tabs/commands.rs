@@ -15,9 +15,10 @@ use crate::host::HostLoop;
 impl HostLoop {
     /// Executes `command` if it concerns a tab. Returns `None` if the native nodes should handle it.
     pub(in crate::host) fn execute_on_tab(&mut self, command: &Command) -> Option<Result<(), Problem>> {
-        let hosted = self.tabs.as_mut()?;
-        let (host, is_class) = (&mut hosted.host, hosted.settings.mode != Mode::Natives);
-        let (tab, order) = match *command {
+        let tab_host = self.tabs.as_mut()?;
+        let host = &mut tab_host.host;
+        let is_class = tab_host.settings.mode != Mode::Natives;
+        let (tab, host_command) = match *command {
             Command::Crash(tab) | Command::Pause(tab) | Command::Disk { node: tab, .. } if host.has_tab(tab) => {
                 return Some(reject(format!("{tab} is a browser tab; close it or lock its phone to crash it")));
             }
@@ -30,7 +31,10 @@ impl HostLoop {
             Command::Transfer { from, to } => (from, HostCommand::Transfer(to)),
             _ => return None,
         };
-        host.has_tab(tab).then(|| send(host, tab, order))
+        if !host.has_tab(tab) {
+            return None;
+        }
+        Some(send(host, tab, host_command))
     }
 }
 
@@ -41,9 +45,11 @@ fn change_members(
     change: &MembershipChange,
 ) -> Option<Result<(), Problem>> {
     let MembershipChange { add, promote, remove, observe, demote, edge: _ } = change;
-    let named: Vec<NodeId> = [add, promote, remove, observe, demote].into_iter().flatten().copied().collect();
-    let tab_command = match named[..] {
-        _ if !named.iter().any(|node| host.has_tab(*node)) => return change_natives(host, is_class, leader, change),
+    let changed_nodes: Vec<NodeId> = [add, promote, remove, observe, demote].into_iter().flatten().copied().collect();
+    if !changed_nodes.iter().any(|node| host.has_tab(*node)) {
+        return change_natives(host, is_class, leader, change);
+    }
+    let tab_command = match changed_nodes[..] {
         [tab] if promote.contains(&tab) => PresenterCommand::Seat(tab),
         [tab] if demote.contains(&tab) => PresenterCommand::Unseat(tab),
         [tab] if remove.contains(&tab) => PresenterCommand::Remove(tab),
@@ -59,20 +65,27 @@ fn change_natives(
     change: &MembershipChange,
 ) -> Option<Result<(), Problem>> {
     let members = host.members()?.clone();
-    let after = members.after(change);
-    let voters = after.iter().flat_map(|after| &after.voters);
+    let new_members = members.after(change);
+    let voters = new_members.iter().flat_map(|members| &members.voters);
     let (tabs, natives): (Vec<NodeId>, Vec<NodeId>) = voters.partition(|node| host.has_tab(**node));
     if !is_class && tabs.len() > max_voting_tabs(host.params().protocol, natives.len()) {
         return Some(reject("native nodes must keep a majority; demote a tab first".into()));
     }
-    host.has_tab(leader).then(|| match after {
+    if !host.has_tab(leader) {
+        return None;
+    }
+    Some(match new_members {
         Ok(_) => send(host, leader, HostCommand::Change(Box::new((members, change.clone())))),
         Err(invalid) => reject(invalid.to_string()),
     })
 }
 
-fn send(host: &mut Host, tab: NodeId, order: HostCommand) -> Result<(), Problem> {
-    if host.send_command(tab, order) { Ok(()) } else { reject(format!("{tab} is not responding; open its page again")) }
+fn send(host: &mut Host, tab: NodeId, host_command: HostCommand) -> Result<(), Problem> {
+    if host.send_command(tab, host_command) {
+        Ok(())
+    } else {
+        reject(format!("{tab} is not responding; open its page again"))
+    }
 }
 
 fn reject(reason: String) -> Result<(), Problem> {

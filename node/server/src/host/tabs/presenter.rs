@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::host::HostLoop;
 
 /// Capacity of the presenter's command queue. Commands come from mouse clicks, so a small queue is enough.
-const COMMAND_QUEUE: usize = 16;
+const COMMAND_QUEUE_CAPACITY: usize = 16;
 
 /// Channels through which the presenter's page controls a host.
 #[derive(Debug)]
@@ -29,22 +29,25 @@ pub(super) struct PresenterChannels {
     pub(super) commands: mpsc::Receiver<(String, oneshot::Sender<String>)>,
     overview: watch::Sender<String>,
     error: watch::Sender<Option<String>>,
-    /// The most recent invitation link and its cached QR code.
-    code: (String, Vec<String>),
+    /// The most recent invitation link.
+    link: String,
+    /// The cached QR code of `link`.
+    code: Vec<String>,
 }
 
 pub(super) fn open(link: String) -> (PresenterChannels, Presenter) {
-    let (command, commands) = mpsc::channel(COMMAND_QUEUE);
+    let (command_sender, commands) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
     let channels = PresenterChannels {
         commands,
         overview: watch::Sender::new("{}".into()),
         error: watch::Sender::new(None),
-        code: Default::default(),
+        link: String::new(),
+        code: Vec::new(),
     };
     let presenter = Presenter {
         link,
         overview: channels.overview.subscribe(),
-        commands: command,
+        commands: command_sender,
         error: channels.error.subscribe(),
     };
     (channels, presenter)
@@ -60,54 +63,68 @@ pub fn qr_code(link: &str) -> Vec<String> {
 }
 
 impl HostLoop {
-    pub(super) async fn on_presenter_command(&mut self, command: &str, reject: oneshot::Sender<String>) {
-        let done = match serde_json::from_str(command) {
+    pub(super) async fn on_presenter_command(&mut self, command: &str, reply: oneshot::Sender<String>) {
+        let result = match serde_json::from_str(command) {
             Ok(command) => self.run_presenter_command(command).await,
             Err(_) => Err("The host does not recognize this command. Reload the page.".into()),
         };
-        if let Err(rejection) = done {
+        if let Err(rejection) = result {
             // The presenter may have disconnected.
-            let _ = reject.send(json!({ "rejected": rejection }).to_string());
+            let _ = reply.send(json!({ "rejected": rejection }).to_string());
         }
         self.publish_overview();
     }
 
     async fn run_presenter_command(&mut self, command: PresenterCommand) -> Result<(), String> {
-        let Some(hosted) = &mut self.tabs else { return Ok(()) };
-        match (command, hosted.settings.mode) {
-            (PresenterCommand::Cut, Mode::Class { .. }) if hosted.host.overview().is_founding => {
+        let Some(tab_host) = &mut self.tabs else { return Ok(()) };
+        match (command, tab_host.settings.mode) {
+            (PresenterCommand::Cut, Mode::Class { .. }) if tab_host.host.overview().is_founding => {
                 return Err("The phones are not voters yet. Wait until they are.".into());
             }
             (PresenterCommand::Cut, Mode::Class { .. }) => {
-                let sides = hosted.host.sides();
+                let sides = tab_host.host.sides();
                 self.cut_into(&sides, &sides.concat());
             }
             (PresenterCommand::Heal, _) => self.cut_into(&[], &[]),
             (PresenterCommand::NewRound, Mode::Class { .. }) => {
                 self.begin_round().await.map_err(|error| error.to_string())?
             }
-            (command, _) => hosted.host.on_command(command)?,
+            (command, _) => tab_host.host.on_command(command)?,
         }
         Ok(())
     }
 
     pub(super) fn publish_overview(&mut self) {
-        let Some(hosted) = &mut self.tabs else { return };
-        let (overview, link) = (hosted.host.overview(), hosted.host.link(&hosted.settings.public_relay));
-        if overview.has_relay && hosted.unwritten.is_none() {
-            hosted.error = None;
+        let Some(tab_host) = &mut self.tabs else { return };
+        let overview = tab_host.host.overview();
+        let link = tab_host.host.link(&tab_host.settings.public_relay);
+        if overview.has_relay && tab_host.unsaved_state.is_none() {
+            tab_host.error = None;
         }
-        let unreached = |error| format!("the relay {} is not responding: {error}", hosted.settings.relay);
-        let problem = hosted.socket.failure.borrow().as_ref().map(unreached).or_else(|| hosted.error.clone());
-        let channels = &mut hosted.presenter;
-        if channels.code.0 != link {
-            channels.code = (link.clone(), qr_code(&link));
+        let describe_failure = |error| format!("the relay {} is not responding: {error}", tab_host.settings.relay);
+        let problem =
+            tab_host.socket.failure.borrow().as_ref().map(describe_failure).or_else(|| tab_host.error.clone());
+        let channels = &mut tab_host.presenter;
+        if channels.link != link {
+            channels.link.clone_from(&link);
+            channels.code = qr_code(&link);
         }
-        let mut whole = json!(overview);
-        (whole["link"], whole["code"]) = (link.into(), json!(channels.code.1));
-        (whole["round"], whole["trouble"]) = (format!("{:016x}", self.cluster.id).into(), json!(problem));
-        let text = whole.to_string();
-        channels.overview.send_if_modified(|known| std::mem::replace(known, text) != *known);
-        channels.error.send_if_modified(|known| std::mem::replace(known, problem) != *known);
+
+        let mut document = json!(overview);
+        document["link"] = link.into();
+        document["code"] = json!(channels.code);
+        document["round"] = format!("{:016x}", self.cluster.id).into();
+        document["trouble"] = json!(problem);
+        send_if_changed(&channels.overview, document.to_string());
+        send_if_changed(&channels.error, problem);
     }
+}
+
+/// Stores `value`, and wakes the receivers only if it differs from the current one.
+fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+    sender.send_if_modified(|current| {
+        let has_changed = *current != value;
+        *current = value;
+        has_changed
+    });
 }

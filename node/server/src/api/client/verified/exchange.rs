@@ -180,13 +180,20 @@ impl VerifyingClient {
 
     /// Returns a rejection that f+1 endpoints have sent, or all endpoints if there are fewer.
     fn agreed_rejection(&self, errors: &BTreeMap<usize, AttemptError>) -> Option<ClientError> {
-        let needed = self.endpoints.len().min(self.trusted_voters().quorum().one_honest() as usize);
-        errors.values().find_map(|error| {
-            let (status, code) = error.permanent.clone()?;
-            let same =
+        let required_count = self.endpoints.len().min(self.trusted_voters().quorum().one_honest() as usize);
+        for error in errors.values() {
+            let Some((status, code)) = &error.permanent else { continue };
+            let matching_errors =
                 errors.values().filter(|other| other.permanent == error.permanent && other.detail == error.detail);
-            (same.count() >= needed).then(|| ClientError::Rejected { status, code, detail: error.detail.clone() })
-        })
+            if matching_errors.count() >= required_count {
+                return Some(ClientError::Rejected {
+                    status: *status,
+                    code: code.clone(),
+                    detail: error.detail.clone(),
+                });
+            }
+        }
+        None
     }
 }
 
@@ -229,7 +236,10 @@ impl Exchange<'_> {
             self.client.report(position, &error);
         }
         errors.insert(position, error);
-        self.client.agreed_rejection(errors).map_or(Ok(()), Err)
+        match self.client.agreed_rejection(errors) {
+            Some(rejection) => Err(rejection),
+            None => Ok(()),
+        }
     }
 
     async fn attempt(&self, url: String) -> Result<Vec<VerifiedResult>, AttemptError> {
@@ -260,15 +270,18 @@ impl Exchange<'_> {
         let mut trust = lock(&self.client.trust);
         // An honest replica's receipt fails if another response has proven a later epoch in the meantime.
         let kind = if trust.known_epoch() == known_epoch { FailureKind::Invalid } else { FailureKind::Error };
-        trust.verify(&digest, &response.receipt).map_err(|error| match trust.voter_without_key() {
-            Some(voter) => {
-                let detail = format!("the key of {voter} is unknown; set `ca` or add it to [[trust.replica]]");
-                AttemptError::new(FailureKind::Error, detail)
-            }
-            None => AttemptError::new(kind, error.to_string()),
-        })?;
-        let results = response.executions.iter().map(|it| Some((it.index, RequestResult::decode(&it.result)?)));
-        results.collect::<Option<_>>().ok_or_else(malformed)
+        if let Err(error) = trust.verify(&digest, &response.receipt) {
+            let Some(voter) = trust.voter_without_key() else { return Err(AttemptError::new(kind, error.to_string())) };
+            let detail = format!("the key of {voter} is unknown; set `ca` or add it to [[trust.replica]]");
+            return Err(AttemptError::new(FailureKind::Error, detail));
+        }
+
+        let mut results = Vec::new();
+        for execution in &response.executions {
+            let result = RequestResult::decode(&execution.result).ok_or_else(malformed)?;
+            results.push((execution.index, result));
+        }
+        Ok(results)
     }
 }
 
@@ -285,8 +298,8 @@ impl AttemptError {
         let status = response.status();
         let Problem { code, detail, .. } = parse(response.body()).unwrap_or_default();
         let detail = if detail.is_empty() { status.to_string() } else { printable(&detail) };
-        let is_permanent = !Problem::is_transient(status);
-        Self { kind: FailureKind::Error, detail, permanent: is_permanent.then(|| (status.as_u16(), printable(&code))) }
+        let permanent = if Problem::is_transient(status) { None } else { Some((status.as_u16(), printable(&code))) };
+        Self { kind: FailureKind::Error, detail, permanent }
     }
 }
 

@@ -59,7 +59,7 @@ pub(super) struct VerifyingClient {
 struct Queue {
     waiting: VecDeque<PendingRequest>,
     /// A stack, so that a client without concurrency uses one sender and one session.
-    idle: Vec<Sender>,
+    idle_senders: Vec<Sender>,
 }
 
 /// A request before it has a session and a number.
@@ -93,7 +93,7 @@ impl VerifyingClient {
         if credential.as_ref().is_some_and(|credential| credential.capability.cluster != trust.cluster) {
             return Err(ClientError::Config("the credential is for another cluster; use one of this cluster".into()));
         }
-        let idle = std::iter::repeat_with(Sender::default).take(SENDERS).collect();
+        let idle_senders = std::iter::repeat_with(Sender::default).take(SENDERS).collect();
         Ok(Arc::new(Self {
             credential,
             endpoints: urls.iter().map(|url| Endpoint::new(url, trust)).collect(),
@@ -102,7 +102,7 @@ impl VerifyingClient {
             timeout,
             trust: Mutex::new(TrustState::new(trust, config.ca.as_deref()).map_err(ClientError::Config)?),
             failures: Mutex::default(),
-            queue: Mutex::new(Queue { waiting: VecDeque::new(), idle }),
+            queue: Mutex::new(Queue { waiting: VecDeque::new(), idle_senders }),
         }))
     }
 
@@ -116,7 +116,7 @@ impl VerifyingClient {
 
     /// Closes the sessions that have no batch in flight.
     pub(super) async fn close(&self) {
-        let senders: Vec<_> = lock(&self.queue).idle.iter_mut().map(std::mem::take).collect();
+        let senders: Vec<_> = lock(&self.queue).idle_senders.iter_mut().map(std::mem::take).collect();
         for sender in senders {
             sender.close(self).await;
         }
@@ -144,7 +144,7 @@ impl VerifyingClient {
     fn start_sender(self: &Arc<Self>) {
         let mut queue = lock(&self.queue);
         if !queue.waiting.is_empty()
-            && let Some(sender) = queue.idle.pop()
+            && let Some(sender) = queue.idle_senders.pop()
         {
             tokio::spawn(Arc::clone(self).send_batch(sender));
         }
@@ -156,7 +156,7 @@ impl VerifyingClient {
         let batch = lock(&self.queue).take_batch();
         self.start_sender();
         let results = sender.send(&self, &batch).await;
-        lock(&self.queue).idle.push(sender);
+        lock(&self.queue).idle_senders.push(sender);
         for (request, result) in batch.into_iter().zip(results) {
             drop(request.caller.send(result));
         }
@@ -170,7 +170,10 @@ impl Queue {
     fn take_batch(&mut self) -> Vec<PendingRequest> {
         let mut batch: Vec<PendingRequest> = Vec::new();
         let mut bytes = 0;
-        for request in std::mem::take(&mut self.waiting).into_iter().filter(|request| !request.caller.is_closed()) {
+        for request in std::mem::take(&mut self.waiting) {
+            if request.caller.is_closed() {
+                continue;
+            }
             let body = &request.body;
             let fits = batch.len() < MAX_RECEIPT_REQUESTS && bytes + body.command.len() <= MAX_VALUE_BYTES;
             if batch.first().is_none_or(|first| fits && first.body.shares_batch_with(body)) {

@@ -19,25 +19,29 @@ impl VerifyingClient {
         update: Update,
         prefers_one_off: bool,
     ) -> Result<WriteResponse, ClientError> {
-        let deletes = update.action == Action::Delete;
-        let renews = matches!(update.action, Action::Renew { .. });
-        let (index, result) = self.submit(RequestBody { prefers_one_off, ..self.body_of(update.into())? }).await?;
+        let is_delete = update.action == Action::Delete;
+        let is_renewal = matches!(update.action, Action::Renew { .. });
+        let body = RequestBody { prefers_one_off, ..self.body_of(update.into())? };
+        let (index, result) = self.submit(body).await?;
         let RequestResult::Written { term, written, previous } = result else {
             // The local checks have passed, so the rejection depends on time. An earlier copy may have succeeded.
             return Err(ClientError::Unknown(error_of(&result).to_string()));
         };
         let no_key = || ClientError::Rejected { status: 404, code: "no-key".into(), detail: NO_KEY.into() };
-        let lacks_previous = previous.is_none();
         match written {
-            WriteResult::Done { revision, existed } => Ok(WriteResponse {
-                index: index.0,
-                term: term.0,
-                revision: (!deletes).then_some(revision),
-                previous: (existed && !renews).then(|| previous.unwrap_or_default()),
-                previous_omitted: existed && !renews && lacks_previous,
-            }),
+            WriteResult::Done { revision, existed } => {
+                let replaced_value = existed && !is_renewal;
+                let previous_omitted = replaced_value && previous.is_none();
+                Ok(WriteResponse {
+                    index: index.0,
+                    term: term.0,
+                    revision: if is_delete { None } else { Some(revision) },
+                    previous: if replaced_value { Some(previous.unwrap_or_default()) } else { None },
+                    previous_omitted,
+                })
+            }
             WriteResult::NoKey => Err(no_key()),
-            WriteResult::Unmet { current: None } if renews => Err(no_key()),
+            WriteResult::Unmet { current: None } if is_renewal => Err(no_key()),
             // Replicas replace the revision with 0 if the client may not read the key.
             WriteResult::Unmet { current } => {
                 Err(ClientError::ConditionFailed(unmet_condition(current, current != Some(0))))

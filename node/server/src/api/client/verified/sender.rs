@@ -47,10 +47,10 @@ impl Sender {
             Ok(requests) => requests,
             Err(error) => return vec![Err(error); batch.len()],
         };
-        let sent = Instant::now();
+        let sent_at = Instant::now();
         match client.exchange(requests, deadline).await {
             Ok(results) => {
-                self.update_session(&results, sent);
+                self.update_session(&results, sent_at);
                 results.into_iter().map(Ok).collect()
             }
             Err(failure) => batch.iter().map(|request| Err(failure.to_error(request.body.is_write))).collect(),
@@ -95,9 +95,10 @@ impl Sender {
         batch: &[PendingRequest],
         deadline: Instant,
     ) -> Result<Vec<Request>, ClientError> {
+        let has_write = batch.iter().any(|request| request.body.is_write);
         let session = match self.session {
-            _ if batch.iter().all(|request| !request.body.is_write) => LogIndex::ZERO,
-            Some((id, used)) if used.elapsed() < REOPEN_AFTER => id,
+            _ if !has_write => LogIndex::ZERO,
+            Some((id, last_used)) if last_used.elapsed() < REOPEN_AFTER => id,
             Some(_) | None => self.open(client, deadline).await?,
         };
         let acknowledged = RequestNumber(self.last_number);
@@ -113,11 +114,11 @@ impl Sender {
     async fn open(&mut self, client: &VerifyingClient, deadline: Instant) -> Result<LogIndex, ClientError> {
         let owner = Owner::named(&client.credential()?.capability.subject);
         let open = self.next_request(client, Payload::OpenFor { owner }, None)?;
-        let sent = Instant::now();
+        let sent_at = Instant::now();
         let mut results = client.exchange(vec![open], deadline).await.map_err(|failure| failure.to_error(false))?;
         match results.pop().map(|(_, result)| result) {
             Some(RequestResult::Opened(id)) => {
-                self.session = Some((id, sent));
+                self.session = Some((id, sent_at));
                 Ok(id)
             }
             Some(other) => Err(error_of(&other)),
@@ -125,12 +126,14 @@ impl Sender {
         }
     }
 
-    fn update_session(&mut self, results: &[VerifiedResult], sent: Instant) {
+    fn update_session(&mut self, results: &[VerifiedResult], sent_at: Instant) {
         for (_, result) in results {
             if *result == RequestResult::Rejected(Rejection::NoSession) {
                 self.session = None;
-            } else if let (RequestResult::Written { .. }, Some((_, used))) = (result, &mut self.session) {
-                *used = sent;
+            } else if matches!(result, RequestResult::Written { .. })
+                && let Some((_, last_used)) = &mut self.session
+            {
+                *last_used = sent_at;
             }
         }
     }
@@ -143,8 +146,9 @@ impl Sender {
     ) -> Result<Request, ClientError> {
         let nonce = match self.nonce {
             Some(nonce) => nonce,
-            None => *self.nonce.insert(u128::from(random()?) << 64 | u128::from(random()?)),
+            None => (u128::from(random()?) << 64) | u128::from(random()?),
         };
+        self.nonce = Some(nonce);
         self.last_number += 1;
         let client = Request::client_of(&client.credential()?.key.public(), nonce);
         Ok(Request { payload, client, list, nonce, number: RequestNumber(self.last_number) })

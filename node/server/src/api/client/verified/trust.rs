@@ -17,7 +17,7 @@ pub(super) struct TrustState {
     voters: TrustedVoters,
     keys: Ed25519Ring,
     /// The nodes in `keys`.
-    known: BTreeSet<NodeId>,
+    known_nodes: BTreeSet<NodeId>,
     /// Verifies the certificates of new replicas. `None` if the client has no `ca.crt`.
     issuer: Option<Issuer>,
 }
@@ -26,7 +26,7 @@ impl TrustState {
     pub(super) fn new(trust: &Trust, ca: Option<&Path>) -> Result<Self, String> {
         let (voters, keys) = trust.anchor()?;
         let issuer = ca.map(|ca| Issuer::new(ca, trust.cluster)).transpose().map_err(|error| error.to_string())?;
-        Ok(Self { voters, keys, known: trust.replicas.iter().map(|replica| replica.id).collect(), issuer })
+        Ok(Self { voters, keys, known_nodes: trust.replicas.iter().map(|replica| replica.id).collect(), issuer })
     }
 
     pub(super) fn voters(&self) -> &TrustedVoters {
@@ -35,12 +35,15 @@ impl TrustState {
 
     /// A current voter whose key is unknown. A Byzantine replica can prove an epoch and withhold its certificates.
     pub(super) fn voter_without_key(&self) -> Option<NodeId> {
-        self.voters.quorum().voters().iter().copied().find(|voter| !self.known.contains(voter))
+        self.voters.quorum().voters().iter().copied().find(|voter| !self.known_nodes.contains(voter))
     }
 
     /// The epoch up to which the client needs neither proofs nor certificates.
     pub(super) fn known_epoch(&self) -> Option<u64> {
-        self.voter_without_key().is_none().then(|| self.voters.epoch())
+        if self.voter_without_key().is_some() {
+            return None;
+        }
+        Some(self.voters.epoch())
     }
 
     /// Valid certificates and epoch proofs are kept even if the receipt is invalid.
@@ -55,14 +58,15 @@ impl TrustState {
     /// Stops at the first invalid certificate, so that a malicious response costs one failed verification.
     fn learn_keys(&mut self, certificates: &[(NodeId, Bytes)]) {
         for (node, certificate) in certificates {
-            if self.known.contains(node) {
+            if self.known_nodes.contains(node) {
                 continue;
             }
-            let key = self.issuer.as_ref().and_then(|issuer| issuer.certifies(certificate, *node));
-            if key.is_none_or(|key| self.keys.register(Identity::Node(*node), key).is_err()) {
+            let Some(issuer) = &self.issuer else { return };
+            let Some(key) = issuer.certifies(certificate, *node) else { return };
+            if self.keys.register(Identity::Node(*node), key).is_err() {
                 return;
             }
-            self.known.insert(*node);
+            self.known_nodes.insert(*node);
         }
     }
 }

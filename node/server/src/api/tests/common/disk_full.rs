@@ -46,7 +46,8 @@ async fn transfers_then_rejects(plan: ClusterPlan) {
     nodes.gets("PUT /kv/x", "1", (200, "")).await;
 
     // Only the third node has free space, which is not a quorum.
-    let (second, third) = ((first + 1) % 3, (first + 2) % 3);
+    let second = (first + 1) % 3;
+    let third = (first + 2) % 3;
     nodes.set_full(second, true).await;
     until(async || (nodes.leader().await == third).then_some(())).await;
     let mut names = [first, second].map(|node| format!("n{}", node + 1));

@@ -107,8 +107,10 @@ impl Nodes {
     }
 
     pub fn token(&self, subject: &str, operations: &[Operation], prefixes: &[&str]) -> String {
-        let (operations, prefixes) = (operations.into(), prefixes.iter().map(ToString::to_string).collect());
-        let (subject, cluster) = (subject.into(), self.configs[0].cluster.id);
+        let operations = operations.into();
+        let prefixes = prefixes.iter().map(ToString::to_string).collect();
+        let subject = subject.into();
+        let cluster = self.configs[0].cluster.id;
         let key = keys::SecretKey::read(&self.dir.path().join("token.key")).unwrap();
         Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster }.sign(&key)
     }

@@ -67,7 +67,8 @@ pub async fn send_on(
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
     let response = tokio::time::timeout(TIMEOUT, on.send(request, body.into(), 8 << 20)).await.expect(line);
     let (head, body) = response.unwrap().into_parts();
-    let (text, json) = (String::from_utf8_lossy(&body).into(), serde_json::from_slice(&body).unwrap_or_default());
+    let text = String::from_utf8_lossy(&body).into();
+    let json = serde_json::from_slice(&body).unwrap_or_default();
     TestResponse { status: head.status.as_u16(), headers: head.headers, text, json }
 }
 

@@ -103,8 +103,10 @@ async fn reports_old_copy(plan: ClusterPlan, restarts: bool) {
     let mut nodes = Nodes::start(plan, |_| {}).await;
     for attempt in 0..10 {
         let follower = nodes.follower().await;
-        let (name, data) = (nodes.configs[follower].node.id.to_string(), nodes.configs[follower].node.data.clone());
-        let (old, others) = (data.with_file_name(format!("old{attempt}")), [0, 3 - follower]);
+        let name = nodes.configs[follower].node.id.to_string();
+        let data = nodes.configs[follower].node.data.clone();
+        let old = data.with_file_name(format!("old{attempt}"));
+        let others = [0, 3 - follower];
         for (path, bytes) in files_at_rest(&data) {
             let path = old.join(path.strip_prefix(&data).unwrap());
             fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(path, bytes)).unwrap();
@@ -114,7 +116,7 @@ async fn reports_old_copy(plan: ClusterPlan, restarts: bool) {
             nodes.resume(follower).await;
         }
         let goal = nodes.commit().await;
-        let listed = |list: &Value| list.as_array().unwrap().iter().find(|it| it["node"] == name).cloned();
+        let listed = |list: &Value| list.as_array().unwrap().iter().find(|member| member["node"] == name).cloned();
         for other in others {
             let has = |status: &Value| listed(&status["peers"]).unwrap()["acknowledged"].as_u64() >= Some(goal);
             let is_told = |status: &Value| has(status) || !is_byzantine && status["role"] == "follower";
@@ -155,7 +157,8 @@ async fn hung_disk_fails_readiness() {
         let fails = until(async || {
             let has_waited =
                 nodes.request(2, "GET /health", "").await.json["checks"]["capacity"]["status"] == "critical";
-            Some(nodes.request(2, "GET /ready", "").await.status).filter(|_| has_waited)
+            let status = nodes.request(2, "GET /ready", "").await.status;
+            if has_waited { Some(status) } else { None }
         });
         let writes = async {
             nodes.commit().await;

@@ -46,7 +46,9 @@ async fn restores_to_present(plan: ClusterPlan) {
     let lead = metrics.lines().find_map(|line| line.strip_prefix("consensus_clock_lead_seconds ")).unwrap();
     assert!(lead.parse::<f64>().unwrap() < 3_600.0, "log time is {lead} s ahead");
     if has_keys {
-        let lock = until(async || Some(new.request(0, "GET /kv/lock", "").await).filter(|it| it.status < 500)).await;
+        let lock =
+            until(async || Some(new.request(0, "GET /kv/lock", "").await).filter(|response| response.status < 500))
+                .await;
         assert!((1..2 * HOUR_MS).contains(&lock.json["ttl_ms"].as_u64().unwrap_or(0)), "{lock:?}");
     }
 }

@@ -10,7 +10,8 @@ use super::{bearer, send, served};
 async fn session_rejects_other_subject_and_reused_number() {
     for plan in served([ordinary(1, ProtocolKind::Raft), ordinary(1, ProtocolKind::Pbft), sharded(1)]) {
         let nodes = Nodes::start(plan, |_| {}).await;
-        let (own, other) = (&nodes.admin, &nodes.token("app", &[Operation::Get, Operation::Set], &[""]));
+        let own = &nodes.admin;
+        let other = &nodes.token("app", &[Operation::Get, Operation::Set], &[""]);
         nodes.request(0, "PUT /kv/secret", "hidden").await;
         let session = nodes.request(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
         let put = async |token: &str, key: &str, number: u64| {

@@ -116,7 +116,8 @@ async fn read_values(nodes: &Nodes) {
 
 /// Retries a request while the node is unavailable, and returns the body of its response.
 async fn succeed(nodes: &Nodes, line: &str, body: &str) -> Value {
-    let response = until(async || Some(nodes.request(0, line, body).await).filter(|it| it.status < 500)).await;
+    let response =
+        until(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 500)).await;
     assert_eq!(response.status, 200, "{line}: {}", response.text);
     response.json
 }

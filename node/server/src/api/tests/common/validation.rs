@@ -51,19 +51,27 @@ pub fn documents<S: Service>() {
     assert_eq!(items.filter(|name| *name != "parameters").count(), all_endpoints::<S>().len(), "{}", S::CLUSTER_KIND);
     for operation in all_endpoints::<S>() {
         let line = format!("{}: {}", S::CLUSTER_KIND, line_of(&operation));
-        let (item, method) = (&document["paths"][operation.path], operation.method.as_str().to_lowercase());
-        let (described, responses) = (&item[&method], &item[&method]["responses"]);
+        let item = &document["paths"][operation.path];
+        let method = operation.method.as_str().to_lowercase();
+        let described = &item[&method];
+        let responses = &item[&method]["responses"];
         assert!(
             responses["200"].is_object() && (responses["400"].is_object() || responses["default"].is_object()),
             "{line}"
         );
         let named = |place: &str| -> BTreeSet<_> {
             let all = [&item["parameters"], &described["parameters"]].into_iter().filter_map(Value::as_array).flatten();
-            let all = all.map(|it| it["$ref"].as_str().map_or(it, |target| document.pointer(&target[1..]).unwrap()));
-            all.filter(|it| it["in"] == place).map(|it| it["name"].as_str().unwrap().to_lowercase()).collect()
+            let all = all.map(|parameter| {
+                parameter["$ref"].as_str().map_or(parameter, |target| document.pointer(&target[1..]).unwrap())
+            });
+            all.filter(|parameter| parameter["in"] == place)
+                .map(|parameter| parameter["name"].as_str().unwrap().to_lowercase())
+                .collect()
         };
         let mut headers = named("header");
-        headers.extend(described["security"].to_string().contains("signature").then(|| "signed-by".into()));
+        if described["security"].to_string().contains("signature") {
+            headers.insert("signed-by".into());
+        }
         assert_eq!(named("query"), operation.query.iter().map(ToString::to_string).collect(), "{line}");
         assert_eq!(headers, operation.headers.iter().map(ToString::to_string).collect(), "{line}");
         assert_eq!(described["requestBody"].is_object(), operation.has_body, "{line}");
@@ -90,8 +98,8 @@ pub async fn rejects_unsupported_input<S: Service>(plan: ClusterPlan) {
         assert!(response.text.contains(named), "{line} {headers:?} {body}: {}", response.text);
     };
     for operation in all_endpoints::<S>() {
-        let (line, described) =
-            (line_of(&operation), &document["paths"][operation.path][operation.method.as_str().to_lowercase()]);
+        let line = line_of(&operation);
+        let described = &document["paths"][operation.path][operation.method.as_str().to_lowercase()];
         assert!(operation.query.iter().all(|name| PARAMETERS.contains(name)), "{line}: extend PARAMETERS");
         assert!(operation.headers.iter().all(|name| headers.contains(name)), "{line}: extend STANDARD");
         for name in &PARAMETERS {
@@ -117,7 +125,9 @@ pub async fn rejects_unsupported_input<S: Service>(plan: ClusterPlan) {
         }
         let anonymous = send(url, &line, &[], "").await.status;
         assert_eq!(anonymous == 401, described["security"] != json!([]), "{line}");
-        assert!([anonymous.to_string().as_str(), "default"].iter().any(|it| described["responses"][it].is_object()));
+        assert!(
+            [anonymous.to_string().as_str(), "default"].iter().any(|status| described["responses"][status].is_object())
+        );
         if operation.method == "GET" {
             let head = send(url, &line.replace("GET", "HEAD"), &[], "").await;
             assert!(head.text.is_empty() && head.status != 405 && (head.status == 401) == (anonymous == 401), "{line}");
@@ -125,13 +135,13 @@ pub async fn rejects_unsupported_input<S: Service>(plan: ClusterPlan) {
     }
     let own = all_endpoints::<S>();
     let all_paths = SERVED_PATHS.iter().flat_map(|(_, paths)| *paths);
-    for foreign in all_paths.filter(|path| own.iter().all(|it| it.path != **path)) {
+    for foreign in all_paths.filter(|path| own.iter().all(|operation| operation.path != **path)) {
         for method in ["GET", "PUT", "POST", "PATCH", "DELETE"] {
             let response = nodes.request(0, &format!("{method} {}", example_path(foreign)), "").await;
             assert_eq!(response.problem(), (404, "unsupported"), "{method} {foreign}");
             let (fact, advice) = response.json["detail"].as_str().unwrap().split_once("; ").unwrap();
             assert!(fact.contains(S::CLUSTER_KIND));
-            assert!(advice.split(' ').any(|word| own.iter().any(|it| it.path == word)));
+            assert!(advice.split(' ').any(|word| own.iter().any(|operation| operation.path == word)));
         }
     }
     assert_eq!(nodes.request(0, "GET /version", "").await.problem(), (404, "no-path"));

@@ -43,8 +43,10 @@ async fn obeys_conditions(nodes: &Nodes, path: &str) {
         assert_eq!(ask(method, &[("if-match", "*")]).await.status, status, "{method} of an absent key");
     }
     let first = ask("PUT", &[("if-none-match", "*")]).await;
-    let (now, other) = (tag(&first), r#""other""#);
-    let (weak, list) = (&*format!("W/{now}"), &*format!("{other}, {now}"));
+    let now = tag(&first);
+    let other = r#""other""#;
+    let weak = &*format!("W/{now}");
+    let list = &*format!("{other}, {now}");
     let read = ask("GET", &[]).await;
     assert_eq!((tag(&read), format!("\"{}\"", read.json["revision"])), (now, now.into()));
     let cases: [(&[_], _); 9] = [
@@ -102,7 +104,8 @@ async fn streams_omit_rejected_and_retried_writes() {
         let session = nodes.request(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
         let mut watch = Reader::open(nodes.url(0), "/watch", &nodes.admin, None).await.unwrap();
         let put = async |number: u64, condition: &str, value: &str| {
-            let (number, acknowledged) = (number.to_string(), if number == 6 { "4" } else { "0" });
+            let acknowledged = if number == 6 { "4" } else { "0" };
+            let number = number.to_string();
             let session = [("session", &*session), ("request-number", &number), ("acknowledged", acknowledged)];
             let headers = [&session[..], &[("if-none-match", condition)]].concat();
             request(nodes, &nodes.admin, "PUT /kv/k", &headers, value).await
@@ -154,7 +157,8 @@ async fn token_reveals_nothing_about_unreadable_keys() {
             assert_eq!((keys(&page), &page.json["more"]), (expected, &json!(more)), "{query}");
         }
         let mut watch = Reader::open(nodes.url(0), "/watch", reader, Some(&cursor)).await.unwrap();
-        let mut seen = [watch.event().await, watch.event().await, watch.event().await].map(|it| it.1["key"].clone());
+        let mut seen =
+            [watch.event().await, watch.event().await, watch.event().await].map(|(_, data)| data["key"].clone());
         seen.sort_by_key(Value::to_string);
         assert_eq!(seen, ["b/1", "b/2", "d/1"]);
         for (token, line) in
@@ -191,7 +195,9 @@ async fn invalid_parameters_are_rejected() {
 }
 
 pub async fn serves_the_client(nodes: &Nodes) {
-    let (mut client, bytes, hour) = (nodes.client(), Bytes::from_iter(0..=255), Duration::from_secs(3_600));
+    let mut client = nodes.client();
+    let bytes = Bytes::from_iter(0..=255);
+    let hour = Duration::from_secs(3_600);
     for key in ["a +/2", "a +/1", "a +/3", "a++/1"] {
         client.set_if(key, bytes.clone(), None, Condition::Absent).await.unwrap();
     }
@@ -201,7 +207,8 @@ pub async fn serves_the_client(nodes: &Nodes) {
     assert_eq!(listed.map(|entry| &entry.key).collect::<Vec<_>>(), ["a +/1", "a +/2", "a +/3"]);
     assert_eq!([first.more, second.more], [true, false]);
 
-    let (key, held) = ("a +/1", Condition::Revision(first.entries[0].revision));
+    let key = "a +/1";
+    let held = Condition::Revision(first.entries[0].revision);
     assert_eq!(client.renew(key, hour, held).await.unwrap().unwrap().revision, Some(first.entries[0].revision));
     assert!(client.entry(key, ReadConsistency::Index).await.unwrap().unwrap().ttl.is_some_and(|left| left > hour / 2));
     let revision = client.set_if(key, &b"\xff"[..], Some(hour), held).await.unwrap().revision.unwrap();
