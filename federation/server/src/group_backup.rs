@@ -10,8 +10,9 @@ use quorumscope_node::setup::backup::{BackupError, RESTORE_INDEX_GAP};
 use quorumscope_node::setup::config::NodeConfig;
 
 /// Restores a backup's snapshot into an empty state machine.
-pub(crate) fn read<M: LogApplier>(mut blank: M, saved: &Snapshot) -> Result<M, NodeError> {
-    blank.restore(saved).map(|()| blank).map_err(|_| damaged())
+pub(crate) fn read<M: LogApplier>(mut machine: M, saved: &Snapshot) -> Result<M, NodeError> {
+    machine.restore(saved).map_err(|_| damaged())?;
+    Ok(machine)
 }
 
 pub(crate) fn damaged() -> NodeError {
@@ -20,7 +21,8 @@ pub(crate) fn damaged() -> NodeError {
 
 /// How far a restore moves log time back. A node's groups share one clock, so they all move by the same amount.
 pub(crate) fn rewind(config: &NodeConfig, saved: &[Snapshot]) -> TimeDelta {
-    config.cluster.library().restore_rewind(saved.iter().map(|group| group.meta.log_time).max().unwrap_or_default())
+    let latest_log_time = saved.iter().map(|group| group.meta.log_time).max().unwrap_or_default();
+    config.cluster.library().restore_rewind(latest_log_time)
 }
 
 /// Builds the initial snapshot of a restored group from `machine`, at an index above that of the backup's snapshot.
@@ -31,8 +33,8 @@ pub(crate) fn initial_snapshot(
     voters: Vec<NodeId>,
     rewind: TimeDelta,
 ) -> Snapshot {
-    let (index, (digest, data)) =
-        (LogIndex(saved.meta.index.0.saturating_add(RESTORE_INDEX_GAP)), machine.snapshot(None));
+    let index = LogIndex(saved.meta.index.0.saturating_add(RESTORE_INDEX_GAP));
+    let (digest, data) = machine.snapshot(None);
     let log_time = WallTime(saved.meta.log_time.0.saturating_sub(rewind.0));
     let membership = Membership::of(voters);
     let meta = SnapshotMeta { index, term: Term(0), log_time, membership, digest, ..saved.meta.clone() };

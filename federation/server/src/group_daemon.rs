@@ -64,7 +64,8 @@ impl GroupDaemon {
     /// # Errors
     /// Fails if the configuration is invalid, the data directory is unusable, or a listen address cannot be bound.
     pub async fn start(config: NodeConfig) -> Result<Self, NodeError> {
-        let (mut tasks, (tracing, spans)) = (JoinSet::new(), span_queue(&config));
+        let mut tasks = JoinSet::new();
+        let (tracing, spans) = span_queue(&config);
         if let Some(count) = config.cluster.shards {
             let RunningGroups { handle, node, listener, peers } = shards::start(&config, count, tracing).await?;
             tasks.spawn(async move { api::shards::serve((listener, spans), config, peers, handle).await.to_string() });
@@ -72,8 +73,8 @@ impl GroupDaemon {
         }
         let RunningGroups { handle, node, listener, peers } = federation::start(&config, tracing).await?;
         let genesis = federation::genesis(&config)?.id();
-        let served = api::federation::serve((listener, spans), config, genesis, peers, handle, random_seed()?);
-        tasks.spawn(async move { served.await.to_string() });
+        let server = api::federation::serve((listener, spans), config, genesis, peers, handle, random_seed()?);
+        tasks.spawn(async move { server.await.to_string() });
         Ok(Self { node, tasks })
     }
 

@@ -14,14 +14,20 @@ use quorumscope_core::types::{NodeId, Term};
 use quorumscope_node::storage::disk::{DiskSettings, DiskStore};
 use quorumscope_node::storage::store::{Store as _, StoreError};
 
-/// A store's settings, its group's initial voters and its initial snapshot, if any.
-pub(crate) type NewStore = (DiskSettings, Vec<NodeId>, Option<Snapshot>);
+/// A store to format.
+pub(crate) struct NewStore {
+    pub(crate) settings: DiskSettings,
+    /// The initial voters of the store's group.
+    pub(crate) voters: Vec<NodeId>,
+    /// The initial state, if the group is restored from a backup.
+    pub(crate) snapshot: Option<Snapshot>,
+}
 
 /// Formats all stores of a node.
 pub(crate) fn format_all(stores: impl IntoIterator<Item = NewStore>) -> Result<(), StoreError> {
     let mut missing = Vec::new();
     for store in stores {
-        match DiskStore::<HardState>::new(store.0.clone()).open() {
+        match DiskStore::<HardState>::new(store.settings.clone()).open() {
             Err(StoreError::NotFormatted) => missing.push(store),
             Ok(image) if image.hard.current_term == Term(0) => {}
             Err(error @ (StoreError::Locked | StoreError::Io(_))) => return Err(error),
@@ -31,14 +37,15 @@ pub(crate) fn format_all(stores: impl IntoIterator<Item = NewStore>) -> Result<(
     if missing.is_empty() {
         return Err(StoreError::Formatted);
     }
-    missing.into_iter().try_for_each(|(settings, voters, first)| {
+    for NewStore { settings, voters, snapshot } in missing {
         let image = DiskImage::<HardState> {
-            base: first.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base()),
-            snapshot: first.map(Arc::new),
+            base: snapshot.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base()),
+            snapshot: snapshot.map(Arc::new),
             ..DiskImage::formatted(settings.identity.cluster, settings.identity.node, Membership::of(voters))
         };
-        DiskStore::init(&settings, &image)
-    })
+        DiskStore::init(&settings, &image)?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -51,7 +58,8 @@ fn format_resumes_unless_node_has_run() {
         let identity = Identity { cluster: 1, node: NodeId(1), key: [0; 32], protocol: name.into() };
         DiskSettings { segment_bytes: 64 << 10, ..DiskSettings::new(dir.path().join(name), identity) }
     };
-    let format = |names: &[&str]| format_all(names.iter().map(|name| (settings(name), vec![NodeId(1)], None)));
+    let store = |name: &str| NewStore { settings: settings(name), voters: vec![NodeId(1)], snapshot: None };
+    let format = |names: &[&str]| format_all(names.iter().copied().map(store));
     assert_eq!(
         [format(&["a"]), format(&["a", "b"]), format(&["a", "b"])],
         [Ok(()), Ok(()), Err(StoreError::Formatted)]

@@ -9,7 +9,8 @@ use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::rules::Rules;
 
 use super::{CLUSTER, DATA, GROUPS, LocalNode, PROGRAMS, Programs, disk, genesis, regions};
-use crate::{group_backup, group_stores};
+use crate::group_backup;
+use crate::group_stores::{self, NewStore};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::NodeError;
 use quorumscope_node::runtime::{GroupId, StateCopy};
@@ -29,15 +30,22 @@ impl LocalNode<'_> {
 /// Builds a backup from copies in the order of [`COPY_ORDER`]. Blocks. Returns `None` if a state
 /// machine cannot decode its own snapshot.
 pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<StateCopy>) -> Option<GroupsBackup> {
-    let made: Option<Vec<_>> = copies.into_iter().map(StateCopy::build_snapshot).collect();
-    let [data, cluster, programs] = made?.try_into().ok()?;
-    let agents = group_backup::read(blank(config).ok()?, &cluster).ok()?.state().own_agents().count() as u64;
-    let (level, regions, peers) = (level(config), &config.cluster.regions, peers.list());
-    let region = |(gateway, name): (_, &String)| {
-        let nodes = peers.iter().filter(|peer| peer.node != gateway && regions.gateway_of(peer.node) == Some(gateway));
-        (name.clone(), nodes.filter_map(|peer| peer.api.clone()).collect())
-    };
-    let lacking = regions.gateways().zip(&regions.0).filter(|_| level == Level::Global).map(region).collect();
+    let snapshots: Option<Vec<_>> = copies.into_iter().map(StateCopy::build_snapshot).collect();
+    let [data, cluster, programs] = snapshots?.try_into().ok()?;
+    let cluster_group = group_backup::read(empty_cluster_group(config).ok()?, &cluster).ok()?;
+    let agents = cluster_group.state().own_agents().count() as u64;
+
+    let level = level(config);
+    let regions = &config.cluster.regions;
+    let peers = peers.list();
+    let mut lacking = Vec::new();
+    if level == Level::Global {
+        for (gateway, name) in regions.gateways().zip(&regions.0) {
+            let nodes =
+                peers.iter().filter(|peer| peer.node != gateway && regions.gateway_of(peer.node) == Some(gateway));
+            lacking.push((name.clone(), nodes.filter_map(|peer| peer.api.clone()).collect()));
+        }
+    }
     Some(GroupsBackup::Federation {
         parts: vec![LevelBackup { level, agents, groups: [cluster, data, programs] }],
         lacking,
@@ -46,24 +54,29 @@ pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<StateCopy>) -
 
 /// Formats a node's data directory from a backup. Non-voters, and levels missing from the backup, start empty.
 pub(crate) fn restore(config: &NodeConfig, parts: &[LevelBackup]) -> Result<(), NodeError> {
-    let (own, voters) = (level(config), config.cluster.with_role(Role::Voter));
+    let own_level = level(config);
+    let voters = config.cluster.with_role(Role::Voter);
     // A federation without regions can also restore the backup of a single region.
-    let part = parts.iter().find(|part| part.level == own || own == Level::Whole);
-    let firsts = match part.filter(|_| voters.contains(&config.node.id)) {
-        Some(part) => initial_snapshots(config, part)?.map(Some),
-        None => [None, None, None],
+    let part = parts.iter().find(|part| part.level == own_level || own_level == Level::Whole);
+    let snapshots = match part {
+        Some(part) if voters.contains(&config.node.id) => initial_snapshots(config, part)?.map(Some),
+        _ => [None, None, None],
     };
     let genesis = genesis(config)?.id();
-    let stores = GROUPS.into_iter().zip(firsts);
-    Ok(group_stores::format_all(stores.map(|((_, name), first)| (disk(config, name, genesis), voters.clone(), first)))?)
+    let mut stores = Vec::new();
+    for ((_, name), snapshot) in GROUPS.into_iter().zip(snapshots) {
+        stores.push(NewStore { settings: disk(config, name, genesis), voters: voters.clone(), snapshot });
+    }
+    Ok(group_stores::format_all(stores)?)
 }
 
 fn initial_snapshots(config: &NodeConfig, part: &LevelBackup) -> Result<[Snapshot; 3], NodeError> {
-    let ([saved_cluster, saved_data, saved_programs], mut cluster) = (&part.groups, blank(config)?);
+    let [saved_cluster, saved_data, saved_programs] = &part.groups;
+    let mut cluster = empty_cluster_group(config)?;
     let mut data = group_backup::read(DataGroup::new(Rules::default()), saved_data)?;
     let programs = group_backup::read(Programs::default(), saved_programs)?;
-    let old = group_backup::read(cluster.clone(), saved_cluster)?;
-    join(old.state(), &mut cluster, &mut data).map_err(|_| group_backup::damaged())?;
+    let old_cluster = group_backup::read(cluster.clone(), saved_cluster)?;
+    join(old_cluster.state(), &mut cluster, &mut data).map_err(|_| group_backup::damaged())?;
     let voters = || config.cluster.with_role(Role::Voter);
     // The new state has no deadlines, because `join` keeps neither placements nor nodes.
     let rewind = group_backup::rewind(config, &part.groups);
@@ -74,12 +87,13 @@ fn initial_snapshots(config: &NodeConfig, part: &LevelBackup) -> Result<[Snapsho
     ])
 }
 
-fn blank(config: &NodeConfig) -> Result<ClusterGroup, NodeError> {
+fn empty_cluster_group(config: &NodeConfig) -> Result<ClusterGroup, NodeError> {
     Ok(regions::configure_level(ClusterGroup::new(&genesis(config)?, Rules::default()), config))
 }
 
 fn level(config: &NodeConfig) -> Level {
-    let (regions, node) = (&config.cluster.regions, config.node.id);
+    let regions = &config.cluster.regions;
+    let node = config.node.id;
     match regions.name_of(node) {
         None => Level::Whole,
         Some(_) if regions.is_gateway(node) => Level::Global,

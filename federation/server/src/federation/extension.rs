@@ -42,7 +42,7 @@ pub(crate) struct Handle {
 /// The state of a federation node outside its Raft groups.
 pub(super) struct Member {
     pub(super) process: Process,
-    pub(super) site: NodeContext,
+    pub(super) context: NodeContext,
     /// Client calls that are waiting for a response from an agent's host.
     pub(super) calls: BTreeMap<(ClientId, RequestNumber), oneshot::Sender<CallResult>>,
     /// Scratch buffer, reused across steps to avoid allocations.
@@ -87,8 +87,8 @@ impl Handle {
 }
 
 impl Member {
-    pub(super) fn new(process: Process, site: NodeContext) -> Self {
-        Self { process, site, calls: BTreeMap::new(), outputs: Vec::new(), next_sweep: MonoTime(0) }
+    pub(super) fn new(process: Process, context: NodeContext) -> Self {
+        Self { process, context, calls: BTreeMap::new(), outputs: Vec::new(), next_sweep: MonoTime(0) }
     }
 }
 
@@ -96,9 +96,11 @@ impl Extension<Raft> for Member {
     fn on_turn(&mut self, groups: &mut Groups, events: &mut Vec<Event>) {
         let mut node = LocalNode { member: self, groups };
         node.step(Input::Turn);
-        events.drain(..).for_each(|event| node.on_event(event));
+        for event in events.drain(..) {
+            node.on_event(event);
+        }
         node.step(Input::Time);
-        node.sweep();
+        node.cancel_abandoned_calls();
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
@@ -124,13 +126,13 @@ impl LocalNode<'_> {
     /// The local replica of the cluster group's state. `None` unless this node is a voter.
     pub(crate) fn cluster(&self) -> Option<&ClusterState> {
         let Replica::Cluster(group, _) = machine(self.groups, CLUSTER)? else { return None };
-        self.is_voter().then(|| group.state())
+        if self.is_voter() { Some(group.state()) } else { None }
     }
 
     /// The most recent decisions about an agent that this replica has applied.
     pub(crate) fn reasons(&self, agent: AgentId) -> Option<&VecDeque<(LogIndex, Decision)>> {
-        let Replica::Cluster(_, reasons) = machine(self.groups, CLUSTER)? else { return None };
-        reasons.0.get(&agent)
+        let Replica::Cluster(_, decision_log) = machine(self.groups, CLUSTER)? else { return None };
+        decision_log.by_agent.get(&agent)
     }
 
     /// The sequence number of an agent's last record in the local replica.
@@ -155,45 +157,56 @@ impl LocalNode<'_> {
     /// Retries a request until a host responds or the receiver is dropped. Replaces a pending call with the same
     /// number.
     pub(crate) fn call(&mut self, request: Request, takes_stale: bool) -> oneshot::Receiver<CallResult> {
-        let (response, answered) = oneshot::channel();
-        self.member.calls.insert((request.client, request.number), response);
+        let (result_sender, result_receiver) = oneshot::channel();
+        self.member.calls.insert((request.client, request.number), result_sender);
         self.step(Input::Call { request, takes_stale });
-        answered
+        result_receiver
     }
 
     pub(super) fn platform(&self) -> NativePlatform<'_> {
-        NativePlatform(self.groups, &self.member.site)
+        NativePlatform { groups: self.groups, context: &self.member.context }
     }
 
     /// Passes one input to the process and executes its output.
     pub(super) fn step(&mut self, input: Input) {
-        let (now, mut outputs) = (self.now(), std::mem::take(&mut self.member.outputs));
-        self.member.process.step(now, input, &NativePlatform(self.groups, &self.member.site), &mut outputs);
-        outputs.drain(..).for_each(|output| self.handle_output(output));
+        let now = self.now();
+        let mut outputs = std::mem::take(&mut self.member.outputs);
+        let platform = NativePlatform { groups: self.groups, context: &self.member.context };
+        self.member.process.step(now, input, &platform, &mut outputs);
+        for output in outputs.drain(..) {
+            self.handle_output(output);
+        }
         self.member.outputs = outputs;
     }
 
     fn on_event(&mut self, event: Event) {
         match event {
             Event::Message(from, bytes) => {
-                decode(&bytes).into_iter().for_each(|packet| self.step(Input::Packet(from, packet)));
+                if let Some(packet) = decode(&bytes) {
+                    self.step(Input::Packet(from, packet));
+                }
             }
             // The operator's request has timed out.
             Event::Response(ClientId::OPERATOR, ..) => {}
             Event::Response(client, number, outcome) => self.step(Input::Response(client, number, outcome)),
             Event::Applied(id) => {
-                Group::ALL.get(id.0 as usize).into_iter().for_each(|group| self.step(Input::Applied(*group)));
+                if let Some(group) = Group::ALL.get(id.0 as usize) {
+                    self.step(Input::Applied(*group));
+                }
             }
         }
     }
 
     /// Cancels calls whose clients have disconnected.
-    fn sweep(&mut self) {
+    fn cancel_abandoned_calls(&mut self) {
         let now = self.now().mono;
         if now >= self.member.next_sweep {
             self.member.next_sweep = now + SWEEP_INTERVAL;
-            let gone: Vec<_> = self.member.calls.extract_if(.., |_, response| response.is_closed()).collect();
-            gone.into_iter().for_each(|((client, number), _)| self.step(Input::Cancel(client, number)));
+            let abandoned_calls: Vec<_> =
+                self.member.calls.extract_if(.., |_, response| response.is_closed()).collect();
+            for ((client, number), _) in abandoned_calls {
+                self.step(Input::Cancel(client, number));
+            }
         }
     }
 
@@ -201,11 +214,13 @@ impl LocalNode<'_> {
         match output {
             Output::Send(to, packet) => self.groups.send(to, encode(&packet)),
             Output::Submit(group, input) => self.groups.submit(id_of(group), input),
-            // The client may have disconnected.
-            Output::Respond(client, number, answered) => {
-                drop(self.member.calls.remove(&(client, number)).map(|response| response.send(answered)));
+            Output::Respond(client, number, result) => {
+                if let Some(result_sender) = self.member.calls.remove(&(client, number)) {
+                    // The client may have disconnected.
+                    let _ = result_sender.send(result);
+                }
             }
-            Output::Install(name, program) => self.member.site.installed.clone().install(name, program),
+            Output::Install(name, program) => self.member.context.installed.clone().install(name, program),
             Output::Note(node::Event::Rejected(rejection)) => {
                 self.groups.fail(&StopReason::JoinRejected(rejection.to_string()))
             }

@@ -7,7 +7,8 @@ use quorumscope_node::setup::config::{Capacity, Cluster, Member, Role};
 
 /// Returns `None` unless the cluster is a federation. All members except joining ones are founders.
 pub(super) fn of(cluster: &Cluster) -> Option<Genesis> {
-    let (capacity, founders) = (cluster.agents?, cluster.members.iter().filter(|member| member.role != Role::Joining));
+    let capacity = cluster.agents?;
+    let founders = cluster.members.iter().filter(|member| member.role != Role::Joining);
     let mut founders: Vec<_> = founders.map(|member| applicant(member, capacity, Permissions::ALL)).collect();
     founders.sort_by_key(|founder| founder.node);
     Some(Genesis { nonce: cluster.id, founders, topology: None })
@@ -24,6 +25,7 @@ pub(crate) fn applicant(
     permissions: Permissions,
 ) -> Applicant {
     let kind = if member.role == Role::Voter { NodeKind::Voter } else { NodeKind::Observer };
-    let (zone, capacity) = (zone(member.zone.as_deref().unwrap_or_default()), Resources { cpu_milli, memory_mib });
+    let zone = zone(member.zone.as_deref().unwrap_or_default());
+    let capacity = Resources { cpu_milli, memory_mib };
     Applicant { node: member.id, key: member.key, profile: NodeProfile { zone, kind, capacity }, permissions }
 }

@@ -20,7 +20,10 @@ use quorumscope_node::setup::keys::SecretKey;
 
 /// An invitation that admits one node. Treat its text form as a secret.
 #[derive(Clone)]
-pub struct Invitation(Token, [u8; 32]);
+pub struct Invitation {
+    token: Token,
+    secret: [u8; 32],
+}
 
 /// The text is not a valid invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,15 +38,18 @@ impl Invitation {
         expires: WallTime,
         permissions: Permissions,
     ) -> Result<Self, EntropyError> {
-        let (issuer, secret) = (config.node.id, SecretKey::generate()?.bytes());
+        let issuer = config.node.id;
+        let secret = SecretKey::generate()?.bytes();
         let signer = Ed25519Signer::new(Identity::Node(issuer), config.secret());
-        Ok(Self(Token::issue(Grant { cluster, issuer, expires, permissions }, &signer, secret), secret))
+        let token = Token::issue(Grant { cluster, issuer, expires, permissions }, &signer, secret);
+        Ok(Self { token, secret })
     }
 
     /// Builds a node's application in the form that `POST /federation/join` accepts.
     #[must_use]
     pub fn join_request(&self, member: &Member, capacity: Capacity, permissions: Permissions) -> String {
-        BASE64.encode(encode(&self.0.redeem(self.1, applicant(member, capacity, permissions))))
+        let request = self.token.redeem(self.secret, applicant(member, capacity, permissions));
+        BASE64.encode(encode(&request))
     }
 }
 
@@ -53,7 +59,7 @@ pub(crate) fn parse_join_request(text: &str) -> Option<JoinRequest> {
 
 impl fmt::Display for Invitation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&BASE64.encode(encode(&(self.0, self.1))))
+        f.write_str(&BASE64.encode(encode(&(self.token, self.secret))))
     }
 }
 
@@ -61,8 +67,8 @@ impl FromStr for Invitation {
     type Err = InvalidInvitation;
 
     fn from_str(text: &str) -> Result<Self, InvalidInvitation> {
-        let (token, secret) =
-            BASE64.decode(text.trim()).ok().and_then(|bytes| decode(&bytes)).ok_or(InvalidInvitation)?;
-        Ok(Self(token, secret))
+        let bytes = BASE64.decode(text.trim()).map_err(|_| InvalidInvitation)?;
+        let (token, secret) = decode(&bytes).ok_or(InvalidInvitation)?;
+        Ok(Self { token, secret })
     }
 }

@@ -33,7 +33,7 @@ use quorumscope_federation::process::{Process, Programs};
 use quorumscope_federation::rules::Rules;
 
 use crate::group_daemon::RunningGroups;
-use crate::group_stores;
+use crate::group_stores::{self, NewStore};
 use extension::Member;
 pub(crate) use extension::{Handle, LocalNode};
 pub(crate) use genesis::zone;
@@ -62,14 +62,24 @@ pub(crate) const GROUPS: [(GroupId, &str); 3] = [(CLUSTER, "cluster"), (DATA, "d
 
 /// Formats the data directory of a node that has never run.
 pub(crate) fn init(config: &NodeConfig) -> Result<(), NodeError> {
-    let (genesis, voters) = (genesis(config)?.id(), config.cluster.with_role(Role::Voter));
-    Ok(group_stores::format_all(GROUPS.map(|(_, name)| (disk(config, name, genesis), voters.clone(), None)))?)
+    let genesis = genesis(config)?.id();
+    let voters = config.cluster.with_role(Role::Voter);
+    let stores = GROUPS.map(|(_, name)| NewStore {
+        settings: disk(config, name, genesis),
+        voters: voters.clone(),
+        snapshot: None,
+    });
+    Ok(group_stores::format_all(stores)?)
 }
 
 /// Starts a node from its formatted data directory.
 pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Result<RunningGroups<Handle>, NodeError> {
-    let (id, genesis, voters) = (config.node.id, genesis(config)?, config.cluster.with_role(Role::Voter));
-    let (rules, raft) = (Rules::default(), settings::raft(&config.replica())?);
+    let id = config.node.id;
+    let genesis = genesis(config)?;
+    let voters = config.cluster.with_role(Role::Voter);
+    let rules = Rules::default();
+    let raft = settings::raft(&config.replica())?;
+
     let cluster = ClusterGroup::new(&genesis, rules).with_groups(GROUPS.len() as u8);
     let cluster = Box::new(regions::configure_level(cluster, config).explaining());
     let machines = [
@@ -81,9 +91,14 @@ pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Resu
         let options = Options { tracing: tracing.clone(), ..Options::new(Machine::cloning(machine)) };
         GroupSpec { id, disk: disk(config, name, genesis.id()), raft: raft.clone(), is_local: false, options }
     };
-    let opened = groups::open(&config.replica(), GROUPS.into_iter().zip(machines).map(spec).collect()).await?;
-    let ((listener, api), start) = (listen(config)?, (opened.incarnation, opened.store_id));
-    let mut groups = opened.recover(&config.replica(), Peers::start(&config.replica(), start.0).await?)?;
+    let specs = GROUPS.into_iter().zip(machines).map(spec).collect();
+    let opened = groups::open(&config.replica(), specs).await?;
+    let (listener, api) = listen(config)?;
+    let incarnation = opened.incarnation;
+    let store_id = opened.store_id;
+    let network = Peers::start(&config.replica(), incarnation).await?;
+    let mut groups = opened.recover(&config.replica(), network)?;
+
     let installed = Arc::new(InstalledPrograms::new());
     let host = Config {
         id,
@@ -94,15 +109,18 @@ pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Resu
         rules,
         runtime: installed.clone(),
     };
-    let site = NodeContext { id, regions: config.cluster.regions.clone(), installed };
-    let (level, now) = (regions::level(config), groups.clock.now().mono);
-    let process = Process::start(host, level, start, now, &NativePlatform(&groups, &site));
+    let context = NodeContext { id, regions: config.cluster.regions.clone(), installed };
+    let level = regions::level(config);
+    let now = groups.clock.now().mono;
+    let platform = NativePlatform { groups: &groups, context: &context };
+    let process = Process::start(host, level, (incarnation, store_id), now, &platform);
     groups.admit_only(process.voters().to_vec());
-    let (cluster, incarnation) = (format!("{:016x}", config.cluster.id), start.0.0);
-    tracing::info!(node = %id, cluster, protocol = "federation", incarnation, %api, "started");
+    let cluster = format!("{:016x}", config.cluster.id);
+    tracing::info!(node = %id, cluster, protocol = "federation", incarnation = incarnation.0, %api, "started");
 
-    let (peers, handle) = (groups.peers().clone(), Handle::new(&groups));
-    Ok(RunningGroups { handle, node: groups.run(Box::new(Member::new(process, site))), listener, peers })
+    let peers = groups.peers().clone();
+    let handle = Handle::new(&groups);
+    Ok(RunningGroups { handle, node: groups.run(Box::new(Member::new(process, context))), listener, peers })
 }
 
 pub(crate) fn genesis(config: &NodeConfig) -> Result<Genesis, NodeError> {

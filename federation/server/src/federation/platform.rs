@@ -22,7 +22,10 @@ pub(super) struct NodeContext {
 }
 
 /// The platform of a native process.
-pub(super) struct NativePlatform<'a>(pub(super) &'a Groups, pub(super) &'a NodeContext);
+pub(super) struct NativePlatform<'a> {
+    pub(super) groups: &'a Groups,
+    pub(super) context: &'a NodeContext,
+}
 
 pub(super) fn id_of(group: Group) -> GroupId {
     GroupId(group as u32)
@@ -35,45 +38,45 @@ pub(super) fn machine(groups: &Groups, id: GroupId) -> Option<&Replica> {
 
 impl Platform for NativePlatform<'_> {
     fn raft(&self, group: Group) -> Option<&Raft> {
-        Some(self.0.get(id_of(group))?.protocol())
+        Some(self.groups.get(id_of(group))?.protocol())
     }
 
     fn cluster(&self) -> Option<&ClusterState> {
-        let Replica::Cluster(group, _) = machine(self.0, CLUSTER)? else { return None };
+        let Replica::Cluster(group, _) = machine(self.groups, CLUSTER)? else { return None };
         Some(group.state())
     }
 
     fn data(&self) -> Option<&DataGroup> {
-        let Replica::Data(group) = machine(self.0, DATA)? else { return None };
+        let Replica::Data(group) = machine(self.groups, DATA)? else { return None };
         Some(group)
     }
 
     fn programs(&self) -> Option<&Programs> {
-        let Replica::Programs(group) = machine(self.0, PROGRAMS)? else { return None };
+        let Replica::Programs(group) = machine(self.groups, PROGRAMS)? else { return None };
         Some(group)
     }
 
     fn disk_wait(&self) -> TimeDelta {
-        TimeDelta(self.0.disk_wait().as_micros().try_into().unwrap_or(u64::MAX))
+        TimeDelta(self.groups.disk_wait().as_micros().try_into().unwrap_or(u64::MAX))
     }
 
     fn has_free_space(&self) -> bool {
-        self.0.admits(DATA, 0)
+        self.groups.admits(DATA, 0)
     }
 
     fn is_linked(&self, node: NodeId) -> bool {
-        self.0.peers().is_linked(node)
+        self.groups.peers().is_linked(node)
     }
 
     fn links(&self) -> Vec<NodeId> {
-        self.0.peers().list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).collect()
+        self.groups.peers().list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).collect()
     }
 
     fn origin(&self, node: NodeId) -> Origin {
-        regions::origin(&self.1.regions, self.1.id, node)
+        regions::origin(&self.context.regions, self.context.id, node)
     }
 
     fn can_run(&self, program: &str) -> bool {
-        self.1.installed.has(program)
+        self.context.installed.has(program)
     }
 }

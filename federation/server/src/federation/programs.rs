@@ -31,7 +31,9 @@ impl InstalledPrograms {
         tokio::task::spawn_blocking(move || {
             let mut runtime = Wasm::empty();
             match runtime.install(&name, &program) {
-                Ok(()) => drop(lock(&self.uploaded).insert(name, Arc::new(runtime))),
+                Ok(()) => {
+                    lock(&self.uploaded).insert(name, Arc::new(runtime));
+                }
                 Err(error) => tracing::error!(program = name, %error, "cannot install a program"),
             }
         });
@@ -52,7 +54,7 @@ impl Runtime for InstalledPrograms {
 impl LocalNode<'_> {
     /// Whether a program is built in or stored in the local replica.
     pub(crate) fn has_program(&self, name: &str) -> bool {
-        self.member.site.installed.built_in.has(name)
-            || self.platform().programs().is_some_and(|it| it.0.contains_key(name))
+        self.member.context.installed.built_in.has(name)
+            || self.platform().programs().is_some_and(|programs| programs.0.contains_key(name))
     }
 }

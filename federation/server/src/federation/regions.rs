@@ -23,16 +23,18 @@ pub(super) fn level(config: &NodeConfig) -> Level {
             // Contact the region's own gateway first. It redirects to the leader.
             let mut voters: Vec<_> = regions.gateways().collect();
             voters.sort_by_key(|voter| *voter != region);
-            let (cluster_voters, data_voters) = (voters.clone(), voters.clone());
+            let cluster_voters = voters.clone();
+            let data_voters = voters.clone();
             Level::Region(GlobalConfig { region, cluster_voters, data_voters, timing: Timing::SMALL }, voters)
         }
     }
 }
 
-/// The federation that `node` belongs to, relative to the node `own`.
-pub(super) fn origin(regions: &Regions, own: NodeId, node: NodeId) -> Origin {
-    match regions.gateway_of(node).filter(|_| !regions.same_federation(own, node)) {
+/// The federation that `node` belongs to, relative to the node `local_node`.
+pub(super) fn origin(regions: &Regions, local_node: NodeId, node: NodeId) -> Origin {
+    match regions.gateway_of(node) {
         None => Origin::Home,
+        Some(_) if regions.same_federation(local_node, node) => Origin::Home,
         Some(region) if region == node => Origin::Gateway(region),
         Some(region) => Origin::Region(region),
     }
@@ -42,8 +44,9 @@ pub(super) fn origin(regions: &Regions, own: NodeId, node: NodeId) -> Origin {
 #[test]
 fn origin_is_derived_from_node_id() {
     use Origin::{Gateway, Home, Region};
-    let (regions, [eu, us]) = (Regions(["eu", "us", "ap"].map(String::from).into()), [1, 2].map(NodeId));
-    let seen_by = |own| [1, 2, 4, 5, 7].map(|node| origin(&regions, NodeId(own), NodeId(node)));
+    let regions = Regions(["eu", "us", "ap"].map(String::from).into());
+    let [eu, us] = [1, 2].map(NodeId);
+    let seen_by = |local_node| [1, 2, 4, 5, 7].map(|node| origin(&regions, NodeId(local_node), NodeId(node)));
     assert_eq!(seen_by(1), [Home, Home, Region(eu), Region(us), Region(eu)]);
     assert_eq!(seen_by(4), [Gateway(eu), Gateway(us), Home, Region(us), Home]);
     assert_eq!(origin(&Regions::default(), eu, us), Home);

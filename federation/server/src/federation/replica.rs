@@ -32,20 +32,16 @@ pub(super) enum Replica {
 /// The most recent decisions about each agent with their log indexes, and total counts. Only used for diagnostics, and
 /// not included in snapshots.
 #[derive(Clone, Debug, Default)]
-pub(super) struct DecisionLog(pub(super) BTreeMap<AgentId, VecDeque<(LogIndex, Decision)>>, pub(super) DecisionCounts);
+pub(super) struct DecisionLog {
+    pub(super) by_agent: BTreeMap<AgentId, VecDeque<(LogIndex, Decision)>>,
+    pub(super) counts: DecisionCounts,
+}
 
 impl DecisionLog {
     /// Records an entry's decisions. A decision about a node is stored as the cause of the agent decisions after it.
     fn record(&mut self, index: LogIndex, decisions: &[Decision]) {
         let mut cause: Option<&Decision> = None;
         for decision in decisions {
-            let mut kept = decision.clone();
-            if let Decision::Placed { choice: PlacementReason::Scheduled(Some(reason)), .. }
-            | Decision::Pending(_, Some(reason)) = &mut kept
-            {
-                reason.ranked = reason.ranked.iter().copied().take(MAX_NODES).collect();
-                reason.filtered = reason.filtered.iter().copied().take(MAX_NODES).collect();
-            }
             match *decision {
                 Decision::Placed { agent, .. }
                 | Decision::Pending(agent, _)
@@ -53,18 +49,34 @@ impl DecisionLog {
                 | Decision::Aborted(agent, ..)
                 | Decision::Rebalanced(agent, _)
                 | Decision::Ended(agent) => {
-                    let reasons = self.0.entry(agent).or_default();
+                    let reasons = self.by_agent.entry(agent).or_default();
                     let is_first = reasons.back().is_none_or(|(last, _)| *last != index);
-                    reasons.extend(cause.filter(|_| is_first).cloned().map(|cause| (index, cause)));
-                    reasons.push_back((index, kept));
+                    if is_first && let Some(cause) = cause {
+                        reasons.push_back((index, cause.clone()));
+                    }
+                    reasons.push_back((index, abridged(decision)));
                     reasons.drain(..reasons.len().saturating_sub(MAX_REASONS));
                 }
-                Decision::Done(DataTask::Drop(agent)) | Decision::Released(agent) => drop(self.0.remove(&agent)),
+                Decision::Done(DataTask::Drop(agent)) | Decision::Released(agent) => {
+                    self.by_agent.remove(&agent);
+                }
                 Decision::Reported(..) | Decision::Done(_) => {}
                 _ => cause = Some(decision),
             }
         }
     }
+}
+
+/// Copies a decision, and limits the lists of nodes in its explanation to [`MAX_NODES`].
+fn abridged(decision: &Decision) -> Decision {
+    let mut copy = decision.clone();
+    if let Decision::Placed { choice: PlacementReason::Scheduled(Some(reason)), .. }
+    | Decision::Pending(_, Some(reason)) = &mut copy
+    {
+        reason.ranked = reason.ranked.iter().copied().take(MAX_NODES).collect();
+        reason.filtered = reason.filtered.iter().copied().take(MAX_NODES).collect();
+    }
+    copy
 }
 
 impl Replica {
@@ -80,11 +92,11 @@ impl Replica {
 impl LogApplier for Replica {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         match self {
-            Self::Cluster(group, reasons) => {
-                let applied = group.apply(entry);
-                reasons.record(entry.index, group.decisions());
-                reasons.1.count(entry, group.decisions());
-                applied
+            Self::Cluster(group, decision_log) => {
+                let result = group.apply(entry);
+                decision_log.record(entry.index, group.decisions());
+                decision_log.counts.count(entry, group.decisions());
+                result
             }
             Self::Data(group) => group.apply(entry),
             Self::Programs(group) => group.apply(entry),
@@ -105,7 +117,11 @@ impl LogApplier for Replica {
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         match self {
-            Self::Cluster(group, reasons) => group.restore(snapshot).map(|()| reasons.0.clear()),
+            Self::Cluster(group, decision_log) => {
+                group.restore(snapshot)?;
+                decision_log.by_agent.clear();
+                Ok(())
+            }
             Self::Data(group) => group.restore(snapshot),
             Self::Programs(group) => group.restore(snapshot),
         }

@@ -6,6 +6,7 @@ use quorumscope_core::types::{TimeDelta, WallTime};
 use quorumscope_federation::cluster::{Decision, PlacementReason, Role};
 use quorumscope_federation::detector::Phi;
 
+use super::platform::machine;
 use super::{CLUSTER, GROUPS, LocalNode, Replica};
 use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::runtime::observed::ReplicaReading;
@@ -78,26 +79,29 @@ impl LocalNode<'_> {
     /// Programs are never deleted, so their total size may not exceed the space that remains for agents.
     pub(crate) fn has_space_for_program(&self, name: &str, bytes: usize) -> bool {
         let Some(group) = self.groups.get(super::PROGRAMS) else { return true };
-        let Some(Replica::Programs(stored)) = group.machine() else { return true };
-        let all = stored.0.values().map(|program| program.len()).sum::<usize>() + bytes;
-        stored.0.contains_key(name) || all as u64 <= group.disk().usage().available_bytes
+        let Some(Replica::Programs(programs)) = group.machine() else { return true };
+        let total_bytes = programs.0.values().map(|program| program.len()).sum::<usize>() + bytes;
+        programs.0.contains_key(name) || total_bytes as u64 <= group.disk().usage().available_bytes
     }
 
     pub(crate) fn stats(&self) -> NodeStats {
         let now = self.now().mono;
-        let decided = self.groups.get(CLUSTER).filter(|_| self.is_voter()).and_then(|group| match group.machine() {
-            Some(Replica::Cluster(_, reasons)) => Some(reasons.1),
-            _ => None,
-        });
-        let groups = GROUPS.iter().filter(|_| self.is_voter());
+        let mut readings = Vec::new();
+        let mut decisions = None;
+        if self.is_voter() {
+            readings = GROUPS.iter().filter_map(|(id, name)| self.groups.read(*id, (*name).into())).collect();
+            if let Some(Replica::Cluster(_, decision_log)) = machine(self.groups, CLUSTER) {
+                decisions = Some(decision_log.counts);
+            }
+        }
         NodeStats {
-            readings: groups.filter_map(|(id, name)| self.groups.read(*id, (*name).into())).collect(),
+            readings,
             voters: Membership::of(self.member.process.voters().to_vec()),
             lease: self.node().lease_end().max(now) - now,
             phi: self.node().detector().levels(now).map(|(_, phi)| phi).max().unwrap_or_default(),
             copies: self.node().copies().count(),
             calls: self.member.calls.len(),
-            decisions: decided,
+            decisions,
         }
     }
 }

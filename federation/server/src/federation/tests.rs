@@ -21,7 +21,7 @@ use quorumscope_server::{DiskFaults, StoreError};
 
 const VOTER: NodeId = NodeId(1);
 const MEMBER: NodeId = NodeId(2);
-const LEFT: NodeId = NodeId(4);
+const LEAVING_NODE: NodeId = NodeId(4);
 
 const PING: Packet = Packet::Node(Message::Probe(Probe::Ping { origin: None }));
 
@@ -35,12 +35,12 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> Self {
-        let site = Self::of(VOTER).await;
-        site.until(|local| is_leased(local).then_some(())).await;
-        site
+        let fixture = Self::start_node(VOTER).await;
+        fixture.wait_for(|local| is_leased(local)).await;
+        fixture
     }
 
-    async fn of(node: NodeId) -> Self {
+    async fn start_node(node: NodeId) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let listeners: Vec<_> = (0..4).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let load = |file| {
@@ -88,12 +88,12 @@ impl Fixture {
         self.server.handle.with(work).await.expect("the node runs, and no assertion fails in its loop")
     }
 
-    async fn until<T: Send + 'static>(&self, found: fn(&mut LocalNode<'_>) -> Option<T>) -> T {
+    async fn wait_for(&self, condition: fn(&mut LocalNode<'_>) -> bool) {
         for _ in 0..6_000 {
-            match self.with(found).await {
-                Some(value) => return value,
-                None => pause().await,
+            if self.with(condition).await {
+                return;
             }
+            pause().await;
         }
         panic!("timed out waiting for the condition");
     }
@@ -132,52 +132,54 @@ fn is_leased(local: &LocalNode<'_>) -> bool {
 
 /// The member has no link, so a response shows up as a send failure.
 fn responds_to_probe(local: &mut LocalNode<'_>) -> bool {
-    let failures = |it: &LocalNode<'_>| it.groups.peers().list().iter().map(|peer| peer.send_failures).sum::<u64>();
-    let before = failures(local);
+    let failures = |node: &LocalNode<'_>| node.groups.peers().list().iter().map(|peer| peer.send_failures).sum::<u64>();
+    let initial_failures = failures(local);
     local.step(Input::Packet(MEMBER, PING));
-    failures(local) > before
+    failures(local) > initial_failures
 }
 
 #[tokio::test]
 async fn non_voter_cannot_send_operator_commands_or_lead() {
-    let site = Fixture::start().await;
-    let (start, number, bytes) = (Incarnation(1), RequestNumber(1), encode(&Command::Quarantine(MEMBER)));
-    let ask = Packet::Ask(GroupRequest { group: Group::Cluster, start, number, read: false, bytes });
-    site.send(MEMBER, VOTER, &[heartbeat(), for_process(&ask)]).await;
-    site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
+    let fixture = Fixture::start().await;
+    let start = Incarnation(1);
+    let number = RequestNumber(1);
+    let bytes = encode(&Command::Quarantine(MEMBER));
+    let request = Packet::Ask(GroupRequest { group: Group::Cluster, start, number, read: false, bytes });
+    fixture.send(MEMBER, VOTER, &[heartbeat(), for_process(&request)]).await;
+    fixture.commit(CLUSTER, encode(&Command::Leave(LEAVING_NODE))).await;
     let check = |local: &mut LocalNode<'_>| {
         assert!(local.groups.get(DATA).unwrap().protocol().current_term() < Term(1_000));
         assert!(!local.cluster().unwrap().roster.members()[&MEMBER].quarantined);
     };
-    site.with(check).await;
+    fixture.with(check).await;
 }
 
 #[tokio::test]
 async fn unpromoted_replica_ignores_leader_heartbeats() {
-    let site = Fixture::of(MEMBER).await;
-    site.send(VOTER, MEMBER, &[heartbeat()]).await;
-    assert_eq!(site.with(|local| local.groups.get(DATA).unwrap().protocol().current_term()).await, Term(0));
+    let fixture = Fixture::start_node(MEMBER).await;
+    fixture.send(VOTER, MEMBER, &[heartbeat()]).await;
+    assert_eq!(fixture.with(|local| local.groups.get(DATA).unwrap().protocol().current_term()).await, Term(0));
 }
 
 /// The cluster group's own disk still works, so the node could otherwise keep granting leases.
 #[tokio::test]
 async fn hung_disk_stops_probe_responses_and_lease_renewal() {
-    let site = Fixture::start().await;
-    site.commit(PROGRAMS, Bytes::new()).await;
-    let disk = site.with(|local| local.groups.get(PROGRAMS).unwrap().disk().clone()).await;
+    let fixture = Fixture::start().await;
+    fixture.commit(PROGRAMS, Bytes::new()).await;
+    let disk = fixture.with(|local| local.groups.get(PROGRAMS).unwrap().disk().clone()).await;
     disk.set_faults(DiskFaults { hangs: true, ..DiskFaults::default() });
-    let handle = site.server.handle.clone();
+    let handle = fixture.server.handle.clone();
     tokio::spawn(async move { handle.submit(PROGRAMS, Some(Bytes::new())).await });
-    site.until(|local| (local.groups.disk_wait() > Duration::from_secs(1) && !is_leased(local)).then_some(())).await;
-    assert!(!site.with(responds_to_probe).await);
+    fixture.wait_for(|local| local.groups.disk_wait() > Duration::from_secs(1) && !is_leased(local)).await;
+    assert!(!fixture.with(responds_to_probe).await);
     disk.set_faults(DiskFaults::default());
-    site.until(|local| (is_leased(local) && responds_to_probe(local)).then_some(())).await;
+    fixture.wait_for(|local| is_leased(local) && responds_to_probe(local)).await;
 }
 
 #[tokio::test]
 async fn store_rejects_changed_founders() {
-    let site = Fixture::start().await;
-    let mut config = site.configs[1].clone();
+    let fixture = Fixture::start().await;
+    let mut config = fixture.configs[1].clone();
     init(&config).unwrap();
     config.cluster.agents = Some(Capacity { cpu_milli: 2_000, memory_mib: 1_000 });
     assert!(matches!(start(&config, None).await, Err(NodeError::Store(StoreError::Foreign(_)))));

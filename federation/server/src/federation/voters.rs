@@ -24,11 +24,15 @@ impl LocalNode<'_> {
 
     /// Returns this node and, if it leads the cluster group, the followers that have stored the entry at `index`.
     pub(crate) fn stored_by(&self, index: LogIndex) -> Vec<NodeId> {
-        let progress = self.groups.read(CLUSTER, String::new()).into_iter().flat_map(|it| it.now.status.progress);
-        progress
-            .filter(|follower| follower.matched >= index)
-            .map(|follower| follower.node)
-            .chain([self.member.site.id])
-            .collect()
+        let mut nodes = Vec::new();
+        if let Some(reading) = self.groups.read(CLUSTER, String::new()) {
+            for follower in reading.now.status.progress {
+                if follower.matched >= index {
+                    nodes.push(follower.node);
+                }
+            }
+        }
+        nodes.push(self.member.context.id);
+        nodes
     }
 }

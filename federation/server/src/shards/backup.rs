@@ -9,8 +9,9 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_federation::shard::{self, Group, GroupId, Query, Settings, ShardRequest};
 use tokio::time::Instant;
 
-use super::{Handle, RequestError, disk, groups_of, number, voters};
-use crate::{group_backup, group_stores};
+use super::{Handle, RequestError, disk, groups_of, voters, wire_id};
+use crate::group_backup;
+use crate::group_stores::{self, NewStore};
 use quorumscope_node::runtime::NodeError;
 use quorumscope_node::runtime::StateCopy;
 use quorumscope_node::setup::backup::groups::GroupsBackup;
@@ -21,9 +22,10 @@ impl Handle {
     /// succeed.
     pub(crate) async fn back_up(&self, shards: u16, deadline: Instant) -> Result<GroupsBackup, RequestError> {
         let global = self.copy(GroupId::Global, deadline).await?;
-        let others = try_join_all((1..=shards).map(|number| self.copy(GroupId::Shard(number), deadline))).await?;
+        let shard_copies = try_join_all((1..=shards).map(|number| self.copy(GroupId::Shard(number), deadline))).await?;
         let save = move || {
-            let groups: Option<Vec<_>> = [global].into_iter().chain(others).map(StateCopy::build_snapshot).collect();
+            let groups: Option<Vec<_>> =
+                [global].into_iter().chain(shard_copies).map(StateCopy::build_snapshot).collect();
             let groups = groups.ok_or(RequestError::Stopped)?;
             let joined = join(&groups, shards).map_err(|_| RequestError::Moving)?;
             Ok(GroupsBackup::Shards { keys: joined.iter().map(|group| group.usage().keys).sum(), groups })
@@ -34,7 +36,7 @@ impl Handle {
     /// Copies the local replica. The read is a barrier: it completes once all earlier writes are applied.
     async fn copy(&self, id: GroupId, deadline: Instant) -> Result<StateCopy, RequestError> {
         self.request(|_| id, ShardRequest::Query(Query::Map), deadline).await?;
-        self.with(move |_, groups| groups.get(number(id))?.copy()).await?.ok_or(RequestError::Overloaded)
+        self.with(move |_, groups| groups.get(wire_id(id))?.copy()).await?.ok_or(RequestError::Overloaded)
     }
 }
 
@@ -43,21 +45,23 @@ pub(crate) fn restore(config: &NodeConfig, saved: &[Snapshot]) -> Result<(), Nod
     let shards = config.cluster.shards.ok_or_else(group_backup::damaged)?;
     let mut groups = join(saved, shards)?;
     groups.push(Group::new(GroupId::Local(config.node.id), Settings::new(shards)));
-    let highest = groups.iter().map(|group| group.store.revision).max().unwrap_or(0);
+    let highest_revision = groups.iter().map(|group| group.store.revision).max().unwrap_or(0);
     let rewind = group_backup::rewind(config, saved);
     for group in &mut groups {
-        group.store.restart_revisions(highest, config.cluster.revision_floor());
+        group.store.restart_revisions(highest_revision, config.cluster.revision_floor());
         group.store.rewind_deadlines(rewind);
     }
     // The local group starts empty, at the global group's index and time.
-    let all = groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle());
-    Ok(group_stores::format_all(all.map(|((id, group), saved)| {
-        (
-            disk(config, id, shards),
-            voters(config, id),
-            Some(group_backup::initial_snapshot(saved, &group, voters(config, id), rewind)),
-        )
-    }))?)
+    let mut stores = Vec::new();
+    for ((id, group), saved) in groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle()) {
+        let snapshot = group_backup::initial_snapshot(saved, &group, voters(config, id), rewind);
+        stores.push(NewStore {
+            settings: disk(config, id, shards),
+            voters: voters(config, id),
+            snapshot: Some(snapshot),
+        });
+    }
+    Ok(group_stores::format_all(stores)?)
 }
 
 fn join(saved: &[Snapshot], shards: u16) -> Result<Vec<Group>, NodeError> {
@@ -65,5 +69,6 @@ fn join(saved: &[Snapshot], shards: u16) -> Result<Vec<Group>, NodeError> {
     let groups = ids.zip(saved).map(|(id, saved)| group_backup::read(Group::new(id, Settings::new(shards)), saved));
     let mut groups = groups.collect::<Result<Vec<_>, _>>()?;
     let index = saved.first().ok_or_else(group_backup::damaged)?.meta.index;
-    shard::join(index, &mut groups).map(|()| groups).map_err(|_| group_backup::damaged())
+    shard::join(index, &mut groups).map_err(|_| group_backup::damaged())?;
+    Ok(groups)
 }

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::handle::Handle;
-use super::{members, number};
+use super::{members, wire_id};
 
 /// Interval at which the global group's leader drives membership changes and restarts range moves, and at
 /// which each node limits the history that its watchers hold.
@@ -31,19 +31,30 @@ pub(super) struct Coordinator {
 impl Coordinator {
     /// Returns the extension for these groups and the handle that the API uses.
     pub(super) fn new(groups: &Groups, shards: u16) -> (Self, Handle) {
-        let (map, applied) = (watch::Sender::new((LogIndex::ZERO, ShardMap::new(shards))), watch::Sender::default());
+        let map = watch::Sender::new((LogIndex::ZERO, ShardMap::new(shards)));
+        let applied = watch::Sender::default();
         let handle = Handle::new(groups, shards, map.subscribe(), applied.subscribe());
-        let (movers, next_maintenance) = Default::default();
-        (Self { handle: handle.clone(), map, applied, movers, next_maintenance }, handle)
+        let coordinator = Self {
+            handle: handle.clone(),
+            map,
+            applied,
+            movers: BTreeMap::new(),
+            next_maintenance: MonoTime::default(),
+        };
+        (coordinator, handle)
     }
 
     pub(super) fn publish_map(&self, groups: &Groups) {
-        let Some(global) = groups.get(number(GroupId::Global)) else { return };
+        let Some(global) = groups.get(wire_id(GroupId::Global)) else { return };
         self.map.send_if_modified(|(applied, map)| {
-            if let Some(new) = global.machine().and_then(Group::map).filter(|new| *new != map) {
-                *map = new.clone();
+            if let Some(new_map) = global.machine().and_then(Group::map)
+                && new_map != map
+            {
+                *map = new_map.clone();
             }
-            std::mem::replace(applied, global.applied()) != *applied
+            let has_advanced = *applied != global.applied();
+            *applied = global.applied();
+            has_advanced
         });
     }
 
@@ -51,9 +62,13 @@ impl Coordinator {
     /// after a loss of leadership, until its move completes or the node stops.
     fn start_movers(&mut self, groups: &Groups) {
         self.movers.retain(|_, mover| !mover.is_finished());
-        if groups.get(number(GroupId::Global)).is_some_and(|global| global.protocol().leader() == Some(groups.node)) {
-            for order in self.map.borrow().1.moves() {
-                self.movers.entry(order.id).or_insert_with(|| tokio::spawn(self.handle.clone().drive(*order)));
+        let Some(global) = groups.get(wire_id(GroupId::Global)) else { return };
+        if global.protocol().leader() == Some(groups.node) {
+            let (_, map) = &*self.map.borrow();
+            for range_move in map.moves() {
+                self.movers
+                    .entry(range_move.id)
+                    .or_insert_with(|| tokio::spawn(self.handle.clone().run_mover(*range_move)));
             }
         }
     }
@@ -61,7 +76,7 @@ impl Coordinator {
 
 impl Extension<Raft> for Coordinator {
     fn on_turn(&mut self, groups: &mut Groups, events: &mut Vec<Event>) {
-        if events.contains(&Event::Applied(number(GroupId::Global))) {
+        if events.contains(&Event::Applied(wire_id(GroupId::Global))) {
             self.publish_map(groups);
             self.start_movers(groups);
         }
@@ -89,6 +104,11 @@ impl Extension<Raft> for Coordinator {
 fn broadcast_members(groups: &mut Groups) {
     let Some((target, nodes)) = members::target(groups) else { return };
     members::reconcile(groups, &target);
-    let (own, message) = (groups.node, encode(&target));
-    nodes.into_iter().filter(|node| *node != own).for_each(|node| groups.send(node, message.clone()));
+    let local_node = groups.node;
+    let message = encode(&target);
+    for node in nodes {
+        if node != local_node {
+            groups.send(node, message.clone());
+        }
+    }
 }

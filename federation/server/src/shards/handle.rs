@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::extension::Coordinator;
-use super::{groups_of, number};
+use super::{groups_of, wire_id};
 use quorumscope_node::os::clock::Clock;
 use quorumscope_node::runtime::groups::Groups;
 use quorumscope_node::runtime::observed::ReplicaReading;
@@ -25,6 +25,9 @@ use quorumscope_node::runtime::{self, handle as replica};
 
 /// Delay before retrying a rejected request.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
+
+/// A request is retried only if more than this time remains before its deadline.
+const MIN_ATTEMPT_TIME: Duration = RETRY_DELAY.saturating_mul(10);
 
 /// Timeout for each of a mover's requests.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -86,26 +89,26 @@ impl Handle {
     }
 
     fn replica(&self, id: GroupId) -> Result<&replica::Handle, RequestError> {
-        self.replicas.get(&number(id)).filter(|replica| replica.stop_reason().is_none()).ok_or(RequestError::Stopped)
+        self.replicas.get(&wire_id(id)).filter(|replica| replica.stop_reason().is_none()).ok_or(RequestError::Stopped)
     }
 
     /// Sends a request to the group that `route` selects from the shard map, retrying until it responds or `deadline`.
     pub(crate) async fn request(
         &self,
         route: impl Fn(&ShardMap) -> GroupId,
-        question: ShardRequest,
+        request: ShardRequest,
         deadline: Instant,
     ) -> Result<(GroupId, ShardResponse), RequestError> {
-        let is_read = matches!(question, ShardRequest::Query(_));
-        let (bytes, adds_data, repeats) = match question {
+        let is_read = matches!(request, ShardRequest::Query(_));
+        let (bytes, adds_data, is_retryable) = match request {
             ShardRequest::Query(query) => (encode(&query), false, true),
             ShardRequest::Command(command) => {
                 // A move temporarily stores its range twice, so it counts as adding data.
-                let moves = matches!(command, Command::Move(..) | Command::Expect(..) | Command::Install(..));
-                (encode(&command), command.adds_data() || moves, command.is_retryable())
+                let is_move = matches!(command, Command::Move(..) | Command::Expect(..) | Command::Install(..));
+                (encode(&command), command.adds_data() || is_move, command.is_retryable())
             }
         };
-        let mut in_doubt = false;
+        let mut is_in_doubt = false;
         loop {
             let group = route(&self.map.borrow().1);
             let command = replica::Command { bytes: bytes.clone(), adds_data, timeout: deadline - Instant::now() };
@@ -114,21 +117,27 @@ impl Handle {
                 decode_response(if is_read { replica.query(command).await } else { replica.submit(command).await })
             };
             let timed_out = if is_read { RequestError::ReadTimedOut } else { RequestError::Unknown };
-            let failed = match timeout_at(deadline, attempt).await.unwrap_or(Err(timed_out)) {
+            let error = match timeout_at(deadline, attempt).await.unwrap_or(Err(timed_out)) {
                 // An earlier attempt may have been applied before the session or its result was discarded.
-                Ok(ShardResponse::NoSession | ShardResponse::Outdated) if in_doubt => {
+                Ok(ShardResponse::NoSession | ShardResponse::Outdated) if is_in_doubt => {
                     return Err(RequestError::Unknown);
                 }
                 Ok(response) => return Ok((group, response)),
                 Err(RequestError::Unknown) if is_read => RequestError::NoLeader,
-                Err(failed) => failed,
+                Err(error) => error,
             };
-            in_doubt |= failed == RequestError::Unknown;
-            let may_pass = matches!(failed, RequestError::NoLeader | RequestError::Moving)
-                || failed == RequestError::Unknown && repeats;
+
+            if error == RequestError::Unknown {
+                is_in_doubt = true;
+            }
+            let may_retry = match error {
+                RequestError::NoLeader | RequestError::Moving => true,
+                RequestError::Unknown => is_retryable,
+                _ => false,
+            };
             // Leave time for the last attempt's response, or a definite rejection would become an unknown outcome.
-            if !may_pass || Instant::now() + 10 * RETRY_DELAY >= deadline {
-                return Err(if in_doubt { RequestError::Unknown } else { failed });
+            if !may_retry || Instant::now() + MIN_ATTEMPT_TIME >= deadline {
+                return Err(if is_in_doubt { RequestError::Unknown } else { error });
             }
             sleep(RETRY_DELAY).await;
         }
@@ -144,18 +153,18 @@ impl Handle {
     pub(crate) async fn status(&self) -> Result<Vec<GroupStatus>, RequestError> {
         let ids = groups_of(self.node, self.shards);
         let status = |groups: &Groups, id: GroupId| {
-            let usage = groups.get(number(id))?.machine::<Group>()?.usage();
-            Some(GroupStatus { id, usage, reading: groups.read(number(id), id.to_string())? })
+            let usage = groups.get(wire_id(id))?.machine::<Group>()?.usage();
+            Some(GroupStatus { id, usage, reading: groups.read(wire_id(id), id.to_string())? })
         };
         self.with(move |_, groups| ids.filter_map(|id| status(groups, id)).collect()).await
     }
 
-    pub(super) async fn drive(self, order: RangeMove) {
-        tracing::info!(id = order.id.0, range = %order.range, from = order.from, to = order.to, "coordinating a range move");
+    pub(super) async fn run_mover(self, range_move: RangeMove) {
+        tracing::info!(id = range_move.id.0, range = %range_move.range, from = range_move.from, to = range_move.to, "coordinating a range move");
         let clock = Clock::since_epoch(0);
-        let mut mover = Mover::new(order, Rules::default(), clock.now().mono);
-        while let Some((_, group, question)) = mover.next_request(clock.now().mono) {
-            match self.request(|_| group, question, Instant::now() + ATTEMPT_TIMEOUT).await {
+        let mut mover = Mover::new(range_move, Rules::default(), clock.now().mono);
+        while let Some((_, group, request)) = mover.next_request(clock.now().mono) {
+            match self.request(|_| group, request, Instant::now() + ATTEMPT_TIMEOUT).await {
                 Ok((_, response)) => mover.on_response(clock.now().mono, response),
                 Err(RequestError::Stopped) => return,
                 Err(_) => sleep(RETRY_DELAY).await,

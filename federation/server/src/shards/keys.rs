@@ -12,7 +12,7 @@ use quorumscope_federation::shard::{
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Handle, RequestError, number};
+use super::{Handle, RequestError, wire_id};
 
 /// A key namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,10 @@ impl Handle {
     pub(crate) async fn close(&self, session: Session, deadline: Instant) -> Result<(), RequestError> {
         let groups = [Scope::Sharded, Scope::Global, Scope::Local].into_iter().flat_map(|scope| self.groups(scope));
         let close = |group| self.request(move |_| group, ShardRequest::Command(Command::Close(session)), deadline);
-        join_all(groups.map(close)).await.into_iter().try_for_each(|closed| closed.map(drop))
+        for result in join_all(groups.map(close)).await {
+            result?;
+        }
+        Ok(())
     }
 
     /// Reads a key linearizably.
@@ -70,18 +73,18 @@ impl Handle {
         list: ListRequest,
         deadline: Instant,
     ) -> Result<(Page, Cursor), RequestError> {
-        self.read_stable(scope, move |across| Some((across.list(&list)?, across.cursor()?)), deadline).await
+        self.read_stable(scope, move |view| Some((view.list(&list)?, view.cursor()?)), deadline).await
     }
 
     /// Returns a cursor positioned after all writes acknowledged before the call, and a hold on the later changes.
     pub(crate) async fn cursor(&self, scope: Scope, deadline: Instant) -> Result<(Cursor, HistoryHold), RequestError> {
         self.barrier(scope, deadline).await?;
-        let held = |across: &CrossShardView<'_>| {
-            let cursor = across.cursor()?;
-            let hold = across.hold(&cursor);
+        let cursor_with_hold = |view: &CrossShardView<'_>| {
+            let cursor = view.cursor()?;
+            let hold = view.hold(&cursor);
             Some((cursor, hold))
         };
-        self.read_stable(scope, held, deadline).await
+        self.read_stable(scope, cursor_with_hold, deadline).await
     }
 
     /// Waits until the cursor can advance, returns the next changes, and moves `hold` past them. Returns `None` if the
@@ -95,17 +98,18 @@ impl Handle {
     ) -> Option<Result<ChangeBatch, WatchError>> {
         let mut applied = self.watch_applied();
         loop {
-            let (prefix, cursor) = (prefix.to_owned(), after.clone());
-            let read = self.local_read(scope, move |across| {
-                across.changes(&prefix, &cursor).map(|run| (across.hold(&run.next), run))
+            let prefix = prefix.to_owned();
+            let cursor = after.clone();
+            let read = self.local_read(scope, move |view| {
+                view.changes(&prefix, &cursor).map(|batch| (view.hold(&batch.next), batch))
             });
-            let run;
-            (*hold, run) = match read.await? {
-                Ok(held) => held,
+            let (next_hold, batch) = match read.await? {
+                Ok(result) => result,
                 Err(error) => return Some(Err(error)),
             };
-            if run.next != *after {
-                return Some(Ok(run));
+            *hold = next_hold;
+            if batch.next != *after {
+                return Some(Ok(batch));
             }
             applied.changed().await.ok()?;
         }
@@ -114,16 +118,16 @@ impl Handle {
     /// Checks that a watch can start at `cursor`, and holds the later changes. Returns `None` if the node has stopped.
     pub(crate) async fn check_cursor(&self, scope: Scope, cursor: &Cursor) -> Option<Result<HistoryHold, WatchError>> {
         let cursor = cursor.clone();
-        self.local_read(scope, move |across| across.changes("\0", &cursor).map(|_| across.hold(&cursor))).await
+        self.local_read(scope, move |view| view.changes("\0", &cursor).map(|_| view.hold(&cursor))).await
     }
 
     /// Whether the node is running and none of the scope's replicas has stalled.
     pub(crate) async fn is_following(&self, scope: Scope) -> bool {
         let ids = self.groups(scope);
-        let follows = self.with(move |_, groups| {
-            ids.into_iter().filter_map(|id| groups.get(number(id))).all(|replica| replica.stall().is_none())
+        let is_following = self.with(move |_, groups| {
+            ids.into_iter().filter_map(|id| groups.get(wire_id(id))).all(|replica| replica.stall().is_none())
         });
-        follows.await == Ok(true)
+        is_following.await == Ok(true)
     }
 
     fn groups(&self, scope: Scope) -> Vec<GroupId> {
@@ -135,7 +139,8 @@ impl Handle {
     }
 
     fn route(&self, scope: Scope, key: &str) -> impl Fn(&ShardMap) -> GroupId + use<> {
-        let (slot, node) = (Slot::of(key), self.node);
+        let slot = Slot::of(key);
+        let node = self.node;
         move |map| match scope {
             Scope::Sharded => map.group_of(slot),
             Scope::Global => GroupId::Global,
@@ -155,8 +160,8 @@ impl Handle {
             if let Some(response) = self.local_read(scope, read.clone()).await.ok_or(RequestError::Stopped)? {
                 return Ok(response);
             }
-            let waited = timeout_at(deadline, applied.changed()).await;
-            waited.map_err(|_| RequestError::Moving)?.map_err(|_| RequestError::Stopped)?;
+            let wait_result = timeout_at(deadline, applied.changed()).await;
+            wait_result.map_err(|_| RequestError::Moving)?.map_err(|_| RequestError::Stopped)?;
         }
     }
 
@@ -167,7 +172,7 @@ impl Handle {
     ) -> Option<T> {
         let ids = self.groups(scope);
         let local_read = self.with(move |_, groups| {
-            let replicas = ids.into_iter().filter_map(|id| groups.get(number(id))?.machine::<Group>());
+            let replicas = ids.into_iter().filter_map(|id| groups.get(wire_id(id))?.machine::<Group>());
             read(&CrossShardView(replicas.map(|group| &group.store).collect()))
         });
         local_read.await.ok()

@@ -11,7 +11,7 @@ use quorumscope_federation::shard::members::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Handle, RequestError, number};
+use super::{Handle, RequestError, wire_id};
 use quorumscope_node::runtime::{self, groups::Groups};
 
 /// The target membership for all groups, sent by the global group's leader in `term`.
@@ -51,10 +51,15 @@ impl Handle {
 
 /// The replicas of all groups but the local one. The global group comes first.
 fn replicas(groups: &Groups) -> impl Iterator<Item = (GroupId, &Raft)> {
-    let named = |id: runtime::GroupId| {
-        u16::try_from(id.0).ok().map(|it| if it == 0 { GroupId::Global } else { GroupId::Shard(it) })
-    };
-    groups.iter().filter_map(move |group| Some((named(group.id())?, group.protocol())))
+    groups.iter().filter_map(|group| Some((group_of(group.id())?, group.protocol())))
+}
+
+/// The inverse of [`wire_id`]. Returns `None` for a local group.
+fn group_of(id: runtime::GroupId) -> Option<GroupId> {
+    match u16::try_from(id.0).ok()? {
+        0 => Some(GroupId::Global),
+        shard => Some(GroupId::Shard(shard)),
+    }
 }
 
 /// This node and all connected peers.
@@ -63,13 +68,15 @@ fn reachable(groups: &Groups) -> Vec<NodeId> {
 }
 
 fn change(groups: &mut Groups, request: &MemberChange) -> Result<ChangeProgress, MemberChangeError> {
-    let global = replicas(groups).next().map(|(_, raft)| raft);
-    let Some(global) = global.filter(|raft| raft.role() == Role::Leader) else {
-        return Ok(ChangeProgress::NotLeader(global.and_then(|raft| raft.leader())));
-    };
-    let seen: Vec<_> = replicas(groups).map(|(id, raft)| GroupMembership::of(id, raft)).collect();
-    let (reached, last) = (reachable(groups), groups.peers().list().last().map_or(groups.node, |peer| peer.node));
-    match request.step(&seen, last, |node| reached.contains(&node))? {
+    let Some((_, global)) = replicas(groups).next() else { return Ok(ChangeProgress::NotLeader(None)) };
+    if global.role() != Role::Leader {
+        return Ok(ChangeProgress::NotLeader(global.leader()));
+    }
+
+    let memberships: Vec<_> = replicas(groups).map(|(id, raft)| GroupMembership::of(id, raft)).collect();
+    let reachable_nodes = reachable(groups);
+    let last_node = groups.peers().list().last().map_or(groups.node, |peer| peer.node);
+    match request.step(&memberships, last_node, |node| reachable_nodes.contains(&node))? {
         ChangeStep::Pending(pending) => {
             return Ok(ChangeProgress::Committed {
                 index: global.commit_index(),
@@ -77,7 +84,7 @@ fn change(groups: &mut Groups, request: &MemberChange) -> Result<ChangeProgress,
                 pending,
             });
         }
-        ChangeStep::Propose(change) => groups.submit(number(GroupId::Global), Input::Reconfigure(change)),
+        ChangeStep::Propose(change) => groups.submit(wire_id(GroupId::Global), Input::Reconfigure(change)),
         ChangeStep::Wait => {}
     }
     Ok(ChangeProgress::Proposed)
@@ -87,25 +94,37 @@ fn change(groups: &mut Groups, request: &MemberChange) -> Result<ChangeProgress,
 ///
 /// The recipients include removed nodes, because one of them may still lead a group.
 pub(super) fn target(groups: &Groups) -> Option<(TargetMembers, Vec<NodeId>)> {
-    let (_, global) = replicas(groups).next().filter(|(_, raft)| raft.role() == Role::Leader)?;
+    let (_, global) = replicas(groups).next()?;
+    if global.role() != Role::Leader {
+        return None;
+    }
+
     let nodes: Vec<_> = global.membership().members().collect();
     let differs = |raft: &Raft| raft.membership().voters != nodes || !raft.membership().learners.is_empty();
     let is_due =
         replicas(groups).any(|(_, raft)| differs(raft)) && GroupMembership::of(GroupId::Global, global).is_settled;
-    is_due.then(|| (TargetMembers { term: global.current_term(), nodes }, reachable(groups)))
+    if !is_due {
+        return None;
+    }
+    Some((TargetMembers { term: global.current_term(), nodes }, reachable(groups)))
 }
 
-/// Moves each group that this node leads one step toward `wanted`. Ignores a target from a deposed leader.
-pub(super) fn reconcile(groups: &mut Groups, wanted: &TargetMembers) {
-    if replicas(groups).next().is_none_or(|(_, global)| wanted.term < global.current_term()) {
+/// Moves each group that this node leads one step toward `target`. Ignores a target from a deposed leader.
+pub(super) fn reconcile(groups: &mut Groups, target: &TargetMembers) {
+    if replicas(groups).next().is_none_or(|(_, global)| target.term < global.current_term()) {
         return;
     }
-    let reached = reachable(groups);
-    let led = replicas(groups).filter(|(_, raft)| raft.role() == Role::Leader);
-    let next = |raft: &Raft| next_changes(raft.membership(), &wanted.nodes, |node| reached.contains(&node));
-    for (id, changes) in led.map(|(id, raft)| (id, next(raft))).collect::<Vec<_>>() {
+    let reachable_nodes = reachable(groups);
+    let mut changes_by_group = Vec::new();
+    for (id, raft) in replicas(groups) {
+        if raft.role() == Role::Leader {
+            let changes = next_changes(raft.membership(), &target.nodes, |node| reachable_nodes.contains(&node));
+            changes_by_group.push((id, changes));
+        }
+    }
+    for (id, changes) in changes_by_group {
         for change in changes {
-            groups.submit(number(id), Input::Reconfigure(Box::new(change)));
+            groups.submit(wire_id(id), Input::Reconfigure(Box::new(change)));
         }
     }
 }

@@ -18,7 +18,7 @@ use quorumscope_federation::shard::members::preferred_leaders;
 use quorumscope_federation::shard::{Group, GroupId, Settings};
 
 use crate::group_daemon::RunningGroups;
-use crate::group_stores;
+use crate::group_stores::{self, NewStore};
 pub(crate) use backup::restore;
 use extension::Coordinator;
 pub(crate) use handle::{GroupStatus, Handle, RequestError};
@@ -38,9 +38,8 @@ const _: () = assert!(config::MAX_SHARDS == quorumscope_federation::shard::MAX_S
 
 /// Formats the data directory of a node that has never run.
 pub(crate) fn init(config: &NodeConfig, shards: u16) -> Result<(), NodeError> {
-    Ok(group_stores::format_all(
-        groups_of(config.node.id, shards).map(|id| (disk(config, id, shards), voters(config, id), None)),
-    )?)
+    let store = |id| NewStore { settings: disk(config, id, shards), voters: voters(config, id), snapshot: None };
+    Ok(group_stores::format_all(groups_of(config.node.id, shards).map(store))?)
 }
 
 /// Starts a node from its formatted data directory.
@@ -54,9 +53,9 @@ pub(crate) async fn start(
         let options = Options { forwards: true, tracing: tracing.clone(), ..Options::new(machine) };
         let is_local = matches!(id, GroupId::Local(_));
         Ok(GroupSpec {
-            id: number(id),
+            id: wire_id(id),
             disk: disk(config, id, shards),
-            raft: raft(config, id, shards)?,
+            raft: raft_config(config, id, shards)?,
             is_local,
             options,
         })
@@ -64,12 +63,15 @@ pub(crate) async fn start(
     let node = config.node.id;
     let specs = groups_of(node, shards).map(spec).collect::<Result<_, NodeError>>()?;
     let opened = groups::open(&config.replica(), specs).await?;
-    let ((listener, api), incarnation) = (listen(config)?, opened.incarnation);
-    let groups = opened.recover(&config.replica(), Peers::start(&config.replica(), incarnation).await?)?;
+    let (listener, api) = listen(config)?;
+    let incarnation = opened.incarnation;
+    let network = Peers::start(&config.replica(), incarnation).await?;
+    let groups = opened.recover(&config.replica(), network)?;
     let cluster = format!("{:016x}", config.cluster.id);
     tracing::info!(%node, cluster, shards, incarnation = incarnation.0, %api, "started");
 
-    let (peers, (coordinator, handle)) = (groups.peers().clone(), Coordinator::new(&groups, shards));
+    let peers = groups.peers().clone();
+    let (coordinator, handle) = Coordinator::new(&groups, shards);
     Ok(RunningGroups { handle, node: groups.run(Box::new(coordinator)), listener, peers })
 }
 
@@ -79,7 +81,7 @@ fn groups_of(node: NodeId, shards: u16) -> impl Iterator<Item = GroupId> {
 }
 
 /// A group's ID on the wire. Local groups never send messages, so they all share one ID.
-fn number(id: GroupId) -> runtime::GroupId {
+fn wire_id(id: GroupId) -> runtime::GroupId {
     runtime::GroupId(match id {
         GroupId::Global => 0,
         GroupId::Shard(number) => number.into(),
@@ -93,8 +95,9 @@ fn voters(config: &NodeConfig, id: GroupId) -> Vec<NodeId> {
 }
 
 /// Divides the snapshot thresholds among the shards, so that all logs together use as much memory as a single log.
-fn raft(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Config, NodeError> {
-    let (mut raft, voters) = (settings::raft(&config.replica())?, voters(config, id));
+fn raft_config(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Config, NodeError> {
+    let mut raft = settings::raft(&config.replica())?;
+    let voters = voters(config, id);
     raft.snapshots.threshold = raft.snapshots.threshold.div_ceil(shards.into());
     raft.snapshots.threshold_bytes = raft.snapshots.threshold_bytes.div_ceil(shards.into());
     raft.snapshots.retained_entries = raft.snapshots.retained_entries.min(raft.snapshots.threshold / 4);

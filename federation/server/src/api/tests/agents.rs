@@ -20,7 +20,7 @@ const PROGRAM: &str = r#"(module (import "agent" "send" (func $send (param i32 i
 async fn agent_messages_pause_while_disk_is_full() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
     let insist = async |line, body: &str| {
-        until(async || Some(nodes.request(0, line, body).await).filter(|it| it.status < 300)).await
+        until(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 300)).await
     };
     let program = insist("POST /federation/programs", PROGRAM).await.json["program"].clone();
     insist("POST /federation/agents", &json!({ "name": "echo", "program": program }).to_string()).await;
@@ -47,7 +47,8 @@ async fn agent_messages_pause_while_disk_is_full() {
 #[tokio::test]
 async fn full_federation_allows_only_reads_and_deletes() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
-    let (spawn, call) = ("POST /federation/agents", "POST /federation/agents/visits/call");
+    let spawn = "POST /federation/agents";
+    let call = "POST /federation/agents/visits/call";
     nodes.gets(spawn, r#"{"name":"visits","program":"counter"}"#, (200, "")).await;
     nodes.gets(call, r#"{"number":1}"#, (200, "")).await;
     nodes.set_full(0, true).await;

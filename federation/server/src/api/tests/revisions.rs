@@ -19,7 +19,8 @@ async fn upgraded_shard_reports_expiry_after_move() {
     let (config, _dir) = generate(ClusterPlan { shards: Some(2), ..ClusterPlan::default() });
     init_as(&config, OLDEST_FORMAT);
     let launched = shards::start(&config, 2, None).await.unwrap();
-    let (node, deadline) = (&launched.handle, Instant::now() + TIMEOUT);
+    let node = &launched.handle;
+    let deadline = Instant::now() + TIMEOUT;
     let write = async |update| match node.update(Scope::Sharded, update, None, deadline).await {
         Ok((group, ShardResponse::Written(WriteResult::Done { revision, .. }))) => (group, revision),
         other => panic!("{other:?}"),
@@ -51,8 +52,9 @@ async fn upgraded_shard_reports_expiry_after_move() {
         cursor = run.next;
     }
     assert_eq!(heard, [ChangeKind::Set("new".into()), ChangeKind::Expired]);
-    let is_raised =
-        |groups: &Vec<shards::GroupStatus>| groups.iter().all(|it| it.reading.disk.usage().format == NEWEST_FORMAT);
+    let is_raised = |groups: &Vec<shards::GroupStatus>| {
+        groups.iter().all(|group| group.reading.disk.usage().format == NEWEST_FORMAT)
+    };
     until(async || node.status().await.ok().filter(is_raised)).await;
 }
 
@@ -62,7 +64,8 @@ async fn barrier_queries_all_shards_at_once() {
     let (config, _dir) = generate(ClusterPlan { shards: Some(4), ..ClusterPlan::default() });
     GroupDaemon::init(&config).unwrap();
     let launched = shards::start(&config, 4, None).await.unwrap();
-    let (node, deadline) = (&launched.handle, Instant::now() + TIMEOUT);
+    let node = &launched.handle;
+    let deadline = Instant::now() + TIMEOUT;
     node.barrier(Scope::Sharded, deadline).await.unwrap();
     let mut barrier = std::pin::pin!(node.barrier(Scope::Sharded, deadline));
     assert!(futures_util::FutureExt::now_or_never(barrier.as_mut()).is_none());

@@ -42,9 +42,8 @@ async fn list_needs_one_barrier_for_all_prefixes() {
 #[tokio::test]
 async fn shards_keep_old_format_until_upgraded() {
     let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(16)).await;
-    let (upgrade, format) = (r#"{"level":17}"#, async |nodes: &Nodes| {
-        nodes.request(0, "GET /raft/status", "").await.json["format"].clone()
-    });
+    let upgrade = r#"{"level":17}"#;
+    let format = async |nodes: &Nodes| nodes.request(0, "GET /raft/status", "").await.json["format"].clone();
     assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.problem(), (409, "refused"));
     (nodes.running[0], nodes.configs[0].node.max_format) = (None, None);
     nodes.resume(0).await;
