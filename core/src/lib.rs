@@ -31,7 +31,7 @@
 //!
 //! for input in [Input::DeadlineReached, Input::Propose(vec![command])] {
 //!     node.step(now, input);
-//!     while let Some(last) = node.writing() {
+//!     while let Some(last) = node.last_pending_write() {
 //!         for write in node.outbox.writes.drain(..) {
 //!             disk.apply(&write)?;
 //!         }

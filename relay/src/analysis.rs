@@ -12,16 +12,16 @@ const IS_LIVE_HEADER: HeaderName = HeaderName::from_static("x-analysis-live");
 
 /// The analysis that the relay serves at `/analysis.json`.
 #[derive(Clone, Debug)]
-pub struct Published {
+pub struct PublishedAnalysis {
     /// The analysis, serialized as JSON.
     pub json: Bytes,
     /// Whether the analysis is still being updated.
     pub is_live: bool,
 }
 
-pub(crate) fn route(analysis: watch::Receiver<Published>) -> Router {
+pub(crate) fn route(analysis: watch::Receiver<PublishedAnalysis>) -> Router {
     let handler = move || {
-        let Published { json, is_live } = analysis.borrow().clone();
+        let PublishedAnalysis { json, is_live } = analysis.borrow().clone();
         let headers = [
             (CONTENT_TYPE, "application/json"),
             (CACHE_CONTROL, "no-store"),

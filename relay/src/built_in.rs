@@ -18,7 +18,7 @@ pub type Content = (Cow<'static, [u8]>, SystemTime);
 
 /// A set of embedded files. The function looks up a file by its relative path, such as `docs/index.html`.
 #[derive(Clone, Copy, Debug)]
-pub struct BuiltIn(pub fn(&str) -> Option<Content>);
+pub struct EmbeddedFiles(pub fn(&str) -> Option<Content>);
 
 /// An open file.
 pub struct File {
@@ -34,7 +34,7 @@ pub struct Metadata {
     modified: SystemTime,
 }
 
-impl BuiltIn {
+impl EmbeddedFiles {
     fn file(self, path: &Path) -> io::Result<File> {
         let Self(find) = self;
         let name = path.strip_prefix(".").unwrap_or(path).to_str();
@@ -49,7 +49,7 @@ impl BuiltIn {
     }
 }
 
-impl fs::Backend for BuiltIn {
+impl fs::Backend for EmbeddedFiles {
     type File = File;
     type Metadata = Metadata;
     type OpenFuture = Ready<io::Result<File>>;

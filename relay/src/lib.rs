@@ -60,8 +60,8 @@ mod stream;
 mod switch;
 mod tokens;
 
-pub use analysis::Published;
-pub use built_in::{BuiltIn, Content};
+pub use analysis::PublishedAnalysis;
+pub use built_in::{Content, EmbeddedFiles};
 pub use page::Page;
 pub use presenter::PresenterChannels;
 pub use server::{LIVE_PATH, PEER_PATH, Relay, RelayError, Settings};

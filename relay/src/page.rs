@@ -18,7 +18,7 @@ use sha2::{Digest as _, Sha256};
 use tower_http::services::ServeDir;
 use tower_http::set_header::SetResponseHeaderLayer;
 
-use crate::built_in::BuiltIn;
+use crate::built_in::EmbeddedFiles;
 
 /// `./run` keeps this file in the directory until it has built all parts of the page.
 const UNFINISHED_PAGE: &str = "unfinished.html";
@@ -32,7 +32,7 @@ pub enum Page {
     /// A directory on disk.
     Directory(PathBuf),
     /// Files embedded in the binary.
-    BuiltIn(BuiltIn),
+    EmbeddedFiles(EmbeddedFiles),
 }
 
 impl Page {
@@ -41,7 +41,7 @@ impl Page {
     pub fn text(&self, name: &str) -> Option<String> {
         match self {
             Self::Directory(dir) => std::fs::read_to_string(dir.join(name)).ok(),
-            Self::BuiltIn(BuiltIn(find)) => {
+            Self::EmbeddedFiles(EmbeddedFiles(find)) => {
                 let (bytes, _modified) = find(name)?;
                 String::from_utf8(bytes.into_owned()).ok()
             }
@@ -86,7 +86,7 @@ pub(crate) fn route(page: Option<&Page>) -> Router {
             let files = ServeDir::new(dir).fallback((move || serve_missing_file(unfinished)).into_service());
             Router::new().fallback_service(files.precompressed_br().precompressed_gzip())
         }
-        Some(Page::BuiltIn(files)) => {
+        Some(Page::EmbeddedFiles(files)) => {
             Router::new().fallback_service(ServeDir::with_backend("", *files).precompressed_br().precompressed_gzip())
         }
         None => Router::new().fallback(|| async {
@@ -154,7 +154,7 @@ mod tests {
             fs::write(dir.path().join(name), text).unwrap();
             fs::File::open(dir.path().join(name)).unwrap().set_modified(MODIFIED).unwrap();
         }
-        let built_in = Page::BuiltIn(BuiltIn(find));
+        let built_in = Page::EmbeddedFiles(EmbeddedFiles(find));
         let on_disk = Page::Directory(dir.path().into());
         for (path, header, status, body) in [
             ("/", ("accept-encoding", "br"), 200, FILES[0].1),

@@ -21,7 +21,7 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{Semaphore, watch};
 use tokio_rustls::TlsAcceptor;
 
-use crate::analysis::{self, Published};
+use crate::analysis::{self, PublishedAnalysis};
 use crate::limits::{CLOSE_TIMEOUT, MAX_CONNECTIONS, MAX_RARE_CONNECTIONS, SHUTDOWN_TIMEOUT, WRITE_TIMEOUT};
 use crate::listener::{HttpLimits, HttpServer};
 use crate::room::{Room, Rooms};
@@ -145,7 +145,7 @@ impl Relay {
 
     /// Also serves the newest value of `analysis` at `/analysis.json`.
     #[must_use]
-    pub fn with_analysis(self, analysis: watch::Receiver<Published>) -> Self {
+    pub fn with_analysis(self, analysis: watch::Receiver<PublishedAnalysis>) -> Self {
         Self { router: self.router.merge(analysis::route(analysis)), ..self }
     }
 

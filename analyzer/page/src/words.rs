@@ -141,7 +141,7 @@ pub fn no_what_if(reason: &str) -> String {
 
 /// Summarizes the findings in one line.
 pub fn headline(analysis: &Analysis) -> String {
-    let verdict = report::of_checks(analysis);
+    let verdict = report::check_summary(analysis);
     if !verdict.is_empty() {
         // The list of checks has the reasons.
         let first_sentences = verdict.iter().filter_map(|sentences| sentences.split(". ").next());
@@ -199,7 +199,7 @@ pub fn reported_at(analysis: &Analysis, at: Timestamp, cursor: Timestamp) -> Opt
 
 pub fn reign(analysis: &Analysis, leadership: &Leadership) -> String {
     let Leadership { from, until, .. } = *leadership;
-    if !report::is_seen_to_begin(analysis, leadership) {
+    if !report::has_known_start(analysis, leadership) {
         return format!("by {}", instant(analysis, from));
     }
     format!("{} for {}", instant(analysis, from), length(analysis.axis, from, until.unwrap_or(analysis.end)))

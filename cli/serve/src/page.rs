@@ -28,7 +28,7 @@ fn default() -> Page {
     #[folder = "../../dist"]
     struct Files;
 
-    Page::BuiltIn(quorumscope_relay::BuiltIn(|path| {
+    Page::EmbeddedFiles(quorumscope_relay::EmbeddedFiles(|path| {
         let file = Files::get(path)?;
         Some((file.data, UNIX_EPOCH + Duration::from_secs(file.metadata.last_modified()?)))
     }))

@@ -7,7 +7,7 @@ use quorumscope_analysis::import::what_if;
 use quorumscope_analysis::report::{markdown, text};
 use quorumscope_analysis::time::wall_time;
 use quorumscope_analysis::{Analysis, Timestamp};
-use quorumscope_relay::Published;
+use quorumscope_relay::PublishedAnalysis;
 use tokio::sync::watch;
 
 use super::page::PageOptions;
@@ -72,7 +72,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     if wants_page {
-        let (_sender, published) = watch::channel(Published { json: json(&analysis)?.into(), is_live: false });
+        let (_sender, published) = watch::channel(PublishedAnalysis { json: json(&analysis)?.into(), is_live: false });
         block_on(async {
             arguments.page.serve(published).await?;
             shutdown_signal().await;

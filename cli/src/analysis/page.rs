@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use quorumscope_relay::{Published, Relay, Settings};
+use quorumscope_relay::{PublishedAnalysis, Relay, Settings};
 use tokio::sync::watch;
 
 use crate::failure::Failure;
@@ -39,7 +39,7 @@ impl PageOptions {
     }
 
     /// Prints the address, and serves in the background until the event loop ends.
-    pub async fn serve(&self, analysis: watch::Receiver<Published>) -> Result<(), Failure> {
+    pub async fn serve(&self, analysis: watch::Receiver<PublishedAnalysis>) -> Result<(), Failure> {
         let page = Some(page::choose(self.web_dir.as_deref()));
         let relay = Relay::bind(Settings { listen: self.listen, page, allowed_hosts: Vec::new(), rooms: Vec::new() });
         let relay = relay.await.map_err(|error| Failure::environment(error.to_string()))?.with_analysis(analysis);

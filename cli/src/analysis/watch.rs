@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quorumscope_analysis::watch::{Recording, Status, nats};
 use quorumscope_analysis::{Axis, Timestamp, time};
-use quorumscope_relay::Published;
+use quorumscope_relay::PublishedAnalysis;
 use quorumscope_server::config::parse_duration;
 use quorumscope_server::unix_now_us;
 use tokio::sync::{mpsc, watch};
@@ -109,7 +109,8 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         }
         let mut recording = Recording::new(format, urls, now());
         let first_lines = first_response(options, &mut recording, &mut responses).await?;
-        let (page, published) = watch::channel(Published { json: json(&recording.analysis())?.into(), is_live: true });
+        let (page, published) =
+            watch::channel(PublishedAnalysis { json: json(&recording.analysis())?.into(), is_live: true });
         if wants_page {
             options.page.serve(published).await?;
         }

@@ -107,7 +107,7 @@ impl<P: EpochProtocol> TestProtocol for Epochs<P> {
     }
 
     fn promise(message: &P::Message) -> Option<Promise> {
-        match P::see(message) {
+        match P::classify_ref(message) {
             ClassifiedRef::Own(message) => P::promise(message),
             ClassifiedRef::Later(epoch, message) => Some(within(EPOCH_SCOPES + epoch, P::promise(message)?)),
             ClassifiedRef::Epoch(Message::EndVote(vote)) => {

@@ -55,13 +55,13 @@ impl<R: Rules> Instance for HotStuff<R> {
         DiskImage { log, base, snapshot: snapshot.cloned(), ..DiskImage::empty() }
     }
 
-    fn succeed(&mut self, previous: &Self) {
+    fn take_over_from(&mut self, previous: &Self) {
         self.kernel.persist = previous.kernel.persist.clone();
         // The log may have shrunk if `Rule::EpochEndsAtChange`, which discards blocks after the final one, is disabled.
         self.kernel.persist.invalidate_after(self.kernel.log.last_index());
         self.kernel.applied = self.kernel.applied.max(previous.kernel.applied);
         self.kernel.apply_requested = self.kernel.apply_requested.max(previous.kernel.apply_requested);
-        self.accuser.succeed(&previous.accuser);
+        self.accuser.take_over_from(&previous.accuser);
         self.kernel.expiry = previous.kernel.expiry;
         self.pacemaker.timeout = previous.pacemaker.timeout;
     }

@@ -66,14 +66,14 @@ impl<R: Rules> Instance for Hybrid<R> {
         DiskImage { hard, log, base, snapshot: snapshot.cloned(), ..DiskImage::empty() }
     }
 
-    fn succeed(&mut self, previous: &Self) {
+    fn take_over_from(&mut self, previous: &Self) {
         self.writes = previous.writes.clone();
         self.writes.discard_pending();
         self.rounds.resume();
         self.rounds.inherit_timeout(previous.timeout());
         self.expiry = previous.expiry;
         self.rounds.set_expiry(previous.expiry);
-        self.accuser.succeed(&previous.accuser);
+        self.accuser.take_over_from(&previous.accuser);
     }
 
     fn issue(&mut self) -> WriteId {

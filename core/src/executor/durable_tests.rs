@@ -92,7 +92,7 @@ fn elected() -> (Node, Now) {
 }
 
 fn sync(node: &mut Node, now: Now) {
-    while let Some(write_id) = node.writing() {
+    while let Some(write_id) = node.last_pending_write() {
         node.step(now, Input::Written(write_id));
     }
 }
@@ -220,7 +220,7 @@ fn postponed_expiry_is_reported_once_earlier_one_is_close() {
 fn client_response_follows_applied_report() {
     let (mut node, now) = elected();
     node.step(now, Input::Propose(vec![Proposal::open_session(ClientId(1), RequestNumber(1))]));
-    node.step_once(now, Input::Written(node.writing().unwrap()));
+    node.step_once(now, Input::Written(node.last_pending_write().unwrap()));
     assert_eq!((node.applied(), node.outbox.responses.len()), (LogIndex(2), 0));
     let report = node.next_report().unwrap();
     assert!(matches!(node.next_report(), Some(Input::ExpiryAt(Some(_)))), "the session may expire");

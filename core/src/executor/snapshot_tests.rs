@@ -71,7 +71,7 @@ impl Fixture {
 
     fn step(&mut self, input: Input<crate::protocols::raft::Message>) {
         self.node.step(self.now, input);
-        while let Some(write_id) = self.node.writing() {
+        while let Some(write_id) = self.node.last_pending_write() {
             self.node.step(self.now, Input::Written(write_id));
         }
     }

@@ -320,7 +320,7 @@ fn snapshot_that_does_not_fit_blocks_no_checkpoint<S: Transfers>() {
 under_each_protocol!(deferred_snapshots_survive_random_faults);
 fn deferred_snapshots_survive_random_faults<S: Transfers>() {
     for seed in costly_seeds(0..120) {
-        deferring::<S>(seed, 30_000).rough_run(50);
+        deferring::<S>(seed, 30_000).run_with_faults(50);
     }
 }
 

@@ -46,7 +46,7 @@ fn assert_proposals_limited<P: EpochProtocol>() {
     large.dedup();
     assert!(!large.is_empty());
     for message in large {
-        assert_limited::<Epochs<P>>(&cluster.config, small[0], &P::later(1, message.clone()));
+        assert_limited::<Epochs<P>>(&cluster.config, small[0], &P::in_later_epoch(1, message.clone()));
     }
 }
 

@@ -138,7 +138,7 @@ fn pbft_replaces_primary_that_holds_requests() {
     }));
     cluster.serve(&[2, 3, 4], 30);
     assert_eq!(cluster.term(), 1);
-    assert!(cluster.noted(3, |event| matches!(event, pbft::Event::Complained { .. })));
+    assert!(cluster.has_event(3, |event| matches!(event, pbft::Event::Complained { .. })));
 }
 
 /// Whichever replica leads is slow, as under a load that saturates the primary's links. One replacement shows that.
@@ -331,7 +331,7 @@ fn pbft_complaints_expire() {
         let mut cluster = Cluster::<Pbft<_>>::new(4, 1);
         cluster.delays.insert((n(1), n(2)), 60_000);
         cluster.serve(&[1], 30);
-        assert!(cluster.noted(2, |event| matches!(event, pbft::Event::Complained { .. })));
+        assert!(cluster.has_event(2, |event| matches!(event, pbft::Event::Complained { .. })));
         cluster.delays.clear();
         cluster.run(pause_ms);
         for to in 1..=3 {

@@ -14,7 +14,7 @@ const WATCH_CAPACITY: usize = 64;
 
 /// The distinct attestations of each node in a run, without the forged ones.
 #[derive(Default)]
-pub struct Gathered {
+pub struct AttestationLog {
     /// Each signer's attestations, keyed by their encoding.
     by_signer: BTreeMap<NodeId, BTreeMap<Vec<u8>, SignedAttestation>>,
     headers: BTreeMap<Hash256, Header>,
@@ -22,7 +22,7 @@ pub struct Gathered {
     in_order: Vec<(NodeId, SignedAttestation)>,
 }
 
-impl Gathered {
+impl AttestationLog {
     /// Records an attestation, unless it is forged or a duplicate.
     pub fn take(&mut self, domain: &Domain, by: NodeId, signed: SignedAttestation) {
         let attestations = self.by_signer.entry(by).or_default();

@@ -40,10 +40,15 @@ fn with_and_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>
 
 /// Asserts that replicas agree under random faults and make progress afterwards. A full sweep must also emit every
 /// event named in `kinds`.
-pub fn rough_runs<S: TestProtocol>(seeds: u64, rounds: u64, start: impl Fn(u64) -> Cluster<S>, kinds: &[&str]) {
+pub fn survives_random_faults<S: TestProtocol>(
+    seeds: u64,
+    rounds: u64,
+    start: impl Fn(u64) -> Cluster<S>,
+    kinds: &[&str],
+) {
     let mut missing: BTreeSet<&str> = if sweep::is_whole() { kinds.iter().copied().collect() } else { BTreeSet::new() };
     for mut cluster in costly_seeds(0..seeds).map(start) {
-        cluster.rough_run(rounds);
+        cluster.run_with_faults(rounds);
         if !missing.is_empty() {
             let emitted = cluster.kinds_of_events();
             missing.retain(|kind| !emitted.contains(*kind));

@@ -18,25 +18,25 @@ use super::{Attack, Attackable, Attacker};
 
 impl<P: Instance + Attackable> Attackable for Epochs<P> {
     fn attack(attack: Attack, message: &P::Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<P::Message>> {
-        match P::see(message) {
+        match P::classify_ref(message) {
             ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::attack(attack, message, attacker)),
             ClassifiedRef::Later(epoch, message) => {
                 let lies = in_epoch(epoch, attacker, |attacker| P::attack(attack, message, attacker))?;
-                Some(lies.into_iter().map(|lie| P::later(epoch, lie)).collect())
+                Some(lies.into_iter().map(|lie| P::in_later_epoch(epoch, lie)).collect())
             }
             ClassifiedRef::Epoch(message) => {
-                let lies = about_epochs(attack, message, attacker)?;
-                Some(lies.into_iter().map(P::about_epochs).collect())
+                let lies = epoch_control(attack, message, attacker)?;
+                Some(lies.into_iter().map(P::epoch_control).collect())
             }
         }
     }
 
     fn react(attack: Attack, received: &P::Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, P::Message)> {
-        match P::see(received) {
+        match P::classify_ref(received) {
             ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::react(attack, message, attacker)),
             ClassifiedRef::Later(epoch, message) => {
                 let said = in_epoch(epoch, attacker, |attacker| P::react(attack, message, attacker)).into_iter();
-                said.map(|(to, message)| (to, P::later(epoch, message))).collect()
+                said.map(|(to, message)| (to, P::in_later_epoch(epoch, message))).collect()
             }
             ClassifiedRef::Epoch(_) => Vec::new(),
         }
@@ -45,13 +45,15 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
     fn censor(message: P::Message, censored: &dyn Fn(ClientId) -> bool) -> Option<P::Message> {
         match P::sort(message) {
             Classified::Own(message) => P::censor(message, censored),
-            Classified::Later(epoch, message) => P::censor(message, censored).map(|left| P::later(epoch, left)),
-            Classified::Epoch(message) => Some(P::about_epochs(*message)),
+            Classified::Later(epoch, message) => {
+                P::censor(message, censored).map(|left| P::in_later_epoch(epoch, left))
+            }
+            Classified::Epoch(message) => Some(P::epoch_control(*message)),
         }
     }
 
     fn should_store(received: &P::Message) -> bool {
-        match P::see(received) {
+        match P::classify_ref(received) {
             ClassifiedRef::Own(message) | ClassifiedRef::Later(_, message) => P::should_store(message),
             ClassifiedRef::Epoch(_) => false,
         }
@@ -68,7 +70,7 @@ where
     lie(&mut Attacker { config: &config, plan, me, rng: attacker.rng, memory })
 }
 
-fn about_epochs<P: Instance>(
+fn epoch_control<P: Instance>(
     attack: Attack,
     message: &Message,
     attacker: &mut Attacker<'_, Epochs<P>>,

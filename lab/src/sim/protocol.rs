@@ -182,6 +182,6 @@ impl<P: Replica> SimProtocol for Epochs<P> {
     }
 
     fn serves_state(message: &Self::Message) -> bool {
-        matches!(P::see(message), ClassifiedRef::Own(inner) | ClassifiedRef::Later(_, inner) if P::is_chunk(inner))
+        matches!(P::classify_ref(message), ClassifiedRef::Own(inner) | ClassifiedRef::Later(_, inner) if P::is_chunk(inner))
     }
 }

@@ -80,6 +80,6 @@ impl TabRoom for Connection {
     }
 
     fn filter(&mut self, records: &mut Vec<Record>) -> bool {
-        self.member.hide_learners(records)
+        self.member.filter_records(records)
     }
 }

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use self::members::{impairment, warning};
 use self::render::Block;
 pub use self::unchanged::findings as troubles;
-pub use self::verdict::verdict as of_checks;
+pub use self::verdict::verdict as check_summary;
 use crate::time::{self, count};
 use crate::{Analysis, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind};
 
@@ -86,7 +86,7 @@ fn blocks(analysis: &Analysis) -> Vec<Block> {
     add_section("Other groups", list(&groups::other_groups(analysis)));
     add_section("Causes", causes(analysis));
     let title = if analysis.group.is_empty() { "Leaders".to_owned() } else { format!("Leaders of {}", analysis.group) };
-    let has_duration = endings(analysis).any(|(leadership, _)| is_seen_to_begin(analysis, leadership));
+    let has_duration = endings(analysis).any(|(leadership, _)| has_known_start(analysis, leadership));
     add_section(&title, if has_duration { leaders(analysis) } else { unless_brief(leaders(analysis)) });
     add_section("Why each leadership ended", changes(analysis));
     add_section("Checks", unless_brief(checks(analysis, false)));
@@ -116,7 +116,7 @@ fn blocks(analysis: &Analysis) -> Vec<Block> {
 }
 
 fn summary(analysis: &Analysis) -> String {
-    let mut sentences = of_checks(analysis);
+    let mut sentences = check_summary(analysis);
     if let Some(leaderless) = &analysis.leaderless {
         sentences.push(leaderless.explanation.clone());
     }
@@ -335,7 +335,7 @@ fn leaders(analysis: &Analysis) -> Vec<Block> {
 
 fn leader_row(analysis: &Analysis, leadership: &Leadership) -> Vec<String> {
     let term = leadership.term.map_or("?".to_owned(), |term| term.to_string());
-    let is_start_known = is_seen_to_begin(analysis, leadership);
+    let is_start_known = has_known_start(analysis, leadership);
     let start = format!("{}{}", if is_start_known { "" } else { "by " }, time::format(analysis.axis, leadership.from));
 
     let length = leadership.until.unwrap_or(analysis.end).saturating_sub(leadership.from);
@@ -357,7 +357,7 @@ fn leader_row(analysis: &Analysis, leadership: &Leadership) -> Vec<String> {
 }
 
 /// Whether the input shows the leader's previous role. If not, the leadership may have started earlier.
-pub fn is_seen_to_begin(analysis: &Analysis, leadership: &Leadership) -> bool {
+pub fn has_known_start(analysis: &Analysis, leadership: &Leadership) -> bool {
     let unknown =
         |span: &Span| (span.lane, span.kind, span.until) == (leadership.leader, SpanKind::Unknown, leadership.from);
     analysis.axis != Axis::Wall || (leadership.from > analysis.begin && !analysis.spans.iter().any(unknown))

@@ -67,7 +67,7 @@ fn most_frequent_problem(analysis: &Analysis) -> Option<String> {
     let elected_at = analysis
         .leaders
         .first()
-        .filter(|leadership| super::is_seen_to_begin(analysis, leadership))
+        .filter(|leadership| super::has_known_start(analysis, leadership))
         .map(|leadership| leadership.from);
     let settled_at = elected_at.or(unnamed_leader(analysis).map(|mark| mark.at));
 

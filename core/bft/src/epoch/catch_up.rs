@@ -138,7 +138,7 @@ impl<P: Instance> Epochs<P> {
         if self.proof_limiter.allow(to, now, TimeDelta(self.settings.pause.0 / 2)) {
             let first = usize::try_from(epoch).unwrap_or(usize::MAX);
             let proofs: Vec<Arc<EpochProof>> = self.proofs.iter().skip(first).take(MAX_PROOFS).cloned().collect();
-            out.send(to, P::about_epochs(Message::Proofs(proofs)), None);
+            out.send(to, P::epoch_control(Message::Proofs(proofs)), None);
         }
     }
 
@@ -153,7 +153,7 @@ impl<P: Instance> Epochs<P> {
     fn send_epoch(&mut self, now: Now, to: NodeId, out: &mut EffectsOf<P>) -> bool {
         let is_allowed = self.request_limiter.allow(to, now, TimeDelta(self.settings.pause.0 / 2));
         if is_allowed {
-            out.send(to, P::about_epochs(Message::Here { epoch: self.epoch() }), self.epoch_write);
+            out.send(to, P::epoch_control(Message::Here { epoch: self.epoch() }), self.epoch_write);
         }
         is_allowed
     }
@@ -190,7 +190,7 @@ impl<P: Instance> Epochs<P> {
             self.next.get_or_insert(NextEpoch { proof, deadline: now.mono + self.settings.pause });
         } else {
             self.begin(now, chain, None, out);
-            out.send(from, P::about_epochs(Message::Here { epoch: self.epoch() }), self.epoch_write);
+            out.send(from, P::epoch_control(Message::Here { epoch: self.epoch() }), self.epoch_write);
         }
     }
 
@@ -199,7 +199,7 @@ impl<P: Instance> Epochs<P> {
         let Some(proof) = self.proofs.last() else { return };
         for to in small_sort::distinct(recipients.copied()) {
             if to != self.id {
-                out.send(to, P::about_epochs(Message::Proofs(vec![Arc::clone(proof)])), None);
+                out.send(to, P::epoch_control(Message::Proofs(vec![Arc::clone(proof)])), None);
             }
         }
     }
@@ -223,6 +223,6 @@ impl<P: Instance> Epochs<P> {
         }
         let tree = self.instance.newest_state().and_then(|state| state.data.tree().ok());
         let chunk = self.budget.serve_chunk(to, fetch, tree.as_ref(), self.settings.chunk_bytes);
-        out.send(to, P::later(self.epoch(), self.instance.chunk(chunk)), None);
+        out.send(to, P::in_later_epoch(self.epoch(), self.instance.chunk(chunk)), None);
     }
 }

@@ -58,7 +58,7 @@ impl<P: Instance> Epochs<P> {
         let Some(index) = self.index_of(self.id) else { return };
         let Some(&Some(vote)) = self.votes.get(index) else { return };
         for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
-            out.send(*to, P::about_epochs(Message::EndVote(Box::new(vote))), None);
+            out.send(*to, P::epoch_control(Message::EndVote(Box::new(vote))), None);
         }
     }
 
@@ -158,7 +158,7 @@ impl<P: Instance> Epochs<P> {
         image.format = format_of(self.format.as_ref(), &self.members);
         image.incarnation = self.incarnation;
         let mut instance = P::recover(&config, self.id, &image, self.seed.wrapping_add(proof.epoch), now);
-        instance.succeed(&self.instance);
+        instance.take_over_from(&self.instance);
         self.instance = instance;
 
         // Count votes among the new voters.

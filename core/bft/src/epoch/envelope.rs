@@ -31,16 +31,16 @@ pub enum ClassifiedRef<'a, M> {
 /// A protocol message type that can carry an epoch number or an epoch control message.
 pub trait Envelope: Sized {
     /// Wraps `message` in an envelope for `epoch`.
-    fn later(epoch: u64, message: Self) -> Self;
+    fn in_later_epoch(epoch: u64, message: Self) -> Self;
 
     /// Wraps an epoch control message.
-    fn about_epochs(message: message::Message) -> Self;
+    fn epoch_control(message: message::Message) -> Self;
 
     /// Classifies the message.
-    fn sort(self) -> Classified<Self>;
+    fn classify(self) -> Classified<Self>;
 
     /// Like `sort`, but borrows the message.
-    fn see(&self) -> ClassifiedRef<'_, Self>;
+    fn classify_ref(&self) -> ClassifiedRef<'_, Self>;
 }
 
 /// A protocol's hard state that embeds the hard state of the epoch layer.
@@ -58,15 +58,15 @@ pub trait EpochStorage {
 macro_rules! in_epochs {
     ($message:ident :: $later:ident, $hard:ident) => {
         impl $crate::epoch::Envelope for $message {
-            fn later(epoch: u64, message: Self) -> Self {
+            fn in_later_epoch(epoch: u64, message: Self) -> Self {
                 Self::$later { epoch, message: Box::new(message) }
             }
 
-            fn about_epochs(message: $crate::epoch::Message) -> Self {
+            fn epoch_control(message: $crate::epoch::Message) -> Self {
                 Self::Epoch(Box::new(message))
             }
 
-            fn sort(self) -> $crate::epoch::Classified<Self> {
+            fn classify(self) -> $crate::epoch::Classified<Self> {
                 match self {
                     Self::$later { epoch, message } => $crate::epoch::Classified::Later(epoch, *message),
                     Self::Epoch(message) => $crate::epoch::Classified::Epoch(message),
@@ -74,7 +74,7 @@ macro_rules! in_epochs {
                 }
             }
 
-            fn see(&self) -> $crate::epoch::ClassifiedRef<'_, Self> {
+            fn classify_ref(&self) -> $crate::epoch::ClassifiedRef<'_, Self> {
                 match self {
                     Self::$later { epoch, message } => $crate::epoch::ClassifiedRef::Later(*epoch, message),
                     Self::Epoch(message) => $crate::epoch::ClassifiedRef::Epoch(message),

@@ -84,7 +84,7 @@ pub trait Instance: Protocol<Message: Envelope, Hard: EpochStorage, Event: From<
 
     /// Takes over the disk and the state machine from the previous instance. Write numbering continues, and in-flight
     /// writes and applies are not reissued. Convictions and the next expiry carry over.
-    fn succeed(&mut self, previous: &Self);
+    fn take_over_from(&mut self, previous: &Self);
 
     /// Allocates the instance's next write ID for a write that `Epochs` issues itself.
     fn issue(&mut self) -> WriteId;
@@ -105,23 +105,23 @@ pub trait Instance: Protocol<Message: Envelope, Hard: EpochStorage, Event: From<
     fn newest_state(&self) -> Option<&Arc<Snapshot>>;
 
     /// Wraps `message` in an envelope for `epoch`.
-    fn later(epoch: u64, message: Self::Message) -> Self::Message {
-        Envelope::later(epoch, message)
+    fn in_later_epoch(epoch: u64, message: Self::Message) -> Self::Message {
+        Envelope::in_later_epoch(epoch, message)
     }
 
     /// Wraps an epoch control message.
-    fn about_epochs(message: message::Message) -> Self::Message {
-        Envelope::about_epochs(message)
+    fn epoch_control(message: message::Message) -> Self::Message {
+        Envelope::epoch_control(message)
     }
 
     /// Classifies a message by its envelope.
-    fn sort(message: Self::Message) -> Classified<Self::Message> {
-        message.sort()
+    fn classify(message: Self::Message) -> Classified<Self::Message> {
+        message.classify()
     }
 
     /// Like `sort`, but borrows the message.
-    fn see(message: &Self::Message) -> ClassifiedRef<'_, Self::Message> {
-        message.see()
+    fn classify_ref(message: &Self::Message) -> ClassifiedRef<'_, Self::Message> {
+        message.classify_ref()
     }
 
     /// The request for a snapshot chunk, if the message is one.

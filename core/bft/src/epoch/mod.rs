@@ -218,7 +218,7 @@ impl<P: Instance> Protocol for Epochs<P> {
     }
 
     fn claims(&self, from: NodeId, message: &P::Message, claims: &mut Vec<SignatureCheck>) {
-        match P::see(message) {
+        match P::classify_ref(message) {
             ClassifiedRef::Epoch(message) => self.claims_of(from, message, claims),
             ClassifiedRef::Own(message) if self.epoch() == 0 => self.instance.claims(from, message, claims),
             ClassifiedRef::Later(epoch, message) if self.epoch() == epoch => {
@@ -280,7 +280,7 @@ impl<P: Instance> Epochs<P> {
         if self.format.is_none() || from == self.id {
             return;
         }
-        match P::sort(message) {
+        match P::classify(message) {
             Classified::Own(message) => self.receive_in(now, from, 0, message, out),
             Classified::Later(epoch, message) => self.receive_in(now, from, epoch, message, out),
             Classified::Epoch(message) => self.on_epoch(now, from, *message, out),
@@ -315,7 +315,7 @@ impl<P: Instance> Epochs<P> {
         }
         for effect in out.iter_mut().skip(earlier_effects) {
             if let Effect::Send { message, after, .. } = effect {
-                *message = P::later(epoch, message.clone());
+                *message = P::in_later_epoch(epoch, message.clone());
                 *after = self.epoch_write.max(*after);
             }
         }

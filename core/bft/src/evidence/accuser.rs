@@ -86,7 +86,7 @@ impl Accuser {
     }
 
     /// Takes over the evidence and convictions of the previous instance.
-    pub fn succeed(&mut self, previous: &Self) {
+    pub fn take_over_from(&mut self, previous: &Self) {
         self.pending.clone_from(&previous.pending);
         self.convictions.clone_from(&previous.convictions);
         self.broadcast_at = previous.broadcast_at;

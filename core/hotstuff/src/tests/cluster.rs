@@ -44,7 +44,7 @@ pub(super) fn small_limits(config: &mut Config<Switches>) {
 
 /// The epoch of a message, and the message without its envelope.
 pub(super) fn unwrapped(message: &Message) -> (u64, &Message) {
-    if let ClassifiedRef::Later(epoch, message) = message.see() { (epoch, message) } else { (0, message) }
+    if let ClassifiedRef::Later(epoch, message) = message.classify_ref() { (epoch, message) } else { (0, message) }
 }
 
 #[easy_ext::ext(ClusterExt)]

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use quorumscope_bft::evidence::Offence;
 use quorumscope_testing::cluster::pick_byzantine;
-use quorumscope_testing::evidence::{Gathered, Tally};
+use quorumscope_testing::evidence::{AttestationLog, Tally};
 use quorumscope_testing::{costly_seeds, sweep};
 
 use super::super::Message;
@@ -12,9 +12,9 @@ use super::{byzantine, random};
 use crate::accuse::attestations_in_hotstuff;
 
 /// The attestations in all messages of a run.
-fn gather(cluster: &Cluster) -> Gathered {
+fn gather(cluster: &Cluster) -> AttestationLog {
     let domain = cluster.config.domain();
-    let mut gathered = Gathered::default();
+    let mut gathered = AttestationLog::default();
     for (from, _, message) in &cluster.sent {
         if let Message::Proposal(proposal) = message {
             gathered.show(proposal.block.header());

@@ -127,6 +127,6 @@ fn opening_ignores_votes_beyond_small_window() {
         let subject = VoteTarget { view: Term(0), sequence: Sequence(sequence), hash: Hash256([7; 32]) };
         let signature = sign(n(4), &subject.prepare(&domain));
         opening.deliver(n(4), n(2), pbft::Message::Prepare(Vote { subject, signature }));
-        assert_eq!(opening.noted(2, is_outside), is_ignored);
+        assert_eq!(opening.has_event(2, is_outside), is_ignored);
     }
 }

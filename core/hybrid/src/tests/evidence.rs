@@ -8,7 +8,7 @@ use quorumscope_base::types::{NodeId, Sequence, Term};
 use quorumscope_bft::evidence::{Attestation, Evidence, Offence, SignedAttestation};
 use quorumscope_pbft::testing::pbft_settings;
 use quorumscope_testing::cluster::{n, settings};
-use quorumscope_testing::evidence::{Gathered, Tally};
+use quorumscope_testing::evidence::{AttestationLog, Tally};
 use quorumscope_testing::{costly_seeds, sign, sweep};
 
 use super::returning::{all_in, short_dwell_cluster};
@@ -38,9 +38,9 @@ fn two_histories(culprit: NodeId, signer: NodeId, instance: u64) -> Arc<Evidence
 }
 
 /// Collects the attestations in the first era's two-round messages and stop statements.
-fn gather(cluster: &Cluster) -> Gathered {
+fn gather(cluster: &Cluster) -> AttestationLog {
     let domain = domain(0);
-    let mut gathered = Gathered::default();
+    let mut gathered = AttestationLog::default();
     let mut take = |by, signed| gathered.take(&domain, by, signed);
     for (from, _, message) in &cluster.sent {
         match message {

@@ -32,7 +32,7 @@ impl Member {
     ///
     /// Returns whether other tabs are shown than before. If so, call [`RecordingExecutor::reset_status`].
     #[must_use]
-    pub fn hide_learners(&mut self, records: &mut Vec<Record>) -> bool {
+    pub fn filter_records(&mut self, records: &mut Vec<Record>) -> bool {
         let Some(notice) = &self.notice else { return false };
         let Some(admission) = &self.admission else { return false };
         let is_shown = |node: NodeId| node < admission.params.first_tab || notice.shown.contains(&node);
@@ -98,7 +98,7 @@ impl Member {
         has_full_state: bool,
     ) {
         let mut records = core::mem::take(&mut node.recorder().records);
-        if self.hide_learners(&mut records) {
+        if self.filter_records(&mut records) {
             node.reset_status();
         }
         if !records.is_empty() {

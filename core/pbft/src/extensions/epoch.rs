@@ -62,14 +62,14 @@ impl<R: Rules> Instance for Pbft<R> {
         }
     }
 
-    fn succeed(&mut self, before: &Self) {
+    fn take_over_from(&mut self, before: &Self) {
         self.kernel.persist = before.kernel.persist.clone();
         self.kernel.apply_requested = before.kernel.apply_requested;
         self.kernel.applied = before.kernel.applied;
         self.snapshots.installing = before.snapshots.installing;
         self.kernel.expiry = before.kernel.expiry;
         self.timers.timeout = before.timers.timeout;
-        self.accuser.succeed(&before.accuser);
+        self.accuser.take_over_from(&before.accuser);
     }
 
     fn issue(&mut self) -> WriteId {

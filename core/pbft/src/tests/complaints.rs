@@ -91,12 +91,12 @@ fn overdue_expiry_causes_complaints() {
 fn all_replicas_vote_after_random_faults() {
     for seed in costly_seeds(0..30) {
         let mut cluster = start(4, seed);
-        cluster.rough_run(40);
+        cluster.run_with_faults(40);
         assert_all_vote(&mut cluster);
     }
 }
 
 #[test]
 fn complaints_tolerate_byzantine_replicas() {
-    properties::rough_runs(12, 30, |seed| start(4, seed).with_f_byzantine(), &[]);
+    properties::survives_random_faults(12, 30, |seed| start(4, seed).with_f_byzantine(), &[]);
 }

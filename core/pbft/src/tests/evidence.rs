@@ -6,7 +6,7 @@ use quorumscope_base::rules::Rule;
 use quorumscope_base::types::NodeId;
 use quorumscope_bft::evidence::Offence;
 use quorumscope_testing::cluster::{FAULTY, Network, pick_byzantine};
-use quorumscope_testing::evidence::{Gathered, Tally};
+use quorumscope_testing::evidence::{AttestationLog, Tally};
 use quorumscope_testing::{costly_seeds, sweep};
 
 use super::cluster::{Cluster, n, settings};
@@ -14,9 +14,9 @@ use crate::extensions::accuse::attestations_in_pbft;
 use crate::testing::pbft_settings;
 
 /// The attestations in all messages of a run.
-fn gather(cluster: &Cluster) -> Gathered {
+fn gather(cluster: &Cluster) -> AttestationLog {
     let (domain, quorum) = (pbft_settings(settings(4)).domain(), ByzantineQuorum::of(&cluster.voters(), false));
-    let mut gathered = Gathered::default();
+    let mut gathered = AttestationLog::default();
     for (from, _, message) in &cluster.sent {
         attestations_in_pbft(message, *from, &quorum, &mut |by, signed| gathered.take(&domain, by, signed));
     }
@@ -26,7 +26,7 @@ fn gather(cluster: &Cluster) -> Gathered {
 /// Runs a cluster under random faults and asserts that only nodes in `byzantine_nodes` are convicted.
 fn judge_run(nodes: u32, seed: u64, rounds: u64, byzantine_nodes: &[NodeId], tally: &mut Tally) {
     let mut cluster = Cluster::new(nodes, seed).with_byzantine(byzantine_nodes.to_vec());
-    cluster.rough_run(rounds);
+    cluster.run_with_faults(rounds);
     gather(&cluster).judge(&pbft_settings(settings(nodes)).domain(), byzantine_nodes, seed, tally);
 }
 
@@ -50,7 +50,7 @@ fn known_convictions_are_prefix_of_committed_ones() {
     let mut decided = 0;
     for seed in sweep::seeds(0..20) {
         let mut cluster = Cluster::new(4, seed).with_f_byzantine();
-        cluster.rough_run(25);
+        cluster.run_with_faults(25);
         cluster.run(3_000);
         for node in cluster.honest() {
             let (recorded, known) = (node.machine().convicted(), node.protocol().accuser.convictions());

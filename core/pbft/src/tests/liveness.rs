@@ -34,7 +34,7 @@ fn idle_replica_joins_view_change() {
 #[test]
 fn primary_censoring_one_client_is_replaced() {
     stops_without(Rule::PbftTimerOfOneRequest, |cluster: &mut Cluster| {
-        cluster.deaf = Some((n(1), ClientId(2)));
+        cluster.dropped_client = Some((n(1), ClientId(2)));
         cluster.tamper = Some(Box::new(|_, to, message| match message {
             Message::Requests(mut relayed) if to == n(1) => {
                 relayed.bundles.retain(|bundle| bundle.client() != ClientId(2));

@@ -35,7 +35,7 @@ fn silent_primary_is_replaced() {
     cluster.crash(1);
     cluster.submit_one(1, &[1]);
     assert!(cluster.run_until(3_000, Cluster::all_done), "views: {:?}", [2, 3, 4].map(|node| cluster.view(node)));
-    assert!(cluster.noted(2, |event| matches!(event, Event::NewViewMade { .. })));
+    assert!(cluster.has_event(2, |event| matches!(event, Event::NewViewMade { .. })));
     cluster.submit_at(&[n(2)], 1, &[2]);
     assert!(cluster.run_until(100, Cluster::all_done), "the new primary orders at once");
     cluster.assert_agreement();
@@ -138,7 +138,7 @@ fn lagging_replica_fetches_stable_checkpoint() {
     cluster.wait_for(1_000, Cluster::all_done);
     cluster.restart(4);
     cluster.settle(2_000);
-    assert!(cluster.noted(4, |event| matches!(event, Event::Kernel(KernelEvent::Transferred { .. }))));
+    assert!(cluster.has_event(4, |event| matches!(event, Event::Kernel(KernelEvent::Transferred { .. }))));
     assert_eq!(cluster.executed(4), cluster.executed(1));
     assert_eq!(cluster.replica(4).replica().phase, Phase::Normal);
 }

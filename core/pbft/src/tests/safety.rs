@@ -205,7 +205,8 @@ fn prepared_certificate_survives_restart_after_commit() {
         cluster.submit_one(1, &[1]);
         // All replicas store the pre-prepare. Only replica 1 stores anything after it.
         let accepted = |cluster: &Cluster, node: u32| {
-            cluster.noted(node, |event| matches!(event, Event::Prepared { .. })) && cluster.node(1).writing().is_none()
+            cluster.has_event(node, |event| matches!(event, Event::Prepared { .. }))
+                && cluster.node(1).last_pending_write().is_none()
         };
         cluster.slow = [2, 3, 4].map(n).into();
         cluster.slow_after_first_write = true;
@@ -255,7 +256,7 @@ fn view_change_is_sent_after_it_is_durable() {
         cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
         slow_disks(&mut cluster);
         let left = |cluster: &Cluster| {
-            cluster.noted(2, |event| matches!(event, Event::ViewChangeCounted { from, .. } if from.0 > 2))
+            cluster.has_event(2, |event| matches!(event, Event::ViewChangeCounted { from, .. } if from.0 > 2))
         };
         assert_eq!(cluster.run_until(2_000, left), !on);
         cluster.crash_and_lose(3);
@@ -290,7 +291,7 @@ fn forged_snapshot_is_discarded() {
         }));
         cluster.restart(4);
         cluster.run(3_000);
-        assert_eq!(cluster.noted(4, |event| matches!(event, Event::Kernel(KernelEvent::InvalidChunk { .. }))), on);
+        assert_eq!(cluster.has_event(4, |event| matches!(event, Event::Kernel(KernelEvent::InvalidChunk { .. }))), on);
         assert_eq!((cluster.has_one_state(), cluster.agrees()), (on, on));
     }
 }

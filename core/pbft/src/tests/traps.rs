@@ -81,8 +81,8 @@ fn unprepared_request_is_reproposed_in_next_view() {
     cluster.lose(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
     cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
     cluster.run(60);
-    assert!((2..=4).all(|node| cluster.noted(node, |event| matches!(event, Event::PrePrepareAccepted { .. }))));
-    assert!(!(1..=4).any(|node| cluster.noted(node, |event| matches!(event, Event::Prepared { .. }))));
+    assert!((2..=4).all(|node| cluster.has_event(node, |event| matches!(event, Event::PrePrepareAccepted { .. }))));
+    assert!(!(1..=4).any(|node| cluster.has_event(node, |event| matches!(event, Event::Prepared { .. }))));
     cluster.wait_for(5_000, Cluster::all_done);
     assert!(cluster.view(2) > 0);
     cluster.assert_agreement();

@@ -359,7 +359,7 @@ impl Cluster {
     }
 
     /// Whether `node` has emitted an event that matches `wanted`.
-    pub(super) fn noted(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> bool {
+    pub(super) fn has_event(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> bool {
         self.node(node).hook.events.iter().any(wanted)
     }
 }

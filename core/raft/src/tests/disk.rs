@@ -109,7 +109,7 @@ fn stalled_leader_steps_down_if_transfer_fails() {
     let mut cluster = hung(Cluster::new(3));
     beat(&mut cluster, |message| !matches!(message, Message::TimeoutNow(_)));
     let left = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::DiskHangs, .. });
-    assert!(cluster.noted(1, left));
+    assert!(cluster.has_event(1, left));
     assert!(!cluster.responses(1).is_empty(), "its clients are redirected");
     for _ in 0..5 {
         cluster.time_out(1);
@@ -135,7 +135,7 @@ fn follower_with_stalled_disk_rejects_pre_vote() {
     cluster.deliver_among(&[2, 3]);
     let rejected =
         |event: &Event| matches!(event, Event::VoteDecided { rejection: Some(VoteRejection::DiskHangs), .. });
-    assert!(cluster.noted(3, rejected));
+    assert!(cluster.has_event(3, rejected));
     assert_eq!(cluster.term(2), 1, "no node increases its term");
 }
 

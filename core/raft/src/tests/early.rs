@@ -30,7 +30,7 @@ fn relaxed_command_gets_early_ack_then_result() {
     assert_eq!(told(&cluster, number), [accepted(2, 1)]);
     assert_eq!(cluster.commit(1), 1, "no other node has the entry");
     let why = Event::AcknowledgedEarly { index: LogIndex(2), term: Term(1), commit: LogIndex(1) };
-    assert!(cluster.noted(1, |event| *event == why));
+    assert!(cluster.has_event(1, |event| *event == why));
     cluster.deliver();
     assert!(matches!(&told(&cluster, number)[..], [_, Outcome::Applied { index: LogIndex(2), .. }]));
 }

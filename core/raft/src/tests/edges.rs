@@ -76,10 +76,10 @@ fn edge_cannot_be_promoted_or_resubscribed() {
     let mut cluster = with_edge(|_| {});
     cluster.reconfigure(1, &[], &[4], &[]);
     let rejected = ChangeRejection::Invalid(InvalidMembershipChange::IsObserver(n(4)));
-    assert!(cluster.noted(1, |event| *event == Event::ChangeRejected { reason: rejected }));
+    assert!(cluster.has_event(1, |event| *event == Event::ChangeRejected { reason: rejected }));
     cluster.subscribe(1, 4, 8);
     let rejected = ChangeRejection::Invalid(InvalidMembershipChange::IsMember(n(4)));
-    assert!(cluster.noted(1, |event| *event == Event::ChangeRejected { reason: rejected }));
+    assert!(cluster.has_event(1, |event| *event == Event::ChangeRejected { reason: rejected }));
 }
 
 #[test]
@@ -146,9 +146,9 @@ fn former_edge_rejects_full_log_and_promotion() {
     cluster.time_out(1);
     cluster.deliver();
     let rejected = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::PartialStore, .. });
-    assert!(cluster.noted(4, rejected));
+    assert!(cluster.has_event(4, rejected));
     cluster.reconfigure(1, &[], &[4], &[]);
-    assert!(cluster.noted(1, |e| *e == Event::ChangeRejected { reason: ChangeRejection::NotCaughtUp(n(4)) }));
+    assert!(cluster.has_event(1, |e| *e == Event::ChangeRejected { reason: ChangeRejection::NotCaughtUp(n(4)) }));
     cluster.snapshot(1);
     cluster.time_out(1);
     cluster.deliver();
@@ -216,7 +216,7 @@ fn edge_ignores_stale_leader() {
     let subscription = quorumscope_base::edge::Edge::new(n(4), [7]).subscription();
     cluster.hand(3, 4, Message::FeedEdge(Box::new(crate::FeedEdge { subscription, append })));
     let stale = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::StaleTerm, .. });
-    assert!(cluster.noted(4, stale));
+    assert!(cluster.has_event(4, stale));
     assert_eq!(cluster.node(4).protocol().leader(), Some(n(1)));
 }
 

@@ -57,12 +57,12 @@ fn vote_rejects_second_candidate_in_term() {
     cluster.hand(1, 3, request(1, 0, 0));
     cluster.hand(2, 3, request(1, 0, 0));
     let rejected = |event: &Event| matches!(event, Event::VoteDecided { rejection: Some(VoteRejection::AlreadyVotedFor(node)), .. } if *node == n(1));
-    assert!(cluster.noted(3, rejected));
+    assert!(cluster.has_event(3, rejected));
 
     let mut broken = Cluster::without(3, Rule::OneVotePerTerm);
     broken.hand(1, 3, request(1, 0, 0));
     broken.hand(2, 3, request(1, 0, 0));
-    assert!(!broken.noted(3, rejected), "only the rule rejects it");
+    assert!(!broken.has_event(3, rejected), "only the rule rejects it");
 }
 
 /// §5.4.1: the later last term wins.
@@ -70,7 +70,9 @@ fn vote_rejects_second_candidate_in_term() {
 fn longer_log_with_older_term_loses() {
     let mut cluster = Cluster::with_logs(3, &[&[1, 1, 1, 1], &[1, 3]], |_| {});
     cluster.hand(1, 2, request(4, 4, 1));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { rejection: Some(VoteRejection::LogBehind), .. })));
+    assert!(
+        cluster.has_event(2, |e| matches!(e, Event::VoteDecided { rejection: Some(VoteRejection::LogBehind), .. }))
+    );
 }
 
 /// §5.4.1: with equal last terms the longer log wins.
@@ -78,9 +80,11 @@ fn longer_log_with_older_term_loses() {
 fn vote_rejects_shorter_log_and_accepts_equal() {
     let mut cluster = Cluster::with_logs(1, &[&[1], &[1, 1], &[1, 1]], |_| {});
     cluster.hand(1, 2, request(2, 1, 1));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { rejection: Some(VoteRejection::LogBehind), .. })));
+    assert!(
+        cluster.has_event(2, |e| matches!(e, Event::VoteDecided { rejection: Some(VoteRejection::LogBehind), .. }))
+    );
     cluster.hand(3, 2, request(2, 2, 1));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { rejection: None, .. })));
+    assert!(cluster.has_event(2, |e| matches!(e, Event::VoteDecided { rejection: None, .. })));
 }
 
 /// §5.1: a server that sees a higher term adopts it and becomes a follower.
@@ -151,8 +155,10 @@ fn vote_survives_restart() {
     cluster.restart(n(3));
     cluster.hand(2, 3, request(1, 0, 0));
     assert!(
-        cluster
-            .noted(3, |e| matches!(e, Event::VoteDecided { rejection: Some(VoteRejection::AlreadyVotedFor(_)), .. }))
+        cluster.has_event(3, |e| matches!(
+            e,
+            Event::VoteDecided { rejection: Some(VoteRejection::AlreadyVotedFor(_)), .. }
+        ))
     );
 }
 
@@ -198,7 +204,7 @@ fn pre_vote_does_not_disrupt_healthy_leader() {
     assert_eq!(cluster.role(3), Role::PreCandidate);
     cluster.deliver();
     let rejected = |event: &Event| matches!(event, Event::VoteDecided { pre_vote: true, rejection: Some(VoteRejection::LeaderAlive(leader)), .. } if *leader == n(1));
-    assert!(cluster.noted(1, rejected) && cluster.noted(2, rejected));
+    assert!(cluster.has_event(1, rejected) && cluster.has_event(2, rejected));
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Follower, 1));
 }
@@ -225,5 +231,5 @@ fn candidate_reports_votes_received_so_far() {
         cluster.hand(voter, 1, Message::RequestVoteReply(RequestVoteReply { term: Term(1), vote_granted }));
     }
     assert_eq!(cluster.node(1).protocol().status().votes, [(n(1), true), (n(2), true), (n(3), false)]);
-    assert!(cluster.noted(1, |event| matches!(event, Event::VoteCounted { granted_total: 2, needed: 3, .. })));
+    assert!(cluster.has_event(1, |event| matches!(event, Event::VoteCounted { granted_total: 2, needed: 3, .. })));
 }

@@ -107,7 +107,7 @@ fn remote_learner_catches_up_and_is_promoted() {
         cluster.deliver_among(&[1, 2, 3]);
     }
     cluster.reconfigure(1, &[], &[4], &[]);
-    assert!(cluster.noted(1, |e| *e == Event::ChangeRejected { reason: ChangeRejection::NotCaughtUp(n(4)) }));
+    assert!(cluster.has_event(1, |e| *e == Event::ChangeRejected { reason: ChangeRejection::NotCaughtUp(n(4)) }));
     for _ in 0..3 {
         heartbeat(&mut cluster);
     }
@@ -189,7 +189,7 @@ fn feeder_sends_only_entries_matching_leader() {
         let sends = cluster.network.iter().any(|envelope| matches!(envelope.message, Message::Relayed(_)));
         assert_eq!(sends, !rule_on, "only the rule withholds the entry");
         let rejected = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::Outdated, .. });
-        assert_eq!(cluster.noted(3, rejected), rule_on);
+        assert_eq!(cluster.has_event(3, rejected), rule_on);
         assert_eq!(cluster.commit(3), 0, "the node commits nothing");
     }
 }

@@ -96,7 +96,7 @@ fn full_entry_window_is_reported() {
     let mut cluster = Cluster::with(3, |config| config.max_entries_in_flight = 2);
     cluster.elect(1);
     cluster.propose_batch(1, &[1; 3]);
-    assert!(cluster.noted(1, |event| *event == Event::WindowFull { follower: n(3), limit: Limit::Entries(2) }));
+    assert!(cluster.has_event(1, |event| *event == Event::WindowFull { follower: n(3), limit: Limit::Entries(2) }));
 }
 
 /// Known pitfall: a commit must release the uncommitted bytes, or the leader rejects proposals forever.
@@ -114,7 +114,7 @@ fn uncommitted_byte_limit_rejects_until_commit() {
         assert_eq!(rejected(&cluster, 1), expected, "the limit rejects the proposal");
         let limit = Some(Limit::Bytes(100));
         let noted = |event: &Event| matches!(event, Event::ProposalRejected { limit: found, .. } if *found == limit);
-        assert_eq!(cluster.noted(1, noted), bound == 100);
+        assert_eq!(cluster.has_event(1, noted), bound == 100);
         for _ in 0..5 {
             cluster.deliver();
             cluster.propose_batch(1, &[100]);

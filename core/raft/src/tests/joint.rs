@@ -84,7 +84,7 @@ fn removed_leader_does_not_count_itself() {
     cluster.time_out(1);
     cluster.deliver();
     assert_eq!((cluster.commit(2), cluster.role(1)), (3, Role::Learner));
-    assert!(cluster.noted(1, |e| matches!(e, Event::BecameFollower { reason: FollowerReason::Removed, .. })));
+    assert!(cluster.has_event(1, |e| matches!(e, Event::BecameFollower { reason: FollowerReason::Removed, .. })));
 }
 
 /// Known pitfall: a snapshot can demote a voter. n3 is partitioned while it is removed and re-added as a learner, and

@@ -34,7 +34,7 @@ fn leader_steps_down_without_quorum() {
         cluster.isolate(1);
         assert_eq!(cluster.role(1) == Role::Follower, rule_on, "only the rule ends it");
         let lost = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::QuorumLost, .. });
-        assert_eq!(cluster.noted(1, lost), rule_on);
+        assert_eq!(cluster.has_event(1, lost), rule_on);
         assert_eq!(cluster.term(1), 1, "the node keeps its term and vote");
         assert_eq!(cluster.node(1).disk().hard.voted_for, Some(n(1)));
     }
@@ -73,7 +73,7 @@ fn follower_with_live_leader_ignores_request_vote() {
         cluster.hand(3, 2, request(7, false));
         assert_eq!(cluster.term(2) == 1, rule_on, "only the rule preserves the term");
         let rejected = |event: &Event| matches!(event, Event::VoteDecided { pre_vote: false, rejection: Some(VoteRejection::LeaderAlive(leader)), .. } if *leader == n(1));
-        assert_eq!(cluster.noted(2, rejected), rule_on);
+        assert_eq!(cluster.has_event(2, rejected), rule_on);
     }
 }
 
@@ -89,7 +89,7 @@ fn vote_is_granted_after_minimum_election_timeout() {
     let mut cluster = led(|_| {});
     millis(&mut cluster, 150);
     cluster.hand(3, 2, request(7, false));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, rejection: None, .. })));
+    assert!(cluster.has_event(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, rejection: None, .. })));
 }
 
 /// The vote lease holds even if the node learns of a higher term from another message.
@@ -100,7 +100,7 @@ fn higher_term_does_not_end_vote_lease() {
     assert_eq!(cluster.term(2), 7);
     cluster.hand(3, 2, request(7, false));
     let granted = |e: &Event| matches!(e, Event::VoteDecided { pre_vote: false, term: Term(7), rejection: None, .. });
-    assert!(!cluster.noted(2, granted));
+    assert!(!cluster.has_event(2, granted));
     assert_eq!(cluster.node(2).disk().hard.voted_for, None);
 }
 
@@ -119,7 +119,7 @@ fn restarted_node_withholds_votes_for_minimum_timeout() {
     assert_eq!(cluster.term(2), 1);
     millis(&mut cluster, 150);
     cluster.hand(3, 2, request(7, false));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, rejection: None, .. })));
+    assert!(cluster.has_event(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, rejection: None, .. })));
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn restarted_node_votes_immediately_without_check_quorum() {
     let mut cluster = led(|config| config.check_quorum = false);
     cluster.restart(n(2));
     cluster.hand(3, 2, request(7, false));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, rejection: None, .. })));
+    assert!(cluster.has_event(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, rejection: None, .. })));
 }
 
 /// Known pitfall: check-quorum and Pre-Vote together must not deadlock. A leader without a quorum steps down, and a

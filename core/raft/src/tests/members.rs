@@ -158,7 +158,7 @@ fn leader_steps_down_after_own_removal_commits() {
     assert_eq!(cluster.role(1), Role::Leader, "the leader stays until the change commits");
     cluster.deliver();
     let removed = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::Removed, .. });
-    assert!(cluster.noted(1, removed));
+    assert!(cluster.has_event(1, removed));
     assert_eq!((cluster.role(1), cluster.node(1).protocol().next_deadline()), (Role::Learner, None));
     assert_eq!(cluster.members(2), [vec![2, 3], vec![], vec![]]);
     assert_eq!(cluster.commit(2), cluster.commit(1), "the remaining voters learn of the commit");
@@ -288,7 +288,7 @@ fn node_unaware_of_promotion_still_votes() {
     cluster.time_out(2);
     cluster.deliver_among(&[2, 4, 3]);
     let by_learner = |e: &Event| matches!(e, Event::VoteDecided { pre_vote: false, rejection: None, .. });
-    assert!(cluster.noted(4, by_learner));
+    assert!(cluster.has_event(4, by_learner));
     assert_eq!(cluster.role(2), Role::Leader);
 }
 

@@ -83,10 +83,10 @@ fn observer_never_campaigns_and_is_never_promoted() {
     let order = TimeoutNow { term: Term(1) };
     cluster.hand(1, 4, Message::TimeoutNow(order));
     let ignored = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::WrongRole, .. });
-    assert!(cluster.noted(4, ignored));
+    assert!(cluster.has_event(4, ignored));
     cluster.reconfigure(1, &[], &[4], &[]);
     let rejected = ChangeRejection::Invalid(InvalidMembershipChange::IsObserver(n(4)));
-    assert!(cluster.noted(1, |event| *event == Event::ChangeRejected { reason: rejected }));
+    assert!(cluster.has_event(1, |event| *event == Event::ChangeRejected { reason: rejected }));
     cluster.advance(TimeDelta::from_millis(400));
     cluster.time_out(4);
     assert_eq!((cluster.role(4), cluster.node(4).protocol().leader()), (Role::Observer, None));

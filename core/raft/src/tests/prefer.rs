@@ -48,7 +48,7 @@ fn stable_leader_transfers_to_preferred_node() {
     beat(&mut cluster, 1, 2, |_| true);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Leader, 2));
     let why = Event::LeadershipPreferred { to: n(3), zone: 0, own: None, calm: TimeDelta::from_millis(1_200) };
-    assert!(cluster.noted(1, |event| *event == why), "{:?}", cluster.node(1).hook.events.last());
+    assert!(cluster.has_event(1, |event| *event == why), "{:?}", cluster.node(1).hook.events.last());
     beat(&mut cluster, 3, 4 * CALM, |_| true);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Leader, 2));
 }

@@ -48,7 +48,7 @@ fn read_index_waits_for_commit_in_current_term() {
         cluster.deliver_where(|envelope| !matches!(envelope.message, Message::AppendEntriesReply(_)));
         assert_eq!((cluster.role(1), cluster.commit(1)), (Role::Leader, 0));
         let number = cluster.read(1, ReadConsistency::Index);
-        assert_eq!(cluster.noted(1, |event| matches!(event, Event::ReadsHeld { .. })), rule_on);
+        assert_eq!(cluster.has_event(1, |event| matches!(event, Event::ReadsHeld { .. })), rule_on);
         if rule_on {
             assert_eq!(cluster.read_at(1, number), None, "only the rule makes it wait");
             cluster.time_out(1);

@@ -208,7 +208,7 @@ fn older_term_entry_is_not_committed_by_counting() {
         cluster.hand(2, 1, Message::AppendEntriesReply(matched.clone()));
         cluster.hand(3, 1, Message::AppendEntriesReply(matched));
         assert_eq!(cluster.commit(1) == 0, rule_on, "only the rule delays the commit");
-        assert_eq!(cluster.noted(1, |event| matches!(event, Event::CommitHeld { .. })), rule_on);
+        assert_eq!(cluster.has_event(1, |event| matches!(event, Event::CommitHeld { .. })), rule_on);
     }
 }
 

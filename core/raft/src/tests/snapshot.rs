@@ -102,7 +102,7 @@ fn snapshot_triggers_at_threshold_and_retains_tail() {
         cluster.deliver();
     }
     assert_eq!((cluster.stored_snapshot(1), cluster.extent(1)), (5, (3, 5)));
-    assert!(cluster.noted(1, |e| matches!(e, Event::SnapshotStarted { reason: SnapshotReason::Entries(5), .. })));
+    assert!(cluster.has_event(1, |e| matches!(e, Event::SnapshotStarted { reason: SnapshotReason::Entries(5), .. })));
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn snapshot_triggers_on_log_size_or_age() {
             Event::SnapshotStarted { reason: SnapshotReason::Interval(_), .. } => !bytes,
             _ => false,
         };
-        assert!(cluster.noted(1, wanted), "{bytes}");
+        assert!(cluster.has_event(1, wanted), "{bytes}");
     }
 }
 
@@ -135,7 +135,7 @@ fn follower_behind_compaction_gets_chunked_snapshot() {
     assert_eq!(cluster.node(3).hook.restored, [LogIndex(5)]);
     assert_eq!(cluster.node(3).machine().applied, [(LogIndex(6), Term(1))], "the snapshot's entries are not reapplied");
     assert_eq!(cluster.node(3).disk().snapshot, cluster.node(1).disk().snapshot);
-    assert!(cluster.noted(1, |e| matches!(e, Event::SnapshotTransferEnded { follower: NodeId(3), .. })));
+    assert!(cluster.has_event(1, |e| matches!(e, Event::SnapshotTransferEnded { follower: NodeId(3), .. })));
 }
 
 /// After a restart, the node recovers its snapshot and log, and applies only the entries after the snapshot.
@@ -249,7 +249,7 @@ fn chunks_are_dropped_once_log_covers_snapshot() {
     heartbeats(&mut cluster, 2);
     cluster.hand(1, 2, Message::InstallSnapshot(chunk));
     let dropped = Event::SnapshotPartsDropped { leader: n(1), index: LogIndex(3), received: 3, by: None };
-    assert!(cluster.noted(2, |event| *event == dropped));
+    assert!(cluster.has_event(2, |event| *event == dropped));
 }
 
 /// Figure 13: a follower restores and acknowledges a snapshot only once it is durable.
@@ -280,7 +280,7 @@ fn transfer_resumes_after_lost_chunk_or_ack() {
         heartbeats(&mut cluster, 6);
         assert_eq!(cluster.stored_snapshot(3) == 5, rule_on, "only the rule recovers from the loss");
         let resumed = |e: &Event| matches!(e, Event::SnapshotTransferResumed { .. });
-        assert_eq!(cluster.noted(1, resumed), rule_on);
+        assert_eq!(cluster.has_event(1, resumed), rule_on);
     }
 }
 
@@ -356,7 +356,7 @@ fn oversized_snapshot_is_ignored() {
     let mut cluster = Cluster::with(3, |config| config.snapshots.max_bytes = 4);
     cluster.hand(1, 2, install(1, (7, 1), b"state"));
     let too_large = Event::MessageIgnored { from: n(1), reason: IgnoreReason::TooLarge };
-    assert!(cluster.noted(2, |e| *e == too_large));
+    assert!(cluster.has_event(2, |e| *e == too_large));
     assert_eq!(cluster.extent(2), (0, 0));
 }
 
@@ -485,7 +485,7 @@ fn dropped(cluster: &Cluster) -> Vec<(LogIndex, u64, Option<LogIndex>)> {
 fn older_snapshot_chunk_does_not_replace_newer_transfer() {
     let mut cluster = with_chunks();
     cluster.hand(1, 2, chunk(1, (6, 1), 0, b"old"));
-    assert!(cluster.noted(2, |e| matches!(e, Event::MessageIgnored { reason: IgnoreReason::Outdated, .. })));
+    assert!(cluster.has_event(2, |e| matches!(e, Event::MessageIgnored { reason: IgnoreReason::Outdated, .. })));
     assert_eq!(dropped(&cluster), []);
     cluster.hand(1, 2, chunk(1, (7, 1), 3, b"te"));
     cluster.sync(n(2));

@@ -20,7 +20,7 @@ fn transfer_elects_target_without_pre_vote() {
     cluster.deliver();
     assert_eq!((cluster.role(3), cluster.role(1), cluster.term(3)), (Role::Leader, Role::Follower, 2));
     assert_eq!(cluster.node(1).protocol().leader(), Some(n(3)));
-    assert!(!cluster.noted(3, |event| matches!(event, Event::BecamePreCandidate { .. })));
+    assert!(!cluster.has_event(3, |event| matches!(event, Event::BecamePreCandidate { .. })));
 }
 
 /// §3.10, steps 1 and 2: the leader takes no new requests, and brings the target up to date first.
@@ -32,7 +32,7 @@ fn lagging_target_catches_up_before_timeout_now() {
     }
     cluster.deliver_among(&[1, 2]);
     cluster.transfer(1, 3);
-    let told = |cluster: &Cluster| cluster.noted(1, |event| matches!(event, Event::TimeoutNowSent { .. }));
+    let told = |cluster: &Cluster| cluster.has_event(1, |event| matches!(event, Event::TimeoutNowSent { .. }));
     assert!(!told(&cluster));
     cluster.time_out(1);
     cluster.deliver();
@@ -60,7 +60,7 @@ fn transfer_aborts_after_election_timeout() {
             cluster.deliver_among(&[1, 2]);
             cluster.time_out(1);
         }
-        assert_eq!(cluster.noted(1, |event| matches!(event, Event::TransferAborted { .. })), rule_on);
+        assert_eq!(cluster.has_event(1, |event| matches!(event, Event::TransferAborted { .. })), rule_on);
         cluster.deliver_among(&[1, 2]);
         cluster.propose(1);
         assert_eq!(cluster.terms(1).len() == 2, rule_on, "only the rule lets the leader resume");
@@ -139,7 +139,7 @@ fn invalid_transfer_is_rejected_with_reason() {
     cluster.transfer(1, 2);
     cluster.transfer(1, 3);
     let rejected = |node, wanted| {
-        cluster.noted(node, |event| matches!(event, Event::TransferRejected { reason, .. } if *reason == wanted))
+        cluster.has_event(node, |event| matches!(event, Event::TransferRejected { reason, .. } if *reason == wanted))
     };
     assert!(rejected(2, TransferRejection::NotLeader));
     assert!(rejected(1, TransferRejection::LeadsAlready));

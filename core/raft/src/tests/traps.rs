@@ -51,7 +51,7 @@ fn granting_pre_vote_keeps_election_timer() {
     let mut cluster = Cluster::new(3);
     let before = cluster.node(2).protocol().next_deadline();
     cluster.hand(1, 2, pre_vote(1, 0, 0));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: true, rejection: None, .. })));
+    assert!(cluster.has_event(2, |e| matches!(e, Event::VoteDecided { pre_vote: true, rejection: None, .. })));
     assert_eq!(cluster.node(2).protocol().next_deadline(), before);
 }
 
@@ -214,10 +214,11 @@ fn pre_vote_is_granted_once_leader_is_silent() {
     cluster.elect(1);
     cluster.hand(3, 2, pre_vote(2, 1, 1));
     assert!(
-        cluster.noted(2, |e| matches!(e, Event::VoteDecided { rejection: Some(VoteRejection::LeaderAlive(_)), .. }))
+        cluster
+            .has_event(2, |e| matches!(e, Event::VoteDecided { rejection: Some(VoteRejection::LeaderAlive(_)), .. }))
     );
     cluster.network.clear();
     cluster.advance(quorumscope_base::types::TimeDelta::from_millis(150));
     cluster.hand(3, 2, pre_vote(2, 1, 1));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: true, rejection: None, .. })));
+    assert!(cluster.has_event(2, |e| matches!(e, Event::VoteDecided { pre_vote: true, rejection: None, .. })));
 }

@@ -374,7 +374,8 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         if gap {
             self.node.hook.record(None, Body::Gap { missing: None });
         }
-        let (image, base, status, writing) = (self.image(), self.shown_base(), self.status(), self.writing());
+        let (image, base, status, writing) =
+            (self.image(), self.shown_base(), self.status(), self.last_pending_write());
         // Observers treat the log in `NodeState` as durable, so record the unsynced entries as a separate write.
         let shown = image.log.into_iter().filter(|entry| entry.index > base.index);
         let (log, append): (Vec<_>, Vec<_>) =

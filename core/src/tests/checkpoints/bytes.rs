@@ -68,7 +68,7 @@ fn small_limits_survive_random_faults<S: Transfers>() {
         let snapshot_log_bytes = if seed % 2 == 0 { 0 } else { 30_000 };
         let settings =
             TestSettings { checkpoint_interval: 8, checkpoint_bytes: 30, snapshot_log_bytes, ..with_reply_bytes(20) };
-        Cluster::<S>::of(4, seed, S::config(settings, Switches::all_on())).rough_run(50);
+        Cluster::<S>::of(4, seed, S::config(settings, Switches::all_on())).run_with_faults(50);
     }
 }
 

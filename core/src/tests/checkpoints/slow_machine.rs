@@ -58,7 +58,7 @@ fn crashed_leader_is_replaced_despite_full_window<P: Windowed>() {
     assert!(cluster.node(2).log().last_index() < LogIndex(21));
     cluster.crash(1);
     cluster.wait_for(30_000, Cluster::all_done);
-    assert!(cluster.noted(2, P::blames_leader));
+    assert!(cluster.has_event(2, P::blames_leader));
 }
 
 /// The window fills more often than the timeout expires, so the timer must not restart after each checkpoint.

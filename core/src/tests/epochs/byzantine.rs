@@ -32,7 +32,7 @@ pub(super) fn proof<P: EpochProtocol>(epoch: u64, members: &Membership, by: &[u3
 }
 
 fn send<P: EpochProtocol>(cluster: &mut Cluster<P>, from: u32, to: u32, message: Message) {
-    cluster.post(n(from), n(to), P::about_epochs(message));
+    cluster.post(n(from), n(to), P::epoch_control(message));
 }
 
 fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
@@ -91,12 +91,12 @@ fn false_end_vote_does_not_block_change<P: EpochProtocol>() {
     for seed in sweep::seeds(0..10) {
         let mut cluster = cluster::<P>(1, seed);
         cluster.byzantine.insert(n(1));
-        cluster.tamper = Some(Box::new(|from, _, message| match P::see(&message) {
+        cluster.tamper = Some(Box::new(|from, _, message| match P::classify_ref(&message) {
             ClassifiedRef::Epoch(Message::EndVote(vote)) if from == n(1) => {
                 let domain = domain::<P>(vote.epoch);
                 let checkpoint = Checkpoint { digest: Digest(9), ..vote.checkpoint };
                 let signature = sign(n(1), &proof::statement(&checkpoint, &domain));
-                vec![P::about_epochs(Message::EndVote(Box::new(EndVote { checkpoint, signature, ..**vote })))]
+                vec![P::epoch_control(Message::EndVote(Box::new(EndVote { checkpoint, signature, ..**vote })))]
             }
             _ => vec![message],
         }));
@@ -119,7 +119,7 @@ fn end_votes_of_non_members_and_far_epochs_are_ignored<P: EpochProtocol>() {
         for to in 1..=3 {
             send(&mut cluster, by, to, Message::EndVote(Box::new(EndVote { epoch, checkpoint, signature })));
             send(&mut cluster, by, to, Message::Here { epoch });
-            let nested = P::later(epoch, P::later(epoch, P::about_epochs(Message::Here { epoch })));
+            let nested = P::in_later_epoch(epoch, P::in_later_epoch(epoch, P::epoch_control(Message::Here { epoch })));
             cluster.post(n(by), n(to), nested);
         }
     }

@@ -102,7 +102,7 @@ fn partitioned_voter_catches_up_by_epoch_proof<P: EpochProtocol>() {
 
 fn lost_end_votes_are_retransmitted<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 1);
-    cluster.lose(|_, _, message| matches!(message.see(), ClassifiedRef::Epoch(Message::EndVote(_))));
+    cluster.lose(|_, _, message| matches!(message.classify_ref(), ClassifiedRef::Epoch(Message::EndVote(_))));
     cluster.reconfigure(0, swap(&[5], &[4]));
     cluster.run(3_000);
     assert_eq!(cluster.newest_epoch(), 0);

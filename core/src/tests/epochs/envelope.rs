@@ -12,11 +12,11 @@ use crate::replica::epoch::Envelope;
 /// depth.
 fn travels_and_is_not_nested<M: Envelope + Clone + Debug + PartialEq + Serialize + DeserializeOwned>(own: M) {
     let bytes = |message: &M| postcard::to_allocvec(message).expect("bytes");
-    let later = M::later(2, own.clone());
+    let later = M::in_later_epoch(2, own.clone());
     for message in [&own, &later] {
         assert_eq!(postcard::from_bytes::<M>(&bytes(message)).as_ref(), Ok(message));
     }
-    let nested = M::later(3, later);
+    let nested = M::in_later_epoch(3, later);
     assert!(postcard::from_bytes::<M>(&bytes(&nested)).is_err());
 }
 

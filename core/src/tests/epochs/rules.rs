@@ -27,7 +27,7 @@ fn epoch_must_end_at_membership_change<P: EpochProtocol>() {
         cluster.serves(1, 1);
         let voters = cluster.voters();
         // Delay the epoch proof, so that an instance that fails to stop executes more batches.
-        cluster.lose(|_, _, message| matches!(P::see(message), ClassifiedRef::Epoch(_)));
+        cluster.lose(|_, _, message| matches!(P::classify_ref(message), ClassifiedRef::Epoch(_)));
         for number in 2..=9 {
             if number == 5 {
                 cluster.reconfigure(0, swap(&[5], &[4]));
@@ -54,7 +54,7 @@ fn epoch_proof_requires_quorum_of_old_voters<P: EpochProtocol>() {
         cluster.serves(1, 1);
         let false_proof = proof::<P>(1, &Membership::of(ids(&[4])), &[4], &[]);
         for to in 1..=3 {
-            cluster.post(n(4), n(to), P::about_epochs(Message::Proofs(vec![Arc::clone(&false_proof)])));
+            cluster.post(n(4), n(to), P::epoch_control(Message::Proofs(vec![Arc::clone(&false_proof)])));
         }
         cluster.run(1_000);
         assert!((1..=3).all(|node| cluster.epoch(node) == epoch));

@@ -259,7 +259,7 @@ fn noise(rng: &mut crate::rng::Rng, message: hybrid::Message) -> Vec<hybrid::Mes
         0 => Vec::new(),
         1 => vec![message.clone(), message],
         2 => {
-            let far = Replica::later(1 + rng.below(3), message.clone());
+            let far = Replica::in_later_epoch(1 + rng.below(3), message.clone());
             vec![far, message]
         }
         _ => vec![message],

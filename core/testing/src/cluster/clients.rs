@@ -62,7 +62,7 @@ impl<S: TestProtocol> Cluster<S> {
     pub fn request(&mut self, to: NodeId, bundle: &Arc<Bundle>) {
         let mut claims = Vec::new();
         self.nodes[&to].protocol().request_claims(bundle, &mut claims);
-        if self.deaf != Some((to, bundle.client())) && self.verifier.verify(&claims).is_ok() {
+        if self.dropped_client != Some((to, bundle.client())) && self.verifier.verify(&claims).is_ok() {
             self.step(to, Input::Requests(vec![Arc::clone(bundle)]));
         }
     }

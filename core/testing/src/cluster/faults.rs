@@ -154,7 +154,7 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Sends requests under message loss, delay and duplication, link failures, crashes and slow disks. Then calls
     /// [`Self::heal_and_check`].
-    pub fn rough_run(&mut self, rounds: u64) {
+    pub fn run_with_faults(&mut self, rounds: u64) {
         self.network = FAULTY;
         for number in 1..=rounds {
             match self.rng.below(10) {

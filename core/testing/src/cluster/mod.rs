@@ -110,7 +110,7 @@ pub struct Cluster<S: TestProtocol> {
     /// Crashes this node after the given number of steps, and restarts it 5 ms later.
     pub crash_after: Option<(NodeId, u32)>,
     /// Drops all requests from this client to this replica.
-    pub deaf: Option<(NodeId, ClientId)>,
+    pub dropped_client: Option<(NodeId, ClientId)>,
     /// The client retry interval, in milliseconds. `None` disables retries.
     pub retry_ms: Option<u64>,
 
@@ -181,7 +181,7 @@ impl<S: TestProtocol> Cluster<S> {
             machines: BTreeMap::new(),
             are_disks_full: false,
             crash_after: None,
-            deaf: None,
+            dropped_client: None,
             retry_ms: Some(200),
             submitted: BTreeMap::new(),
             applied: BTreeMap::new(),
@@ -281,7 +281,7 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     /// Whether a node has emitted an event of the protocol that satisfies `predicate`, since its last start.
-    pub fn noted(&self, node: u32, predicate: impl Fn(&S::OwnEvent) -> bool) -> bool {
+    pub fn has_event(&self, node: u32, predicate: impl Fn(&S::OwnEvent) -> bool) -> bool {
         self.own_events(node).any(|event| predicate(&event))
     }
 }

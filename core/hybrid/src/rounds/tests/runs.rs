@@ -46,12 +46,12 @@ fn four_replicas_are_safe_and_live_under_faults() {
         "TransferBegan",
         "Transferred",
     ];
-    properties::rough_runs(300, 30, |seed| Cluster::new(4, seed), &kinds);
+    properties::survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &kinds);
 }
 
 #[test]
 fn seven_replicas_are_safe_and_live_under_faults() {
-    properties::rough_runs(80, 30, |seed| Cluster::new(7, seed), &[]);
+    properties::survives_random_faults(80, 30, |seed| Cluster::new(7, seed), &[]);
 }
 
 #[test]

@@ -310,7 +310,7 @@ fn truncated_acked_links_are_kept_for_later_certificate() {
             Message::Wishes(wishes) => vec![Message::Wishes(wishes)],
             _ => vec![],
         }));
-        cluster.deaf = Some((n(4), ClientId(9)));
+        cluster.dropped_client = Some((n(4), ClientId(9)));
         cluster.submit_one(1, &[1]);
         cluster.run_until(12_000, Cluster::all_done);
     });
@@ -337,7 +337,7 @@ fn wishes_of_one_byzantine_replica_are_ignored() {
 fn only_executing_oldest_request_resets_timer() {
     stops_without(Rule::HybridTimerOfOneRequest, |cluster: &mut Cluster| {
         cluster.byzantine.insert(n(1));
-        cluster.deaf = Some((n(1), ClientId(1)));
+        cluster.dropped_client = Some((n(1), ClientId(1)));
         cluster.tamper = Some(Box::new(|_, to, message| match message {
             Message::Requests(mut bundles, committed) if to == n(1) => {
                 bundles.retain(|bundle| bundle.client() != ClientId(1));

@@ -479,7 +479,7 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
     }
 
     /// The last write, if it is not durable yet.
-    pub fn writing(&self) -> Option<WriteId> {
+    pub fn last_pending_write(&self) -> Option<WriteId> {
         self.pending_writes.back().map(|write| write.id)
     }
 
@@ -490,7 +490,7 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
         if unstarted_count != 1 || !self.protocol.may_defer_last_write() || self.is_backlogged() {
             return false;
         }
-        let last_write = self.writing();
+        let last_write = self.last_pending_write();
         !self.held_messages.iter().any(|message| message.after == last_write)
     }
 

@@ -234,7 +234,7 @@ async fn voter_change_requires_operator_signature() {
     let bundle = Bundle::signed(id, [Proposal::open_session(client, RequestNumber(1))].into_iter().collect(), &signer);
     let request = Packet::<()>::Requests(Arc::new(bundle)).encode();
     // A replica responds to a peer in an older epoch, which proves that it has read the preceding request.
-    let behind = Packet::Message(1, pbft::Message::about_epochs(epoch::Message::Here { epoch: 0 })).encode();
+    let behind = Packet::Message(1, pbft::Message::epoch_control(epoch::Message::Here { epoch: 0 })).encode();
     until(async || {
         for packet in [&request, &behind] {
             thief.send(NodeId(1), packet.clone());
