@@ -25,21 +25,25 @@ pub(super) struct Filter {
 impl Filter {
     /// Resolves the endpoints of a pattern.
     pub(super) fn new(simulation: &Simulation, bindings: &Bindings, pattern: &Pattern) -> Result<Self, String> {
-        let named = named(simulation, bindings, &[&pattern.from, &pattern.to]);
-        let side = |targets: &Targets| {
-            (!targets.is_empty()).then(|| resolve(simulation, bindings, targets, &named)).transpose()
+        let named_endpoints = named_endpoints(simulation, bindings, &[&pattern.from, &pattern.to]);
+        let resolve_side = |targets: &Targets| {
+            if targets.is_empty() {
+                return Ok(None);
+            }
+            resolve(simulation, bindings, targets, &named_endpoints).map(Some)
         };
-        Ok(Self { from: side(&pattern.from)?, to: side(&pattern.to)?, kind: pattern.kind.clone() })
+        Ok(Self { from: resolve_side(&pattern.from)?, to: resolve_side(&pattern.to)?, kind: pattern.kind.clone() })
     }
 
     /// Whether a message matches.
     pub(super) fn matches(&self, message: &MessageEvent) -> bool {
-        self.means(message.from, message.to, &message.content)
+        self.matches_parts(message.from, message.to, &message.content)
     }
 
-    fn means(&self, from: Endpoint, to: Endpoint, content: &Content) -> bool {
-        let side = |wanted: &Option<Vec<Endpoint>>, end| wanted.as_ref().is_none_or(|wanted| wanted.contains(&end));
-        side(&self.from, from) && side(&self.to, to) && self.kind.as_ref().is_none_or(|kind| is_kind(kind, content))
+    fn matches_parts(&self, from: Endpoint, to: Endpoint, content: &Content) -> bool {
+        let matches_sender = self.from.as_ref().is_none_or(|senders| senders.contains(&from));
+        let matches_receiver = self.to.as_ref().is_none_or(|receivers| receivers.contains(&to));
+        matches_sender && matches_receiver && self.kind.as_ref().is_none_or(|kind| is_kind(kind, content))
     }
 }
 
@@ -99,42 +103,48 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
     }
 
     fn ends(&self, ends: &Targets, others: &Targets) -> Result<Vec<Endpoint>, String> {
-        resolve(self.simulation, self.bindings, ends, &resolve(self.simulation, self.bindings, others, &[])?)
+        let others = resolve(self.simulation, self.bindings, others, &[])?;
+        resolve(self.simulation, self.bindings, ends, &others)
     }
 
     fn links(&self, links: &Links) -> Result<Vec<Direction>, String> {
         let Self { simulation, bindings, .. } = self;
-        let named = named(simulation, bindings, &[&links.from, &links.to]);
-        let from = resolve(simulation, bindings, &links.from, &named)?;
-        let to = resolve(simulation, bindings, &links.to, &named)?;
-        let pairs = from.iter().flat_map(|one| to.iter().map(move |other| (*one, *other)));
-        let there: Vec<_> = pairs.filter(|(one, other)| one != other).collect();
-        if there.is_empty() {
+        let named_endpoints = named_endpoints(simulation, bindings, &[&links.from, &links.to]);
+        let from = resolve(simulation, bindings, &links.from, &named_endpoints)?;
+        let to = resolve(simulation, bindings, &links.to, &named_endpoints)?;
+        let all_pairs = from.iter().flat_map(|sender| to.iter().map(move |receiver| (*sender, *receiver)));
+        let forward: Vec<_> = all_pairs.filter(|(sender, receiver)| sender != receiver).collect();
+        if forward.is_empty() {
             return Err("a link needs two different endpoints".into());
         }
-        let back = there.iter().filter(|_| links.both_ways).map(|(one, other)| (*other, *one));
-        let back: Vec<_> = back.filter(|way| !there.contains(way)).collect();
-        Ok(there.into_iter().chain(back).map(|(from, to)| Direction { from, to }).collect())
+
+        let mut pairs = forward.clone();
+        if links.both_ways {
+            let backward = forward.iter().map(|(sender, receiver)| (*receiver, *sender));
+            pairs.extend(backward.filter(|pair| !forward.contains(pair)));
+        }
+        Ok(pairs.into_iter().map(|(from, to)| Direction { from, to }).collect())
     }
 
     fn groups(&self, groups: &Groups) -> Result<Vec<Vec<NodeId>>, String> {
-        let middle = match groups {
+        let bridge = match groups {
             Groups::Listed(groups) => return partition(self.simulation, self.bindings, groups),
-            Groups::Bridge(middle) => self.node(middle, "a bridge must be")?,
+            Groups::Bridge(bridge) => self.node(bridge, "a bridge must be")?,
         };
-        let others: Vec<_> = self.simulation.setup().nodes.iter().copied().filter(|node| *node != middle).collect();
-        Ok(others.chunks(others.len().div_ceil(2).max(1)).map(|half| [half, &[middle]].concat()).collect())
+        let others: Vec<_> = self.simulation.setup().nodes.iter().copied().filter(|node| *node != bridge).collect();
+        let half_size = others.len().div_ceil(2).max(1);
+        Ok(others.chunks(half_size).map(|half| [half, &[bridge]].concat()).collect())
     }
 
-    fn messages(&self, which: &MessageTarget) -> Result<Vec<RecordId>, String> {
-        let filter = match which {
+    fn messages(&self, target: &MessageTarget) -> Result<Vec<RecordId>, String> {
+        let filter = match target {
             MessageTarget::Id(sequence) => return Ok(vec![RecordId { origin: NodeId(0), sequence: *sequence }]),
             MessageTarget::Pattern(pattern) => Filter::new(self.simulation, self.bindings, pattern)?,
         };
         let view = self.simulation.view();
-        let open = view.messages.iter().filter(|(_, message)| !(self.skip_held && message.held));
-        let fitting = open.filter(|(_, message)| filter.means(message.from, message.to, &message.content));
-        Ok(fitting.map(|((id, _), _)| *id).collect())
+        let eligible = view.messages.iter().filter(|(_, message)| !(self.skip_held && message.held));
+        let matching = eligible.filter(|(_, message)| filter.matches_parts(message.from, message.to, &message.content));
+        Ok(matching.map(|((id, _), _)| *id).collect())
     }
 
     fn change(&self, change: &MemberChange) -> Result<MembershipChange, String> {
@@ -165,11 +175,11 @@ impl Translate<Ids, Selectors> for ToSelectors {
     }
 
     fn ends(&self, ends: &Vec<Endpoint>, _: &Vec<NodeId>) -> Result<Targets, String> {
-        Ok(ends.iter().copied().map(end).collect())
+        Ok(ends.iter().copied().map(selector_of).collect())
     }
 
     fn links(&self, link: &Direction) -> Result<Vec<Links>, String> {
-        Ok(vec![Links::one_way(vec![end(link.from)], vec![end(link.to)])])
+        Ok(vec![Links::one_way(vec![selector_of(link.from)], vec![selector_of(link.to)])])
     }
 
     fn groups(&self, groups: &Vec<Vec<NodeId>>) -> Result<Groups, String> {
@@ -196,7 +206,7 @@ impl Translate<Ids, Selectors> for ToSelectors {
 }
 
 /// Resolves all selectors in `lists` except `rest`.
-fn named(simulation: &Simulation, bindings: &Bindings, lists: &[&Targets]) -> Vec<Endpoint> {
+fn named_endpoints(simulation: &Simulation, bindings: &Bindings, lists: &[&Targets]) -> Vec<Endpoint> {
     let selectors = lists.iter().flat_map(|list| list.iter()).filter(|selector| **selector != Selector::Rest);
     selectors
         .filter_map(|selector| resolve(simulation, bindings, core::slice::from_ref(selector), &[]).ok())
@@ -206,18 +216,20 @@ fn named(simulation: &Simulation, bindings: &Bindings, lists: &[&Targets]) -> Ve
 
 /// Resolves the groups of a partition. Fails if a node is in two groups. Unlisted nodes form an additional group.
 fn partition(simulation: &Simulation, bindings: &Bindings, groups: &[Targets]) -> Result<Vec<Vec<NodeId>>, String> {
-    let named = named(simulation, bindings, &groups.iter().collect::<Vec<_>>());
-    let groups =
-        groups.iter().map(|group| nodes(simulation, bindings, group, &named)).collect::<Result<Vec<_>, _>>()?;
-    let mut all: Vec<NodeId> = groups.iter().flatten().copied().collect();
-    small_sort::sort(&mut all, |a, b| a < b);
-    match all.windows(2).find(|pair| pair[0] == pair[1]) {
+    let named_endpoints = named_endpoints(simulation, bindings, &groups.iter().collect::<Vec<_>>());
+    let groups = groups
+        .iter()
+        .map(|group| nodes(simulation, bindings, group, &named_endpoints))
+        .collect::<Result<Vec<_>, _>>()?;
+    let mut listed_nodes: Vec<NodeId> = groups.iter().flatten().copied().collect();
+    small_sort::sort(&mut listed_nodes, |a, b| a < b);
+    match listed_nodes.windows(2).find(|pair| pair[0] == pair[1]) {
         Some(pair) => Err(format!("{} is in two groups of the partition", pair[0])),
         None => Ok(groups),
     }
 }
 
-fn end(endpoint: Endpoint) -> Selector {
+fn selector_of(endpoint: Endpoint) -> Selector {
     match endpoint {
         Endpoint::Node(node) => Selector::Node(node),
         Endpoint::Client(client) => Selector::Client(client),

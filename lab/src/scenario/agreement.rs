@@ -18,35 +18,38 @@ use crate::text;
 impl FactContext<'_> {
     /// The live, honest members.
     fn live_honest(&self) -> Result<Vec<(NodeId, NodeRef<'_>)>, Unmet> {
-        let counts = self.members_now();
-        let honest = select::live(self.simulation).filter(|(node, state)| !state.is_byzantine && counts.contains(node));
-        let counted: Vec<_> = honest.collect();
-        if counted.is_empty() {
+        let members = self.current_members();
+        let honest: Vec<_> = select::live(self.simulation)
+            .filter(|(node, state)| !state.is_byzantine && members.contains(node))
+            .collect();
+        if honest.is_empty() {
             return Err(Unmet::Contradiction("no honest member is up".to_owned()));
         }
-        Ok(counted)
+        Ok(honest)
     }
 
-    fn members_now(&self) -> Vec<NodeId> {
+    fn current_members(&self) -> Vec<NodeId> {
         if let Some(voters) = self.simulation.directory() {
             return voters.to_vec();
         }
-        let newest = || {
-            let logs = select::live(self.simulation).filter_map(|(node, state)| Some((node, state.log?)));
-            logs.max_by_key(|(_, log)| (log.last_term(), log.last_index())).map(|(node, _)| node)
-        };
-        let at = select::leader(self.simulation).or_else(newest);
-        let members = at.and_then(|node| self.simulation.node(node)?.members.cloned());
+        let source = select::leader(self.simulation).or_else(|| self.most_up_to_date_node());
+        let members = source.and_then(|node| self.simulation.node(node)?.members.cloned());
         members.as_ref().map(full_replicas).unwrap_or_default()
+    }
+
+    fn most_up_to_date_node(&self) -> Option<NodeId> {
+        let logs = select::live(self.simulation).filter_map(|(node, state)| Some((node, state.log?)));
+        let (node, _) = logs.max_by_key(|(_, log)| (log.last_term(), log.last_index()))?;
+        Some(node)
     }
 
     pub(super) fn convicted(&self, culprits: &[Selector]) -> Result<(), Unmet> {
         let culprits = small_sort::distinct(self.nodes(culprits)?);
         for (node, state) in self.live_honest()? {
-            let found = small_sort::distinct(state.machine.convicted().iter().map(|conviction| conviction.culprit));
-            if found != culprits {
-                let found = if found.is_empty() { "nobody".into() } else { text::list(&found) };
-                return Err(format!("{node} has convicted {found}").into());
+            let convicted = small_sort::distinct(state.machine.convicted().iter().map(|conviction| conviction.culprit));
+            if convicted != culprits {
+                let names = if convicted.is_empty() { "nobody".into() } else { text::list(&convicted) };
+                return Err(format!("{node} has convicted {names}").into());
             }
         }
         Ok(())
@@ -63,19 +66,19 @@ impl FactContext<'_> {
             return Err("no node is left to compare".to_owned().into());
         };
         for (node, state) in states.iter().skip(1) {
-            let (Some(one), Some(other)) = (reference.log, state.log) else {
+            let (Some(reference_log), Some(log)) = (reference.log, state.log) else {
                 let down = if reference.log.is_none() { first } else { node };
                 return Err(format!("{down} is down").into());
             };
             // Entries that a snapshot replaced were committed; the checkers compare those states.
-            let first_index = one.base().index.max(other.base().index);
-            let last = one.last_index().max(other.last_index());
+            let first_index = reference_log.base().index.max(log.base().index);
+            let last_index = reference_log.last_index().max(log.last_index());
             let is_equal = |index| {
-                one.term_at(index) == other.term_at(index)
-                    && (index == first_index || one.get(index) == other.get(index))
+                reference_log.term_at(index) == log.term_at(index)
+                    && (index == first_index || reference_log.get(index) == log.get(index))
             };
-            let differs = (first_index.0..=last.0).map(LogIndex).find(|index| !is_equal(*index));
-            if let Some(index) = differs {
+            let divergence = (first_index.0..=last_index.0).map(LogIndex).find(|index| !is_equal(*index));
+            if let Some(index) = divergence {
                 let detail = format!("the logs of {first} and {node} diverge at index {index}");
                 return Err(with_disk(with_disk(detail, *first, reference), *node, state).into());
             }
@@ -86,13 +89,14 @@ impl FactContext<'_> {
     pub(super) fn applied_equal(&self) -> Result<(), Unmet> {
         let mut reference = None;
         for (node, state) in self.live_honest()? {
-            let own = (state.applied, state.machine.digest());
-            let (first, expected) = *reference.get_or_insert((node, own));
-            if own.0 != expected.0 {
-                return Err(format!("{first} has applied up to {}, but {node} up to {}", expected.0, own.0).into());
+            let applied = state.applied;
+            let digest = state.machine.digest();
+            let (first, first_applied, first_digest) = *reference.get_or_insert((node, applied, digest));
+            if applied != first_applied {
+                return Err(format!("{first} has applied up to {first_applied}, but {node} up to {applied}").into());
             }
-            if own.1 != expected.1 {
-                return Err(format!("the states of {first} and {node} differ at index {}", own.0).into());
+            if digest != first_digest {
+                return Err(format!("the states of {first} and {node} differ at index {applied}").into());
             }
         }
         Ok(())

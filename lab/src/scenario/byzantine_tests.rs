@@ -61,7 +61,7 @@ operations = 20
 think = ["20ms", "60ms"]
 "#;
 
-fn played(text: &str) -> Run {
+fn completed_run(text: &str) -> Run {
     let scenario = Scenario::from_toml(text).expect("a scenario");
     let mut run = Run::new(&scenario).expect("valid scenario");
     run.run_to_end();
@@ -69,7 +69,7 @@ fn played(text: &str) -> Run {
     run
 }
 
-fn rejected(text: &str) -> String {
+fn parse_error(text: &str) -> String {
     Scenario::from_toml(text).map(|_| String::new()).unwrap_or_else(|error| error.to_string())
 }
 
@@ -87,7 +87,7 @@ fn protocol_settings_round_trip() {
 #[test]
 fn all_replicas_execute_client_requests() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
-        let run = played(text);
+        let run = completed_run(text);
         let simulation = run.simulation();
         assert_eq!(simulation.violations(), []);
         assert_eq!(simulation.coverage().operations_ok, 20);
@@ -100,7 +100,8 @@ fn all_replicas_execute_client_requests() {
 #[test]
 fn real_and_cheap_signers_decide_alike() {
     for text in [PBFT, HOTSTUFF, HYBRID].into_iter().step_by(crate::sweep::stride()) {
-        let (cheap, real) = (played(text), played(&text.replace("cheap", "real")));
+        let cheap = completed_run(text);
+        let real = completed_run(&text.replace("cheap", "real"));
         let decided = |run: &Run| run.simulation().decided().iter().map(|(i, t)| (*i, *t)).collect::<Vec<_>>();
         assert_eq!(decided(&cheap), decided(&real));
         assert_ne!(cheap.simulation().digest(), real.simulation().digest(), "signatures are in the digest");
@@ -109,9 +110,10 @@ fn real_and_cheap_signers_decide_alike() {
 
 #[test]
 fn fault_free_pbft_keeps_first_primary() {
-    let run = played(PBFT);
-    let leads = |id: &u32| run.simulation().node(NodeId(*id)).is_some_and(|state| state.status.role == Role::Leader);
-    assert_eq!((1..=4).filter(leads).collect::<Vec<_>>(), [1]);
+    let run = completed_run(PBFT);
+    let is_leader =
+        |id: &u32| run.simulation().node(NodeId(*id)).is_some_and(|state| state.status.role == Role::Leader);
+    assert_eq!((1..=4).filter(is_leader).collect::<Vec<_>>(), [1]);
     assert_eq!(run.simulation().now(), Time(4_000_000));
 }
 
@@ -135,25 +137,25 @@ fn pbft_rejects_raft_only_steps() {
             "pbft has no early acknowledgements",
         ),
     ];
-    for (step, words) in cases {
-        let error = rejected(&format!("{PBFT}\n[[step]]\nat = \"1s\"\n{step}\n"));
-        assert!(error.contains(words), "{step}: {error}");
+    for (step, expected) in cases {
+        let error = parse_error(&format!("{PBFT}\n[[step]]\nat = \"1s\"\n{step}\n"));
+        assert!(error.contains(expected), "{step}: {error}");
     }
 }
 
 #[test]
 fn parser_rejects_options_of_other_protocols() {
     let raft = "protocol = \"raft\"\nnodes = 3\n";
-    assert!(rejected(&format!("{raft}signer = \"real\"\n")).contains("raft nodes do not sign"));
-    let foreign = rejected(&PBFT.replace("checkpoint_interval", "heartbeat"));
+    assert!(parse_error(&format!("{raft}signer = \"real\"\n")).contains("raft nodes do not sign"));
+    let foreign = parse_error(&PBFT.replace("checkpoint_interval", "heartbeat"));
     assert!(foreign.contains("unknown key \"heartbeat\""), "{foreign}");
-    let rule = rejected(&format!("{PBFT}\n[rules]\n\"raft.one-vote-per-term\" = false\n"));
+    let rule = parse_error(&format!("{PBFT}\n[rules]\n\"raft.one-vote-per-term\" = false\n"));
     assert!(rule.contains("pbft has no rule \"raft.one-vote-per-term\" to switch off"), "{rule}");
-    let window = rejected(&PBFT.replace("window = 16", "window = 6"));
+    let window = parse_error(&PBFT.replace("window = 16", "window = 6"));
     assert!(window.contains("window"), "{window}");
-    let threat = rejected(&PBFT.replace("window = 16", "threat_window = \"9s\""));
+    let threat = parse_error(&PBFT.replace("window = 16", "threat_window = \"9s\""));
     assert!(threat.contains("unknown key \"threat_window\""), "{threat}");
-    let threat = rejected(&HYBRID.replace("\"45s\"", "\"0s\""));
+    let threat = parse_error(&HYBRID.replace("\"45s\"", "\"0s\""));
     assert!(threat.contains("threat_window must be greater than zero"), "{threat}");
 }
 
@@ -161,7 +163,7 @@ fn parser_rejects_options_of_other_protocols() {
 fn bft_clients_must_read_through_log() {
     let text = PBFT.replace("operations = 20", "operations = 20\nreads = \"index\"");
     let line = text.lines().position(|line| line.starts_with("reads")).expect("the text has this line") + 1;
-    let error = rejected(&text);
+    let error = parse_error(&text);
     assert!(error.starts_with(&format!("line {line}: c1 bypasses the log for reads")), "{error}");
     assert_eq!(ProtocolName::named("pbft").map(ProtocolName::signs), Some(true));
 }
@@ -185,9 +187,8 @@ fn hybrid_commits_survive_switch_to_pbft() {
     assert_eq!(after[..before.len()], before, "by index: terms, commands and log times");
     assert!(after.len() > before.len() && after.is_sorted_by(|a, b| a.term <= b.term));
     let instances = |entries: &[Entry]| entries.iter().map(|entry| entry.term.0 >> 32).collect::<Vec<_>>();
-    assert!(
-        instances(&before).iter().all(|of| *of == 0) && instances(&after[before.len()..]).iter().all(|of| *of == 2)
-    );
+    assert!(instances(&before).iter().all(|instance| *instance == 0));
+    assert!(instances(&after[before.len()..]).iter().all(|instance| *instance == 2));
     for node in (2..=4).map(NodeId) {
         let state = run.simulation().node(node).expect("a node");
         assert_eq!(state.applied.0, after.len() as u64, "{node}");
@@ -197,10 +198,10 @@ fn hybrid_commits_survive_switch_to_pbft() {
 /// PBFT with four nodes tolerates one Byzantine node. Two can violate agreement.
 #[test]
 fn two_byzantine_nodes_of_four_violate_agreement() {
-    let two = include_str!("../../../scenarios/pbft-two-liars.toml");
-    let run = played(two);
+    let two_attackers = include_str!("../../../scenarios/pbft-two-liars.toml");
+    let run = completed_run(two_attackers);
     assert!(run.succeeded(), "{:?}", run.expectations());
     assert!(run.simulation().violations().iter().any(|violation| violation.property == AGREEMENT));
-    let one = two.replace("[\"n1\", \"n2\"]", "\"n1\"");
-    assert_eq!(played(&one).simulation().violations(), []);
+    let one_attacker = two_attackers.replace("[\"n1\", \"n2\"]", "\"n1\"");
+    assert_eq!(completed_run(&one_attacker).simulation().violations(), []);
 }

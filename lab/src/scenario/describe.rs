@@ -44,13 +44,13 @@ impl ExecutedStep {
         let mut targets = Vec::new();
         for (_, selector) in Selector::WORDS {
             if !matches!(selector, Selector::All | Selector::Rest)
-                && let Ok(found) = select::resolve(simulation, bindings, core::slice::from_ref(&selector), &[])
+                && let Ok(endpoints) = select::resolve(simulation, bindings, core::slice::from_ref(&selector), &[])
             {
-                targets.push((selector, found));
+                targets.push((selector, endpoints));
             }
         }
-        for (name, found) in bindings.iter() {
-            targets.push((Selector::Bound(name.clone()), found.clone()));
+        for (name, endpoints) in bindings.iter() {
+            targets.push((Selector::Bound(name.clone()), endpoints.clone()));
         }
         Self { index, at: simulation.now(), targets }
     }
@@ -75,18 +75,19 @@ impl Run {
     /// stand for.
     #[must_use]
     pub fn expectation_sentences(&self) -> Vec<String> {
-        let (scenario, executed) = (self.scenario(), self.executed());
+        let scenario = self.scenario();
+        let executed = self.executed();
         let mut sentences = Vec::new();
         for expect in &scenario.expect {
             let end = match expect.when {
                 When::At(time) | When::By(time) => time,
                 When::Always => scenario.until,
             };
-            let names = Names::at(scenario, executed, scenario.steps.partition_point(|step| step.at <= end));
-            sentences.push(sentence::expectation(&Expect { when: expect.when, facts: names.in_facts(&expect.facts) }));
+            let namer = StepNamer::at(scenario, executed, scenario.steps.partition_point(|step| step.at <= end));
+            sentences.push(sentence::expectation(&Expect { when: expect.when, facts: namer.in_facts(&expect.facts) }));
         }
         for (index, step) in scenario.steps.iter().enumerate().filter(|(_, step)| !step.expect.is_empty()) {
-            let step = Names::at(scenario, executed, index + 1).in_step(step);
+            let step = StepNamer::at(scenario, executed, index + 1).in_step(step);
             sentences.push(sentence::at_step(&step, &step.expect));
         }
         sentences
@@ -94,17 +95,22 @@ impl Run {
 }
 
 fn summaries(scenario: &Scenario, executed: &[ExecutedStep]) -> Vec<StepSummary> {
-    let summary = |(index, step): (usize, &Step)| {
-        let ran = executed.iter().find(|ran| ran.index == index);
-        let names = Names { current: ran, ..Names::at(scenario, executed, index + 1) };
-        let at = ran.map(|ran| ran.at).or(step.wait.is_none().then_some(step.at));
-        StepSummary { at, sentence: names.sentence(step) }
-    };
-    scenario.steps.iter().enumerate().map(summary).collect()
+    let mut summaries = Vec::new();
+    for (index, step) in scenario.steps.iter().enumerate() {
+        let current = executed.iter().find(|execution| execution.index == index);
+        let namer = StepNamer { current, ..StepNamer::at(scenario, executed, index + 1) };
+        let at = match current {
+            Some(current) => Some(current.at),
+            None if step.wait.is_none() => Some(step.at),
+            None => None,
+        };
+        summaries.push(StepSummary { at, sentence: namer.sentence(step) });
+    }
+    summaries
 }
 
 /// The meaning of the selectors at one step.
-struct Names<'a> {
+struct StepNamer<'a> {
     scenario: &'a Scenario,
     executed: &'a [ExecutedStep],
     /// The number of leading steps whose bindings apply.
@@ -113,37 +119,42 @@ struct Names<'a> {
     current: Option<&'a ExecutedStep>,
 }
 
-impl<'a> Names<'a> {
+impl<'a> StepNamer<'a> {
     fn at(scenario: &'a Scenario, executed: &'a [ExecutedStep], steps: usize) -> Self {
         Self { scenario, executed, steps, current: None }
     }
 
     /// The last step that binds `name`, with its index and the selector that it binds.
-    fn binder(&self, name: &str) -> Option<(usize, &'a Step, &'a Selector)> {
-        let mut steps = self.scenario.steps.get(..self.steps)?.iter().enumerate().rev();
-        steps.find_map(|(index, step)| Some((index, step, &step.bind.iter().find(|(bound, _)| bound == name)?.1)))
+    fn binding_step(&self, name: &str) -> Option<(usize, &'a Step, &'a Selector)> {
+        let steps = self.scenario.steps.get(..self.steps)?;
+        for (index, step) in steps.iter().enumerate().rev() {
+            if let Some((_, selector)) = step.bind.iter().find(|(bound, _)| bound == name) {
+                return Some((index, step, selector));
+            }
+        }
+        None
     }
 
     /// The nodes or clients of a selector, if they are known.
     fn resolve(&self, selector: &Selector) -> Option<Vec<Endpoint>> {
-        let ran = match selector {
+        let execution = match selector {
             Selector::Node(node) => return Some(vec![Endpoint::Node(*node)]),
             Selector::Client(client) => return Some(vec![Endpoint::Client(*client)]),
             Selector::Bound(name) if self.current.is_none() => {
-                let (index, ..) = self.binder(name)?;
-                self.executed.iter().find(|ran| ran.index == index)?
+                let (index, ..) = self.binding_step(name)?;
+                self.executed.iter().find(|execution| execution.index == index)?
             }
             _ => self.current?,
         };
-        ran.targets.iter().find(|(known, _)| known == selector).map(|(_, found)| found.clone())
+        execution.targets.iter().find(|(candidate, _)| candidate == selector).map(|(_, endpoints)| endpoints.clone())
     }
 
-    fn one(&self, selector: &Selector) -> String {
+    fn name_of(&self, selector: &Selector) -> String {
         let words = |selector: &Selector| sentence::all_of(core::slice::from_ref(selector), "");
         match (self.resolve(selector), selector) {
-            (Some(found), Selector::Leader | Selector::Primary) => format!("{} ({selector})", list(&found)),
-            (Some(found), _) => list(&found),
-            (None, Selector::Bound(name)) => match self.binder(name) {
+            (Some(endpoints), Selector::Leader | Selector::Primary) => format!("{} ({selector})", list(&endpoints)),
+            (Some(endpoints), _) => list(&endpoints),
+            (None, Selector::Bound(name)) => match self.binding_step(name) {
                 Some((_, step, bound)) if step.wait.is_none() && !matches!(bound, Selector::Bound(_)) => {
                     format!("{} (as of {})", words(bound), time_text(TimeDelta(step.at.0)))
                 }
@@ -153,14 +164,14 @@ impl<'a> Names<'a> {
         }
     }
 
-    fn all(&self, selectors: &[Selector]) -> String {
-        selectors.iter().map(|selector| self.one(selector)).collect::<Vec<_>>().join(", ")
+    fn names_of(&self, selectors: &[Selector]) -> String {
+        selectors.iter().map(|selector| self.name_of(selector)).collect::<Vec<_>>().join(", ")
     }
 
     /// Replaces a bound name by its description, which `sentence` prints as it is.
     fn rename(&self, selector: &mut Selector) {
         if matches!(selector, Selector::Bound(_)) {
-            *selector = Selector::Bound(self.one(selector));
+            *selector = Selector::Bound(self.name_of(selector));
         }
     }
 
@@ -223,7 +234,7 @@ impl<'a> Names<'a> {
             None if step.bind.is_empty() => "continue".into(),
             None => {
                 let bound: Vec<Selector> = step.bind.iter().map(|(_, selector)| selector.clone()).collect();
-                format!("remember {} for later", self.all(&bound))
+                format!("remember {} for later", self.names_of(&bound))
             }
         };
         let mut text = match &step.wait {
@@ -238,7 +249,7 @@ impl<'a> Names<'a> {
 
     /// A command in the imperative, starting in lower case.
     fn action(&self, command: &StepCommand) -> String {
-        let on = |verb: &str, nodes: &[Selector]| format!("{verb} {}", self.all(nodes));
+        let on = |verb: &str, nodes: &[Selector]| format!("{verb} {}", self.names_of(nodes));
         let range = |(low, high): &(TimeDelta, TimeDelta)| format!("{} to {}", time_text(*low), time_text(*high));
         match command {
             StepCommand::Propose { to, operation } => self.request(operation, to.as_ref(), None, None),
@@ -259,7 +270,7 @@ impl<'a> Names<'a> {
             StepCommand::HealLink(links) => self.links("heal", links),
             StepCommand::Partition(Groups::Listed(groups)) => self.partition(groups),
             StepCommand::Partition(Groups::Bridge(node)) => {
-                format!("split the network into two halves that share only {}", self.one(node))
+                format!("split the network into two halves that share only {}", self.name_of(node))
             }
             StepCommand::Heal => "heal the network".into(),
             StepCommand::Hold(target) => self.messages("hold", target),
@@ -280,10 +291,12 @@ impl<'a> Names<'a> {
             StepCommand::Loss { ppm } => format!("set message loss to {}", percent(*ppm)),
             StepCommand::Duplication { ppm } => format!("set message duplication to {}", percent(*ppm)),
             StepCommand::Latency { between } => format!("make messages take {}", range(between)),
-            StepCommand::Reconfigure { node, change } => format!("ask {} to {}", self.one(node), self.change(change)),
+            StepCommand::Reconfigure { node, change } => {
+                format!("ask {} to {}", self.name_of(node), self.change(change))
+            }
             StepCommand::Subscribe { edges, keys, .. } => format!("{} to {}", on("subscribe", edges), keys.join(", ")),
             StepCommand::Transfer { from, to } => {
-                format!("transfer leadership from {} to {}", self.one(from), self.one(to))
+                format!("transfer leadership from {} to {}", self.name_of(from), self.name_of(to))
             }
             StepCommand::Byzantine { nodes, attacks, against } => {
                 let victims = if against.is_empty() { String::new() } else { on(" against", against) };
@@ -299,8 +312,11 @@ impl<'a> Names<'a> {
         consistency: Option<ReadConsistency>,
         class: Option<DurabilityClass>,
     ) -> String {
-        let operation = AnyCommand::decode(operation).map_or_else(|| "a request".into(), |it| format!("“{it}”"));
-        let to = to.map(|node| format!(" to {}", self.one(node))).unwrap_or_default();
+        let operation = match AnyCommand::decode(operation) {
+            Some(command) => format!("“{command}”"),
+            None => "a request".into(),
+        };
+        let to = to.map(|node| format!(" to {}", self.name_of(node))).unwrap_or_default();
         let mode = match (consistency, class) {
             (Some(ReadConsistency::Index), _) => " as a linearizable read (ReadIndex)",
             (Some(ReadConsistency::Lease), _) => " as a lease read",
@@ -312,21 +328,24 @@ impl<'a> Names<'a> {
     }
 
     fn links(&self, verb: &str, Links { from, to, both_ways }: &Links) -> String {
-        format!("{verb} {} {} {}", self.all(from), if *both_ways { "↔" } else { "→" }, self.all(to))
+        format!("{verb} {} {} {}", self.names_of(from), if *both_ways { "↔" } else { "→" }, self.names_of(to))
     }
 
     /// Lists the sides of a partition. The nodes that no group names form the last side.
     fn partition(&self, groups: &[Vec<Selector>]) -> String {
-        let named = groups.iter().filter(|group| group[..] != [Selector::Rest]);
-        let found = |group: &Vec<Selector>| group.iter().map(|one| self.resolve(one)).collect::<Option<Vec<_>>>();
-        let mut sides: Vec<String> = named.clone().map(|group| self.all(group)).collect();
-        let lists_rest = named.clone().flatten().any(|selector| *selector == Selector::Rest);
-        match named.map(found).collect::<Option<Vec<_>>>() {
-            Some(found) => {
-                let found = found.concat().concat();
+        let named_groups = groups.iter().filter(|group| group[..] != [Selector::Rest]);
+        let resolve_group =
+            |group: &Vec<Selector>| group.iter().map(|selector| self.resolve(selector)).collect::<Option<Vec<_>>>();
+        let mut sides: Vec<String> = named_groups.clone().map(|group| self.names_of(group)).collect();
+        let lists_rest = named_groups.clone().flatten().any(|selector| *selector == Selector::Rest);
+        match named_groups.map(resolve_group).collect::<Option<Vec<_>>>() {
+            Some(resolved_groups) => {
+                let listed_nodes = resolved_groups.concat().concat();
                 let nodes = self.scenario.nodes.iter().map(|node| Endpoint::Node(*node));
-                let rest: Vec<Endpoint> = nodes.filter(|node| !found.contains(node)).collect();
-                sides.extend((!rest.is_empty()).then(|| list(&rest)));
+                let rest: Vec<Endpoint> = nodes.filter(|node| !listed_nodes.contains(node)).collect();
+                if !rest.is_empty() {
+                    sides.push(list(&rest));
+                }
             }
             None if lists_rest => {}
             None => sides.push("any other nodes".into()),
@@ -349,7 +368,10 @@ impl<'a> Names<'a> {
             ("remove", remove, ""),
         ];
         let parts = parts.iter().filter(|(_, nodes, _)| !nodes.is_empty());
-        parts.map(|(verb, nodes, role)| format!("{verb} {}{role}", self.all(nodes))).collect::<Vec<_>>().join(" and ")
+        parts
+            .map(|(verb, nodes, role)| format!("{verb} {}{role}", self.names_of(nodes)))
+            .collect::<Vec<_>>()
+            .join(" and ")
     }
 }
 

@@ -49,36 +49,36 @@ pub(super) struct Evaluator {
 }
 
 impl Evaluator {
-    /// Creates a judge with all expectations pending. The expectations of steps come last.
+    /// Creates an evaluator with all expectations pending. The expectations of steps come last.
     pub(super) fn new(scenario: &Scenario) -> Self {
-        let open =
+        let pending =
             |text, sentence| ExpectationResult { text, sentence, held: None, detail: String::new(), settled: None };
         let expect = &scenario.expect;
-        let own = expect.iter().map(|expect| open(expect.text(), sentence::expectation(expect)));
+        let top_level_results = expect.iter().map(|expect| pending(expect.text(), sentence::expectation(expect)));
         let steps = scenario.steps.iter().filter_map(|step| Some((step, expected_by(step)?)));
-        let of_steps = steps.map(|(step, facts)| open(step.text(), sentence::at_step(step, facts)));
+        let step_results = steps.map(|(step, facts)| pending(step.text(), sentence::at_step(step, facts)));
         let watched = expect.iter().filter(|expect| is_watched(expect)).count();
         Self {
-            results: own.chain(of_steps).collect(),
+            results: top_level_results.chain(step_results).collect(),
             is_exercised: vec![false; expect.len()],
             watched: u32::try_from(watched).unwrap_or(u32::MAX),
         }
     }
 
     /// Notes which `by` expectations are false before the first event.
-    pub(super) fn begin(&mut self, expect: &[Expect], scene: &FactContext<'_>) {
+    pub(super) fn begin(&mut self, expect: &[Expect], context: &FactContext<'_>) {
         for (expect, is_exercised) in expect.iter().zip(&mut self.is_exercised) {
-            *is_exercised = matches!(expect.when, When::By(_)) && is_watched(expect) && holds(expect, scene).is_err();
+            *is_exercised = matches!(expect.when, When::By(_)) && is_watched(expect) && holds(expect, context).is_err();
         }
     }
 
     /// Evaluates a step's expectation when the step runs.
-    pub(super) fn step(&mut self, scenario: &Scenario, index: usize, facts: &[Fact], scene: &FactContext<'_>) {
-        let before = scenario.steps.iter().take(index).filter(|step| expected_by(step).is_some()).count();
-        let Some(result) = self.results.get_mut(scenario.expect.len() + before) else { return };
-        match all_hold(facts, scene) {
-            Ok(()) => settle(result, scene.simulation.now(), Some(true), String::new()),
-            Err(reason) => settle(result, scene.simulation.now(), reason.held(), reason.text()),
+    pub(super) fn step(&mut self, scenario: &Scenario, index: usize, facts: &[Fact], context: &FactContext<'_>) {
+        let earlier_steps = scenario.steps.iter().take(index).filter(|step| expected_by(step).is_some()).count();
+        let Some(result) = self.results.get_mut(scenario.expect.len() + earlier_steps) else { return };
+        match all_hold(facts, context) {
+            Ok(()) => settle(result, context.simulation.now(), Some(true), String::new()),
+            Err(reason) => settle(result, context.simulation.now(), reason.held(), reason.text()),
         }
     }
 
@@ -104,39 +104,41 @@ impl Evaluator {
         }
         match expect.when {
             When::At(at) => Some(at),
-            When::By(until) if !self.is_exercised[index] => Some(until),
+            When::By(deadline) if !self.is_exercised[index] => Some(deadline),
             When::By(_) | When::Always => None,
         }
     }
 
     /// Evaluates the expectations that are due at `at`, after the last event of that instant.
-    pub(super) fn instant(&mut self, expect: &[Expect], at: Time, scene: &FactContext<'_>) {
+    pub(super) fn instant(&mut self, expect: &[Expect], at: Time, context: &FactContext<'_>) {
         for (index, expect) in expect.iter().enumerate() {
             if self.due_at(index, expect) == Some(at) {
                 let result = &mut self.results[index];
-                match holds(expect, scene) {
+                match holds(expect, context) {
                     Ok(()) => settle(result, at, Some(true), String::new()),
                     Err(reason) => settle(result, at, reason.held(), reason.text()),
                 }
-                self.watched = self.watched.saturating_sub(is_watched(expect).into());
+                if is_watched(expect) {
+                    self.watched = self.watched.saturating_sub(1);
+                }
             }
         }
     }
 
     /// Evaluates the `by` and `always` expectations after an event.
-    pub(super) fn event(&mut self, expect: &[Expect], scene: &FactContext<'_>) {
+    pub(super) fn event(&mut self, expect: &[Expect], context: &FactContext<'_>) {
         if !self.is_watching() {
             return;
         }
-        let now = scene.simulation.now();
+        let now = context.simulation.now();
         let at = format_instant(now);
         for (index, expect) in expect.iter().enumerate() {
             let result = &mut self.results[index];
             if result.settled.is_some() || !is_watched(expect) {
                 continue;
             }
-            match (expect.when, holds(expect, scene)) {
-                (When::By(until), Ok(())) if now <= until && self.is_exercised[index] => {
+            match (expect.when, holds(expect, context)) {
+                (When::By(deadline), Ok(())) if now <= deadline && self.is_exercised[index] => {
                     settle(result, now, Some(true), format!("since {at}"));
                     self.watched = self.watched.saturating_sub(1);
                 }
@@ -151,23 +153,25 @@ impl Evaluator {
     }
 
     /// Settles the expectations that are still pending at the end of the run.
-    pub(super) fn end(&mut self, expect: &[Expect], scene: &FactContext<'_>) {
-        let now = scene.simulation.now();
+    pub(super) fn end(&mut self, expect: &[Expect], context: &FactContext<'_>) {
+        let now = context.simulation.now();
         let end = format_instant(now);
         for (index, expect) in expect.iter().enumerate() {
             let result = &mut self.results[index];
             if result.settled.is_some() {
                 continue;
             }
-            match (expect.when, holds(expect, scene)) {
+            match (expect.when, holds(expect, context)) {
                 (When::Always, Err(Unmet::NoMatch(detail))) if !self.is_exercised[index] => {
                     settle(result, now, None, detail)
                 }
                 (When::Always, Ok(()) | Err(Unmet::NoMatch(_))) => settle(result, now, Some(true), String::new()),
-                (When::By(until), Ok(())) if now < until && !self.is_exercised[index] && is_watched(expect) => {
+                (When::By(deadline), Ok(())) if now < deadline && !self.is_exercised[index] && is_watched(expect) => {
                     settle(result, now, None, format!("the run ends earlier, at {end}"))
                 }
-                (When::By(until), Ok(())) if now <= until => settle(result, now, Some(true), format!("since {end}")),
+                (When::By(deadline), Ok(())) if now <= deadline => {
+                    settle(result, now, Some(true), format!("since {end}"))
+                }
                 (When::At(_), _) => settle(result, now, Some(false), format!("the run ends earlier, at {end}")),
                 (When::By(_), Ok(())) => {
                     settle(result, now, Some(false), format!("it became true only after the deadline, by {end}"))
@@ -183,7 +187,7 @@ impl Evaluator {
 
 /// The facts that a step expects, if any.
 fn expected_by(step: &Step) -> Option<&[Fact]> {
-    (!step.expect.is_empty()).then_some(&step.expect)
+    if step.expect.is_empty() { None } else { Some(&step.expect) }
 }
 
 fn settle(result: &mut ExpectationResult, at: Time, held: Option<bool>, detail: String) {
@@ -202,14 +206,14 @@ fn is_watched(expect: &Expect) -> bool {
 }
 
 /// Checks that all facts hold. A contradiction takes precedence over a missing node, and that over an undecided fact.
-fn holds(expect: &Expect, scene: &FactContext<'_>) -> Result<(), Unmet> {
-    all_hold(&expect.facts, scene)
+fn holds(expect: &Expect, context: &FactContext<'_>) -> Result<(), Unmet> {
+    all_hold(&expect.facts, context)
 }
 
-fn all_hold(facts: &[Fact], scene: &FactContext<'_>) -> Result<(), Unmet> {
+fn all_hold(facts: &[Fact], context: &FactContext<'_>) -> Result<(), Unmet> {
     let mut result = Ok(());
     for fact in facts {
-        match scene.fact(fact) {
+        match context.fact(fact) {
             Err(reason @ Unmet::Contradiction(_)) => return Err(reason),
             Err(reason) if !matches!(result, Err(Unmet::NoMatch(_))) => result = Err(reason),
             Ok(()) | Err(_) => {}

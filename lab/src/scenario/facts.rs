@@ -78,28 +78,29 @@ impl Unmet {
         }
     }
 }
+
 impl FactContext<'_> {
     pub(super) fn fact(&self, fact: &Fact) -> Result<(), Unmet> {
         match fact {
             Fact::Leaders(count) => self.leaders(*count),
-            Fact::Leader(wanted) => {
-                let wanted = self.nodes(core::slice::from_ref(wanted))?;
+            Fact::Leader(expected) => {
+                let expected = self.nodes(core::slice::from_ref(expected))?;
                 match select::leader(self.simulation) {
-                    Some(leader) if wanted == [leader] => Ok(()),
-                    found => Err(format!("{} leads", nobody(found)).into()),
+                    Some(leader) if expected == [leader] => Ok(()),
+                    actual => Err(format!("{} leads", name_or_nobody(actual)).into()),
                 }
             }
             Fact::NotLeader(other) => {
                 let other = self.nodes(core::slice::from_ref(other))?;
                 match select::leader(self.simulation) {
                     Some(leader) if !other.contains(&leader) => Ok(()),
-                    found => Err(format!("{} leads", nobody(found)).into()),
+                    actual => Err(format!("{} leads", name_or_nobody(actual)).into()),
                 }
             }
             Fact::Role { node: targets, is: role } => {
                 self.each_running(targets, |node, state| match state.status.role {
-                    found if found == *role => Ok(()),
-                    found => Err(format!("{node} is {}", found.name())),
+                    actual if actual == *role => Ok(()),
+                    actual => Err(format!("{node} is {}", actual.name())),
                 })
             }
             Fact::Term(Comparison { node, is }) => self.term(node, *is),
@@ -107,12 +108,12 @@ impl FactContext<'_> {
             Fact::Committed(commit) => self.committed(commit, true),
             Fact::NotCommitted(commit) => self.committed(commit, false),
             Fact::State { key, value, on } => self.each(on, |node, state| match state.machine.machine().lookup(key) {
-                found if found == *value => Ok(()),
-                Some(found) => Err(format!("{key} is \"{found}\" on {node}")),
+                actual if actual == *value => Ok(()),
+                Some(actual) => Err(format!("{key} is \"{actual}\" on {node}")),
                 None => Err(format!("{key} is not set on {node}")),
             }),
             Fact::Members { at, voters, learners, observers, joint } => {
-                self.members(at, voters, [learners, observers], *joint)
+                self.members(at, voters, learners, observers, *joint)
             }
             Fact::Agree(on) => self.agree(on),
             Fact::AppliedEqual => self.applied_equal(),
@@ -136,20 +137,25 @@ impl FactContext<'_> {
         &self,
         at: &[Selector],
         voters: &[Selector],
-        others: [&[Selector]; 2],
+        learners: &[Selector],
+        observers: &[Selector],
         joint: bool,
     ) -> Result<(), Unmet> {
-        let leader = [Selector::Leader];
+        let resolve_optional = |list: &[Selector]| if list.is_empty() { Ok(Vec::new()) } else { self.nodes(list) };
         let voters = self.nodes(voters)?;
-        let named = |list: &[Selector]| if list.is_empty() { Ok(Vec::new()) } else { self.nodes(list) };
-        let [learners, observers] = [named(others[0])?, named(others[1])?];
-        self.each(if at.is_empty() { &leader } else { at }, |node, state| {
-            let Some(found) = state.members else { return Err(format!("{node} is down")) };
-            let lists = (&found.voters, &found.learners, &found.observers) == (&voters, &learners, &observers);
-            if lists && found.is_joint() == joint {
+        let learners = resolve_optional(learners)?;
+        let observers = resolve_optional(observers)?;
+
+        let leader = [Selector::Leader];
+        let targets = if at.is_empty() { &leader[..] } else { at };
+        self.each(targets, |node, state| {
+            let Some(members) = state.members else { return Err(format!("{node} is down")) };
+            let lists_match =
+                members.voters == voters && members.learners == learners && members.observers == observers;
+            if lists_match && members.is_joint() == joint {
                 return Ok(());
             }
-            Err(format!("the members according to {node} are {}", text::members(found)))
+            Err(format!("the members according to {node} are {}", text::members(members)))
         })
     }
 
@@ -200,50 +206,58 @@ impl FactContext<'_> {
     }
 
     fn leaders(&self, count: u32) -> Result<(), Unmet> {
-        let found = select::leaders(self.simulation);
-        if found.len() as u64 == u64::from(count) {
+        let leaders = select::leaders(self.simulation);
+        if leaders.len() as u64 == u64::from(count) {
             return Ok(());
         }
-        let names: Vec<String> = found.iter().map(ToString::to_string).collect();
-        let leads = if names.len() > 1 { "lead" } else { "leads" };
+        let names: Vec<String> = leaders.iter().map(ToString::to_string).collect();
+        let verb = if names.len() > 1 { "lead" } else { "leads" };
         let names = if names.is_empty() { "nobody".into() } else { names.join(" and ") };
-        Err(format!("{names} {leads} the highest term").into())
+        Err(format!("{names} {verb} the highest term").into())
     }
 
     fn snapshot(&self, targets: &[Selector], is: Bound) -> Result<(), Unmet> {
-        self.each(targets, |node, state| {
-            let found = state.snapshot;
-            match (is.matches(found.0), found) {
-                (true, _) => Ok(()),
-                (false, LogIndex::ZERO) => Err(format!("{node} has no snapshot")),
-                (false, found) => Err(format!("the snapshot of {node} ends at index {found}")),
-            }
+        self.each(targets, |node, state| match state.snapshot {
+            index if is.matches(index.0) => Ok(()),
+            LogIndex::ZERO => Err(format!("{node} has no snapshot")),
+            index => Err(format!("the snapshot of {node} ends at index {index}")),
         })
     }
 
     fn vote(&self, targets: &[Selector], candidate: Option<&Selector>) -> Result<(), Unmet> {
-        let wanted = candidate.map(|candidate| self.nodes(core::slice::from_ref(candidate))).transpose()?;
+        let expected = match candidate {
+            Some(candidate) => self.nodes(core::slice::from_ref(candidate))?,
+            None => Vec::new(),
+        };
         self.each_running(targets, |node, state| match state.status.voted_for {
-            found if found.as_slice() == wanted.as_deref().unwrap_or_default() => Ok(()),
-            found => Err(format!("{node} voted for {}", nobody(found))),
+            actual if actual.as_slice() == expected.as_slice() => Ok(()),
+            actual => Err(format!("{node} voted for {}", name_or_nobody(actual))),
         })
     }
 
     fn term(&self, targets: &[Selector], is: Bound) -> Result<(), Unmet> {
-        let fits = |term: Term| is.matches(term.0);
+        let matches_bound = |term: Term| is.matches(term.0);
         if targets.is_empty() {
             let highest = select::live(self.simulation).map(|(_, state)| state.status.term).max();
             let highest = highest.ok_or_else(none_is_up)?;
-            return if fits(highest) { Ok(()) } else { Err(format!("the highest term is {}", highest.0).into()) };
+            return if matches_bound(highest) {
+                Ok(())
+            } else {
+                Err(format!("the highest term is {}", highest.0).into())
+            };
         }
         self.each_running(targets, |node, state| {
-            if fits(state.status.term) { Ok(()) } else { Err(format!("{node} is in term {}", state.status.term.0)) }
+            if matches_bound(state.status.term) {
+                Ok(())
+            } else {
+                Err(format!("{node} is in term {}", state.status.term.0))
+            }
         })
     }
 
-    fn committed(&self, commit: &CommitTarget, wanted: bool) -> Result<(), Unmet> {
+    fn committed(&self, commit: &CommitTarget, should_be_committed: bool) -> Result<(), Unmet> {
         let decided = self.simulation.decided();
-        let found = match commit {
+        let committed_index = match commit {
             CommitTarget::Index(index) => decided.contains_key(index).then_some(*index),
             CommitTarget::Operation(operation) => decided
                 .iter()
@@ -251,7 +265,7 @@ impl FactContext<'_> {
                 .find(|(index, term)| self.holds_operation(**index, **term, operation))
                 .map(|(index, _)| *index),
         };
-        match (found, wanted) {
+        match (committed_index, should_be_committed) {
             (Some(_), true) | (None, false) => Ok(()),
             (Some(index), false) => Err(format!("it is committed at index {index}").into()),
             (None, true) => {
@@ -263,14 +277,14 @@ impl FactContext<'_> {
 
     /// Whether the entry of this index and term, wherever it is stored, is this operation.
     fn holds_operation(&self, index: LogIndex, term: Term, operation: &AnyCommand) -> bool {
-        let is_it = |entry: EntryRef<'_>| entry.term == term && operation_of(entry).as_ref() == Some(operation);
+        let is_operation = |entry: EntryRef<'_>| entry.term == term && operation_of(entry).as_ref() == Some(operation);
         // Snapshots may have replaced the entry on all nodes, but the oracle keeps it.
-        if self.simulation.decided_entry(index).is_some_and(|entry| is_it(entry.borrowed())) {
+        if self.simulation.decided_entry(index).is_some_and(|entry| is_operation(entry.borrowed())) {
             return true;
         }
         select::all_nodes(self.simulation).any(|(_, state)| {
-            state.log.and_then(|log| log.get(index)).is_some_and(is_it)
-                || state.stored.iter().any(|entry| entry.index == index && is_it(entry.borrowed()))
+            let is_in_log = state.log.and_then(|log| log.get(index)).is_some_and(is_operation);
+            is_in_log || state.stored.iter().any(|entry| entry.index == index && is_operation(entry.borrowed()))
         })
     }
 
@@ -283,7 +297,10 @@ impl FactContext<'_> {
             None => Ok(()),
             Some(CLIENT_REQUEST) if self.progress().is_some() && self.simulation.waiting() > 0 => Ok(()),
             Some(LIVENESS | CLIENT_REQUEST) => self.live().map_err(|reason| Unmet::unchecked(&reason.text())),
-            Some(name) => self.simulation.why_unchecked(name).map_or(Ok(()), |reason| Err(Unmet::unchecked(reason))),
+            Some(name) => match self.simulation.why_unchecked(name) {
+                Some(reason) => Err(Unmet::unchecked(reason)),
+                None => Ok(()),
+            },
         }
     }
 
@@ -296,21 +313,21 @@ impl FactContext<'_> {
                 Verdict::Undecided => Err(Unmet::Undecided(UNDECIDED.into())),
             };
         }
-        if let Some(name) = property.filter(|name| [LIVENESS, CLIENT_REQUEST].contains(name)) {
-            let found = self.progress().flatten().filter(|found| found.property == name);
-            return Ok(found.map(|found| found.detail));
+        if let Some(name @ (LIVENESS | CLIENT_REQUEST)) = property {
+            return match self.progress() {
+                Some(Some(violation)) if violation.property == name => Ok(Some(violation.detail)),
+                _ => Ok(None),
+            };
         }
-        let found =
-            self.simulation.violations().iter().find(|found| property.is_none_or(|name| found.property == name));
-        Ok(found.map(|found| {
-            let at = format_instant(found.at);
-            format!("{}, found at {at}: {}", properties::slug(&found.property), found.detail)
-        }))
+        let is_wanted = |violation: &&Violation| property.is_none_or(|name| violation.property == name);
+        let Some(violation) = self.simulation.violations().iter().find(is_wanted) else { return Ok(None) };
+        let at = format_instant(violation.at);
+        Ok(Some(format!("{}, found at {at}: {}", properties::slug(&violation.property), violation.detail)))
     }
 
     fn all_completed(&self) -> Result<(), Unmet> {
-        let open = self.simulation.history().completed_since(Time(0)).find(|(_, answered)| answered.is_none());
-        if let Some((operation, _)) = open {
+        let pending = self.simulation.history().completed_since(Time(0)).find(|(_, completion)| completion.is_none());
+        if let Some((operation, _)) = pending {
             return Err(format!("\"{operation}\" got no response").into());
         }
         // The history lacks stale reads, and requests whose session is not open yet.
@@ -374,13 +391,9 @@ impl FactContext<'_> {
 
     fn live(&self) -> Result<(), Unmet> {
         if self.progress().is_none() {
-            let (now, deadline) = (self.simulation.now(), self.liveness_period().deadline());
-            return Err(format!(
-                "it is {}, but the liveness deadline is {}: check at a later time",
-                format_instant(now),
-                format_instant(deadline)
-            )
-            .into());
+            let now = format_instant(self.simulation.now());
+            let deadline = format_instant(self.liveness_period().deadline());
+            return Err(format!("it is {now}, but the liveness deadline is {deadline}: check at a later time").into());
         }
         match self.progress().flatten() {
             None => Ok(()),
@@ -391,7 +404,10 @@ impl FactContext<'_> {
     /// The liveness violation, if any; `None` before the deadline.
     fn progress(&self) -> Option<Option<Violation>> {
         let period = self.liveness_period();
-        (self.simulation.now() >= period.deadline()).then(|| self.check_liveness(period))
+        if self.simulation.now() < period.deadline() {
+            return None;
+        }
+        Some(self.check_liveness(period))
     }
 
     /// The fault-free period. If that shows no progress, it begins at a late first request instead.
@@ -423,8 +439,8 @@ fn none_is_up() -> Unmet {
     Unmet::NoMatch("no honest node is up".into())
 }
 
-fn nobody(found: Option<NodeId>) -> String {
-    found.map_or_else(|| "nobody".into(), |node| node.to_string())
+fn name_or_nobody(node: Option<NodeId>) -> String {
+    node.map_or_else(|| "nobody".into(), |node| node.to_string())
 }
 
 /// The operation in an entry, if the entry is a client's command.

@@ -20,27 +20,27 @@ fn zone_latencies_round_trip() {
     let pairs = "[{ zones = [2, 1], latency = [\"40ms\", \"60ms\"] }, { zones = [1, 3], latency = \"9ms\" }]";
     let scenario = between(pairs).expect("the input is valid");
     let millis = TimeDelta::from_millis;
-    let wanted = [
+    let expected = [
         ZoneLatency { zones: (0, 1), latency: (millis(40), millis(60)) },
         ZoneLatency { zones: (0, 2), latency: (millis(9), millis(9)) },
     ];
-    assert_eq!(scenario.network.between, wanted);
+    assert_eq!(scenario.network.between, expected);
     assert_eq!(Scenario::from_toml(&scenario.to_toml()), Ok(scenario));
 }
 
 #[test]
 fn invalid_zone_pairs_are_rejected() {
     let pair = |zones: &str| format!("{{ zones = {zones}, latency = \"9ms\" }}");
-    let rejected = |pairs: String| between(&pairs).expect_err("the input is invalid");
-    let counted = "line 5: expected zone numbers from 1 to 3, as defined by \"zones\"";
-    assert_eq!(rejected(format!("[{}]", pair("[0, 1]"))), counted);
-    assert_eq!(rejected(format!("[{}]", pair("[1, 4]"))), counted);
-    let own = "line 5: zones: the two zones must differ; links within a zone use the network's \"latency\"";
-    assert_eq!(rejected(format!("[{}]", pair("[2, 2]"))), own);
-    let twice = rejected(format!("[{}, {}]", pair("[1, 2]"), pair("[2, 1]")));
-    assert_eq!(twice, "line 5: zones: the latency between zones 1 and 2 is set twice");
+    let error_of = |pairs: String| between(&pairs).expect_err("the input is invalid");
+    let out_of_range_error = "line 5: expected zone numbers from 1 to 3, as defined by \"zones\"";
+    assert_eq!(error_of(format!("[{}]", pair("[0, 1]"))), out_of_range_error);
+    assert_eq!(error_of(format!("[{}]", pair("[1, 4]"))), out_of_range_error);
+    let same_zone_error = "line 5: zones: the two zones must differ; links within a zone use the network's \"latency\"";
+    assert_eq!(error_of(format!("[{}]", pair("[2, 2]"))), same_zone_error);
+    let duplicate_error = error_of(format!("[{}, {}]", pair("[1, 2]"), pair("[2, 1]")));
+    assert_eq!(duplicate_error, "line 5: zones: the latency between zones 1 and 2 is set twice");
     for wrong in ["3", "[3]", "[{ zones = [1, 2] }]", "[{ zones = [1, 2, 3], latency = \"9ms\" }]"] {
-        assert!(rejected(wrong.into()).starts_with("line 5: "), "{wrong}");
+        assert!(error_of(wrong.into()).starts_with("line 5: "), "{wrong}");
     }
 }
 
@@ -59,7 +59,8 @@ fn replication_time(network: &str) -> u64 {
 
 #[test]
 fn messages_queue_for_limited_bandwidth() {
-    let (unlimited, limited) = (replication_time(""), replication_time("network.bandwidth = 200000"));
+    let unlimited = replication_time("");
+    let limited = replication_time("network.bandwidth = 200000");
     assert!(unlimited < 1_150 && (unlimited + 120..unlimited + 200).contains(&limited), "{unlimited} and {limited}");
 }
 
@@ -67,8 +68,9 @@ fn messages_queue_for_limited_bandwidth() {
 fn full_link_queue_drops_messages() {
     let network = Network { bandwidth: NonZeroU32::new(1_000), ..Network::default() };
     let mut links = Links::<()>::new(network, Vec::new(), Rng::new(1, 1));
-    let (one, other) = (Endpoint::Node(NodeId(1)), Endpoint::Node(NodeId(2)));
+    let n1 = Endpoint::Node(NodeId(1));
+    let n2 = Endpoint::Node(NodeId(2));
     let mut enqueue = |at, link| links.enqueue(Time(at), link, 1_500).map(|time| time.0 / 1_000);
-    assert_eq!([(); 3].map(|()| enqueue(0, (one, other))), [Some(1_500), Some(3_000), None]);
-    assert_eq!((enqueue(0, (other, one)), enqueue(2_000_000, (one, other))), (Some(1_500), Some(2_500)));
+    assert_eq!([(); 3].map(|()| enqueue(0, (n1, n2))), [Some(1_500), Some(3_000), None]);
+    assert_eq!((enqueue(0, (n2, n1)), enqueue(2_000_000, (n1, n2))), (Some(1_500), Some(2_500)));
 }

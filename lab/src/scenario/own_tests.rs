@@ -48,7 +48,9 @@ fn run_starts_with_given_logs() {
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
     let mut run = Run::new(&scenario).expect("valid scenario");
     let mut view = View::default();
-    run.take_records().iter().for_each(|record| view.fold(record));
+    for record in &run.take_records() {
+        view.fold(record);
+    }
     assert_eq!(view, run.simulation().view(), "the view is complete from the start");
     let terms = |node: u32| view.nodes[&NodeId(node)].log.iter().map(|entry| entry.term.0).collect::<Vec<_>>();
     assert_eq!((terms(1), terms(3), terms(5)), (vec![1, 1, 2, 2], vec![1, 1, 3], vec![1, 1]));

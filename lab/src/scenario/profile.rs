@@ -276,17 +276,17 @@ impl FaultPlan {
     /// The part of the plan that a protocol supports.
     #[must_use]
     pub fn fit(&self, protocol: ProtocolName) -> Self {
-        let with = |feature, count| if protocol.supports(feature) { count } else { 0 };
+        let if_supported = |feature, count| if protocol.supports(feature) { count } else { 0 };
         Self {
             byzantine: if protocol.signs() { self.byzantine } else { ByzantineCount::None },
             epochs: if protocol.has_epochs() { self.epochs } else { 0 },
             changes: if protocol.has_epochs() { 0 } else { self.changes },
-            lost_disks: with(Feature::LostDisks, self.lost_disks),
+            lost_disks: if_supported(Feature::LostDisks, self.lost_disks),
             replaced: self.replaced && protocol.supports(Feature::LostDisks),
-            observers: with(Feature::Observers, self.observers),
-            edges: with(Feature::Edges, self.edges),
+            observers: if_supported(Feature::Observers, self.observers),
+            edges: if_supported(Feature::Edges, self.edges),
             zones: self.zones && protocol.supports(Feature::Zones),
-            transfers: with(Feature::Transfers, self.transfers),
+            transfers: if_supported(Feature::Transfers, self.transfers),
             reads: self.reads.map(|consistency| consistency.filter(|consistency| protocol.reads(*consistency))),
             classes: if protocol.supports(Feature::EarlyAcks) { self.classes } else { [DurabilityClass::Critical; 4] },
             ..self.clone()
@@ -298,13 +298,13 @@ impl FaultPlan {
     pub(super) fn shortest(&self, protocol: ProtocolName, nodes: u32) -> Time {
         let settings = self.settings.of(protocol);
         let timeout = settings.longest_timeout().0;
-        let usual = if protocol.signs() {
-            let slowest = timeout * (1_000_000 + 2 * u64::from(self.drift_ppm)) / 1_000_000;
-            byzantine_bound(nodes, TimeDelta(slowest), self.client_timeout, self.latency.1).0 * 3
+        let base_length_us = if protocol.signs() {
+            let slowest_timeout_us = timeout * (1_000_000 + 2 * u64::from(self.drift_ppm)) / 1_000_000;
+            byzantine_bound(nodes, TimeDelta(slowest_timeout_us), self.client_timeout, self.latency.1).0 * 3
         } else {
             timeout * 100
         };
-        Time(settings.liveness_bound(TimeDelta(usual)).0).max(SHORTEST_RUN)
+        Time(settings.liveness_bound(TimeDelta(base_length_us)).0).max(SHORTEST_RUN)
     }
 }
 

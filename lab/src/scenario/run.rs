@@ -58,7 +58,7 @@ struct ActivePattern {
     until: Time,
 }
 
-/// A step that failed. The run ends at that step, unless it is [forgiving](Run::set_lenient).
+/// A step that failed. The run ends at that step, unless it is [lenient](Run::set_lenient).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("step {number} ({step}): {message}")]
 pub struct RunError {
@@ -79,12 +79,13 @@ impl Run {
         Self::by(Simulation::new, scenario)
     }
 
-    /// Creates a run at time 0, using `make` to build the simulation.
+    /// Creates a run at time 0, using `build_simulation` to build the simulation.
     pub(crate) fn by(
-        make: impl FnOnce(Setup) -> Result<Simulation, SetupError>,
+        build_simulation: impl FnOnce(Setup) -> Result<Simulation, SetupError>,
         scenario: &Scenario,
     ) -> Result<Self, ScenarioError> {
-        let mut simulation = make(scenario.setup()).map_err(|error| ScenarioError::new(error.to_string()))?;
+        let mut simulation =
+            build_simulation(scenario.setup()).map_err(|error| ScenarioError::new(error.to_string()))?;
         if scenario.steps.iter().any(listens) {
             simulation.watch_messages();
         }
@@ -103,7 +104,7 @@ impl Run {
             ended: false,
             scenario: Arc::new(scenario.clone()),
         };
-        run.judged(Evaluator::begin);
+        run.with_evaluator(Evaluator::begin);
         Ok(run)
     }
 
@@ -177,8 +178,8 @@ impl Run {
     }
 
     /// Switches recording on or off. This changes neither the run nor its digest.
-    pub fn set_recording(&mut self, on: bool) {
-        self.simulation.set_recording(on);
+    pub fn set_recording(&mut self, enabled: bool) {
+        self.simulation.set_recording(enabled);
     }
 
     /// Sets how much is recorded from now on.
@@ -188,8 +189,8 @@ impl Run {
 
     /// Skips steps that fail instead of ending the run. After an interactive change or with another seed, a step may
     /// refer to a leader that does not exist.
-    pub fn set_lenient(&mut self, on: bool) {
-        self.lenient = on;
+    pub fn set_lenient(&mut self, enabled: bool) {
+        self.lenient = enabled;
     }
 
     /// Takes the steps skipped since the last call, each with the time at which it failed.
@@ -223,8 +224,8 @@ impl Run {
         let event = self.simulation.next_event_at();
         let step = self.scenario.steps.get(self.next).filter(|step| self.is_due(step, event));
         let step = step.map(|step| step.at.max(self.simulation.now()));
-        let before_all = |at: Time| [step, event].into_iter().flatten().all(|other| at <= other);
-        let waiting = self.next_waiting().filter(|(at, _)| before_all(*at));
+        let comes_first = |at: Time| step.is_none_or(|step| at <= step) && event.is_none_or(|event| at <= event);
+        let waiting = self.next_waiting().filter(|(at, _)| comes_first(*at));
         let at = waiting.map(|(at, _)| at).or(step).or(event);
         let Some(at) = at.filter(|at| *at <= self.scenario.until) else {
             self.end();
@@ -239,7 +240,7 @@ impl Run {
             }
         }
         self.poll_triggers();
-        self.judged(Evaluator::event);
+        self.with_evaluator(Evaluator::event);
         true
     }
 
@@ -273,10 +274,14 @@ impl Run {
         {
             return;
         }
-        let step = self.scenario.steps.get(self.next).map(|step| step.at);
-        let judged = self.evaluator.next_instant(&self.scenario.expect);
-        let limit = Time(until.min(self.scenario.until).0.saturating_add(1));
-        self.simulation.run_events(step.into_iter().chain(judged).fold(limit, Time::min));
+        let mut limit = Time(until.min(self.scenario.until).0.saturating_add(1));
+        if let Some(step) = self.scenario.steps.get(self.next) {
+            limit = limit.min(step.at);
+        }
+        if let Some(instant) = self.evaluator.next_instant(&self.scenario.expect) {
+            limit = limit.min(instant);
+        }
+        self.simulation.run_events(limit);
     }
 
     /// Runs to the end.
@@ -290,24 +295,24 @@ impl Run {
     /// Fails if the command cannot be executed in the current state. The run is then unchanged.
     pub fn command(&mut self, command: Command) -> Result<(), CommandError> {
         let now = self.simulation.now();
-        let written = act::as_step(command).map_err(CommandError::Value)?;
-        let pending = self.simulation.next_event_at().is_some_and(|at| at <= now);
-        let after = pending.then(|| self.simulation.events());
-        let commands = act::commands(&self.simulation, &self.bindings, &written).map_err(CommandError::Value)?;
-        let before = self.simulation.clone();
+        let step_command = act::as_step(command).map_err(CommandError::Value)?;
+        let has_pending_events = self.simulation.next_event_at().is_some_and(|at| at <= now);
+        let after = if has_pending_events { Some(self.simulation.events()) } else { None };
+        let commands = act::commands(&self.simulation, &self.bindings, &step_command).map_err(CommandError::Value)?;
+        let saved_simulation = self.simulation.clone();
         for command in &commands {
             if let Err(error) = self.simulation.command(command) {
-                self.simulation = before;
+                self.simulation = saved_simulation;
                 return Err(error);
             }
         }
-        let step = Step { after, ..Step::new(now, written) };
+        let step = Step { after, ..Step::new(now, step_command) };
         let scenario = Arc::make_mut(&mut self.scenario);
         scenario.steps.insert(self.next, step);
         self.next += 1;
         self.update_fault_free();
         self.poll_triggers();
-        self.judged(Evaluator::event);
+        self.with_evaluator(Evaluator::event);
         Ok(())
     }
 
@@ -362,21 +367,21 @@ impl Run {
         }
     }
 
-    fn judged(&mut self, judge: impl FnOnce(&mut Evaluator, &[super::Expect], &FactContext<'_>)) {
-        let scene = FactContext {
+    fn with_evaluator(&mut self, evaluate: impl FnOnce(&mut Evaluator, &[super::Expect], &FactContext<'_>)) {
+        let context = FactContext {
             scenario: &self.scenario,
             simulation: &self.simulation,
             bindings: &self.bindings,
             fault_free: self.fault_free,
         };
-        judge(&mut self.evaluator, &self.scenario.expect, &scene);
+        evaluate(&mut self.evaluator, &self.scenario.expect, &context);
     }
 
     /// Evaluates the expectations due before `next`, each at its own time. No events remain at those instants.
     fn evaluate_instants(&mut self, next: Time) {
         while let Some(instant) = self.evaluator.next_instant(&self.scenario.expect).filter(|instant| *instant < next) {
             self.simulation.reach(instant);
-            self.judged(|judge, expect, scene| judge.instant(expect, instant, scene));
+            self.with_evaluator(|evaluator, expect, context| evaluator.instant(expect, instant, context));
         }
     }
 
@@ -384,7 +389,7 @@ impl Run {
         let until = self.scenario.until;
         self.evaluate_instants(Time(until.0.saturating_add(1)));
         self.simulation.run_until(until);
-        self.judged(Evaluator::end);
+        self.with_evaluator(Evaluator::end);
         self.give_up_waiting();
         self.ended = true;
     }
@@ -394,16 +399,16 @@ impl Run {
         let scenario = Arc::clone(&self.scenario);
         let Some(step) = scenario.steps.get(index) else { return };
         // A skipped step must have no partial effects.
-        let before = self.lenient.then(|| self.simulation.clone());
+        let saved_simulation = if self.lenient { Some(self.simulation.clone()) } else { None };
         if let Err(message) = self.execute(step, index) {
-            if let Some(before) = before {
-                self.simulation = before;
+            if let Some(saved_simulation) = saved_simulation {
+                self.simulation = saved_simulation;
             }
             self.fail(index, message);
         }
     }
 
-    /// Handles a failed step: the run ends, or skips the step if it is forgiving.
+    /// Handles a failed step: the run ends, or skips the step if it is lenient.
     fn fail(&mut self, index: usize, message: String) {
         let step = self.scenario.steps.get(index).map(Step::text).unwrap_or_default();
         let error = RunError { number: index as u64 + 1, step, message };
@@ -416,34 +421,34 @@ impl Run {
 
     fn execute(&mut self, step: &Step, index: usize) -> Result<(), String> {
         for (name, selector) in &step.bind {
-            let meant = select::resolve(&self.simulation, &self.bindings, core::slice::from_ref(selector), &[])?;
-            self.bindings.insert(name.clone(), meant);
+            let endpoints = select::resolve(&self.simulation, &self.bindings, core::slice::from_ref(selector), &[])?;
+            self.bindings.insert(name.clone(), endpoints);
         }
         if self.lenient || !step.bind.is_empty() {
             self.executed.push(ExecutedStep::new(index, &self.simulation, &self.bindings));
         }
         if !step.expect.is_empty() {
-            let scene = FactContext {
+            let context = FactContext {
                 scenario: &self.scenario,
                 simulation: &self.simulation,
                 bindings: &self.bindings,
                 fault_free: self.fault_free,
             };
-            self.evaluator.step(&self.scenario, index, &step.expect, &scene);
+            self.evaluator.step(&self.scenario, index, &step.expect, &context);
         }
-        let Some(written) = &step.command else { return Ok(()) };
-        let begins = fault_end(written, self.simulation.now()).unwrap_or_default();
+        let Some(step_command) = &step.command else { return Ok(()) };
+        let begins = fault_end(step_command, self.simulation.now()).unwrap_or_default();
         self.fault_free.begins = self.fault_free.begins.max(begins);
-        let commands = act::commands(&self.simulation, &self.bindings, written)?;
-        let by_pattern = act::pattern_of(written);
+        let commands = act::commands(&self.simulation, &self.bindings, step_command)?;
+        let pattern_command = act::pattern_of(step_command);
         for command in &commands {
             match self.simulation.command(command) {
                 // One command of a pattern may remove the message that the next one targets.
-                Err(CommandError::NoMessage(_)) if by_pattern.is_some() => {}
+                Err(CommandError::NoMessage(_)) if pattern_command.is_some() => {}
                 other => other.map_err(|error| error.to_string())?,
             }
         }
-        if let Some((pattern, command)) = by_pattern
+        if let Some((pattern, command)) = pattern_command
             && let Some(lasting) = pattern.lasting
         {
             let filter = Filter::new(&self.simulation, &self.bindings, pattern)?;
@@ -455,18 +460,20 @@ impl Run {
     }
 
     /// Applies the active patterns to the matching messages sent since the last call.
-    fn apply_active_patterns(&mut self, passing: &[MessageEvent]) {
+    fn apply_active_patterns(&mut self, events: &[MessageEvent]) {
         let now = self.simulation.now();
-        self.active_patterns.retain(|lasting| now <= lasting.until);
+        self.active_patterns.retain(|pattern| now <= pattern.until);
         if self.active_patterns.is_empty() {
             return;
         }
-        let mut left: Vec<&MessageEvent> = passing.iter().filter(|passing| !passing.arrived).collect();
-        small_sort::sort(&mut left, |a, b| a.name < b.name);
-        for passing in left {
-            if let Some(lasting) = self.active_patterns.iter().find(|lasting| lasting.filter.matches(passing)) {
+        let mut departures: Vec<&MessageEvent> = events.iter().filter(|event| !event.arrived).collect();
+        small_sort::sort(&mut departures, |a, b| a.name < b.name);
+        for departure in departures {
+            if let Some(pattern) = self.active_patterns.iter().find(|pattern| pattern.filter.matches(departure)) {
+                let (message_id, _) = departure.name;
+                let command = (pattern.command)(message_id);
                 // The command fails harmlessly if the message is already gone.
-                let _ = self.simulation.command(&(lasting.command)(passing.name.0));
+                let _ = self.simulation.command(&command);
             }
         }
     }

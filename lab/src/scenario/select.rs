@@ -25,15 +25,16 @@ pub(super) fn leader(simulation: &Simulation) -> Option<NodeId> {
 ///
 /// A deposed leader of an older term does not count.
 pub(super) fn leaders(simulation: &Simulation) -> Vec<NodeId> {
-    let leading: Vec<_> = live(simulation).filter(|(_, state)| state.status.role == Role::Leader).collect();
-    let highest = leading.iter().map(|(_, state)| state.status.term).max();
-    leading.iter().filter(|(_, state)| Some(state.status.term) == highest).map(|(node, _)| *node).collect()
+    let leaders: Vec<_> = live(simulation).filter(|(_, state)| state.status.role == Role::Leader).collect();
+    let highest = leaders.iter().map(|(_, state)| state.status.term).max();
+    leaders.iter().filter(|(_, state)| Some(state.status.term) == highest).map(|(node, _)| *node).collect()
 }
 
 /// The live leader, else the first live node of the highest term.
 fn foremost(simulation: &Simulation) -> Option<NodeId> {
-    let furthest = || live(simulation).max_by_key(|(node, state)| (state.status.term, core::cmp::Reverse(*node)));
-    leader(simulation).or_else(|| furthest().map(|(node, _)| node))
+    let highest_term_node =
+        || live(simulation).max_by_key(|(node, state)| (state.status.term, core::cmp::Reverse(*node)));
+    leader(simulation).or_else(|| highest_term_node().map(|(node, _)| node))
 }
 
 /// The running nodes, with their observable state.
@@ -49,22 +50,22 @@ pub(super) fn all_nodes(simulation: &Simulation) -> impl Iterator<Item = (NodeId
 
 /// The targets of the selectors, sorted and distinct.
 ///
-/// `named` holds the step's other targets, which `rest` excludes.
+/// `other_targets` holds the step's other targets, which `rest` excludes.
 pub(super) fn resolve(
     simulation: &Simulation,
     bindings: &Bindings,
     selectors: &[Selector],
-    named: &[Endpoint],
+    other_targets: &[Endpoint],
 ) -> Result<Vec<Endpoint>, String> {
-    let mut all = Vec::new();
+    let mut targets = Vec::new();
     for selector in selectors {
-        let found = one(simulation, bindings, selector, named);
-        if found.is_empty() {
-            return Err(format!("\"{selector}\" matches no node: {}", reason(selector)));
+        let endpoints = resolve_selector(simulation, bindings, selector, other_targets);
+        if endpoints.is_empty() {
+            return Err(format!("\"{selector}\" matches no node: {}", no_match_reason(selector)));
         }
-        all.extend(found);
+        targets.extend(endpoints);
     }
-    Ok(small_sort::distinct(all))
+    Ok(small_sort::distinct(targets))
 }
 
 /// Resolves selectors that must name only nodes.
@@ -72,9 +73,9 @@ pub(super) fn nodes(
     simulation: &Simulation,
     bindings: &Bindings,
     selectors: &[Selector],
-    named: &[Endpoint],
+    other_targets: &[Endpoint],
 ) -> Result<Vec<NodeId>, String> {
-    resolve(simulation, bindings, selectors, named)?
+    resolve(simulation, bindings, selectors, other_targets)?
         .into_iter()
         .map(|endpoint| match endpoint {
             Endpoint::Node(node) => Ok(node),
@@ -83,32 +84,36 @@ pub(super) fn nodes(
         .collect()
 }
 
-fn one(simulation: &Simulation, bindings: &Bindings, selector: &Selector, named: &[Endpoint]) -> Vec<Endpoint> {
+fn resolve_selector(
+    simulation: &Simulation,
+    bindings: &Bindings,
+    selector: &Selector,
+    other_targets: &[Endpoint],
+) -> Vec<Endpoint> {
     let followers = || live(simulation).filter(|(_, state)| state.status.role == Role::Follower);
-    let every = |nodes: Vec<NodeId>| nodes.into_iter().map(Endpoint::Node).collect();
+    let as_endpoints = |nodes: Vec<NodeId>| nodes.into_iter().map(Endpoint::Node).collect();
     match selector {
         Selector::Node(node) => vec![Endpoint::Node(*node)],
         Selector::Client(client) => vec![Endpoint::Client(*client)],
-        Selector::Leader | Selector::Primary => every(leader(simulation).into_iter().collect()),
-        Selector::Followers => every(followers().map(|(node, _)| node).collect()),
-        Selector::AnyFollower => every(followers().map(|(node, _)| node).take(1).collect()),
-        Selector::Foremost => every(foremost(simulation).into_iter().collect()),
-        Selector::Down => every(
-            all_nodes(simulation)
-                .filter(|(_, state)| !matches!(state.liveness, Liveness::Up | Liveness::Paused))
-                .map(|(node, _)| node)
-                .collect(),
-        ),
-        Selector::All => every(simulation.setup().nodes.clone()),
+        Selector::Leader | Selector::Primary => as_endpoints(leader(simulation).into_iter().collect()),
+        Selector::Followers => as_endpoints(followers().map(|(node, _)| node).collect()),
+        Selector::AnyFollower => as_endpoints(followers().map(|(node, _)| node).take(1).collect()),
+        Selector::Foremost => as_endpoints(foremost(simulation).into_iter().collect()),
+        Selector::Down => {
+            let down =
+                all_nodes(simulation).filter(|(_, state)| !matches!(state.liveness, Liveness::Up | Liveness::Paused));
+            as_endpoints(down.map(|(node, _)| node).collect())
+        }
+        Selector::All => as_endpoints(simulation.setup().nodes.clone()),
         Selector::Rest => {
             let all = simulation.setup().nodes.iter().map(|node| Endpoint::Node(*node));
-            all.filter(|node| !named.contains(node)).collect()
+            all.filter(|node| !other_targets.contains(node)).collect()
         }
         Selector::Bound(name) => bindings.get(name).cloned().unwrap_or_default(),
     }
 }
 
-fn reason(selector: &Selector) -> &'static str {
+fn no_match_reason(selector: &Selector) -> &'static str {
     match selector {
         Selector::Leader | Selector::Primary => "no running node is leader at that time",
         Selector::Followers | Selector::AnyFollower => "no running node is a follower at that time",

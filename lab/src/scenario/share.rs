@@ -33,7 +33,7 @@ const MAX_CONTENT_BYTES: usize = MAX_DOCUMENT_BYTES + 4_096;
 pub const MAX_NOTE: usize = 280;
 
 /// The compression level, from 0 to 10.
-const COMPRESSION: u8 = 9;
+const COMPRESSION_LEVEL: u8 = 9;
 
 /// A run to share.
 #[derive(Clone, Debug, PartialEq)]
@@ -78,7 +78,7 @@ pub enum LinkError {
 
 /// The serialized content of a link. Fields may only be added, and only with a new link version.
 #[derive(Serialize, Deserialize)]
-struct Packed {
+struct LinkPayload {
     scenario: String,
     engine: String,
     cursor_us: u64,
@@ -89,7 +89,7 @@ struct Packed {
     check: u64,
 }
 
-/// The optional second part of a link. It follows [`Packed`], unless it is empty.
+/// The optional second part of a link. It follows [`LinkPayload`], unless it is empty.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 struct Extension {
     position: Option<u64>,
@@ -99,11 +99,11 @@ struct Extension {
 }
 
 impl Extension {
-    fn sum(&self, first: u64) -> u64 {
+    fn checksum(&self, payload_checksum: u64) -> u64 {
         let mut chain = DigestChain::new();
         write_option(&mut chain, self.position);
         write_text(&mut chain, &self.note);
-        chain.write_u64(first);
+        chain.write_u64(payload_checksum);
         chain.finish()
     }
 }
@@ -122,12 +122,12 @@ fn write_option(chain: &mut DigestChain, number: Option<u64>) {
 }
 
 /// Strips control characters except line feeds, and cuts at [`MAX_NOTE`] characters.
-fn note(text: &str) -> String {
-    text.chars().filter(|letter| !letter.is_control() || *letter == '\n').take(MAX_NOTE).collect()
+fn sanitize_note(text: &str) -> String {
+    text.chars().filter(|character| !character.is_control() || *character == '\n').take(MAX_NOTE).collect()
 }
 
-impl Packed {
-    fn sum(&self) -> u64 {
+impl LinkPayload {
+    fn checksum(&self) -> u64 {
         let mut chain = DigestChain::new();
         write_text(&mut chain, &self.scenario);
         write_text(&mut chain, &self.engine);
@@ -165,7 +165,7 @@ impl ShareLink {
 /// Encodes a link as a URL fragment, including the leading `#`.
 #[must_use]
 pub fn encode(link: &ShareLink) -> String {
-    let mut packed = Packed {
+    let mut payload = LinkPayload {
         scenario: link.scenario.to_toml(),
         engine: link.engine.clone(),
         cursor_us: link.cursor.0,
@@ -174,14 +174,14 @@ pub fn encode(link: &ShareLink) -> String {
         digest: link.digest.map(|digest| digest.0),
         check: 0,
     };
-    packed.check = packed.sum();
-    let mut content = postcard::to_allocvec(&packed).expect("strings and numbers always encode");
-    let mut more = Extension { position: link.position, note: note(&link.note), check: 0 };
-    if more != Extension::default() {
-        more.check = more.sum(packed.check);
-        content.extend(postcard::to_allocvec(&more).expect("strings and numbers always encode"));
+    payload.check = payload.checksum();
+    let mut content = postcard::to_allocvec(&payload).expect("strings and numbers always encode");
+    let mut extension = Extension { position: link.position, note: sanitize_note(&link.note), check: 0 };
+    if extension != Extension::default() {
+        extension.check = extension.checksum(payload.check);
+        content.extend(postcard::to_allocvec(&extension).expect("strings and numbers always encode"));
     }
-    let deflated = miniz_oxide::deflate::compress_to_vec(&content, COMPRESSION);
+    let deflated = miniz_oxide::deflate::compress_to_vec(&content, COMPRESSION_LEVEL);
     format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(deflated))
 }
 
@@ -204,24 +204,26 @@ pub fn decode(text: &str) -> Result<ShareLink, LinkError> {
     let deflated = URL_SAFE_NO_PAD.decode(body).map_err(|_| LinkError::Damaged)?;
     let content = miniz_oxide::inflate::decompress_to_vec_with_limit(&deflated, MAX_CONTENT_BYTES)
         .map_err(|_| LinkError::Damaged)?;
-    let (packed, rest): (Packed, &[u8]) = postcard::take_from_bytes(&content).map_err(|_| LinkError::Damaged)?;
-    let more: Option<Extension> = match rest {
+    let (payload, rest): (LinkPayload, &[u8]) = postcard::take_from_bytes(&content).map_err(|_| LinkError::Damaged)?;
+    let extension: Option<Extension> = match rest {
         [] => None,
         rest => Some(postcard::from_bytes(rest).map_err(|_| LinkError::Damaged)?),
     };
-    if packed.check != packed.sum() || more.as_ref().is_some_and(|more| more.check != more.sum(packed.check)) {
+    let is_extension_intact =
+        extension.as_ref().is_none_or(|extension| extension.check == extension.checksum(payload.check));
+    if payload.check != payload.checksum() || !is_extension_intact {
         return Err(LinkError::Damaged);
     }
-    let more = more.unwrap_or_default();
+    let extension = extension.unwrap_or_default();
     Ok(ShareLink {
-        scenario: Scenario::from_toml(&packed.scenario)?,
-        engine: packed.engine,
-        cursor: Time(packed.cursor_us),
-        position: more.position,
-        note: note(&more.note),
-        layout: packed.layout,
-        branch: packed.branch,
-        digest: packed.digest.map(Digest),
+        scenario: Scenario::from_toml(&payload.scenario)?,
+        engine: payload.engine,
+        cursor: Time(payload.cursor_us),
+        position: extension.position,
+        note: sanitize_note(&extension.note),
+        layout: payload.layout,
+        branch: payload.branch,
+        digest: payload.digest.map(Digest),
     })
 }
 
@@ -250,8 +252,8 @@ mod tests {
 
     #[test]
     fn link_preserves_position_and_note() {
-        let noted = ShareLink { position: Some(77), note: "Who may win?\n<b>Choose</b>".into(), ..link() };
-        assert_eq!(decode(&encode(&noted)), Ok(noted));
+        let with_note = ShareLink { position: Some(77), note: "Who may win?\n<b>Choose</b>".into(), ..link() };
+        assert_eq!(decode(&encode(&with_note)), Ok(with_note));
         let long = ShareLink { note: "\u{7}ä".repeat(MAX_NOTE * 2), ..link() };
         assert_eq!(decode(&encode(&long)).map(|link| link.note), Ok("ä".repeat(MAX_NOTE)));
     }
@@ -263,7 +265,7 @@ mod tests {
             &URL_SAFE_NO_PAD.decode(text.trim_start_matches(PREFIX)).expect("well formed"),
         );
         let content = content.expect("the link decompresses");
-        let (_, rest): (Packed, &[u8]) = postcard::take_from_bytes(&content).expect("well formed");
+        let (_, rest): (LinkPayload, &[u8]) = postcard::take_from_bytes(&content).expect("well formed");
         assert!(rest.is_empty(), "a link without extras has no trailing bytes");
     }
 
@@ -307,7 +309,7 @@ mod tests {
 
     #[test]
     fn link_with_invalid_scenario_reports_cause() {
-        let mut packed = Packed {
+        let mut payload = LinkPayload {
             scenario: "protocol = \"raff\"\nnodes = 3".into(),
             engine: String::new(),
             cursor_us: 0,
@@ -316,8 +318,8 @@ mod tests {
             digest: None,
             check: 0,
         };
-        packed.check = packed.sum();
-        let content = postcard::to_allocvec(&packed).expect("it encodes");
+        payload.check = payload.checksum();
+        let content = postcard::to_allocvec(&payload).expect("it encodes");
         let text = URL_SAFE_NO_PAD.encode(miniz_oxide::deflate::compress_to_vec(&content, 9));
         let error = decode(&format!("{PREFIX}{text}")).expect_err("no such protocol").to_string();
         assert!(error.contains("did you mean \"raft\"?"), "{error}");

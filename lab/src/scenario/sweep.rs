@@ -71,7 +71,7 @@ pub(crate) trait Explore {
     fn sustain(&mut self, settings: SustainedSettings);
 
     /// Applies the choices of one seed.
-    fn vary(&mut self, _plan: &FaultPlan, _drawn: &Variation, _voters: &[NodeId]) {}
+    fn vary(&mut self, _plan: &FaultPlan, _variation: &Variation, _voters: &[NodeId]) {}
 
     /// Whether these settings allow reads under a lease.
     fn has_leases(&self) -> bool {
@@ -102,8 +102,11 @@ pub(crate) struct Pace(pub(crate) raft::Profile);
 impl Pace {
     /// Scales a duration as the profile scales the election timeout.
     pub(crate) fn scale(self, span: TimeDelta) -> TimeDelta {
-        let timeout = |profile| raft::Config::of(profile, Vec::new(), raft::AllOn).election_timeout.1.0;
-        TimeDelta(span.0 * timeout(self.0) / timeout(raft::Profile::Lan))
+        let timeout = |profile| raft::Config::of(profile, Vec::new(), raft::AllOn).election_timeout;
+        let Self(profile) = self;
+        let (_, longest) = timeout(profile);
+        let (_, longest_on_lan) = timeout(raft::Profile::Lan);
+        TimeDelta(span.0 * longest.0 / longest_on_lan.0)
     }
 
     /// Scales both ends of a range.
@@ -142,18 +145,27 @@ impl Profile {
             return counters;
         }
         if self.is_sustained() {
-            let attacks = self.is_byzantine().then_some(["lies: slow-state", "lies of clients"]);
+            let mut counters = SUSTAINED.to_vec();
             // With rotating leaders, a transfer often ends within the lag that any replica is allowed.
-            let lags = (!Settings::default().of(protocol).rotates_leaders()).then_some("replicas caught up under load");
-            return SUSTAINED.into_iter().chain(lags).chain(attacks.into_iter().flatten()).collect();
+            if !Settings::default().of(protocol).rotates_leaders() {
+                counters.push("replicas caught up under load");
+            }
+            if self.is_byzantine() {
+                counters.extend(["lies: slow-state", "lies of clients"]);
+            }
+            return counters;
         }
-        let own = Settings::default().sweep(protocol).covers();
-        let lies = |name: &str| Attack::of(protocol).any(|attack| name.strip_prefix("lies: ") == Some(attack.name()));
-        let mut counters = own[..=self as usize].concat();
+
+        let protocol_counters = Settings::default().sweep(protocol).covers();
+        let mut counters = protocol_counters[..=self as usize].concat();
         let common = COMMON[..=self as usize].concat();
         counters.retain(|counter| !common.contains(counter));
         counters.extend(common);
-        counters.extend(Coverage::NAMES.iter().filter(|name| self == Self::Byzantine && lies(name)));
+        if self == Self::Byzantine {
+            let is_attack_counter =
+                |name: &str| Attack::of(protocol).any(|attack| name.strip_prefix("lies: ") == Some(attack.name()));
+            counters.extend(Coverage::NAMES.iter().filter(|name| is_attack_counter(name)));
+        }
         counters
     }
 

@@ -9,7 +9,7 @@ use quorumscope_core::types::{Time, TimeDelta, scaled_decimal};
 const UNITS: [(&str, u64); 3] = [("s", 1_000_000), ("ms", 1_000), ("us", 1)];
 
 /// The maximum accepted duration in microseconds: one year, far longer than any run.
-const MAX_DURATION: u64 = 366 * 24 * 3_600 * 1_000_000;
+const MAX_DURATION_US: u64 = 366 * 24 * 3_600 * 1_000_000;
 
 /// Parses a duration such as `1.5s`, `150ms` or `40us`.
 ///
@@ -17,8 +17,8 @@ const MAX_DURATION: u64 = 366 * 24 * 3_600 * 1_000_000;
 /// Returns a one-line message if the text is malformed or the duration exceeds a year.
 pub fn parse_duration(text: &str) -> Result<TimeDelta, String> {
     match text.parse::<TimeDelta>() {
-        Ok(span) if span.0 > MAX_DURATION => Err(format!("\"{text}\" is longer than a year")),
-        read => read.map_err(|error| error.to_string()),
+        Ok(span) if span.0 > MAX_DURATION_US => Err(format!("\"{text}\" is longer than a year")),
+        result => result.map_err(|error| error.to_string()),
     }
 }
 
@@ -63,8 +63,8 @@ mod tests {
 
     #[test]
     fn instant_formats_as_milliseconds() {
-        let written = [5_082_469, 186_310, 4_000_000, 7].map(|at| format_instant(Time(at)));
-        assert_eq!(written, ["5082.469 ms", "186.31 ms", "4000 ms", "0.007 ms"]);
+        let formatted = [5_082_469, 186_310, 4_000_000, 7].map(|at| format_instant(Time(at)));
+        assert_eq!(formatted, ["5082.469 ms", "186.31 ms", "4000 ms", "0.007 ms"]);
     }
 
     #[test]

@@ -97,7 +97,9 @@ fn interactive_command_between_waiting_steps_replays() {
             let mut run = Run::new(&scenario).expect("valid scenario");
             run.set_lenient(true);
             run.run_until(Time(at));
-            (0..thing).for_each(|_| assert!(run.step()));
+            for _ in 0..thing {
+                assert!(run.step());
+            }
             run.command(Command::Skew { node: NodeId(3), by: quorumscope_core::types::TimeDelta(7) }).expect("a clock");
             let written = Scenario::from_toml(&run.scenario().to_toml()).expect("the input is readable");
             assert_eq!(&written, run.scenario());

@@ -102,33 +102,38 @@ pub struct Pattern {
 
 /// Describes the feature that `command` needs and `protocol` lacks. Returns `None` if the command is supported.
 pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Option<&'static str> {
-    let needs = |feature, what| (!protocol.supports(feature)).then_some(what);
+    let if_lacking = |feature, description| if protocol.supports(feature) { None } else { Some(description) };
     match command {
         StepCommand::Byzantine { .. } if !protocol.signs() => Some("Byzantine nodes: it tolerates only crashes"),
         StepCommand::Reconfigure { change: MemberChange { add, observe, demote, .. }, .. } => {
-            let learners =
-                needs(Feature::Learners, "learners or observers: change its voters directly with promote and remove");
-            if observe.is_empty() {
-                learners.filter(|_| !add.is_empty() || !demote.is_empty())
+            let lacks_learners = if_lacking(
+                Feature::Learners,
+                "learners or observers: change its voters directly with promote and remove",
+            );
+            if !observe.is_empty() {
+                lacks_learners.or(if_lacking(Feature::Observers, "observers"))
+            } else if !add.is_empty() || !demote.is_empty() {
+                lacks_learners
             } else {
-                learners.or(needs(Feature::Observers, "observers"))
+                None
             }
         }
-        StepCommand::Subscribe { .. } => needs(Feature::Edges, "edges"),
+        StepCommand::Subscribe { .. } => if_lacking(Feature::Edges, "edges"),
         StepCommand::Transfer { .. } => {
-            needs(Feature::Transfers, "leadership transfer: the protocol chooses its own leader")
+            if_lacking(Feature::Transfers, "leadership transfer: the protocol chooses its own leader")
         }
         StepCommand::Read { consistency, .. } | StepCommand::Ask { consistency: Some(consistency), .. }
             if !protocol.reads(*consistency) =>
         {
-            needs(Feature::IndexReads, "reads that bypass the log").or(Some("reads of this kind: use how = \"index\""))
+            if_lacking(Feature::IndexReads, "reads that bypass the log")
+                .or(Some("reads of this kind: use how = \"index\""))
         }
         StepCommand::ProposeAs { class: DurabilityClass::Relaxed, .. }
         | StepCommand::Ask { class: Some(DurabilityClass::Relaxed), .. } => {
-            needs(Feature::EarlyAcks, "early acknowledgements: clients wait for the commit")
+            if_lacking(Feature::EarlyAcks, "early acknowledgements: clients wait for the commit")
         }
         StepCommand::Snapshot(_) => {
-            needs(Feature::ManualSnapshots, "manual snapshots: snapshots are taken at checkpoints")
+            if_lacking(Feature::ManualSnapshots, "manual snapshots: snapshots are taken at checkpoints")
         }
         _ => None,
     }

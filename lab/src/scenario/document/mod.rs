@@ -153,10 +153,19 @@ impl Selector {
 
     /// Parses a selector. Any unknown word is a bound name.
     pub(crate) fn named(word: &str) -> Self {
-        let keyword = Self::WORDS.into_iter().find(|(name, _)| *name == word).map(|(_, selector)| selector);
-        let client = word.strip_prefix('c').and_then(|number| number.parse().ok());
-        let client = client.filter(|number| (1..=MAX_CLIENTS).contains(number)).map(ClientId).map(Self::Client);
-        keyword.or(client).or(word.parse().ok().map(Self::Node)).unwrap_or_else(|| Self::Bound(word.into()))
+        if let Some((_, selector)) = Self::WORDS.into_iter().find(|(name, _)| *name == word) {
+            return selector;
+        }
+        if let Some(digits) = word.strip_prefix('c')
+            && let Ok(number) = digits.parse::<u64>()
+            && (1..=MAX_CLIENTS).contains(&number)
+        {
+            return Self::Client(ClientId(number));
+        }
+        match word.parse::<NodeId>() {
+            Ok(node) => Self::Node(node),
+            Err(_) => Self::Bound(word.into()),
+        }
     }
 }
 

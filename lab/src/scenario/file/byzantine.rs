@@ -19,7 +19,10 @@ pub(super) fn check_attacks(step: Value<'_>) -> Result<()> {
     if attacks.list("attacks such as [\"twins\", \"withhold\"]")?.is_empty() {
         return Err(attacks.error("a Byzantine node needs at least one attack, such as [\"twins\"]"));
     }
-    attacks.items().iter().try_for_each(|attack| attack.parse(|word| vocabulary::attack(protocol, word)))
+    for attack in attacks.items() {
+        attack.parse(|word| vocabulary::attack(protocol, word))?;
+    }
+    Ok(())
 }
 
 pub(super) fn check_victims(
@@ -42,9 +45,12 @@ pub(super) fn check_victims(
             Selector::Bound(_) => None,
             _ => check_targeted(&attacks, &victim.to_string(), matches!(victim, Selector::Client(_))),
         };
-        problem.map_or(Ok(()), |message| Err(value.error(&message)))?;
+        if let Some(message) = problem {
+            return Err(value.error(&message));
+        }
     }
-    let Some(byzantine) = byzantine.iter().map(id).collect::<Option<Vec<_>>>() else { return Ok(()) };
+
+    let Some(byzantine) = byzantine.iter().map(node_id).collect::<Option<Vec<_>>>() else { return Ok(()) };
     // After a membership change, a node that is not yet a voter may receive messages from the first twin.
     let others: Vec<NodeId> = step.names.nodes.iter().filter(|node| !byzantine.contains(node)).copied().collect();
     let mut victims = Vec::new();
@@ -56,7 +62,10 @@ pub(super) fn check_victims(
             _ => return Ok(()),
         }
     }
-    check_effective(&attacks, &byzantine, &others, &victims).map_or(Ok(()), |message| Err(value.error(&message)))
+    match check_effective(&attacks, &byzantine, &others, &victims) {
+        Some(message) => Err(value.error(&message)),
+        None => Ok(()),
+    }
 }
 
 /// Checks that each Byzantine node is a voter or may be promoted by a step.
@@ -65,8 +74,8 @@ pub(super) fn check_votes(step: Value<'_>, scenario: &Scenario) -> Result<()> {
         let Selector::Node(node) = Selector::named(value.text()?) else { continue };
         if !scenario.voters.contains(&node) && !scenario.steps.iter().any(|step| may_promote(step, node)) {
             let help = "choose a voter, or promote it in a \"members\" step";
-            return Err(value
-                .error(&format!("{node} is never a voter in this scenario, so its attacks have no effect: {help}")));
+            let message = format!("{node} is never a voter in this scenario, so its attacks have no effect: {help}");
+            return Err(value.error(&message));
         }
     }
     Ok(())
@@ -74,9 +83,9 @@ pub(super) fn check_votes(step: Value<'_>, scenario: &Scenario) -> Result<()> {
 
 fn may_promote(step: &Step, node: NodeId) -> bool {
     let Some(StepCommand::Reconfigure { change, .. }) = &step.command else { return false };
-    change.promote.iter().any(|selector| id(selector).is_none_or(|promoted| promoted == node))
+    change.promote.iter().any(|selector| node_id(selector).is_none_or(|promoted| promoted == node))
 }
 
-fn id(selector: &Selector) -> Option<NodeId> {
+fn node_id(selector: &Selector) -> Option<NodeId> {
     if let Selector::Node(node) = selector { Some(*node) } else { None }
 }

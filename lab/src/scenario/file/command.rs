@@ -177,16 +177,21 @@ pub(super) fn read(value: Value<'_>) -> Result<StepCommand> {
         }
         _ => Syntax::deserialize(Variant::entry(value))?,
     };
-    check(value, &command).map(|()| command)
+    check(value, &command)?;
+    Ok(command)
 }
 
 /// Rejects a command with inconsistent arguments.
 fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
     match command {
         StepCommand::Partition(Groups::Listed(groups)) => {
-            let all = groups.concat();
-            let twice = |at: &usize| matches!(all[*at], Selector::Node(_)) && all[..*at].contains(&all[*at]);
-            (0..all.len()).find(twice).map_or(Ok(()), |at| Err(value.error(&format!("{} is listed twice", all[at]))))
+            let selectors = groups.concat();
+            for (index, selector) in selectors.iter().enumerate() {
+                if matches!(selector, Selector::Node(_)) && selectors[..index].contains(selector) {
+                    return Err(value.error(&format!("{selector} is listed twice")));
+                }
+            }
+            Ok(())
         }
         StepCommand::Reconfigure { change, .. } if *change == MemberChange::default() => {
             Err(value.error("members needs one of add, promote, demote, remove or observe, such as add = \"n4\""))
@@ -218,13 +223,7 @@ pub(super) fn write(command: &StepCommand) -> String {
         return format!("propose = {}", line(&Propose { client, to: to.clone(), operation: operation.into(), class }));
     }
     let key = operation.queried_name().unwrap_or_default().into();
-    format!(
-        "read = {}",
-        line(&Read {
-            client,
-            to: to.clone(),
-            key,
-            consistency: consistency.filter(|consistency| *consistency != ReadConsistency::Index)
-        })
-    )
+    // The default mode is omitted.
+    let consistency = consistency.filter(|consistency| *consistency != ReadConsistency::Index);
+    format!("read = {}", line(&Read { client, to: to.clone(), key, consistency }))
 }

@@ -27,7 +27,8 @@ pub(crate) const NOBODY: &str = "nobody";
 /// Validates `value` against the named form. Returns `Some` if the value is represented by a number, and `None` if
 /// serde should deserialize it.
 pub(super) fn check(value: Value<'_>, form: &str) -> value::Result<Option<u64>> {
-    let (names, toml) = (value.names, value.toml());
+    let names = value.names;
+    let toml = value.toml();
     let is_empty = toml.as_array().is_some_and(|list| list.is_empty());
     Ok(match form {
         "duration" => Some(value.duration()?.0),
@@ -98,7 +99,10 @@ fn checked<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
 
 /// Reads a form. If the form yields a number, returns the default.
 fn read<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(from: D, form: &'static str) -> Result<T, D::Error> {
-    Ok(if let Checked::Value(value) = checked(from, form)? { value } else { T::default() })
+    match checked(from, form)? {
+        Checked::Value(value) => Ok(value),
+        Checked::Number(_) => Ok(T::default()),
+    }
 }
 
 fn number<'de, D: Deserializer<'de>>(from: D, form: &'static str) -> Result<u64, D::Error> {
@@ -134,9 +138,9 @@ form!(range, (TimeDelta, TimeDelta), |from| read_range(from), |range| write::ran
 form!(chance, u32, |from| Ok(number(from, "chance")? as u32), |ppm| format_ppm(*ppm));
 form!(clock_rate, u32, |from| Ok(number(from, "clock rate")? as u32), |ppm| format_ppm(*ppm));
 form!(texts, Vec<String>, |from| Vec::deserialize(from), |texts| list(texts.iter().map(line)));
-form!(nodes_or_all, Targets, |from| read(from, "or true"), |nodes| or(line(nodes), "true".into()));
-form!(nodes_or_nobody, Targets, |from| read(from, "or nobody"), |nodes| or(line(nodes), quote(NOBODY)));
-form!(candidate, Option<Selector>, |from| read(from, "or nobody"), |node| or(line(node), quote(NOBODY)));
+form!(nodes_or_all, Targets, |from| read(from, "or true"), |nodes| non_empty_or(line(nodes), "true".into()));
+form!(nodes_or_nobody, Targets, |from| read(from, "or nobody"), |nodes| non_empty_or(line(nodes), quote(NOBODY)));
+form!(candidate, Option<Selector>, |from| read(from, "or nobody"), |node| non_empty_or(line(node), quote(NOBODY)));
 form!(client, Option<ClientId>, |from| Ok(Some(ClientId(number(from, "client")?))), |client| {
     line(&client.map(Selector::Client))
 });
@@ -190,11 +194,11 @@ form!(groups, Groups, |from| read(from, "groups").map(Groups::Listed), |groups| 
     Groups::Bridge(node) => line(node),
 });
 form!(links, Links, |from| read_links(from), |links| {
-    let (one, other) = if links.both_ways { ("between", "and") } else { ("from", "to") };
-    format!("{{ {one} = {}, {other} = {} }}", line(&links.from), line(&links.to))
+    let (from_key, to_key) = if links.both_ways { ("between", "and") } else { ("from", "to") };
+    format!("{{ {from_key} = {}, {to_key} = {} }}", line(&links.from), line(&links.to))
 });
 
-fn or(toml: String, otherwise: String) -> String {
+fn non_empty_or(toml: String, otherwise: String) -> String {
     if toml.is_empty() { otherwise } else { toml }
 }
 
@@ -219,9 +223,9 @@ fn read_links<'de, D: Deserializer<'de>>(from: D) -> Result<Links, D::Error> {
         and: Option<Ends>,
     }
     match Sides::deserialize(from)? {
-        Sides { from: Some(from), to: Some(to), between: None, and: None } => Ok(Links::one_way(from.0, to.0)),
-        Sides { from: None, to: None, between: Some(from), and: Some(to) } => {
-            Ok(Links { from: from.0, to: to.0, both_ways: true })
+        Sides { from: Some(Ends(from)), to: Some(Ends(to)), between: None, and: None } => Ok(Links::one_way(from, to)),
+        Sides { from: None, to: None, between: Some(Ends(from)), and: Some(Ends(to)) } => {
+            Ok(Links { from, to, both_ways: true })
         }
         _ => Err(D::Error::custom("needs \"from\" and \"to\" for one direction, or \"between\" and \"and\" for both")),
     }

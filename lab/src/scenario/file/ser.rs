@@ -172,7 +172,8 @@ impl ser::SerializeSeq for Parts {
     type Error = Error;
 
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-        value.serialize(LineSerializer).map(|value| self.parts.push(value))
+        self.parts.push(value.serialize(LineSerializer)?);
+        Ok(())
     }
 
     fn end(self) -> Result<String> {
@@ -185,7 +186,8 @@ impl ser::SerializeStruct for Parts {
     type Error = Error;
 
     fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<()> {
-        value.serialize(LineSerializer).map(|value| self.field(key, value))
+        self.field(key, value.serialize(LineSerializer)?);
+        Ok(())
     }
 
     fn end(self) -> Result<String> {
@@ -198,7 +200,8 @@ impl ser::SerializeStructVariant for Parts {
     type Error = Error;
 
     fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<()> {
-        value.serialize(LineSerializer).map(|value| self.field(key, value))
+        self.field(key, value.serialize(LineSerializer)?);
+        Ok(())
     }
 
     fn end(self) -> Result<String> {

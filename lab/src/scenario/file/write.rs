@@ -17,19 +17,21 @@ use crate::sim::{ClientSetup, Network, TRUE_RATE_PPM, ZoneLatency};
 
 /// A file that is being written.
 #[derive(Default)]
-struct File {
+struct TomlWriter {
     text: String,
     /// The header of the current table. It is written with the table's first line.
     header: String,
 }
 
-impl File {
+impl TomlWriter {
     fn table(&mut self, name: &str) {
         self.header = format!("\n[{name}]\n");
     }
 
     fn line(&mut self, line: &str) {
-        self.text.extend([core::mem::take(&mut self.header).as_str(), line, "\n"]);
+        self.text.push_str(&core::mem::take(&mut self.header));
+        self.text.push_str(line);
+        self.text.push('\n');
     }
 
     /// Writes a key, unless `value` is empty.
@@ -37,8 +39,8 @@ impl File {
         self.put_if(!value.is_empty(), key, value);
     }
 
-    fn put_if(&mut self, wanted: bool, key: &str, value: String) {
-        if wanted {
+    fn put_if(&mut self, condition: bool, key: &str, value: String) {
+        if condition {
             self.line(&format!("{key} = {value}"));
         }
     }
@@ -64,8 +66,8 @@ impl File {
     }
 
     fn network(&mut self, network: &Network) {
-        let pair = |ZoneLatency { zones: (one, other), latency }: &ZoneLatency| {
-            format!("{{ zones = [{}, {}], latency = {} }}", one + 1, other + 1, range(*latency))
+        let pair = |ZoneLatency { zones: (first, second), latency }: &ZoneLatency| {
+            format!("{{ zones = [{}, {}], latency = {} }}", first + 1, second + 1, range(*latency))
         };
         self.table("network");
         self.put_if(network.latency != Network::default().latency, "latency", range(network.latency));
@@ -77,12 +79,17 @@ impl File {
 
     /// Writes the settings that differ from `base`.
     fn settings(&mut self, protocol: ProtocolName, mut settings: Settings, mut base: Settings) {
-        let (settings, base) = (settings.of_mut(protocol), base.of_mut(protocol));
+        let settings = settings.of_mut(protocol);
+        let base = base.of_mut(protocol);
         if let Some(profile) = settings.profile().filter(|profile| Some(*profile) != base.profile()) {
             self.put("profile", quote(profile.name()));
             base.set_profile(profile);
         }
-        for ((key, field), _) in settings.fields().into_iter().zip(base.fields()).filter(|(own, base)| own != base) {
+        for (setting, base_setting) in settings.fields().into_iter().zip(base.fields()) {
+            if setting == base_setting {
+                continue;
+            }
+            let (key, field) = setting;
             let value = match field {
                 SettingField::Count(count) => count.to_string(),
                 SettingField::Flag(flag) => flag.to_string(),
@@ -97,27 +104,27 @@ impl File {
 
     fn single_nodes(&mut self, scenario: &Scenario) {
         self.table("logs");
-        for own in &scenario.own {
-            let terms: Vec<String> = own.log.iter().map(line).collect();
-            self.put_if(!terms.is_empty(), &own.node.to_string(), quote(&terms.join(" ")));
+        for setup in &scenario.own {
+            let terms: Vec<String> = setup.log.iter().map(line).collect();
+            self.put_if(!terms.is_empty(), &setup.node.to_string(), quote(&terms.join(" ")));
         }
         self.put_if(scenario.committed.0 > 0, "committed", line(&scenario.committed));
-        for own in &scenario.own {
-            self.table(&format!("node.{}", own.node));
-            self.put("disk", own.disk.map(range).unwrap_or_default());
-            self.put("low_space", own.low_space.map(range).unwrap_or_default());
-            self.put_if(own.skew > TimeDelta(0), "skew", span(own.skew));
-            self.put_if(own.rate_ppm != TRUE_RATE_PPM, "drift", format_ppm(own.rate_ppm));
-            self.put("term", line(&own.term));
-            self.put("voted_for", line(&own.voted_for.map(Selector::Node)));
-            if let Some(settings) = &own.settings {
+        for setup in &scenario.own {
+            self.table(&format!("node.{}", setup.node));
+            self.put("disk", setup.disk.map(range).unwrap_or_default());
+            self.put("low_space", setup.low_space.map(range).unwrap_or_default());
+            self.put_if(setup.skew > TimeDelta(0), "skew", span(setup.skew));
+            self.put_if(setup.rate_ppm != TRUE_RATE_PPM, "drift", format_ppm(setup.rate_ppm));
+            self.put("term", line(&setup.term));
+            self.put("voted_for", line(&setup.voted_for.map(Selector::Node)));
+            if let Some(settings) = &setup.settings {
                 self.settings(scenario.protocol, settings.clone(), scenario.settings.clone());
             }
-            let first = own.settings.as_ref().unwrap_or(&scenario.settings);
-            for settings in &own.restarts {
+            let initial_settings = setup.settings.as_ref().unwrap_or(&scenario.settings);
+            for settings in &setup.restarts {
                 // A restart without overrides still needs its header.
-                self.line(&format!("\n[[node.{}.restart]]", own.node));
-                self.settings(scenario.protocol, settings.clone(), first.clone());
+                self.line(&format!("\n[[node.{}.restart]]", setup.node));
+                self.settings(scenario.protocol, settings.clone(), initial_settings.clone());
             }
         }
     }
@@ -149,19 +156,23 @@ impl File {
         self.put_if(client.is_byzantine(), "byzantine", list(client.attacks.iter().map(|attack| quote(attack.name()))));
     }
 
-    /// Writes a step. A waiting step omits `at` if it equals `before`, the time of the previous step.
-    fn step(&mut self, step: &Step, before: Time) {
+    /// Writes a step. A waiting step omits `at` if it equals `previous_time`, the time of the previous step.
+    fn step(&mut self, step: &Step, previous_time: Time) {
         self.table("[step]");
-        self.put_if(step.wait.is_none() || step.at != before, "at", span(TimeDelta(step.at.0)));
+        self.put_if(step.wait.is_none() || step.at != previous_time, "at", span(TimeDelta(step.at.0)));
         if let Some(wait) = &step.wait {
-            wait.trigger.iter().for_each(|awaited| self.line(&trigger(awaited)));
+            if let Some(trigger) = &wait.trigger {
+                self.line(&trigger_line(trigger));
+            }
             self.put("within", wait.within.map(span).unwrap_or_default());
             self.put_if(wait.delay > TimeDelta(0), "delay", span(wait.delay));
         }
         self.put("after", line(&step.after));
         let bind: Vec<_> = step.bind.iter().map(|(name, to)| format!("{} = {}", quote(name), line(to))).collect();
         self.put_if(!bind.is_empty(), "bind", table(&bind));
-        body(step).iter().for_each(|body| self.line(body));
+        if let Some(body) = body(step) {
+            self.line(&body);
+        }
     }
 
     fn expect(&mut self, expect: &Expect) {
@@ -171,26 +182,34 @@ impl File {
             When::By(time) => self.put("by", span(TimeDelta(time.0))),
             When::Always => self.line("always = true"),
         }
-        facts(&expect.facts).iter().for_each(|fact| self.line(fact));
+        for fact in facts(&expect.facts) {
+            self.line(&fact);
+        }
     }
 }
 
 pub(crate) fn scenario(scenario: &Scenario) -> String {
-    let mut file = File::default();
+    let mut file = TomlWriter::default();
     file.head(scenario);
     file.network(&scenario.network);
     file.table("protocol-config");
     file.settings(scenario.protocol, scenario.settings.clone(), Settings::default());
     file.single_nodes(scenario);
     file.table("rules");
-    scenario.rules_off.iter().for_each(|rule| file.put(&quote(rule.name()), "false".into()));
-    scenario.clients.iter().for_each(|client| file.client(client));
-    let mut before = Time(0);
-    for step in &scenario.steps {
-        file.step(step, before);
-        before = step.at;
+    for rule in &scenario.rules_off {
+        file.put(&quote(rule.name()), "false".into());
     }
-    scenario.expect.iter().for_each(|expect| file.expect(expect));
+    for client in &scenario.clients {
+        file.client(client);
+    }
+    let mut previous_time = Time(0);
+    for step in &scenario.steps {
+        file.step(step, previous_time);
+        previous_time = step.at;
+    }
+    for expect in &scenario.expect {
+        file.expect(expect);
+    }
     file.text
 }
 
@@ -206,7 +225,10 @@ pub(crate) fn expect_text(expect: &Expect) -> String {
 
 /// A step in one line, for reports.
 pub(crate) fn step_text(step: &Step) -> String {
-    let when = step.wait.as_ref().map_or_else(|| format!("at {}", format_duration(TimeDelta(step.at.0))), wait_text);
+    let when = match &step.wait {
+        Some(wait) => wait_text(wait),
+        None => format!("at {}", format_duration(TimeDelta(step.at.0))),
+    };
     match action_text(step) {
         Some(action) => format!("{when}: {action}"),
         None => when,
@@ -214,28 +236,39 @@ pub(crate) fn step_text(step: &Step) -> String {
 }
 
 pub(crate) fn action_text(step: &Step) -> Option<String> {
-    body(step).or_else(|| (!step.bind.is_empty()).then(|| "bind".into()))
+    match body(step) {
+        Some(body) => Some(body),
+        None if step.bind.is_empty() => None,
+        None => Some("bind".into()),
+    }
 }
 
+/// The step's command, or else its expectations.
 fn body(step: &Step) -> Option<String> {
-    let expect = (!step.expect.is_empty()).then(|| format!("expect = {}", table(&facts(&step.expect))));
-    step.command.as_ref().map(command::write).or(expect)
+    match &step.command {
+        Some(step_command) => Some(command::write(step_command)),
+        None if step.expect.is_empty() => None,
+        None => Some(format!("expect = {}", table(&facts(&step.expect)))),
+    }
 }
 
 fn facts(facts: &[Fact]) -> Vec<String> {
     facts.iter().map(|fact| entries(&line(fact)).into()).collect()
 }
 
-fn trigger(trigger: &Trigger) -> String {
+fn trigger_line(trigger: &Trigger) -> String {
     match trigger {
-        Trigger::Facts(all) => {
-            format!("when = {}", phrase(all).map_or_else(|| table(&facts(all)), |words| quote(&words)))
-        }
+        Trigger::Facts(conditions) => match phrase(conditions) {
+            Some(phrase) => format!("when = {}", quote(&phrase)),
+            None => format!("when = {}", table(&facts(conditions))),
+        },
         Trigger::Message { arrives, pattern } => {
             let event = if *arrives { "arrived" } else { "sent" };
             let mut parts = vec![format!("{event} = {}", quote(pattern.kind.as_deref().unwrap_or(ANY)))];
             for (key, ends) in [("from", &pattern.from), ("to", &pattern.to)] {
-                parts.extend((!ends.is_empty()).then(|| format!("{key} = {}", line(ends))));
+                if !ends.is_empty() {
+                    parts.push(format!("{key} = {}", line(ends)));
+                }
             }
             format!("after = {}", table(&parts))
         }
@@ -244,22 +277,25 @@ fn trigger(trigger: &Trigger) -> String {
 
 /// Writes facts as a short phrase, if they have such a form.
 fn phrase(facts: &[Fact]) -> Option<String> {
-    let word = |nodes: &[Selector]| match nodes {
+    let single_word = |nodes: &[Selector]| match nodes {
         [node] => Some(node.to_string()).filter(|name| !name.contains(char::is_whitespace)),
         _ => None,
     };
     Some(match facts {
         [Fact::Leaders(0)] => "no node leads".into(),
         [Fact::Leaders(1)] => "a node leads".into(),
-        [Fact::Leader(node)] => format!("{} leads", word(core::slice::from_ref(node))?),
-        [Fact::Role { node, is }] => format!("{} is {}", word(node)?, is.name()),
-        [Fact::Term(Comparison { node, is: Bound::Exactly(term) })] => format!("{} is in term {term}", word(node)?),
+        [Fact::Leader(node)] => format!("{} leads", single_word(core::slice::from_ref(node))?),
+        [Fact::Role { node, is }] => format!("{} is {}", single_word(node)?, is.name()),
+        [Fact::Term(Comparison { node, is: Bound::Exactly(term) })] => {
+            format!("{} is in term {term}", single_word(node)?)
+        }
         _ => return None,
     })
 }
 
 fn count_or_names(nodes: &[NodeId]) -> String {
-    if nodes.iter().zip(1u32..).all(|(node, number)| node.0 == number) { nodes.len().to_string() } else { names(nodes) }
+    let is_consecutive = nodes.iter().zip(1u32..).all(|(node, number)| node.0 == number);
+    if is_consecutive { nodes.len().to_string() } else { names(nodes) }
 }
 
 fn names(nodes: &[NodeId]) -> String {

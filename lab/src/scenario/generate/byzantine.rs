@@ -34,8 +34,9 @@ pub(super) fn add_client(scenario: &mut Scenario, plan: &FaultPlan, seed: u64) {
         return;
     }
     let Some((first, last)) = scenario.clients.first().zip(scenario.clients.last()) else { return };
-    let surely = pick(&mut rng, &ClientAttack::ALL).copied();
-    let attacks = ClientAttack::ALL.into_iter().filter(|attack| Some(*attack) == surely || rng.below(4) == 0).collect();
+    let required_attack = pick(&mut rng, &ClientAttack::ALL).copied();
+    let attacks =
+        ClientAttack::ALL.into_iter().filter(|attack| Some(*attack) == required_attack || rng.below(4) == 0).collect();
     let client = ClientSetup { id: ClientId(last.id.0 + 1), attacks, ..first.clone() };
     scenario.clients.push(client);
 }
@@ -43,76 +44,88 @@ pub(super) fn add_client(scenario: &mut Scenario, plan: &FaultPlan, seed: u64) {
 /// Generates the steps that turn nodes Byzantine. They fall into the first half of the time before `fault_free_at`.
 pub(super) fn generate(scenario: &Scenario, plan: &FaultPlan, seed: u64, fault_free_at: Time) -> Vec<Step> {
     let quorum = ByzantineQuorum::of(&scenario.voters, false);
-    let bearable = u64::from(quorum.max_faulty());
+    let tolerated = u64::from(quorum.max_faulty());
     let mut rng = Rng::new(seed, RNG_STREAM);
     let count = match plan.byzantine {
         ByzantineCount::None => 0,
-        ByzantineCount::UpToFaulty => rng.below(bearable) + u64::from(bearable > 0),
+        ByzantineCount::UpToFaulty => {
+            let minimum = tolerated.min(1);
+            minimum + rng.below(tolerated)
+        }
         ByzantineCount::Exactly(count) => u64::from(count),
     };
     let mut pool = scenario.voters.clone();
     let mut chosen: Vec<NodeId> = Vec::new();
-    if count > bearable {
-        chosen.extend(quorum.primary_of(Term(0)));
+    if count > tolerated
+        && let Some(primary) = quorum.primary_of(Term(0))
+    {
+        chosen.push(primary);
         pool.retain(|node| !chosen.contains(node));
     }
     while (chosen.len() as u64) < count && !pool.is_empty() {
-        chosen.push(pool.swap_remove(usize::try_from(rng.below(pool.len() as u64)).unwrap_or_default()));
+        chosen.push(remove_random(&mut pool, &mut rng));
     }
-    if count > bearable {
+    if count > tolerated {
         pool.retain(|node| !chosen.contains(node));
         return colluding_twins(&chosen, &pool);
     }
-    let together = rng.below(2) == 0;
-    let groups: Vec<&[NodeId]> = if together { vec![&chosen] } else { chosen.chunks(1).collect() };
-    let groups = groups.into_iter().filter(|group| !group.is_empty());
-    groups
-        .map(|group| {
-            let at = if rng.below(2) == 0 { Time(0) } else { Time(rng.below(fault_free_at.0 / 2)) };
-            let attacks = if plan.attacks.is_empty() { attacks(scenario, &mut rng) } else { plan.attacks.clone() };
-            step(at, group, attacks.into_iter().map(|attack| with_delay(scenario, attack, &mut rng)).collect())
-        })
-        .collect()
+    let collude = rng.below(2) == 0;
+    let groups: Vec<&[NodeId]> = if collude { vec![&chosen] } else { chosen.chunks(1).collect() };
+    let mut steps = Vec::new();
+    for group in groups.into_iter().filter(|group| !group.is_empty()) {
+        let at = if rng.below(2) == 0 { Time(0) } else { Time(rng.below(fault_free_at.0 / 2)) };
+        let attacks = if plan.attacks.is_empty() { draw_attacks(scenario, &mut rng) } else { plan.attacks.clone() };
+        let attacks = attacks.into_iter().map(|attack| with_delay(scenario, attack, &mut rng)).collect();
+        steps.push(step(at, group, attacks));
+    }
+    steps
+}
+
+/// Removes a random element from `items`, which must not be empty.
+fn remove_random<T>(items: &mut Vec<T>, rng: &mut Rng) -> T {
+    let index = usize::try_from(rng.below(items.len() as u64)).unwrap_or_default();
+    items.swap_remove(index)
 }
 
 /// The nodes that these generated steps turn Byzantine.
 pub(super) fn nodes(steps: &[Step]) -> Vec<NodeId> {
-    let named = steps.iter().filter_map(|step| match &step.command {
-        Some(StepCommand::Byzantine { nodes, .. }) => Some(nodes.iter().filter_map(|selector| match selector {
-            Selector::Node(node) => Some(*node),
-            _ => None,
-        })),
-        _ => None,
-    });
-    named.flatten().collect()
+    let mut byzantine = Vec::new();
+    for step in steps {
+        let Some(StepCommand::Byzantine { nodes, .. }) = &step.command else { continue };
+        for selector in nodes {
+            if let Selector::Node(node) = selector {
+                byzantine.push(*node);
+            }
+        }
+    }
+    byzantine
 }
 
 /// Turns all Byzantine nodes into twins. Each half of the honest nodes forms a quorum with them.
 fn colluding_twins(byzantine: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
-    let named = |nodes: &[NodeId]| nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>();
-    let (one, other) = honest.split_at(honest.len() / 2);
-    let lie = |against| StepCommand::Byzantine {
-        nodes: named(byzantine),
+    let selectors = |nodes: &[NodeId]| nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>();
+    let (left, right) = honest.split_at(honest.len() / 2);
+    let make_twins = |against| StepCommand::Byzantine {
+        nodes: selectors(byzantine),
         attacks: vec![Attack::Twins.name().into()],
         against,
     };
     // A single honest node cannot be split into two sides.
-    let commands = match one.is_empty() {
-        true => vec![lie(Vec::new())],
-        false => {
-            let apart = Links { from: named(one), to: named(other), both_ways: true };
-            vec![lie(named(other)), StepCommand::Cut(apart)]
-        }
+    let commands = if left.is_empty() {
+        vec![make_twins(Vec::new())]
+    } else {
+        let links = Links { from: selectors(left), to: selectors(right), both_ways: true };
+        vec![make_twins(selectors(right)), StepCommand::Cut(links)]
     };
     commands.into_iter().map(|command| Step::new(Time(0), command)).collect()
 }
 
-fn attacks(scenario: &Scenario, rng: &mut Rng) -> Vec<Attack> {
-    let mut known: Vec<Attack> = Attack::of(scenario.protocol).collect();
+fn draw_attacks(scenario: &Scenario, rng: &mut Rng) -> Vec<Attack> {
+    let mut available: Vec<Attack> = Attack::of(scenario.protocol).collect();
     let mut drawn = Vec::new();
     for _ in 0..1 + rng.below(MAX_ATTACKS) {
-        if !known.is_empty() {
-            drawn.push(known.swap_remove(usize::try_from(rng.below(known.len() as u64)).unwrap_or_default()));
+        if !available.is_empty() {
+            drawn.push(remove_random(&mut available, rng));
         }
     }
     drawn
@@ -123,9 +136,13 @@ fn with_delay(scenario: &Scenario, attack: Attack, rng: &mut Rng) -> String {
     if !attack.takes_delay() {
         return attack.name().into();
     }
-    let timeout = scenario.settings.clone().timers(scenario.protocol).map_or(0, |timers| timers.timeout.0.0);
+    let mut settings = scenario.settings.clone();
+    let first_timeout = match settings.timers(scenario.protocol) {
+        Some(timers) => *timers.timeout.0,
+        None => TimeDelta(0),
+    };
     let percent = pick(rng, &DELAY_PERCENTS).copied().unwrap_or_default();
-    format!("{} {}", attack.name(), format_duration(TimeDelta(timeout * percent / 100)))
+    format!("{} {}", attack.name(), format_duration(TimeDelta(first_timeout.0 * percent / 100)))
 }
 
 fn step(at: Time, nodes: &[NodeId], attacks: Vec<String>) -> Step {

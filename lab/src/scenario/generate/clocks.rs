@@ -18,7 +18,9 @@ impl FaultGenerator<'_> {
     /// Must be called after all other faults are generated, because it replaces the RNG stream.
     pub(super) fn clocks(&mut self, seed: u64) {
         self.rng = Rng::new(seed, RNG_STREAM);
-        let (fault, back, by) = (self.rng.below(8), self.rng.below(2) == 0, self.rng.duration(HOURS));
+        let fault = self.rng.below(8);
+        let back = self.rng.below(2) == 0;
+        let by = self.rng.duration(HOURS);
         let (begin, end) = self.window(0, 1, self.plan.cut_time);
         let node = match fault {
             // One clock is wrong, temporarily or permanently.
@@ -31,11 +33,14 @@ impl FaultGenerator<'_> {
         // Clocks start at 0, so advance them first to allow a backward jump.
         self.push(Time(0), StepCommand::Jump { node: vec![Selector::All], by: DAYS.0, back: false });
         let name = String::from("wrong-clock");
-        let wrong = || vec![Selector::Bound(name.clone())];
-        self.push(begin, StepCommand::Jump { node: wrong(), by, back });
-        self.steps.last_mut().into_iter().for_each(|step| step.bind = vec![(name.clone(), node.clone())]);
-        if fault != 1 {
-            self.push(end, StepCommand::Jump { node: wrong(), by, back: !back });
+        let affected_nodes = || vec![Selector::Bound(name.clone())];
+        self.push(begin, StepCommand::Jump { node: affected_nodes(), by, back });
+        if let Some(jump) = self.steps.last_mut() {
+            jump.bind = vec![(name.clone(), node)];
+        }
+        let is_permanent = fault == 1;
+        if !is_permanent {
+            self.push(end, StepCommand::Jump { node: affected_nodes(), by, back: !back });
         }
     }
 
@@ -43,8 +48,12 @@ impl FaultGenerator<'_> {
     /// other crashes, while all voters are up.
     fn downtime(&mut self) {
         let slots = u64::from((self.plan.crashes + self.plan.pauses).max(1));
-        let at = Time(self.from.0 + (self.fault_free_at - self.from).0 / slots * (1 + self.rng.below(slots)) - 1);
-        let (nodes, by) = (self.nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>(), self.rng.duration(DAYS));
+        let slot_us = (self.fault_free_at - self.from).0 / slots;
+        let elapsed_slots = 1 + self.rng.below(slots);
+        let at = Time(self.from.0 + slot_us * elapsed_slots - 1);
+        let nodes: Vec<Selector> = self.nodes.iter().copied().map(Selector::Node).collect();
+        let by = self.rng.duration(DAYS);
+
         self.push(at, StepCommand::Crash(nodes.clone()));
         self.push(at, StepCommand::Jump { node: vec![Selector::All], by, back: false });
         self.push(at, StepCommand::Restart(nodes));

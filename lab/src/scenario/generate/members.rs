@@ -29,6 +29,7 @@ pub(super) fn epochs(
     byzantine: &[Step],
 ) -> Vec<Step> {
     let mut rng = Rng::new(seed, RNG_STREAM);
+    // Skip the draw that `swaps` has used.
     let _ = rng.below(2);
     let mut one_of = |nodes: &[NodeId]| {
         let index = usize::try_from(rng.below(nodes.len().max(1) as u64)).unwrap_or_default();
@@ -37,16 +38,17 @@ pub(super) fn epochs(
     let byzantine = super::byzantine::nodes(byzantine);
     let honest: Vec<NodeId> = scenario.voters.iter().filter(|node| !byzantine.contains(node)).copied().collect();
     let Some(spare) = scenario.nodes.iter().find(|node| !scenario.voters.contains(node)) else { return Vec::new() };
-    let leaves_a_liar = !byzantine.is_empty() && one_of(&[NodeId(1), NodeId(2)]) == NodeId(1);
+    let replaces_byzantine = !byzantine.is_empty() && one_of(&[NodeId(1), NodeId(2)]) == NodeId(1);
     let slot = fault_free_at.0 / u64::from(plan.epochs + 1);
     let mut steps = Vec::new();
     for number in 0..plan.epochs {
-        let leaves = one_of(if leaves_a_liar { &byzantine } else { &honest });
-        let begins = slot / 2 + slot * u64::from(number);
-        for (part, promote, remove) in [(0, *spare, leaves), (1, leaves, *spare)] {
-            for again in 0..3 {
-                let at = Time(begins + slot / 2 * part + slot / 8 * again);
-                let (promote, remove) = (vec![Selector::Node(promote)], vec![Selector::Node(remove)]);
+        let leaving_voter = one_of(if replaces_byzantine { &byzantine } else { &honest });
+        let start = slot / 2 + slot * u64::from(number);
+        for (half, promote, remove) in [(0, *spare, leaving_voter), (1, leaving_voter, *spare)] {
+            for attempt in 0..3 {
+                let at = Time(start + slot / 2 * half + slot / 8 * attempt);
+                let promote = vec![Selector::Node(promote)];
+                let remove = vec![Selector::Node(remove)];
                 let command = reconfigure(MemberChange { promote, remove, ..MemberChange::default() });
                 steps.push(Step::new(at, command));
             }
@@ -60,17 +62,19 @@ impl FaultGenerator<'_> {
     /// repeated, because a fault may drop the first.
     pub(super) fn replacement(&mut self, spare: NodeId) {
         let lost = vec![Selector::Bound(crashed(0))];
-        let restarts = Some(StepCommand::Restart(lost.clone()));
-        let Some(restart) = self.steps.iter().find(|step| step.command == restarts).map(|step| step.at) else { return };
+        let restart_command = Some(StepCommand::Restart(lost.clone()));
+        let Some(restart) = self.steps.iter().find(|step| step.command == restart_command).map(|step| step.at) else {
+            return;
+        };
         let spare = vec![Selector::Node(spare)];
         for begin in [restart.0, restart.0 + 4_000_000, self.fault_free_at.0] {
-            for (after, add, promote, remove) in [
+            for (delay_us, add, promote, remove) in [
                 (300_000, vec![], vec![], lost.clone()),
                 (1_300_000, spare.clone(), vec![], vec![]),
                 (2_800_000, vec![], spare.clone(), vec![]),
             ] {
                 let change = reconfigure(MemberChange { add, promote, remove, ..MemberChange::default() });
-                self.push(Time(begin + after), change);
+                self.push(Time(begin + delay_us), change);
             }
         }
     }
@@ -80,10 +84,10 @@ impl FaultGenerator<'_> {
     pub(super) fn changes(&mut self) {
         let count = if self.nodes.len() > 1 { self.plan.changes } else { 0 };
         for number in 0..count {
-            let (out, back) =
+            let (start, end) =
                 self.window(number, count, (TimeDelta::from_millis(1_500), TimeDelta::from_millis(4_000)));
-            let node = self.one_or_two();
-            let asked = |add: &[Selector], promote: &[Selector], remove: &[Selector]| {
+            let nodes = self.one_or_two();
+            let request = |add: &[Selector], promote: &[Selector], remove: &[Selector]| {
                 reconfigure(MemberChange {
                     add: add.to_vec(),
                     promote: promote.to_vec(),
@@ -91,15 +95,15 @@ impl FaultGenerator<'_> {
                     ..MemberChange::default()
                 })
             };
-            let between = (back - out).0 / 4;
+            let quarter_us = (end - start).0 / 4;
             for (quarter, command) in [
-                (0, asked(&[], &[], &node)),
-                (1, asked(&[], &[], &node)),
-                (2, asked(&node, &[], &[])),
-                (3, asked(&node, &[], &[])),
-                (4, asked(&[], &node, &[])),
+                (0, request(&[], &[], &nodes)),
+                (1, request(&[], &[], &nodes)),
+                (2, request(&nodes, &[], &[])),
+                (3, request(&nodes, &[], &[])),
+                (4, request(&[], &nodes, &[])),
             ] {
-                self.push(Time(out.0 + between * quarter), command);
+                self.push(Time(start.0 + quarter_us * quarter), command);
             }
         }
     }
@@ -108,24 +112,24 @@ impl FaultGenerator<'_> {
     pub(super) fn observers(&mut self) {
         let count = if self.nodes.len() > 1 { self.plan.observers } else { 0 };
         for number in 0..count {
-            let (out, back) = self.window(number, count, self.plan.observing);
-            let node = self.one_or_two();
-            let asked = |remove: &[Selector], observe: &[Selector]| {
+            let (start, end) = self.window(number, count, self.plan.observing);
+            let nodes = self.one_or_two();
+            let request = |remove: &[Selector], observe: &[Selector]| {
                 reconfigure(MemberChange {
                     remove: remove.to_vec(),
                     observe: observe.to_vec(),
                     ..MemberChange::default()
                 })
             };
-            let between = (back - out).0 / 10;
+            let tenth_us = (end - start).0 / 10;
             for (tenth, command) in [
-                (0, asked(&node, &[])),
-                (1, asked(&node, &[])),
-                (2, asked(&[], &node)),
-                (3, asked(&[], &node)),
-                (10, asked(&node, &[])),
+                (0, request(&nodes, &[])),
+                (1, request(&nodes, &[])),
+                (2, request(&[], &nodes)),
+                (3, request(&[], &nodes)),
+                (10, request(&nodes, &[])),
             ] {
-                self.push(Time(out.0 + between * tenth), command);
+                self.push(Time(start.0 + tenth_us * tenth), command);
             }
         }
     }
@@ -136,16 +140,16 @@ impl FaultGenerator<'_> {
         let count = self.plan.edges;
         let node = vec![Selector::Node(edge)];
         for number in 0..count {
-            let (joins, leaves) = self.window(number, count, self.plan.observing);
-            let all = u64::from(self.plan.keys.max(1));
-            let first = self.rng.below(all);
-            let keys = (first..=first + all / 3).map(|key| format!("k{}", key % all + 1)).collect();
+            let (start, end) = self.window(number, count, self.plan.observing);
+            let key_count = u64::from(self.plan.keys.max(1));
+            let first_key = self.rng.below(key_count);
+            let keys = (first_key..=first_key + key_count / 3).map(|key| format!("k{}", key % key_count + 1)).collect();
             let subscribe = StepCommand::Subscribe { node: Selector::Foremost, edges: node.clone(), keys };
             let remove = reconfigure(MemberChange { remove: node.clone(), ..MemberChange::default() });
-            let tenth = (leaves - joins).0 / 10;
-            let at = |part: u64| Time(joins.0 + tenth * part);
-            for part in [0, 1, 2] {
-                self.push(at(part), subscribe.clone());
+            let tenth_us = (end - start).0 / 10;
+            let at = |tenth: u64| Time(start.0 + tenth_us * tenth);
+            for tenth in [0, 1, 2] {
+                self.push(at(tenth), subscribe.clone());
             }
             self.push(at(5), StepCommand::Crash(node.clone()));
             self.push(at(6), StepCommand::Restart(node.clone()));
@@ -160,11 +164,9 @@ impl FaultGenerator<'_> {
 
     /// Picks one node, or two if enough remain and the plan allows it.
     fn one_or_two(&mut self) -> Vec<Selector> {
-        let mut node = vec![Selector::Node(self.node())];
-        let other = Selector::Node(self.node());
-        if self.nodes.len() > 3 && !self.plan.one_by_one && !node.contains(&other) {
-            node.push(other);
-        }
-        node
+        let first = Selector::Node(self.node());
+        let second = Selector::Node(self.node());
+        let allows_two = self.nodes.len() > 3 && !self.plan.one_by_one;
+        if allows_two && second != first { vec![first, second] } else { vec![first] }
     }
 }

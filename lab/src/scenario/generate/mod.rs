@@ -37,6 +37,9 @@ const RNG_STREAM: u64 = 0x_FA17;
 /// The duration of a temporary disk hang: up to many default election timeouts.
 const HANG_TIME: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(200), TimeDelta::from_millis(5_000));
 
+/// How long before a crash the node's disk becomes slow.
+const SLOW_DISK_BEFORE_CRASH: TimeDelta = TimeDelta::from_millis(300);
+
 /// Generates a scenario. The same arguments always give the same one.
 #[must_use]
 pub fn generate(
@@ -100,29 +103,33 @@ fn schedule(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
     let Scenario { protocol, seed, .. } = scenario;
     let nodes = scenario.nodes.len() as u32;
     let shortest = plan.shortest(protocol, nodes);
-    let drawn = Variation::of(seed);
-    let plan = constrain_hangs(plan.clone(), scenario.protocol, nodes, &drawn);
-    let plan = &constrain_single_node(constrain_leases(constrain_disks(&plan, nodes, &drawn), protocol, &drawn), nodes);
-    configure(&mut scenario, plan, &drawn);
-    let nodes_drawn = scenario.nodes.clone();
+    let variation = Variation::of(seed);
+    let plan = constrain_hangs(plan.clone(), scenario.protocol, nodes, &variation);
+    let plan = constrain_disks(&plan, nodes, &variation);
+    let plan = constrain_leases(plan, protocol, &variation);
+    let plan = &constrain_single_node(plan, nodes);
+    configure(&mut scenario, plan, &variation);
+
+    let initial_nodes = scenario.nodes.clone();
     let spare = NodeId(nodes.saturating_add(1));
     if (plan.replaced || plan.edges > 0) && nodes < MAX_NODES {
         scenario.nodes.push(spare);
     }
     let swaps = plan.epochs > 0 && nodes < MAX_NODES && members::swaps(seed);
     if swaps {
-        scenario.voters = nodes_drawn.clone();
+        scenario.voters = initial_nodes.clone();
         scenario.nodes.push(spare);
     }
-    if plan.zones && drawn.zones {
-        let (here, elsewhere) = scenario.nodes.iter().partition(|node| node.0 % 2 == 1);
-        scenario.zones = vec![here, elsewhere];
+    if plan.zones && variation.zones {
+        let (odd_nodes, even_nodes) = scenario.nodes.iter().partition(|node| node.0 % 2 == 1);
+        scenario.zones = vec![odd_nodes, even_nodes];
         scenario.zones.retain(|zone| !zone.is_empty());
     }
+
     let fault_free_at = fault_free_at(&scenario);
-    let mut draw = FaultGenerator {
+    let mut generator = FaultGenerator {
         rng: Rng::new(seed, RNG_STREAM),
-        nodes: nodes_drawn,
+        nodes: initial_nodes,
         // Leave time to elect a leader before the first fault.
         from: Time(scenario.until.0.min(shortest.0) / 30),
         fault_free_at,
@@ -131,11 +138,11 @@ fn schedule(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
         machine: scenario.machine.kind,
         plan,
     };
-    draw.faults(scenario.nodes.contains(&spare).then_some(spare));
+    generator.faults(scenario.nodes.contains(&spare).then_some(spare));
     if plan.jumps {
-        draw.clocks(seed);
+        generator.clocks(seed);
     }
-    let mut steps = draw.steps;
+    let mut steps = generator.steps;
     // Drop unsupported steps. In a protocol without learners, the promotion alone adds a node.
     steps.retain(|step| step.command.as_ref().is_none_or(|command| unsupported(command, protocol).is_none()));
     let byzantine = byzantine::generate(&scenario, plan, seed, fault_free_at);
@@ -153,10 +160,9 @@ fn schedule(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
 /// starts a fault is followed by the step that ends it.
 #[must_use]
 pub fn cuts_and_pauses(nodes: u32, seed: u64, plan: &FaultPlan, from: Time, fault_free_at: Time) -> Vec<Step> {
-    let (rng, nodes) = (Rng::new(seed, RNG_STREAM), (1..=nodes).map(NodeId).collect());
-    let mut draw = FaultGenerator {
-        rng,
-        nodes,
+    let mut generator = FaultGenerator {
+        rng: Rng::new(seed, RNG_STREAM),
+        nodes: (1..=nodes).map(NodeId).collect(),
         from,
         fault_free_at,
         until: fault_free_at,
@@ -164,15 +170,17 @@ pub fn cuts_and_pauses(nodes: u32, seed: u64, plan: &FaultPlan, from: Time, faul
         machine: MachineKind::Kv,
         plan,
     };
-    draw.pauses();
-    draw.cuts();
-    draw.steps
+    generator.pauses();
+    generator.cuts();
+    generator.steps
 }
 
 /// Applies the plan's network, settings and clients.
-fn configure(scenario: &mut Scenario, plan: &FaultPlan, drawn: &Variation) {
+fn configure(scenario: &mut Scenario, plan: &FaultPlan, variation: &Variation) {
     let protocol = scenario.protocol;
-    scenario.signer = if protocol.signs() { plan.signer } else { scenario.signer };
+    if protocol.signs() {
+        scenario.signer = plan.signer;
+    }
     scenario.network = Network {
         latency: plan.latency,
         drop_ppm: plan.drop_ppm,
@@ -181,25 +189,27 @@ fn configure(scenario: &mut Scenario, plan: &FaultPlan, drawn: &Variation) {
     };
     scenario.disk = plan.disk;
     let mut settings = plan.settings.clone();
-    settings.for_each(|settings| settings.vary(plan, drawn, &scenario.voters));
+    settings.for_each(|settings| settings.vary(plan, variation, &scenario.voters));
     scenario.settings = settings.only(protocol);
     scenario.clients = clients(plan);
     if plan.varied {
-        drawn.vary(scenario, plan.swaps);
+        variation.vary(scenario, plan.swaps);
     }
     if !protocol.supports(Feature::EarlyAcks) {
-        let workloads = scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut());
-        workloads.for_each(|workload| workload.mixed = false);
+        for workload in scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut()) {
+            workload.mixed = false;
+        }
     }
 }
 
 /// A run either loses a disk or removes members, because both together could destroy the quorum. A two-node cluster
 /// cannot tolerate a lost disk.
-fn constrain_disks(plan: &FaultPlan, nodes: u32, drawn: &Variation) -> FaultPlan {
+fn constrain_disks(plan: &FaultPlan, nodes: u32, variation: &Variation) -> FaultPlan {
     let mut plan = plan.clone();
     if plan.lost_disks > 0 && plan.changes + plan.observers > 0 {
-        if drawn.loses_disk && nodes > 2 {
-            (plan.changes, plan.observers) = (0, 0);
+        if variation.loses_disk && nodes > 2 {
+            plan.changes = 0;
+            plan.observers = 0;
             plan.replaced = true;
         } else {
             plan.lost_disks = 0;
@@ -210,22 +220,23 @@ fn constrain_disks(plan: &FaultPlan, nodes: u32, drawn: &Variation) -> FaultPlan
 
 /// Allows a permanent disk hang only if the cluster can tolerate losing that node: no other node is absent for long,
 /// and no node is Byzantine.
-fn constrain_hangs(plan: FaultPlan, protocol: ProtocolName, nodes: u32, drawn: &Variation) -> FaultPlan {
-    let spare = protocol.tolerated_faults(nodes);
-    if !plan.hangs_on || !drawn.hangs || spare == 0 || plan.byzantine != ByzantineCount::None {
+fn constrain_hangs(plan: FaultPlan, protocol: ProtocolName, nodes: u32, variation: &Variation) -> FaultPlan {
+    let tolerated_faults = protocol.tolerated_faults(nodes);
+    if !plan.hangs_on || !variation.hangs || tolerated_faults == 0 || plan.byzantine != ByzantineCount::None {
         return FaultPlan { hangs_on: false, ..plan };
     }
     FaultPlan { changes: 0, observers: 0, lost_disks: 0, epochs: 0, ..plan }
 }
 
 /// Keeps lease reads only if leases are safe: with check-quorum, and without clock jumps.
-fn constrain_leases(mut plan: FaultPlan, protocol: ProtocolName, drawn: &Variation) -> FaultPlan {
+fn constrain_leases(mut plan: FaultPlan, protocol: ProtocolName, variation: &Variation) -> FaultPlan {
     let has_leases = plan.settings.sweep(protocol).has_leases();
-    let by_lease = plan.reads.contains(&Some(ReadConsistency::Lease));
+    let has_lease_reads = plan.reads.contains(&Some(ReadConsistency::Lease));
     let jumps = plan.skews + plan.timeouts > 0;
-    if by_lease && has_leases && jumps && drawn.leases {
-        (plan.skews, plan.timeouts) = (0, 0);
-    } else if by_lease && (jumps || !has_leases) {
+    if has_lease_reads && has_leases && jumps && variation.leases {
+        plan.skews = 0;
+        plan.timeouts = 0;
+    } else if has_lease_reads && (jumps || !has_leases) {
         plan.reads = plan.reads.map(|consistency| {
             if consistency == Some(ReadConsistency::Lease) { Some(ReadConsistency::Index) } else { consistency }
         });
@@ -236,9 +247,11 @@ fn constrain_leases(mut plan: FaultPlan, protocol: ProtocolName, drawn: &Variati
 /// A single node cannot transfer leadership, and cannot be partitioned unless an edge joins.
 fn constrain_single_node(mut plan: FaultPlan, nodes: u32) -> FaultPlan {
     if nodes == 1 {
-        (plan.transfers, plan.timeouts) = (0, 0);
+        plan.transfers = 0;
+        plan.timeouts = 0;
         if plan.edges == 0 {
-            (plan.partitions, plan.one_way_cuts) = (0, 0);
+            plan.partitions = 0;
+            plan.one_way_cuts = 0;
         }
     }
     plan
@@ -246,20 +259,26 @@ fn constrain_single_node(mut plan: FaultPlan, nodes: u32) -> FaultPlan {
 
 fn clients(plan: &FaultPlan) -> Vec<ClientSetup> {
     let count = plan.clients.max(1);
-    let share = |number: u64| {
-        let operations = u64::from(plan.operations);
-        u32::try_from(operations / count + u64::from(number <= operations % count)).unwrap_or(u32::MAX)
-    };
-    (1..=count)
-        .zip(plan.reads.into_iter().zip(plan.attempts).zip(plan.classes).cycle())
-        .map(|(number, ((reads, attempts), class))| ClientSetup {
-            workload: Some(Workload { reads, ..Workload::of(share(number), plan.keys, plan.think) }),
+    let total_operations = u64::from(plan.operations);
+    let client_options = plan.reads.into_iter().zip(plan.attempts).zip(plan.classes).cycle();
+
+    let mut clients = Vec::new();
+    for (number, ((reads, attempts), class)) in (1..=count).zip(client_options) {
+        // The first clients take the remainder.
+        let mut operations = total_operations / count;
+        if number <= total_operations % count {
+            operations += 1;
+        }
+        let operations = u32::try_from(operations).unwrap_or(u32::MAX);
+        clients.push(ClientSetup {
+            workload: Some(Workload { reads, ..Workload::of(operations, plan.keys, plan.think) }),
             timeout: plan.client_timeout,
             attempts,
             class,
             ..ClientSetup::manual(ClientId(number))
-        })
-        .collect()
+        });
+    }
+    clients
 }
 
 /// Returns a command to propose in the fault-free period. `number` counts from 1.
@@ -301,14 +320,18 @@ impl FaultGenerator<'_> {
     fn faults(&mut self, spare: Option<NodeId>) {
         self.crashes();
         self.pauses();
-        if let Some(spare) = spare.filter(|_| self.plan.replaced) {
+        if let Some(spare) = spare
+            && self.plan.replaced
+        {
             self.replacement(spare);
         }
         self.cuts();
         self.conditions();
         self.changes();
         self.observers();
-        if let Some(spare) = spare.filter(|_| !self.plan.replaced) {
+        if let Some(spare) = spare
+            && !self.plan.replaced
+        {
             self.edges(spare);
         }
         self.hanging_disks();
@@ -316,8 +339,8 @@ impl FaultGenerator<'_> {
     }
 
     fn node(&mut self) -> NodeId {
-        let chosen = self.rng.below(self.nodes.len() as u64);
-        usize::try_from(chosen).ok().and_then(|chosen| self.nodes.get(chosen)).copied().unwrap_or(NodeId(1))
+        let index = self.rng.below(self.nodes.len() as u64);
+        usize::try_from(index).ok().and_then(|index| self.nodes.get(index)).copied().unwrap_or(NodeId(1))
     }
 
     /// The leader, or a random node.
@@ -340,6 +363,12 @@ impl FaultGenerator<'_> {
         (Time(start), Time(start + length))
     }
 
+    /// The time of instantaneous fault `number` of `count`.
+    fn instant(&mut self, number: u32, count: u32) -> Time {
+        let (start, _) = self.window(number, count, (TimeDelta(1), TimeDelta(1)));
+        start
+    }
+
     fn push(&mut self, at: Time, command: StepCommand) {
         self.steps.push(Step::new(at, command));
     }
@@ -351,11 +380,11 @@ impl FaultGenerator<'_> {
             let slot = if number < crashes / 2 { number } else { number + pauses };
             let (crash, restart) = self.window(slot, crashes + pauses, self.plan.downtime);
             let name = crashed(number);
-            let slow = Time(crash.0.saturating_sub(300_000).max(self.from.0));
+            let slow_at = Time(crash.0.saturating_sub(SLOW_DISK_BEFORE_CRASH.0).max(self.from.0));
             let target = self.target();
             let victim = || vec![Selector::Bound(name.clone())];
-            let slowly = StepCommand::Disk { node: victim(), latency: self.plan.slow_disk };
-            self.steps.push(Step { bind: vec![(name.clone(), target)], ..Step::new(slow, slowly) });
+            let slow_down = StepCommand::Disk { node: victim(), latency: self.plan.slow_disk };
+            self.steps.push(Step { bind: vec![(name.clone(), target)], ..Step::new(slow_at, slow_down) });
             self.push(crash, StepCommand::Crash(victim()));
             if number < self.plan.lost_disks {
                 self.push(crash, StepCommand::LoseDisk(victim()));
@@ -380,23 +409,23 @@ impl FaultGenerator<'_> {
 
     /// Generates partitions and one-way cuts. They do not overlap, because a partition replaces all existing cuts.
     fn cuts(&mut self) {
-        let count = self.plan.partitions + self.plan.one_way_cuts;
+        let FaultPlan { partitions, one_way_cuts, .. } = *self.plan;
+        let count = partitions + one_way_cuts;
         for number in 0..count {
             let (cut, heal) = self.window(number, count, self.plan.cut_time);
             // The two kinds alternate, so that both overlap with early and late crashes.
-            let one_way = number % 2 == 1 && number / 2 < self.plan.one_way_cuts
-                || number >= 2 * self.plan.partitions.min(self.plan.one_way_cuts)
-                    && self.plan.partitions < self.plan.one_way_cuts;
-            if one_way {
-                let lonely = self.target();
+            let is_one_way_turn = number % 2 == 1 && number / 2 < one_way_cuts;
+            let only_one_way_remain = partitions < one_way_cuts && number >= 2 * partitions;
+            if is_one_way_turn || only_one_way_remain {
+                let target = self.target();
                 let name = format!("cut-{}", number + 1);
-                let alone = vec![Selector::Bound(name.clone())];
+                let victim = vec![Selector::Bound(name.clone())];
                 let (from, to) = match self.rng.below(2) {
-                    0 => (alone, vec![Selector::Rest]),
-                    _ => (vec![Selector::Rest], alone),
+                    0 => (victim, vec![Selector::Rest]),
+                    _ => (vec![Selector::Rest], victim),
                 };
                 self.steps.push(Step {
-                    bind: vec![(name, lonely)],
+                    bind: vec![(name, target)],
                     ..Step::new(cut, StepCommand::Cut(Links::one_way(from, to)))
                 });
             } else {
@@ -409,8 +438,8 @@ impl FaultGenerator<'_> {
 
     /// Picks one side of a partition: at most half of the nodes, including the leader if the fault targets it.
     fn group(&mut self) -> Vec<Selector> {
-        let most = (self.nodes.len() as u64 / 2).max(1);
-        let size = 1 + self.rng.below(most);
+        let max_size = (self.nodes.len() as u64 / 2).max(1);
+        let size = 1 + self.rng.below(max_size);
         let mut pool = self.nodes.clone();
         let mut group: Vec<Selector> = Vec::new();
         for _ in 0..size {
@@ -429,30 +458,30 @@ impl FaultGenerator<'_> {
     fn conditions(&mut self) {
         let plan = self.plan;
         for number in 0..plan.slow_disks {
-            let (slow, healthy) = self.window(number, plan.slow_disks, plan.cut_time);
+            let (start, end) = self.window(number, plan.slow_disks, plan.cut_time);
             let node = vec![Selector::Node(self.node())];
-            self.push(slow, StepCommand::Disk { node: node.clone(), latency: plan.slow_disk });
-            self.push(healthy, StepCommand::Disk { node, latency: plan.disk });
+            self.push(start, StepCommand::Disk { node: node.clone(), latency: plan.slow_disk });
+            self.push(end, StepCommand::Disk { node, latency: plan.disk });
         }
         for number in 0..plan.drifts {
-            let (at, _) = self.window(number, plan.drifts, (TimeDelta(1), TimeDelta(1)));
+            let at = self.instant(number, plan.drifts);
             let drift = u64::from(plan.drift_ppm);
             let rate_ppm = u32::try_from(1_000_000 - drift + self.rng.below(2 * drift + 1)).unwrap_or(1_000_000);
             let node = vec![Selector::Node(self.node())];
             self.push(at, StepCommand::Drift { node, rate_ppm });
         }
         for number in 0..plan.skews {
-            let (at, _) = self.window(number, plan.skews, (TimeDelta(1), TimeDelta(1)));
+            let at = self.instant(number, plan.skews);
             let by = self.rng.duration((TimeDelta::from_millis(10), TimeDelta::from_millis(500)));
             let node = vec![Selector::Node(self.node())];
             self.push(at, StepCommand::Skew { node, by });
         }
         for number in 0..plan.timeouts {
-            let (at, _) = self.window(number, plan.timeouts, (TimeDelta(1), TimeDelta(1)));
+            let at = self.instant(number, plan.timeouts);
             self.push(at, StepCommand::Timeout(vec![Selector::AnyFollower]));
         }
         for number in 0..plan.transfers {
-            let (at, _) = self.window(number, plan.transfers, (TimeDelta(1), TimeDelta(1)));
+            let at = self.instant(number, plan.transfers);
             let to = Selector::Node(self.node());
             self.push(at, StepCommand::Transfer { from: Selector::Foremost, to });
         }
@@ -474,7 +503,8 @@ impl FaultGenerator<'_> {
     /// Hangs one disk and returns its node.
     fn hang(&mut self, at: Time, number: u32) -> Vec<Selector> {
         let name = format!("hung-{}", number + 1);
-        let (node, bind) = (vec![Selector::Bound(name.clone())], vec![(name, self.target())]);
+        let node = vec![Selector::Bound(name.clone())];
+        let bind = vec![(name, self.target())];
         let command = StepCommand::Disk { node: node.clone(), latency: (HUNG_LATENCY, HUNG_LATENCY) };
         self.steps.push(Step { bind, ..Step::new(at, command) });
         node
@@ -495,20 +525,20 @@ impl FaultGenerator<'_> {
         if self.plan.changes + self.plan.observers > 0 {
             // Removed nodes rejoin after the liveness check.
             let nodes = self.nodes.clone();
-            let late = (self.until - fault_free_at).0 / 10;
-            let pause = late * 5 / nodes.len() as u64;
+            let tenth_us = (self.until - fault_free_at).0 / 10;
+            let pause = tenth_us * 5 / nodes.len() as u64;
             for (index, node) in (0..).zip(nodes) {
                 let add = reconfigure(MemberChange { add: vec![Selector::Node(node)], ..MemberChange::default() });
                 let promote =
                     reconfigure(MemberChange { promote: vec![Selector::Node(node)], ..MemberChange::default() });
-                let at = fault_free_at.0 + late * 4 + pause * index;
+                let at = fault_free_at.0 + tenth_us * 4 + pause * index;
                 self.push(Time(at), add);
                 self.push(Time(at + pause / 2), promote);
             }
         }
-        for (after, number) in [(100_000, 1), (1_000_000, 2)] {
-            let operation = liveness_command(self.machine, number);
-            self.push(Time(fault_free_at.0 + after), StepCommand::Propose { to: None, operation: operation.encode() });
+        for (delay_us, number) in [(100_000, 1), (1_000_000, 2)] {
+            let operation = liveness_command(self.machine, number).encode();
+            self.push(Time(fault_free_at.0 + delay_us), StepCommand::Propose { to: None, operation });
         }
     }
 }

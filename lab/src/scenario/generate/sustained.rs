@@ -29,8 +29,14 @@ const CHUNK_BYTES: u32 = 1_024;
 /// The bandwidth of narrow links, in bytes per second. Byzantine protocols get it once for each member of a quorum.
 const NARROW_BANDWIDTH: u32 = 32_000;
 
-/// The number of clients that build a large state, and the number of operations of each. Half of them write a new key.
-const FILL: (u64, u32) = (16, 30);
+/// The number of clients that build a large state.
+const FILL_CLIENTS: u64 = 16;
+
+/// The number of operations of each of those clients. Half of them write a new key.
+const FILL_OPERATIONS: u32 = 30;
+
+/// The number of keys from which those clients choose.
+const FILL_KEYS: u32 = 100_000;
 
 /// A narrow link carries this many of their values in a second. So the state takes about two seconds.
 const VALUES_PER_SECOND: u32 = 128;
@@ -87,7 +93,10 @@ pub(super) fn generate(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
     let shape = Shape::of(scenario.seed, plan);
     let mut rng = Rng::new(scenario.seed, RNG_STREAM);
     scenario.about = shape.about().into();
-    scenario.signer = if scenario.protocol.signs() { plan.signer } else { scenario.signer };
+    if scenario.protocol.signs() {
+        scenario.signer = plan.signer;
+    }
+
     let think = set_hardware(&mut scenario, shape, &mut rng);
     let endless = |id| ClientSetup {
         workload: Some(Workload::endless(2, (think, TimeDelta(think.0 * 5 / 4)))),
@@ -96,20 +105,21 @@ pub(super) fn generate(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
     scenario.clients = vec![endless(1), endless(2)];
     let seed = scenario.seed;
     byzantine::add_client(&mut scenario, plan, seed);
+
     let slow_disk = match (shape, scenario.protocol.signs()) {
         // A request must take longer than the check of latency allows, and less than the first timeout of 2 s.
         (Shape::SlowLeader, true) => {
-            let hops = scenario.settings.of(scenario.protocol).request_hops(voters(&scenario));
-            millis(&mut rng, 4_000 / hops, 4_400 / hops)
+            let hops = scenario.settings.of(scenario.protocol).request_hops(voter_count(&scenario));
+            random_millis(&mut rng, 4_000 / hops, 4_400 / hops)
         }
-        (Shape::SlowLeader, false) => millis(&mut rng, 30, 80),
+        (Shape::SlowLeader, false) => random_millis(&mut rng, 30, 80),
         _ => scenario.disk.1,
     };
     let timeout = set_timeouts(&mut scenario, shape, slow_disk, &mut rng);
     let steady_at = add_faults(&mut scenario, shape, slow_disk, timeout, &mut rng);
     let attackers = add_attackers(&mut scenario, plan, shape, steady_at, &mut rng);
-    let length = length(&scenario, shape, slow_disk, attackers);
-    scenario.until = scenario.until.max(steady_at + length).min(LONGEST_RUN);
+    let duration = steady_duration(&scenario, shape, slow_disk, attackers);
+    scenario.until = scenario.until.max(steady_at + duration).min(LONGEST_RUN);
     if shape == Shape::CatchUp {
         add_filling_clients(&mut scenario);
     }
@@ -123,18 +133,18 @@ fn set_hardware(scenario: &mut Scenario, shape: Shape, rng: &mut Rng) -> TimeDel
     scenario.disk = with_jitter(TimeDelta::from_millis(1));
     match shape {
         Shape::CatchUp => {
-            let quorum = Conditions::quorum(scenario.protocol, voters(scenario));
-            scenario.network.latency = with_jitter(millis(rng, 5, 20));
+            let quorum = Conditions::quorum(scenario.protocol, voter_count(scenario));
+            scenario.network.latency = with_jitter(random_millis(rng, 5, 20));
             let shares = if scenario.protocol.signs() { quorum } else { 1 };
             scenario.network.bandwidth = NonZeroU32::new(NARROW_BANDWIDTH * shares);
             TimeDelta::from_millis(100)
         }
         Shape::SlowLinks => {
-            scenario.network.latency = with_jitter(millis(rng, 100, 1_200));
+            scenario.network.latency = with_jitter(random_millis(rng, 100, 1_200));
             scenario.network.latency.1
         }
         Shape::SlowDisks => {
-            scenario.disk = with_jitter(millis(rng, 50, 600));
+            scenario.disk = with_jitter(random_millis(rng, 50, 600));
             scenario.disk.1
         }
         Shape::SlowLeader | Shape::DeadNode | Shape::Attacked => TimeDelta::from_millis(200),
@@ -150,49 +160,55 @@ fn set_timeouts(scenario: &mut Scenario, shape: Shape, slow_disk: TimeDelta, rng
         chunk_bytes: CHUNK_BYTES,
     };
     // A hop depends on the chunk size.
-    apply(scenario, settings);
+    apply_settings(scenario, settings);
     let hop = conditions(scenario, slow_disk, 0).slowest_hop().0;
     let hops = |count: u64| TimeDelta(count * hop);
     let mut client_timeout = TimeDelta::from_millis(500);
     match shape {
         _ if !scenario.protocol.signs() => {
             let shortest = hops(8).max(TimeDelta::from_millis(150));
-            (settings.timeout, settings.retry) = ((shortest, TimeDelta(2 * shortest.0)), TimeDelta(shortest.0 / 3));
+            settings.timeout = (shortest, TimeDelta(2 * shortest.0));
+            settings.retry = TimeDelta(shortest.0 / 3);
             client_timeout = client_timeout.max(shortest);
         }
-        Shape::CatchUp => (settings.timeout, settings.retry) = ((hops(6), hops(16)), hops(3)),
+        Shape::CatchUp => {
+            settings.timeout = (hops(6), hops(16));
+            settings.retry = hops(3);
+        }
         Shape::SlowLinks | Shape::SlowDisks => {
             let first = TimeDelta(hop * (2 + rng.below(3)) / 3);
-            (settings.timeout, settings.retry) = ((first, hops(16)), TimeDelta(hop / 2));
+            settings.timeout = (first, hops(16));
+            settings.retry = TimeDelta(hop / 2);
             client_timeout = hops(1 + rng.below(2));
         }
         Shape::Attacked => settings.timeout = (TimeDelta::from_millis(400), TimeDelta::from_millis(1_600)),
         Shape::SlowLeader | Shape::DeadNode => {}
     }
-    apply(scenario, settings);
+    apply_settings(scenario, settings);
     for client in &mut scenario.clients {
         client.timeout = client_timeout;
     }
     settings.timeout.1
 }
 
-fn apply(scenario: &mut Scenario, settings: SustainedSettings) {
+fn apply_settings(scenario: &mut Scenario, settings: SustainedSettings) {
     let mut all = Settings::default();
-    all.for_each(|own| own.sustain(settings));
+    all.for_each(|protocol_settings| protocol_settings.sustain(settings));
     scenario.settings = all.only(scenario.protocol);
 }
 
 /// Adds the shape's steps. Returns the time of the last one, or a time by which a leader is elected.
 fn add_faults(scenario: &mut Scenario, shape: Shape, slow_disk: TimeDelta, timeout: TimeDelta, rng: &mut Rng) -> Time {
-    let has_spare = Conditions::quorum(scenario.protocol, voters(scenario)) < voters(scenario);
+    let has_spare = Conditions::quorum(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
     let node = pick(rng, &scenario.voters).map_or(Selector::Foremost, |node| Selector::Node(*node));
-    let (leave, come_back) = match rng.below(2) {
+    let (leave, rejoin) = match rng.below(2) {
         0 => (StepCommand::Crash(vec![node.clone()]), StepCommand::Restart(vec![node])),
         _ => (StepCommand::Partition(Groups::Listed(vec![vec![node], vec![Selector::Rest]])), StepCommand::Heal),
     };
-    let at = Time(0) + if shape == Shape::CatchUp { FILL_TIME } else { TimeDelta(2 * timeout.0) };
+    let delay = if shape == Shape::CatchUp { FILL_TIME } else { TimeDelta(2 * timeout.0) };
+    let at = Time(0) + delay;
     match shape {
-        Shape::CatchUp if has_spare => scenario.steps.extend([Step::new(Time(0), leave), Step::new(at, come_back)]),
+        Shape::CatchUp if has_spare => scenario.steps.extend([Step::new(Time(0), leave), Step::new(at, rejoin)]),
         Shape::DeadNode if has_spare => scenario.steps.push(Step::new(at, leave)),
         Shape::SlowLeader => {
             let slow = StepCommand::Disk { node: vec![Selector::Foremost], latency: (slow_disk, slow_disk) };
@@ -211,19 +227,20 @@ fn add_attackers(scenario: &mut Scenario, plan: &FaultPlan, shape: Shape, at: Ti
         plan.attacks = vec![Attack::SlowState];
     }
     let steps = byzantine::generate(scenario, &plan, scenario.seed, at);
-    let most = if steps.is_empty() { 0 } else { max_faulty(voters(scenario)) };
+    let max_attackers = if steps.is_empty() { 0 } else { max_faulty(voter_count(scenario)) };
     scenario.steps.extend(steps.into_iter().map(|step| Step { at, ..step }));
-    most
+    max_attackers
 }
 
 /// The length of the steady period, in which each check that the shape aims at can fail.
-fn length(scenario: &Scenario, shape: Shape, slow_disk: TimeDelta, attackers: u32) -> TimeDelta {
+fn steady_duration(scenario: &Scenario, shape: Shape, slow_disk: TimeDelta, attackers: u32) -> TimeDelta {
     let conditions = conditions(scenario, slow_disk, attackers);
-    let think = scenario.clients.first().and_then(|client| client.workload).map_or(0, |workload| workload.think.1.0);
+    let workload = scenario.clients.first().and_then(|client| client.workload);
+    let (_, max_think) = workload.map(|workload| workload.think).unwrap_or_default();
     let observation = match shape {
         Shape::CatchUp => {
             // These estimates are high, and a cluster that waits for its absent leader fills the state late.
-            let entries = FILL.0 * u64::from(FILL.1);
+            let entries = FILL_CLIENTS * u64::from(FILL_OPERATIONS);
             let bytes = entries * u64::from(value_bytes(scenario)) * 2 / 3;
             return TimeDelta(conditions.catch_up().of(bytes, 2 * entries, bytes).0 + FILL_TIME.0);
         }
@@ -231,7 +248,7 @@ fn length(scenario: &Scenario, shape: Shape, slow_disk: TimeDelta, attackers: u3
         Shape::SlowLinks | Shape::SlowDisks => conditions.view_changes().unwrap_or(0) * 12 * conditions.slowest_hop().0,
         Shape::SlowLeader | Shape::DeadNode | Shape::Attacked => {
             let latency = conditions.latency().unwrap_or_default().min(TimeDelta::from_secs(2));
-            (LATENCY_OPERATIONS + 5) * (latency.0 + think)
+            (LATENCY_OPERATIONS + 5) * (latency.0 + max_think.0)
         }
     };
     TimeDelta(conditions.response().0 + observation)
@@ -241,8 +258,9 @@ fn length(scenario: &Scenario, shape: Shape, slow_disk: TimeDelta, attackers: u3
 fn add_filling_clients(scenario: &mut Scenario) {
     let Some(last) = scenario.clients.last().cloned() else { return };
     let think = (TimeDelta::from_millis(50), TimeDelta::from_millis(150));
-    let workload = Some(Workload { value_bytes: value_bytes(scenario), ..Workload::of(FILL.1, 100_000, think) });
-    for id in (1..=FILL.0).map(|number| ClientId(last.id.0 + number)) {
+    let workload =
+        Some(Workload { value_bytes: value_bytes(scenario), ..Workload::of(FILL_OPERATIONS, FILL_KEYS, think) });
+    for id in (1..=FILL_CLIENTS).map(|number| ClientId(last.id.0 + number)) {
         scenario.clients.push(ClientSetup { workload, timeout: TimeDelta::from_secs(2), ..ClientSetup::manual(id) });
     }
 }
@@ -254,7 +272,7 @@ fn conditions(scenario: &Scenario, slow_disk: TimeDelta, byzantine: u32) -> Cond
         settings: &scenario.settings,
         network: &scenario.network,
         clients: scenario.clients.iter().collect(),
-        voters: voters(scenario),
+        voters: voter_count(scenario),
         byzantine,
         is_complete: byzantine == 0,
         slowest_disk: slow_disk,
@@ -263,15 +281,16 @@ fn conditions(scenario: &Scenario, slow_disk: TimeDelta, byzantine: u32) -> Cond
 }
 
 fn value_bytes(scenario: &Scenario) -> u32 {
-    scenario.network.bandwidth.map_or(0, |bandwidth| bandwidth.get() / VALUES_PER_SECOND).min(Workload::MAX_VALUE_BYTES)
+    let Some(bandwidth) = scenario.network.bandwidth else { return 0 };
+    (bandwidth.get() / VALUES_PER_SECOND).min(Workload::MAX_VALUE_BYTES)
 }
 
-fn voters(scenario: &Scenario) -> u32 {
+fn voter_count(scenario: &Scenario) -> u32 {
     u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX)
 }
 
 /// A random whole number of milliseconds, from `low` to `high`.
-fn millis(rng: &mut Rng, low: u64, high: u64) -> TimeDelta {
+fn random_millis(rng: &mut Rng, low: u64, high: u64) -> TimeDelta {
     TimeDelta::from_millis(low + rng.below(high - low + 1))
 }
 

@@ -34,7 +34,8 @@ fn generated_bft_scenarios_round_trip() {
 #[test]
 fn paced_plan_adopts_timeouts_and_keeps_overrides() {
     let plan = Profile::Heavy.plan().paced(raft::Profile::Wan);
-    let (own, wan) = (Profile::Heavy.plan().settings.raft.config, Settings::of(raft::Profile::Wan).config);
+    let own = Profile::Heavy.plan().settings.raft.config;
+    let wan = Settings::of(raft::Profile::Wan).config;
     let settings = &plan.settings.raft.config;
     assert_eq!((settings.election_timeout, settings.heartbeat), (wan.election_timeout, wan.heartbeat));
     assert_eq!(settings.max_entries_per_append, wan.max_entries_per_append);

@@ -67,14 +67,18 @@ impl Variation {
     /// Samples the choices for a seed.
     pub(super) fn of(seed: u64) -> Self {
         let mut rng = Rng::new(seed, RNG_STREAM);
-        let mut one_in = |many: u64| rng.below(many) == 0;
-        let (zones, leases, loses_disk) = (one_in(2), one_in(2), one_in(4));
+        let mut one_in = |count: u64| rng.below(count) == 0;
+        let zones = one_in(2);
+        let leases = one_in(2);
+        let loses_disk = one_in(4);
         let machine = match (one_in(2), one_in(2)) {
             (true, _) => MachineKind::Kv,
             (false, true) => MachineKind::Workflow,
             (false, false) => MachineKind::Cluster,
         };
-        let (short, expiring, mixed) = (one_in(3), one_in(2), one_in(2));
+        let has_short_sessions = one_in(3);
+        let values_expire = one_in(2);
+        let mixed = one_in(2);
         let limits = match (one_in(2), one_in(2)) {
             (true, _) => Limits::Bytes,
             (false, true) => Limits::Entries,
@@ -86,10 +90,10 @@ impl Variation {
             (false, false) => SnapshotTrigger::Interval,
         };
         let timeout = rng.duration((TimeDelta::from_millis(1_500), TimeDelta::from_millis(5_000)));
-        let session_timeout = short.then_some(timeout);
+        let session_timeout = has_short_sessions.then_some(timeout);
         let hangs = rng.below(4) == 0;
         let complains = rng.below(2) == 0;
-        let ttl = expiring.then_some((TimeDelta::from_millis(50), TimeDelta::from_millis(3_000)));
+        let ttl = values_expire.then_some((TimeDelta::from_millis(50), TimeDelta::from_millis(3_000)));
         let swaps = Rng::new(seed, SWAP_RNG_STREAM).below(2) == 0;
         Self {
             zones,
@@ -111,13 +115,16 @@ impl Variation {
     pub(super) fn vary(&self, scenario: &mut Scenario, may_swap: bool) {
         scenario.machine.kind = self.machine;
         scenario.machine.session_timeout = self.session_timeout;
-        for workload in scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut()) {
-            workload.ttl = self.ttl.filter(|_| self.machine == MachineKind::Kv);
-            workload.mixed = self.mixed;
-            workload.swaps = may_swap && self.swaps && self.machine == MachineKind::Kv;
-        }
+        let is_kv = self.machine == MachineKind::Kv;
         for client in &mut scenario.clients {
-            client.class = if self.mixed { Default::default() } else { client.class };
+            if let Some(workload) = &mut client.workload {
+                workload.ttl = if is_kv { self.ttl } else { None };
+                workload.mixed = self.mixed;
+                workload.swaps = may_swap && self.swaps && is_kv;
+            }
+            if self.mixed {
+                client.class = Default::default();
+            }
         }
     }
 }
@@ -128,12 +135,22 @@ mod tests {
 
     #[test]
     fn every_combination_of_choices_occurs() {
-        let mut met = std::collections::BTreeSet::new();
+        let mut combinations = std::collections::BTreeSet::new();
         for seed in 0..100_000 {
-            let kind = Variation::of(seed);
-            let booleans = [kind.zones, kind.leases, kind.loses_disk, kind.session_timeout.is_some(), kind.mixed];
-            met.insert((booleans, kind.machine.name(), format!("{:?} {:?}", kind.limits, kind.snapshots)));
+            let variation = Variation::of(seed);
+            let booleans = [
+                variation.zones,
+                variation.leases,
+                variation.loses_disk,
+                variation.session_timeout.is_some(),
+                variation.mixed,
+            ];
+            combinations.insert((
+                booleans,
+                variation.machine.name(),
+                format!("{:?} {:?}", variation.limits, variation.snapshots),
+            ));
         }
-        assert_eq!(met.len(), 32 * 3 * 9);
+        assert_eq!(combinations.len(), 32 * 3 * 9);
     }
 }

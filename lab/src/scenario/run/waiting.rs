@@ -26,22 +26,26 @@ pub(super) struct WaitingStep {
 
 /// Whether a step needs to observe messages.
 pub(super) fn listens(step: &Step) -> bool {
-    let waits = matches!(&step.wait, Some(Wait { trigger: Some(Trigger::Message { .. }), .. }));
-    waits || step.command.as_ref().and_then(pattern_of).is_some_and(|(pattern, _)| pattern.lasting.is_some())
+    let waits_for_message = matches!(&step.wait, Some(Wait { trigger: Some(Trigger::Message { .. }), .. }));
+    let pattern = step.command.as_ref().and_then(pattern_of);
+    waits_for_message || pattern.is_some_and(|(pattern, _)| pattern.lasting.is_some())
 }
 
 impl Run {
     /// The earliest time at which a waiting step runs or times out, and its index among the waiting steps.
     pub(super) fn next_waiting(&self) -> Option<(Time, usize)> {
-        let until = |waiting: &WaitingStep| {
-            let wait = self.scenario.steps.get(waiting.index)?.wait.as_ref()?;
-            match waiting.fired {
-                Some(came) => Some(came + wait.delay),
-                // The trigger may still fire in the last instant.
-                None => wait.within.map(|within| Time((waiting.since + within).0.saturating_add(1))),
-            }
-        };
-        self.waiting.iter().enumerate().filter_map(|(index, waiting)| Some((until(waiting)?, index))).min()
+        self.waiting.iter().enumerate().filter_map(|(index, waiting)| Some((self.wait_end(waiting)?, index))).min()
+    }
+
+    /// The time at which a waiting step runs or times out; `None` if it can wait indefinitely.
+    fn wait_end(&self, waiting: &WaitingStep) -> Option<Time> {
+        let wait = self.scenario.steps.get(waiting.index)?.wait.as_ref()?;
+        if let Some(fired_at) = waiting.fired {
+            return Some(fired_at + wait.delay);
+        }
+        let deadline = waiting.since + wait.within?;
+        // The trigger may still fire in the last instant.
+        Some(Time(deadline.0.saturating_add(1)))
     }
 
     /// Runs the next step, or starts its wait.
@@ -61,8 +65,8 @@ impl Run {
     /// Ends a step's wait: runs the step, or fails it if it has timed out.
     pub(super) fn stop_waiting(&mut self, waiting: usize, at: Time) {
         self.simulation.reach(at);
-        let WaitingStep { index, fired: came, .. } = self.waiting.remove(waiting);
-        if came.is_some() {
+        let WaitingStep { index, fired, .. } = self.waiting.remove(waiting);
+        if fired.is_some() {
             return self.execute_step(index);
         }
         let wait = self.scenario.steps.get(index).and_then(|step| step.wait.as_ref());
@@ -73,8 +77,8 @@ impl Run {
 
     /// Fails the steps that still wait at the end of the run.
     pub(super) fn give_up_waiting(&mut self) {
-        for WaitingStep { index, fired: came, .. } in core::mem::take(&mut self.waiting) {
-            let missed = match came {
+        for WaitingStep { index, fired, .. } in core::mem::take(&mut self.waiting) {
+            let missed = match fired {
                 Some(_) => "its delay had not elapsed".into(),
                 None => self.missed(index),
             };
@@ -89,8 +93,8 @@ impl Run {
         let trigger = self.scenario.steps.get(index).and_then(|step| step.wait.as_ref()?.trigger.as_ref());
         match trigger {
             Some(Trigger::Facts(facts)) => {
-                let scene = self.fact_context();
-                let reason = facts.iter().find_map(|fact| scene.fact(fact).err());
+                let context = self.fact_context();
+                let reason = facts.iter().find_map(|fact| context.fact(fact).err());
                 let reason = reason.map(|reason| format!(" ({})", reason.text())).unwrap_or_default();
                 format!("this condition was not met: {}{reason}", sentence::facts(facts))
             }
@@ -105,8 +109,8 @@ impl Run {
     /// Whether a step waits for the one before it in the list.
     fn follows(&self, index: usize) -> bool {
         let steps = &self.scenario.steps;
-        let before = index.checked_sub(1).and_then(|before| steps.get(before));
-        before.zip(steps.get(index)).is_some_and(|(before, step)| step.wait.is_some() && step.at == before.at)
+        let Some(previous) = index.checked_sub(1).and_then(|previous| steps.get(previous)) else { return false };
+        steps.get(index).is_some_and(|step| step.wait.is_some() && step.at == previous.at)
     }
 
     fn begin_waiting(&mut self, index: usize) {
@@ -127,13 +131,13 @@ impl Run {
     /// Runs after every event: applies the lasting patterns, and runs the steps whose triggers have fired.
     pub(super) fn poll_triggers(&mut self) {
         loop {
-            let passing = self.simulation.take_message_events();
-            self.apply_active_patterns(&passing);
+            let message_events = self.simulation.take_message_events();
+            self.apply_active_patterns(&message_events);
             if self.waiting.is_empty() || self.error.is_some() {
                 return;
             }
             let now = self.simulation.now();
-            let scene = FactContext {
+            let context = FactContext {
                 scenario: &self.scenario,
                 simulation: &self.simulation,
                 bindings: &self.bindings,
@@ -142,14 +146,14 @@ impl Run {
             let steps = &self.scenario.steps;
             let wait_of = |waiting: &WaitingStep| steps.get(waiting.index).and_then(|step| step.wait.as_ref());
             for waiting in self.waiting.iter_mut().filter(|waiting| waiting.fired.is_none()) {
-                if wait_of(waiting).is_some_and(|wait| has_fired(wait, &scene, &passing)) {
+                if wait_of(waiting).is_some_and(|wait| has_fired(wait, &context, &message_events)) {
                     waiting.fired = Some(now);
                 }
             }
-            let at_once = |waiting: &WaitingStep| {
+            let is_due = |waiting: &WaitingStep| {
                 waiting.fired == Some(now) && wait_of(waiting).is_some_and(|wait| wait.delay.0 == 0)
             };
-            let Some(ready) = self.waiting.iter().position(at_once) else { return };
+            let Some(ready) = self.waiting.iter().position(is_due) else { return };
             let WaitingStep { index, .. } = self.waiting.remove(ready);
             self.execute_step(index);
         }
@@ -157,15 +161,15 @@ impl Run {
 }
 
 /// Whether a step's trigger has fired.
-fn has_fired(wait: &Wait, scene: &FactContext<'_>, passing: &[MessageEvent]) -> bool {
+fn has_fired(wait: &Wait, context: &FactContext<'_>, message_events: &[MessageEvent]) -> bool {
     match &wait.trigger {
         None => true,
-        Some(Trigger::Facts(facts)) => facts.iter().all(|fact| scene.fact(fact).is_ok()),
+        Some(Trigger::Facts(facts)) => facts.iter().all(|fact| context.fact(fact).is_ok()),
         Some(Trigger::Message { arrives, pattern }) => {
-            let mut meant = passing.iter().filter(|passing| passing.arrived == *arrives);
+            let mut candidates = message_events.iter().filter(|event| event.arrived == *arrives);
             // Resolve the pattern's selectors for each message, because a leader may exist by then.
-            meant.any(|passing| {
-                Filter::new(scene.simulation, scene.bindings, pattern).is_ok_and(|filter| filter.matches(passing))
+            candidates.any(|event| {
+                Filter::new(context.simulation, context.bindings, pattern).is_ok_and(|filter| filter.matches(event))
             })
         }
     }

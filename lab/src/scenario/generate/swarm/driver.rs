@@ -5,7 +5,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, Time, TimeDelta};
 
-use super::{one_in, one_of};
+use super::{next_client_id, one_in, one_of};
 use crate::scenario::document::{ProtocolName, Scenario, Step, StepCommand};
 use crate::sim::{ClientSetup, NodeSetup};
 
@@ -13,20 +13,21 @@ use crate::sim::{ClientSetup, NodeSetup};
 pub(super) fn add(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
     adapt_settings(scenario);
     // A request that never times out must succeed once the faults have ended.
-    let never = TimeDelta(scenario.until.0);
+    let no_timeout = TimeDelta(scenario.until.0);
     for client in &mut scenario.clients {
         if let Some(workload) = &mut client.workload
             && client.attacks.is_empty()
         {
             workload.mixed = false;
             workload.session_operations = 0;
-            let timeout = one_of(rng, [client.timeout, TimeDelta(client.timeout.0 * 4), never]);
+            let timeout = one_of(rng, [client.timeout, TimeDelta(client.timeout.0 * 4), no_timeout]);
             *client =
                 ClientSetup { driver: true, timeout, workload: client.workload, ..ClientSetup::manual(client.id) };
         }
     }
-    let id = ClientId(scenario.clients.iter().map(|client| client.id.0).max().unwrap_or(0) + 1);
-    scenario.clients.push(ClientSetup { driver: true, timeout: never, ..ClientSetup::manual(id) });
+
+    let id = next_client_id(scenario);
+    scenario.clients.push(ClientSetup { driver: true, timeout: no_timeout, ..ClientSetup::manual(id) });
     repeat_proposals(scenario, id);
     if one_in(rng, 2) {
         fill_disks(scenario, faults_end, rng);
@@ -42,10 +43,14 @@ pub(super) fn add(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
 /// Also enables batching in HotStuff. A caller that times out sends its next command while the last is still queued, so
 /// the load does not adapt to the cluster. With one command per block, a faulty leader's timeouts would overload it.
 fn adapt_settings(scenario: &mut Scenario) {
-    let own = scenario.own.iter_mut().flat_map(|own| own.settings.iter_mut().chain(&mut own.restarts));
-    for settings in own.chain([&mut scenario.settings]) {
-        settings.pbft.complain_on_timeout |= scenario.protocol == ProtocolName::Pbft;
-        settings.hybrid.bft.complain_on_timeout |= scenario.protocol == ProtocolName::Hybrid;
+    let node_settings = scenario.own.iter_mut().flat_map(|node| node.settings.iter_mut().chain(&mut node.restarts));
+    for settings in node_settings.chain([&mut scenario.settings]) {
+        if scenario.protocol == ProtocolName::Pbft {
+            settings.pbft.complain_on_timeout = true;
+        }
+        if scenario.protocol == ProtocolName::Hybrid {
+            settings.hybrid.bft.complain_on_timeout = true;
+        }
         settings.hotstuff.max_batch_requests = settings.hotstuff.max_batch_requests.max(4);
     }
 }
@@ -61,8 +66,8 @@ fn repeat_proposals(scenario: &mut Scenario, client: ClientId) {
         } else {
             operation.clone()
         };
-        requests
-            .push(Step::new(step.at, StepCommand::Ask { client, to: None, operation, class: None, consistency: None }));
+        let request = StepCommand::Ask { client, to: None, operation, class: None, consistency: None };
+        requests.push(Step::new(step.at, request));
     }
     scenario.steps.append(&mut requests);
 }
@@ -76,7 +81,7 @@ fn fill_disks(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
         let length = rng.duration((TimeDelta(faults_end.0 / 20), TimeDelta(faults_end.0 / 3)));
         let start = rng.below(faults_end.0 - length.0);
         let low_space = Some((TimeDelta(start), TimeDelta(start + length.0)));
-        match scenario.own.binary_search_by_key(node, |own| own.node) {
+        match scenario.own.binary_search_by_key(node, |setup| setup.node) {
             Ok(index) => scenario.own[index].low_space = low_space,
             Err(index) => scenario.own.insert(index, NodeSetup { low_space, ..NodeSetup::of(*node) }),
         }

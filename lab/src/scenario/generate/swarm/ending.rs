@@ -55,12 +55,10 @@ impl Ending {
     pub(super) fn draw(outage: Option<NodeId>, has_attackers: bool, rng: &mut Rng) -> Self {
         use LastingFault::{Crash, HungDisk, Partial, Partition};
         let fault = one_of(rng, [Crash, HungDisk, Partition, Partial, Partial, Partial]);
-        Self {
-            outage,
-            minority: (outage.is_some() || one_in(rng, 4)).then_some(fault),
-            begins_idle: one_in(rng, 2),
-            replaces_voter: one_in(rng, if has_attackers { 2 } else { 4 }),
-        }
+        let minority = if outage.is_some() || one_in(rng, 4) { Some(fault) } else { None };
+        let begins_idle = one_in(rng, 2);
+        let replaces_voter = if has_attackers { one_in(rng, 2) } else { one_in(rng, 4) };
+        Self { outage, minority, begins_idle, replaces_voter }
     }
 
     pub(super) fn fails_minority(self) -> bool {
@@ -82,9 +80,9 @@ impl Ending {
 
     /// Replaces the requests after `faults_end`, and extends the run until all checks can fail.
     pub(super) fn add(self, scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
-        scenario
-            .steps
-            .retain(|step| step.at < faults_end || !matches!(step.command, Some(StepCommand::Propose { .. })));
+        let is_proposal = |step: &Step| matches!(step.command, Some(StepCommand::Propose { .. }));
+        scenario.steps.retain(|step| step.at < faults_end || !is_proposal(step));
+
         let beat = TimeDelta(fault_free_period(scenario).within.0 / BEATS);
         let beats = |count: u64| TimeDelta(beat.0 * count);
         let mut faulty = byzantine::nodes(&scenario.steps);
@@ -137,35 +135,36 @@ fn degrade(scenario: &mut Scenario, at: Time, nodes: Vec<Selector>, rng: &mut Rn
     scenario.until = scenario.until.max(at + TimeDelta(timeout.0 * PARTIAL_FAULT_TIMEOUTS));
 
     // Raft and Paxos keep a leader that syncs within a timeout, and then have no bound on a request.
-    let own = scenario.own.iter().flat_map(NodeSetup::all_settings);
-    let longest = own.map(|settings| settings.of(protocol).longest_timeout()).fold(timeout, TimeDelta::max);
+    let node_settings = scenario.own.iter().flat_map(NodeSetup::all_settings);
+    let longest = node_settings.map(|settings| settings.of(protocol).longest_timeout()).fold(timeout, TimeDelta::max);
     let percent = if protocol.signs() { one_of(rng, [20, 50, 150]) } else { one_of(rng, [150, 400]) };
-    let slow = TimeDelta(longest.0 * percent / 100);
+    let slow_latency = TimeDelta(longest.0 * percent / 100);
 
-    let mut syncs: Vec<_> =
-        nodes.into_iter().map(|node| (node, one_of(rng, [None, Some(slow), Some(HUNG_LATENCY)]))).collect();
+    let mut disk_latencies: Vec<_> =
+        nodes.into_iter().map(|node| (node, one_of(rng, [None, Some(slow_latency), Some(HUNG_LATENCY)]))).collect();
     // If two selectors match the same node, the slower disk stays.
-    syncs.sort_by_key(|(_, sync)| *sync);
-    for (node, sync) in syncs {
-        if let Some(sync) = sync {
-            scenario.steps.push(Step::new(at, StepCommand::Disk { node: vec![node.clone()], latency: (sync, sync) }));
+    disk_latencies.sort_by_key(|(_, latency)| *latency);
+    for (node, latency) in disk_latencies {
+        if let Some(latency) = latency {
+            let slow_down = StepCommand::Disk { node: vec![node.clone()], latency: (latency, latency) };
+            scenario.steps.push(Step::new(at, slow_down));
             if one_in(rng, 3) {
                 continue;
             }
         }
-        let can_campaign = sync != Some(HUNG_LATENCY);
+        let can_campaign = latency != Some(HUNG_LATENCY);
         let links = if can_campaign && !scenario.settings.sweep(protocol).resists_disruption() {
             // Progress is guaranteed only if no other voter hears this node.
             Links::one_way(vec![node], vec![Selector::Rest])
         } else {
-            some_links(node, &scenario.voters, rng)
+            draw_links(node, &scenario.voters, rng)
         };
         scenario.steps.push(Step::new(at, StepCommand::Cut(links)));
     }
 }
 
 /// Draws links between `node` and two or more `voters`, one of which may turn out to be the node itself.
-fn some_links(node: Selector, voters: &[NodeId], rng: &mut Rng) -> Links {
+fn draw_links(node: Selector, voters: &[NodeId], rng: &mut Rng) -> Links {
     let mut peers: Vec<Selector> = voters.iter().copied().map(Selector::Node).collect();
     // Cutting all links is a partition, which other runs have.
     for _ in 0..=rng.below(voters.len() as u64 - 2) {

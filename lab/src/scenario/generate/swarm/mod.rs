@@ -41,14 +41,14 @@ const PROBES: u64 = 6;
 const NORMAL_CASE: [&str; 5] = ["request", "answer", "append-entries", "proposal", "certificate"];
 
 /// Completes a scenario that has only its protocol, nodes, seed, rules and minimum length.
-pub(super) fn generate(scenario: Scenario, full: &FaultPlan) -> Scenario {
+pub(super) fn generate(scenario: Scenario, full_plan: &FaultPlan) -> Scenario {
     let rng = &mut Rng::new(scenario.seed, RNG_STREAM);
     let faults_end = fault_free_at(&scenario);
-    let outage = one_in(rng, 4).then(|| any_voter(&scenario, rng));
+    let outage = if one_in(rng, 4) { Some(any_voter(&scenario, rng)) } else { None };
     // Together, an outage and attackers would only stall the cluster.
     let has_attackers = scenario.protocol.signs() && outage.is_none() && one_in(rng, 2);
     let ending = Ending::draw(outage, has_attackers, rng);
-    let mut plan = full.clone();
+    let mut plan = full_plan.clone();
     draw_faults(&mut plan, rng);
     draw_load(&mut plan, faults_end, rng);
     if has_attackers {
@@ -65,10 +65,8 @@ pub(super) fn generate(scenario: Scenario, full: &FaultPlan) -> Scenario {
 
     let mut scenario = schedule(scenario, &plan);
     // Steps get a client of their own, so that they do not disturb a workload.
-    let last_client = scenario.clients.iter().map(|client| client.id.0).max().unwrap_or(0);
-    scenario
-        .clients
-        .push(ClientSetup { timeout: plan.client_timeout, ..ClientSetup::manual(ClientId(last_client + 1)) });
+    let step_client = next_client_id(&scenario);
+    scenario.clients.push(ClientSetup { timeout: plan.client_timeout, ..ClientSetup::manual(step_client) });
     workloads::draw(&mut scenario);
     settings::draw(&mut scenario, rng);
     if let Some(power_loss) = power_loss {
@@ -132,7 +130,10 @@ fn draw_faults(plan: &mut FaultPlan, rng: &mut Rng) {
     }
     plan.jumps &= one_in(rng, 2);
     plan.at_leader_percent = one_of(rng, [20, 50, 90]);
-    plan.latency.1 = TimeDelta(plan.latency.1.0 / one_of(rng, [1, 1, 2, 6])).max(plan.latency.0);
+
+    let (min_latency, max_latency) = plan.latency;
+    let reduced_max = TimeDelta(max_latency.0 / one_of(rng, [1, 1, 2, 6]));
+    plan.latency = (min_latency, reduced_max.max(min_latency));
 }
 
 /// Draws the number of operations and their pace. A sparse load leaves idle periods in which keys and sessions expire.
@@ -148,15 +149,19 @@ fn draw_load(plan: &mut FaultPlan, faults_end: Time, rng: &mut Rng) {
 /// committing without them, so their loss has time to build up damage.
 fn draw_lost_kinds(protocol: ProtocolName, rng: &mut Rng) -> Vec<&'static str> {
     let mut kinds = protocol.kinds();
-    let mut lost = Vec::new();
-    if one_in(rng, 4) {
-        lost.extend(pick(rng, &kinds).copied());
+    let mut lost_kinds = Vec::new();
+    if one_in(rng, 4)
+        && let Some(kind) = pick(rng, &kinds)
+    {
+        lost_kinds.push(*kind);
     }
     kinds.retain(|kind| !NORMAL_CASE.contains(kind) && !protocol.spec().votes.contains(kind));
-    if !one_in(rng, 3) {
-        lost.extend(pick(rng, &kinds).copied());
+    if !one_in(rng, 3)
+        && let Some(kind) = pick(rng, &kinds)
+    {
+        lost_kinds.push(*kind);
     }
-    lost
+    lost_kinds
 }
 
 /// Drops all messages of one kind for more than a third of the faults' time. Under load, that outlasts every window.
@@ -190,11 +195,13 @@ fn transfer_before_partitions(scenario: &mut Scenario, plan: &FaultPlan, rng: &m
     if scenario.voters.len() == 1 {
         return;
     }
-    let unusual = scenario.own.iter().filter(|own| own.settings.is_some() && scenario.voters.contains(&own.node));
-    let unusual: Vec<NodeId> = unusual.map(|own| own.node).collect();
+    let custom_nodes = scenario.own.iter().filter(|setup| setup.settings.is_some()).map(|setup| setup.node);
+    let candidates: Vec<NodeId> = custom_nodes.filter(|node| scenario.voters.contains(node)).collect();
+    let (shortest_cut, _) = plan.cut_time;
     for (start, _) in partitions(scenario) {
-        let at = Time(start.0.saturating_sub(rng.below(plan.cut_time.0.0)));
-        let Some(to) = pick(rng, &unusual).copied().map(Selector::Node) else { return };
+        let lead_time = rng.below(shortest_cut.0);
+        let at = Time(start.0.saturating_sub(lead_time));
+        let Some(to) = pick(rng, &candidates).copied().map(Selector::Node) else { return };
         scenario.steps.push(Step::new(at, StepCommand::Transfer { from: Selector::Foremost, to }));
     }
 }
@@ -216,14 +223,14 @@ fn probe_partitions(scenario: &mut Scenario, rng: &mut Rng) {
         scenario.steps.push(Step { at: start, after: None, wait: None, bind, command: None, expect: Vec::new() });
         let slot = (end - start).0 / PROBES;
         for probe in 0..PROBES {
-            let written = start + TimeDelta(slot * probe + rng.below(slot / 2 + 1));
+            let write_time = start + TimeDelta(slot * probe + rng.below(slot / 2 + 1));
             let write = AnyCommand::from(Operation::Set { key: key.clone(), value: format!("{number}.{probe}") });
             let write = StepCommand::Propose { to: Some(Selector::Foremost), operation: write.encode() };
-            scenario.steps.push(Step::new(written, write));
+            scenario.steps.push(Step::new(write_time, write));
             for consistency in modes.iter().copied() {
                 let read =
                     StepCommand::Read { to: Some(Selector::Bound(name.clone())), consistency, query: query.clone() };
-                scenario.steps.push(Step::new(written + TimeDelta(slot / 2), read));
+                scenario.steps.push(Step::new(write_time + TimeDelta(slot / 2), read));
             }
         }
     }
@@ -235,6 +242,11 @@ fn partitions(scenario: &Scenario) -> Vec<(Time, Time)> {
     let starts = steps().filter(|step| matches!(step.command, Some(StepCommand::Partition(_) | StepCommand::Cut(_))));
     let ends = steps().filter(|step| step.command == Some(StepCommand::Heal));
     starts.zip(ends).map(|(start, end)| (start.at, end.at)).collect()
+}
+
+fn next_client_id(scenario: &Scenario) -> ClientId {
+    let highest = scenario.clients.iter().map(|client| client.id.0).max().unwrap_or(0);
+    ClientId(highest + 1)
 }
 
 fn any_voter(scenario: &Scenario, rng: &mut Rng) -> NodeId {

@@ -21,7 +21,7 @@ impl PowerLoss {
     /// A third of the seeds have one.
     pub(super) fn draw(seed: u64) -> Option<Self> {
         let mut rng = Rng::new(seed, RNG_STREAM);
-        one_in(&mut rng, 3).then_some(Self(rng))
+        if one_in(&mut rng, 3) { Some(Self(rng)) } else { None }
     }
 
     /// Removes the faults whose steps expect a node to be down or paused.
@@ -37,28 +37,28 @@ impl PowerLoss {
         let Self(mut rng) = self;
         let all = || vec![Selector::All];
         let start = Time(faults_end.0 / 8 + rng.below(faults_end.0 / 4));
-        let hop = scenario.network.latency.1;
-        let sync = TimeDelta(3 * hop.0);
-        scenario.steps.push(Step::new(start, StepCommand::Disk { node: all(), latency: (sync, sync) }));
+        let max_latency = scenario.network.latency.1;
+        let sync_latency = TimeDelta(3 * max_latency.0);
+        scenario.steps.push(Step::new(start, StepCommand::Disk { node: all(), latency: (sync_latency, sync_latency) }));
 
         // By then, the requests that began on fast disks have completed.
-        let at = start + sync;
+        let at = start + sync_latency;
         let operation = liveness_command(scenario.machine.kind, 0).encode();
         scenario.steps.push(Step::new(at, StepCommand::Propose { to: None, operation }));
         let pattern = Pattern { kind: Some("answer".into()), ..Pattern::default() };
         let trigger = Some(Trigger::Message { arrives: true, pattern });
-        let wait = Wait { trigger, within: None, delay: TimeDelta(rng.below(hop.0 + 1)) };
+        let wait = Wait { trigger, within: None, delay: TimeDelta(rng.below(max_latency.0 + 1)) };
         scenario.steps.push(Step { wait: Some(wait), ..Step::new(at, StepCommand::Crash(all())) });
 
         let mut commands = vec![
-            lose(None, hop),
+            drop_messages(None, max_latency),
             StepCommand::Disk { node: all(), latency: scenario.disk },
             StepCommand::Restart(all()),
         ];
         // Without votes, the old leader cannot repeat its work, and its successor depends on the disks alone.
         if !one_in(&mut rng, 4) {
             let lasting = TimeDelta(faults_end.0 / 4);
-            commands.extend(scenario.protocol.spec().votes.iter().map(|kind| lose(Some(kind), lasting)));
+            commands.extend(scenario.protocol.spec().votes.iter().map(|kind| drop_messages(Some(kind), lasting)));
         }
         for command in commands {
             scenario.steps.push(Step { wait: Some(Wait::default()), ..Step::new(at, command) });
@@ -66,7 +66,7 @@ impl PowerLoss {
     }
 }
 
-fn lose(kind: Option<&str>, lasting: TimeDelta) -> StepCommand {
+fn drop_messages(kind: Option<&str>, lasting: TimeDelta) -> StepCommand {
     let pattern = Pattern { kind: kind.map(Into::into), lasting: Some(lasting), ..Pattern::default() };
     StepCommand::Drop(MessageTarget::Pattern(pattern))
 }
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn power_loss_exposes_commit_without_sync() {
-        let found = (0..500).find(|seed| breaks_agreement(*seed, &[Rule::PbftPersistBeforeCommit]));
-        assert!(!breaks_agreement(found.expect("a seed exposes the bug"), &[]));
+        let failing_seed = (0..500).find(|seed| breaks_agreement(*seed, &[Rule::PbftPersistBeforeCommit]));
+        assert!(!breaks_agreement(failing_seed.expect("a seed exposes the bug"), &[]));
     }
 }

@@ -30,15 +30,19 @@ pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
     let has_restarts = scenario.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Restart(_))));
     let common = &scenario.settings;
     for node in &scenario.nodes {
-        let mut own = NodeSetup::of(*node);
+        let mut setup = NodeSetup::of(*node);
         if one_in(rng, 3) {
-            own.settings = Some(draw_local(common, protocol, rng)).filter(|settings| settings != common);
+            let settings = draw_local(common, protocol, rng);
+            if settings != *common {
+                setup.settings = Some(settings);
+            }
         }
         if has_restarts {
-            own.restarts = (0..rng.below(MAX_RESTARTS + 1)).map(|_| draw_local(common, protocol, rng)).collect();
+            let restart_count = rng.below(MAX_RESTARTS + 1);
+            setup.restarts = (0..restart_count).map(|_| draw_local(common, protocol, rng)).collect();
         }
-        if own != NodeSetup::of(*node) {
-            scenario.own.push(own);
+        if setup != NodeSetup::of(*node) {
+            scenario.own.push(setup);
         }
     }
 }
@@ -55,13 +59,13 @@ fn draw_shared(settings: &mut Settings, protocol: ProtocolName, rng: &mut Rng) {
     match protocol {
         ProtocolName::Raft => settings.raft.config.snapshots.chunk_bytes *= one_of(rng, [1, 1, 8]),
         ProtocolName::Paxos => settings.paxos.chunk_bytes *= one_of(rng, [1, 1, 8]),
-        ProtocolName::Pbft => shared_pbft(&mut settings.pbft, rng),
-        ProtocolName::HotStuff => shared_hotstuff(&mut settings.hotstuff, rng),
-        ProtocolName::Hybrid => shared_hybrid(&mut settings.hybrid, rng),
+        ProtocolName::Pbft => draw_shared_pbft(&mut settings.pbft, rng),
+        ProtocolName::HotStuff => draw_shared_hotstuff(&mut settings.hotstuff, rng),
+        ProtocolName::Hybrid => draw_shared_hybrid(&mut settings.hybrid, rng),
     }
 }
 
-fn shared_pbft(settings: &mut pbft::Settings, rng: &mut Rng) {
+fn draw_shared_pbft(settings: &mut pbft::Settings, rng: &mut Rng) {
     settings.checkpoint_interval = one_of(rng, [4, 8, 16]);
     settings.window = settings.checkpoint_interval * one_of(rng, [2, 3, 4]);
     settings.pipeline = one_of(rng, [1, 4, 8]);
@@ -71,17 +75,17 @@ fn shared_pbft(settings: &mut pbft::Settings, rng: &mut Rng) {
 }
 
 /// With a sweep's short threat timers, the hybrid switches often. With the defaults, it stays in PBFT.
-fn shared_hybrid(settings: &mut hybrid::Settings, rng: &mut Rng) {
-    shared_pbft(&mut settings.bft, rng);
+fn draw_shared_hybrid(settings: &mut hybrid::Settings, rng: &mut Rng) {
+    draw_shared_pbft(&mut settings.bft, rng);
     if one_in(rng, 2) {
         settings.threat = hybrid::threat::Settings::default();
     }
 }
 
-fn shared_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
+fn draw_shared_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
     settings.checkpoint_interval = one_of(rng, [2, 4, 8]);
-    let fewest_blocks = 4 * settings.checkpoint_interval + 8;
-    settings.max_blocks = fewest_blocks * one_of(rng, [1, 1, 4]);
+    let min_blocks = 4 * settings.checkpoint_interval + 8;
+    settings.max_blocks = min_blocks * one_of(rng, [1, 1, 4]);
     settings.max_blocks_per_answer = one_of(rng, [2, 4, 16]);
     settings.max_batch_requests = one_of(rng, [1, 4, 16]);
     settings.chunk_bytes *= one_of(rng, [1, 8]);
@@ -92,18 +96,18 @@ fn shared_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
 fn draw_local(common: &Settings, protocol: ProtocolName, rng: &mut Rng) -> Settings {
     let mut settings = common.clone();
     match protocol {
-        ProtocolName::Raft => local_raft(&mut settings.raft.config, rng),
-        ProtocolName::Paxos => local_paxos(&mut settings.paxos, rng),
-        ProtocolName::Pbft => local_pbft(&mut settings.pbft, rng),
-        ProtocolName::HotStuff => local_hotstuff(&mut settings.hotstuff, rng),
-        ProtocolName::Hybrid => local_pbft(&mut settings.hybrid.bft, rng),
+        ProtocolName::Raft => draw_local_raft(&mut settings.raft.config, rng),
+        ProtocolName::Paxos => draw_local_paxos(&mut settings.paxos, rng),
+        ProtocolName::Pbft => draw_local_pbft(&mut settings.pbft, rng),
+        ProtocolName::HotStuff => draw_local_hotstuff(&mut settings.hotstuff, rng),
+        ProtocolName::Hybrid => draw_local_pbft(&mut settings.hybrid.bft, rng),
     }
     settings
 }
 
-fn local_raft(config: &mut raft::Config<Switches>, rng: &mut Rng) {
+fn draw_local_raft(config: &mut raft::Config<Switches>, rng: &mut Rng) {
     delay_election(&mut config.election_timeout, rng);
-    scale(&mut config.heartbeat, one_of(rng, [80, 100, 150]));
+    scale_by_percent(&mut config.heartbeat, one_of(rng, [80, 100, 150]));
     config.drift_bound_ppm *= one_of(rng, [1, 5]);
     config.max_entries_in_flight *= one_of(rng, [1, 4]);
     config.max_bytes_in_flight *= one_of(rng, [1, 4]);
@@ -112,28 +116,29 @@ fn local_raft(config: &mut raft::Config<Switches>, rng: &mut Rng) {
     config.snapshots.chunk_bytes *= one_of(rng, [1, 3]);
 }
 
-fn local_paxos(settings: &mut paxos::Settings, rng: &mut Rng) {
+fn draw_local_paxos(settings: &mut paxos::Settings, rng: &mut Rng) {
     delay_election(&mut settings.election_timeout, rng);
-    scale(&mut settings.heartbeat, one_of(rng, [80, 100, 150]));
+    scale_by_percent(&mut settings.heartbeat, one_of(rng, [80, 100, 150]));
     settings.max_queued *= one_of(rng, [1, 4]);
     settings.snapshot_threshold *= one_of(rng, [1, 4]);
     settings.retained_entries *= one_of(rng, [0, 1, 8]);
     settings.chunk_bytes *= one_of(rng, [1, 3]);
 }
 
-fn local_pbft(settings: &mut pbft::Settings, rng: &mut Rng) {
-    scale(&mut settings.request_timeout.0, one_of(rng, [100, 200, 400]));
-    scale(&mut settings.request_timeout.1, one_of(rng, [100, 150]));
-    settings.request_timeout.0 = settings.request_timeout.0.min(settings.request_timeout.1);
-    scale(&mut settings.retransmit, one_of(rng, [100, 200]));
-    scale(&mut settings.idle_status, one_of(rng, [50, 100]));
+fn draw_local_pbft(settings: &mut pbft::Settings, rng: &mut Rng) {
+    let (first_timeout, max_timeout) = &mut settings.request_timeout;
+    scale_by_percent(first_timeout, one_of(rng, [100, 200, 400]));
+    scale_by_percent(max_timeout, one_of(rng, [100, 150]));
+    *first_timeout = TimeDelta::min(*first_timeout, *max_timeout);
+    scale_by_percent(&mut settings.retransmit, one_of(rng, [100, 200]));
+    scale_by_percent(&mut settings.idle_status, one_of(rng, [50, 100]));
     settings.snapshot_log_bytes *= one_of(rng, [0, 1]);
 }
 
-fn local_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
-    scale(&mut settings.view_timeout, one_of(rng, [100, 200, 400]));
-    scale(&mut settings.max_view_timeout, one_of(rng, [100, 150]));
-    scale(&mut settings.fetch_retry, one_of(rng, [100, 200]));
+fn draw_local_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
+    scale_by_percent(&mut settings.view_timeout, one_of(rng, [100, 200, 400]));
+    scale_by_percent(&mut settings.max_view_timeout, one_of(rng, [100, 150]));
+    scale_by_percent(&mut settings.fetch_retry, one_of(rng, [100, 200]));
     settings.snapshot_log_bytes *= one_of(rng, [0, 1]);
 }
 
@@ -145,6 +150,6 @@ fn delay_election((low, high): &mut (TimeDelta, TimeDelta), rng: &mut Rng) {
     high.0 += delay;
 }
 
-fn scale(duration: &mut TimeDelta, percent: u64) {
+fn scale_by_percent(duration: &mut TimeDelta, percent: u64) {
     duration.0 = duration.0 * percent / 100;
 }

@@ -27,12 +27,12 @@ pub(super) fn add(scenario: &mut Scenario, faults_end: Time) {
         affected.retain(|node| *node == first || one_in(rng, 2));
     }
     let nodes: Vec<Selector> = affected.into_iter().map(Selector::Node).collect();
-    let by = TimeDelta::from_secs(one_of(rng, [5, 60, 300, 3_600, 86_400]));
+    let offset = TimeDelta::from_secs(one_of(rng, [5, 60, 300, 3_600, 86_400]));
     let is_behind = one_in(rng, 4);
 
     let steps = &mut scenario.steps;
-    let power_returns = Some(StepCommand::Restart(vec![Selector::All]));
-    let restart = if let Some(position) = steps.iter().position(|step| step.command == power_returns) {
+    let restart_all = Some(StepCommand::Restart(vec![Selector::All]));
+    let restart_index = if let Some(position) = steps.iter().position(|step| step.command == restart_all) {
         position
     } else {
         let at = Time(faults_end.0 - 1);
@@ -40,14 +40,14 @@ pub(super) fn add(scenario: &mut Scenario, faults_end: Time) {
         steps.push(Step::new(at, StepCommand::Restart(nodes.clone())));
         steps.len() - 1
     };
-    let end = steps[restart].at;
-    let correction = StepCommand::Jump { node: nodes.clone(), by, back: !is_behind };
-    steps.insert(restart, Step { command: Some(correction), ..steps[restart].clone() });
+    let end = steps[restart_index].at;
+    let correction = StepCommand::Jump { node: nodes.clone(), by: offset, back: !is_behind };
+    steps.insert(restart_index, Step { command: Some(correction), ..steps[restart_index].clone() });
 
     if is_behind {
         // Clocks start at 0, so advance them first.
-        steps.push(Step::new(Time(0), StepCommand::Jump { node: vec![Selector::All], by, back: false }));
+        steps.push(Step::new(Time(0), StepCommand::Jump { node: vec![Selector::All], by: offset, back: false }));
     }
     let duration_us = 1 + (rng.below(end.0) >> rng.below(HALVINGS));
-    steps.push(Step::new(Time(end.0 - duration_us), StepCommand::Jump { node: nodes, by, back: is_behind }));
+    steps.push(Step::new(Time(end.0 - duration_us), StepCommand::Jump { node: nodes, by: offset, back: is_behind }));
 }
