@@ -92,7 +92,8 @@ pub struct Timers<'a> {
 impl Settings {
     /// The timers of a protocol, for reading or changing them. [`Self::is_valid`] checks the result.
     pub fn timers(&mut self, protocol: ProtocolName) -> Option<Timers<'_>> {
-        let (mut timeout, mut heartbeat) = (None, None);
+        let mut timeout = None;
+        let mut heartbeat = None;
         for (key, field) in self.of_mut(protocol).fields() {
             match field {
                 SettingField::Range(low, high) if key.ends_with("_timeout") => timeout = Some((key, (low, high))),
@@ -133,8 +134,8 @@ pub(crate) trait Configure {
     fn longest_timeout(&self) -> TimeDelta;
 
     /// The liveness bound, given the usual one for its fault model.
-    fn liveness_bound(&self, usual: TimeDelta) -> TimeDelta {
-        usual
+    fn liveness_bound(&self, default_bound: TimeDelta) -> TimeDelta {
+        default_bound
     }
 
     /// The most message delays from a client's request to its response, if the leader does not fail.

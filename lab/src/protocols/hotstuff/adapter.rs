@@ -40,18 +40,20 @@ impl Replica for HotStuff<Switches> {
 
 /// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
-    let is = |yes: bool| u64::from(yes);
-    coverage.certificates += is(matches!(event, Event::CertificateFormed { .. }));
-    coverage.late_votes += is(matches!(event, Event::VoteCounted { in_timeout: true, .. }));
-    coverage.views_given_up += is(matches!(event, Event::TimedOut { .. } | Event::LeaderSkipped { .. }));
-    coverage.timeout_certificates += is(matches!(event, Event::TimeoutCertificateFormed { .. }));
-    coverage.commits_held += is(matches!(event, Event::CommitHeld { .. }));
-    coverage.stable_checkpoints += is(matches!(event, Event::CheckpointStable { .. }));
-    if let Event::Proposed { requests, .. } = event {
-        coverage.proposals += 1;
-        coverage.shared_batches += is(*requests > 1);
-    }
-    if let Event::Fetched { blocks, .. } = event {
-        coverage.blocks_fetched += blocks;
+    match event {
+        Event::CertificateFormed { .. } => coverage.certificates += 1,
+        Event::VoteCounted { in_timeout: true, .. } => coverage.late_votes += 1,
+        Event::TimedOut { .. } | Event::LeaderSkipped { .. } => coverage.views_given_up += 1,
+        Event::TimeoutCertificateFormed { .. } => coverage.timeout_certificates += 1,
+        Event::CommitHeld { .. } => coverage.commits_held += 1,
+        Event::CheckpointStable { .. } => coverage.stable_checkpoints += 1,
+        Event::Proposed { requests, .. } => {
+            coverage.proposals += 1;
+            if *requests > 1 {
+                coverage.shared_batches += 1;
+            }
+        }
+        Event::Fetched { blocks, .. } => coverage.blocks_fetched += blocks,
+        _ => {}
     }
 }

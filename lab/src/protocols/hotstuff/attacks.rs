@@ -25,7 +25,7 @@ use crate::adversary::{Attack, Attackable, Attacker};
 pub(super) type Replica = HotStuff<Switches>;
 
 /// The maximum amount by which `Attack::Inflate` raises a view.
-const FAR: u64 = 1_000;
+const MAX_VIEW_INCREASE: u64 = 1_000;
 
 impl Attackable for HotStuff<Switches> {
     fn attack(attack: Attack, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
@@ -45,13 +45,19 @@ impl Attackable for HotStuff<Switches> {
     }
 
     fn react(attack: Attack, received: &Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, Message)> {
-        if let (Attack::OmitBlock, Message::Timeout(timeout)) = (attack, received) {
-            return tail_fork::fork_after_timeouts(timeout.view, attacker).unwrap_or_default();
+        match (attack, received) {
+            (Attack::OmitBlock, Message::Timeout(timeout)) => {
+                tail_fork::fork_after_timeouts(timeout.view, attacker).unwrap_or_default()
+            }
+            (Attack::VoteAll, Message::Proposal(proposal)) => {
+                let vote = vote(proposal.block.view(), proposal.block.hash(), attacker);
+                match attacker.plan.quorum.primary_of(vote.view) {
+                    Some(leader) if leader != attacker.me => vec![(leader, Message::Vote(vote))],
+                    _ => Vec::new(),
+                }
+            }
+            _ => Vec::new(),
         }
-        let (Attack::VoteAll, Message::Proposal(proposal)) = (attack, received) else { return Vec::new() };
-        let vote = vote(proposal.block.view(), proposal.block.hash(), attacker);
-        let leader = attacker.plan.quorum.primary_of(vote.view).filter(|leader| *leader != attacker.me);
-        leader.map(|leader| (leader, Message::Vote(vote))).into_iter().collect()
     }
 
     fn should_store(received: &Message) -> bool {
@@ -63,33 +69,34 @@ pub(super) fn domain(attacker: &Attacker<'_, Replica>) -> Domain {
     attacker.config.domain()
 }
 
-fn vote_of(domain: &Domain, view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Vote {
+fn vote_in_domain(domain: &Domain, view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Vote {
     let names_view = attacker.config.rules.on(Rule::HotStuffCertificateNamesView);
     let signature = attacker.sign(&vote_statement(domain, view, &block, names_view));
     Vote { view, block, signature }
 }
 
 pub(super) fn vote(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Vote {
-    vote_of(&domain(attacker), view, block, attacker)
+    vote_in_domain(&domain(attacker), view, block, attacker)
 }
 
 /// A forged quorum certificate for a block that has no votes.
-fn forged(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Arc<QuorumCertificate> {
-    let (domain, names_view) = (domain(attacker), attacker.config.rules.on(Rule::HotStuffCertificateNamesView));
+fn forged_certificate(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Arc<QuorumCertificate> {
+    let domain = domain(attacker);
+    let names_view = attacker.config.rules.on(Rule::HotStuffCertificateNamesView);
     let certificate = attacker.certificate(|_| vote_statement(&domain, view, &block, names_view));
     Arc::new(QuorumCertificate { view, block, certificate })
 }
 
 /// The blocks that the attacker has received or proposed.
-pub(super) fn known<'a>(attacker: &'a Attacker<'_, Replica>) -> Vec<&'a Arc<Block>> {
-    (0..).map_while(|index| attacker.memory.at(index)).filter_map(proposed).collect()
+pub(super) fn known_blocks<'a>(attacker: &'a Attacker<'_, Replica>) -> Vec<&'a Arc<Block>> {
+    (0..).map_while(|index| attacker.memory.at(index)).filter_map(proposed_block).collect()
 }
 
 /// The block that a message proposes, in any epoch.
-fn proposed(message: &Message) -> Option<&Arc<Block>> {
+fn proposed_block(message: &Message) -> Option<&Arc<Block>> {
     match message {
         Message::Proposal(proposal) => Some(&proposal.block),
-        Message::Later { message, .. } => proposed(message),
+        Message::Later { message, .. } => proposed_block(message),
         _ => None,
     }
 }
@@ -101,15 +108,18 @@ fn bad_parent(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option
         return None;
     }
     let highest = block.justify();
-    let older: Vec<_> = known(attacker).into_iter().map(|block| Arc::clone(block.justify())).collect();
+    let older: Vec<_> = known_blocks(attacker).into_iter().map(|block| Arc::clone(block.justify())).collect();
     let older = older.into_iter().filter(|other| other.view < highest.view).max_by_key(|other| other.view);
     let justify = match (attacker.rng.below(3), older) {
         (0, Some(older)) => older,
         (1, _) => Arc::new(QuorumCertificate { view: highest.view, block: block.hash(), ..highest.as_ref().clone() }),
         (_, _) => Arc::new(QuorumCertificate::genesis()),
     };
-    let lie = Block::new(block.view(), justify, block.batch().clone());
-    (lie.hash() != block.hash()).then(|| vec![propose(lie, honest, attacker)])
+    let forgery = Block::new(block.view(), justify, block.batch().clone());
+    if forgery.hash() == block.hash() {
+        return None;
+    }
+    Some(vec![propose(forgery, honest, attacker)])
 }
 
 fn propose(block: Block, honest: &Proposal, attacker: &mut Attacker<'_, Replica>) -> Message {
@@ -119,7 +129,7 @@ fn propose(block: Block, honest: &Proposal, attacker: &mut Attacker<'_, Replica>
 
 fn vote_twice(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let Message::Vote(honest) = message else { return None };
-    let others = known(attacker);
+    let others = known_blocks(attacker);
     let other = others.iter().rev().map(|block| block.hash()).find(|hash| *hash != honest.block);
     let other = other.unwrap_or_else(|| Hash256::of(&honest.block.0));
     let second = Message::Vote(vote(honest.view, other, attacker));
@@ -128,21 +138,22 @@ fn vote_twice(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option
 
 /// Signs the message for another cluster.
 fn for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
-    let here = domain(attacker);
-    let there = Domain { cluster: here.cluster.wrapping_add(1), ..here };
+    let own_domain = domain(attacker);
+    let other_domain = Domain { cluster: own_domain.cluster.wrapping_add(1), ..own_domain };
     Some(match message {
-        Message::Proposal(said) => {
-            let signature = attacker.sign(&proposal_statement(&there, said.block.view(), &said.block.hash()));
-            Message::Proposal(Arc::new(Proposal { signature, ..said.as_ref().clone() }))
+        Message::Proposal(honest) => {
+            let signature =
+                attacker.sign(&proposal_statement(&other_domain, honest.block.view(), &honest.block.hash()));
+            Message::Proposal(Arc::new(Proposal { signature, ..honest.as_ref().clone() }))
         }
-        Message::Vote(said) => Message::Vote(vote_of(&there, said.view, said.block, attacker)),
-        Message::Timeout(said) => {
-            let signature = attacker.sign(&timeout_statement(&there, said.view, said.high.view));
-            Message::Timeout(Box::new(Timeout { signature, ..said.as_ref().clone() }))
+        Message::Vote(honest) => Message::Vote(vote_in_domain(&other_domain, honest.view, honest.block, attacker)),
+        Message::Timeout(honest) => {
+            let signature = attacker.sign(&timeout_statement(&other_domain, honest.view, honest.high.view));
+            Message::Timeout(Box::new(Timeout { signature, ..honest.as_ref().clone() }))
         }
-        Message::Checkpoint(said) => {
-            let signature = attacker.sign(&said.checkpoint.statement(&there));
-            Message::Checkpoint(Box::new(SignedCheckpoint { signature, ..**said }))
+        Message::Checkpoint(honest) => {
+            let signature = attacker.sign(&honest.checkpoint.statement(&other_domain));
+            Message::Checkpoint(Box::new(SignedCheckpoint { signature, ..**honest }))
         }
         _ => return None,
     })
@@ -150,43 +161,51 @@ fn for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) ->
 
 /// Adds a message for a view far ahead.
 fn inflate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
-    let ahead = 1 + attacker.rng.below(FAR);
-    let far = |view: Term| Term(view.0.saturating_add(ahead).min(Term::MAX.0 - 1));
-    let lie = match message {
-        Message::Vote(said) => Message::Vote(vote(far(said.view), said.block, attacker)),
-        Message::Timeout(said) => {
-            let view = far(said.view);
-            let signature = attacker.sign(&timeout_statement(&domain(attacker), view, said.high.view));
-            Message::Timeout(Box::new(Timeout { view, signature, ..said.as_ref().clone() }))
+    let increase = 1 + attacker.rng.below(MAX_VIEW_INCREASE);
+    let inflated = |view: Term| Term(view.0.saturating_add(increase).min(Term::MAX.0 - 1));
+    let forgery = match message {
+        Message::Vote(honest) => Message::Vote(vote(inflated(honest.view), honest.block, attacker)),
+        Message::Timeout(honest) => {
+            let view = inflated(honest.view);
+            let signature = attacker.sign(&timeout_statement(&domain(attacker), view, honest.high.view));
+            Message::Timeout(Box::new(Timeout { view, signature, ..honest.as_ref().clone() }))
         }
-        Message::Proposal(said) if attacker.plan.quorum.primary_of(said.block.view()) == Some(attacker.me) => {
-            let block =
-                Block::new(far(said.block.view()), Arc::clone(said.block.justify()), said.block.batch().clone());
-            propose(block, said, attacker)
+        Message::Proposal(honest) if attacker.plan.quorum.primary_of(honest.block.view()) == Some(attacker.me) => {
+            let block = Block::new(
+                inflated(honest.block.view()),
+                Arc::clone(honest.block.justify()),
+                honest.block.batch().clone(),
+            );
+            propose(block, honest, attacker)
         }
         _ => return None,
     };
-    Some(vec![message.clone(), lie])
+    Some(vec![message.clone(), forgery])
 }
 
 /// Adds a forged certificate.
 fn forge(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
-    let lie = match message {
-        Message::Vote(said) => Message::Certificate(forged(said.view, Hash256::of(&said.block.0), attacker)),
-        Message::Proposal(said) if attacker.plan.quorum.primary_of(said.block.view()) == Some(attacker.me) => {
-            let made_up = forged(said.block.justify().view, Hash256::of(&said.block.hash().0), attacker);
-            propose(Block::new(said.block.view(), made_up, said.block.batch().clone()), said, attacker)
+    let forgery = match message {
+        Message::Vote(honest) => {
+            Message::Certificate(forged_certificate(honest.view, Hash256::of(&honest.block.0), attacker))
         }
-        Message::Timeout(said) => forged_timeouts(said, attacker),
-        Message::Checkpoint(said) => forged_checkpoint(said.checkpoint, attacker),
+        Message::Proposal(honest) if attacker.plan.quorum.primary_of(honest.block.view()) == Some(attacker.me) => {
+            let justify =
+                forged_certificate(honest.block.justify().view, Hash256::of(&honest.block.hash().0), attacker);
+            propose(Block::new(honest.block.view(), justify, honest.block.batch().clone()), honest, attacker)
+        }
+        Message::Timeout(honest) => forged_timeouts(honest, attacker),
+        Message::Checkpoint(honest) => forged_checkpoint(honest.checkpoint, attacker),
         _ => return None,
     };
-    let framed = framed(message, attacker);
-    Some(framed.into_iter().chain([lie, message.clone()]).collect())
+    Some(match forged_evidence(message, attacker) {
+        Some(evidence) => vec![evidence, forgery, message.clone()],
+        None => vec![forgery, message.clone()],
+    })
 }
 
 /// Forges evidence that an honest replica has voted twice.
-fn framed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+fn forged_evidence(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let Message::Vote(Vote { view, block, .. }) = message else { return None };
     if !attacker.config.settings.evidence {
         return None;
@@ -196,8 +215,10 @@ fn framed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Mes
 }
 
 /// A forged timeout certificate for the next view.
-fn forged_timeouts(said: &Timeout, attacker: &mut Attacker<'_, Replica>) -> Message {
-    let (domain, view, high) = (domain(attacker), said.view.next(), said.high.view);
+fn forged_timeouts(honest: &Timeout, attacker: &mut Attacker<'_, Replica>) -> Message {
+    let domain = domain(attacker);
+    let view = honest.view.next();
+    let high = honest.high.view;
     let certificate = attacker.certificate(|_| timeout_statement(&domain, view, high));
     let highs = certificate.signatures().iter().map(|_| high).collect();
     Message::TimeoutCertificate(Arc::new(TimeoutCertificate { view, highs, certificate }))

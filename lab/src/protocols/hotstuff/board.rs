@@ -12,50 +12,61 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use crate::presentation::view_model::{self, Block, Board, CommitChain, Tree, is_running};
 use crate::protocols::replica::board::requests;
 use crate::text::{list, text};
-use crate::view::{NodeView, View};
+use crate::view::View;
 
-pub(super) fn tree(view: &View, most: usize) -> Board {
-    // Views restart in each epoch, so the tree shows only the newest epoch.
-    let newest = |node: &NodeView| node.epoch() == view.epoch;
-    // Only voters count. If the stream names no voters, all nodes vote.
-    let votes = |id: &NodeId| view.voters.is_empty() || view.voters.contains(id);
-    let knows =
-        |(id, node): (&NodeId, _)| replica_of(node).filter(|_| votes(id) && newest(node)).map(|replica| (*id, replica));
-    let replicas: Vec<(NodeId, &ReplicaStatus)> = view.nodes.iter().filter_map(knows).collect();
-    let all = replicas.iter().flat_map(|(_, replica)| &replica.blocks);
-    let terms = small_sort::distinct(all.clone().map(|block| block.view));
-    let first = terms.len().checked_sub(most).and_then(|skip| terms.get(skip)).copied().unwrap_or(Term(0));
-    let known = small_sort::distinct(all.filter(|block| block.view >= first).map(|block| (block.view, block.hash)));
+/// Builds the tree of the newest `max_views` views.
+pub(super) fn tree(view: &View, max_views: usize) -> Board {
+    let replicas = voting_replicas(view);
+    let all_blocks = replicas.iter().flat_map(|(_, replica)| &replica.blocks);
+    let views = small_sort::distinct(all_blocks.clone().map(|block| block.view));
+    let first_view = views.len().checked_sub(max_views).and_then(|skip| views.get(skip)).copied().unwrap_or(Term(0));
+    let recent_blocks = all_blocks.filter(|block| block.view >= first_view);
+    let block_ids = small_sort::distinct(recent_blocks.map(|block| (block.view, block.hash)));
+
     let mut blocks: Vec<Block> = Vec::new();
-    for (at, (term, hash)) in known.iter().enumerate() {
-        let held: Vec<(NodeId, &BlockStatus)> =
-            replicas.iter().filter_map(|(id, of)| Some((*id, find(of, *hash)?))).collect();
-        let Some((_, one)) = held.first() else { continue };
-        let parent = known.iter().take(at).position(|(_, hash)| *hash == one.parent);
-        let by = |is: &dyn Fn(&ReplicaStatus) -> bool| {
-            replicas.iter().filter(|(_, replica)| is(replica)).map(|(id, _)| *id).collect::<Vec<_>>()
-        };
+    for (index, (term, hash)) in block_ids.iter().enumerate() {
+        let copies: Vec<(NodeId, &BlockStatus)> =
+            replicas.iter().filter_map(|(id, replica)| Some((*id, find_block(replica, *hash)?))).collect();
+        let Some((_, status)) = copies.first() else { continue };
+        let parent = block_ids.iter().take(index).position(|(_, hash)| *hash == status.parent);
+        let parent_view = parent.and_then(|parent| block_ids.get(parent)).map(|(view, _)| *view);
         let mut block = Block {
             term: *term,
-            twin: known.iter().take(at).filter(|(view, _)| view == term).map(|_| 1).sum(),
+            twin: block_ids.iter().take(index).filter(|(view, _)| view == term).map(|_| 1).sum(),
             parent,
-            commands: commands(view, one),
-            certified: held.iter().any(|(_, block)| block.certified),
-            committed: held.iter().filter(|(_, block)| block.committed).map(|(id, _)| *id).collect(),
-            locked: by(&|replica| replica.lock.block == *hash),
-            high: by(&|replica| replica.high.block == *hash),
+            commands: commands(view, status),
+            certified: copies.iter().any(|(_, block)| block.certified),
+            committed: copies.iter().filter(|(_, block)| block.committed).map(|(id, _)| *id).collect(),
+            locked: matching_replicas(&replicas, &|replica| replica.lock.block == *hash),
+            high: matching_replicas(&replicas, &|replica| replica.high.block == *hash),
             description: String::new(),
         };
-        block.description = describe_block(
-            &block,
-            one.requests,
-            parent.and_then(|parent| known.get(parent)).map(|(view, _)| *view),
-            replicas.len(),
-        );
+        block.description = describe_block(&block, status.requests, parent_view, replicas.len());
         block.term = block.term.in_instance(view.epoch);
         blocks.push(block);
     }
     Board::Tree(Tree { proof: chain_of_three(&blocks), blocks })
+}
+
+/// The running voters of the newest epoch. Views restart in each epoch, so one tree cannot show two epochs.
+fn voting_replicas(view: &View) -> Vec<(NodeId, &ReplicaStatus)> {
+    let mut replicas = Vec::new();
+    for (id, node) in &view.nodes {
+        // If the stream names no voters, all nodes vote.
+        let is_voter = view.voters.is_empty() || view.voters.contains(id);
+        if is_voter
+            && is_running(node)
+            && node.epoch() == view.epoch
+            && let Some(Detail::HotStuff(replica)) = node.status.detail.as_deref()
+        {
+            replicas.push((*id, replica));
+        }
+    }
+    replicas
+}
+
+fn matching_replicas(replicas: &[(NodeId, &ReplicaStatus)], predicate: &dyn Fn(&ReplicaStatus) -> bool) -> Vec<NodeId> {
+    replicas.iter().filter(|(_, replica)| predicate(replica)).map(|(id, _)| *id).collect()
 }
 
 /// The labels of a block's requests, from any replica that stores it.
@@ -75,40 +86,37 @@ fn commands(view: &View, block: &BlockStatus) -> Vec<String> {
 
 /// The newest committed block with its certified child and grandchild, if their views are consecutive (§5).
 fn chain_of_three(blocks: &[Block]) -> Option<CommitChain> {
-    let next = |parent: usize| {
+    let certified_child = |parent: usize| {
         let follows = |block: &Block| block.parent == Some(parent) && block.term.0 == blocks[parent].term.0 + 1;
         blocks.iter().position(|block| block.certified && follows(block))
     };
     let first = blocks.iter().rposition(|block| !block.committed.is_empty())?;
-    let long =
+    let sentence =
         text!("three consecutive QCs commit the block of view {view}", view = blocks[first].term.within_instance());
-    Some(CommitChain { first, last: next(next(first)?)?, description: [long, "three-chain".into()] })
+    Some(CommitChain {
+        first,
+        last: certified_child(certified_child(first)?)?,
+        description: [sentence, "three-chain".into()],
+    })
 }
 
-fn replica_of(node: &NodeView) -> Option<&ReplicaStatus> {
-    match node.status.detail.as_deref().filter(|_| is_running(node)) {
-        Some(Detail::HotStuff(replica)) => Some(replica),
-        _ => None,
-    }
-}
-
-fn find(replica: &ReplicaStatus, hash: Hash256) -> Option<&BlockStatus> {
+fn find_block(replica: &ReplicaStatus, hash: Hash256) -> Option<&BlockStatus> {
     replica.blocks.iter().find(|block| block.hash == hash)
 }
 
-fn describe_block(block: &Block, count: u64, parent: Option<Term>, of: usize) -> String {
-    let mut held = requests(count);
-    if count > 0 && block.commands != [held.clone()] {
-        held = format!("{held} ({})", block.commands.join(", "));
+fn describe_block(block: &Block, request_count: u64, parent: Option<Term>, replica_count: usize) -> String {
+    let mut contents = requests(request_count);
+    if request_count > 0 && block.commands != [contents.clone()] {
+        contents = format!("{contents} ({})", block.commands.join(", "));
     }
     let mut text = match parent {
         Some(parent) => text!(
             "block of view {view}, after view {parent}: {requests}",
             view = block.term.0,
             parent = parent.0,
-            requests = held
+            requests = contents
         ),
-        None => text!("block of view {view}: {requests}", view = block.term.0, requests = held),
+        None => text!("block of view {view}: {requests}", view = block.term.0, requests = contents),
     };
     if block.certified {
         text.push_str("; certified");
@@ -119,8 +127,8 @@ fn describe_block(block: &Block, count: u64, parent: Option<Term>, of: usize) ->
         ("; committed at {nodes}", &block.committed),
     ] {
         if !nodes.is_empty() {
-            let who = if nodes.len() == of { "all".to_owned() } else { list(nodes) };
-            text.push_str(&text!(template, nodes = who));
+            let names = if nodes.len() == replica_count { "all".to_owned() } else { list(nodes) };
+            text.push_str(&text!(template, nodes = names));
         }
     }
     text

@@ -46,8 +46,8 @@ impl Explore for Settings {
         self.max_view_timeout = pace.scale(self.max_view_timeout);
     }
 
-    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, _voters: &[NodeId]) {
-        if plan.varied && drawn.limits == Limits::Bytes {
+    fn vary(&mut self, plan: &FaultPlan, variation: &Variation, _voters: &[NodeId]) {
+        if plan.varied && variation.limits == Limits::Bytes {
             self.checkpoint_bytes = 4_096;
             self.pool.reply_bytes = 4_096;
         }

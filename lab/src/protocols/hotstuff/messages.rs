@@ -9,7 +9,9 @@ use crate::text::{Count, Value as _, values};
 pub(crate) fn display(message: &Message) -> MessageDisplay {
     match message {
         Message::Proposal(proposal) => {
-            let (view, block, justify) = (proposal.block.view(), proposal.block.hash(), proposal.block.justify());
+            let view = proposal.block.view();
+            let block = proposal.block.hash();
+            let justify = proposal.block.justify();
             let cmd = Count::Requests(proposal.block.batch().len() as u64);
             MessageKind::Proposal
                 .display("Proposal {view}", values![view, block, parent = justify.block, justify = justify.view, cmd])
@@ -36,8 +38,8 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             .display("TC {view}", values![view = tc.view, voters = Vec::from_iter(tc.certificate.voters())])
             .in_term(tc.view)
             .with_summary("{from} shows {to} that a quorum timed out in view {view}"),
-        Message::Fetch(wanted) => {
-            MessageKind::Question.display("Fetch block", values![block = wanted.block, above = wanted.above])
+        Message::Fetch(request) => {
+            MessageKind::Question.display("Fetch block", values![block = request.block, above = request.above])
         }
         Message::Blocks(blocks) => MessageDisplay {
             term: blocks.first().map(|block| block.view()),
@@ -51,7 +53,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             "Proof of checkpoint {index}",
             values![index = proof.checkpoint.index, state = proof.checkpoint.snapshot],
         ),
-        Message::FetchChunk(wanted) => shared::fetch_chunk(wanted),
+        Message::FetchChunk(request) => shared::fetch_chunk(request),
         Message::Chunk(chunk) => shared::chunk(chunk),
         Message::Probe(probe) => shared::probe(probe),
         Message::Evidence(evidence) => shared::evidence(evidence),

@@ -15,10 +15,10 @@ const VIEW: Route = Route {
 };
 
 pub(crate) fn message_role(message: &Message, _: NodeId) -> Option<MessageRole> {
-    of(message)
+    role_of(message)
 }
 
-fn of(message: &Message) -> Option<MessageRole> {
+fn role_of(message: &Message) -> Option<MessageRole> {
     let view = |view: Term| VIEW.round(view, view.0);
     Some(match message {
         Message::Proposal(proposal) => {
@@ -28,7 +28,7 @@ fn of(message: &Message) -> Option<MessageRole> {
         Message::Certificate(qc) => view(qc.view).phase(2),
         Message::Timeout(timeout) => view(timeout.view).phase(3),
         Message::TimeoutCertificate(tc) => view(tc.view).phase(4),
-        Message::Later { epoch, message } => of(message)?.within(*epoch, 0),
+        Message::Later { epoch, message } => role_of(message)?.within(*epoch, 0),
         Message::Fetch(_)
         | Message::Blocks(_)
         | Message::Checkpoint(_)

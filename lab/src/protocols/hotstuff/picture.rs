@@ -16,21 +16,16 @@ pub(super) fn message_label(message: &AnyMessage, _: Delivery<'_>) -> Option<Mes
         message = inner;
     }
     let Message::Proposal(proposal) = message else { return None };
-    Some(with_batch(
-        &text!("Proposal {view}", view = proposal.block.view()),
-        proposal.block.batch(),
-        proposal.block.view(),
-    ))
+    let view = proposal.block.view();
+    Some(with_batch(&text!("Proposal {view}", view), proposal.block.batch(), view))
 }
 
 /// The requests in the blocks that a replica holds above its newest committed block.
 pub(super) fn accepted(node: &NodeView) -> Vec<Entry> {
-    let (Some(Detail::HotStuff(replica)), Some(AnyHard::HotStuff(hard))) = (node.status.detail.as_deref(), &node.hard)
-    else {
-        return Vec::new();
-    };
-    let committed = replica.blocks.iter().filter(|block| block.committed).map(|block| block.view).max();
-    let open = replica.blocks.iter().filter(|block| block.requests > 0 && Some(block.view) > committed);
-    let stored = open.filter_map(|block| hard.blocks.iter().rfind(|stored| stored.hash() == block.hash));
+    let Some(Detail::HotStuff(replica)) = node.status.detail.as_deref() else { return Vec::new() };
+    let Some(AnyHard::HotStuff(hard)) = &node.hard else { return Vec::new() };
+    let committed_view = replica.blocks.iter().filter(|block| block.committed).map(|block| block.view).max();
+    let uncommitted = replica.blocks.iter().filter(|block| block.requests > 0 && Some(block.view) > committed_view);
+    let stored = uncommitted.filter_map(|block| hard.blocks.iter().rfind(|stored| stored.hash() == block.hash));
     appended(node, stored.map(|block| (block.batch(), block.view())))
 }

@@ -15,7 +15,7 @@ use quorumscope_core::replica::{Batch, Certificate};
 use quorumscope_core::rules::{Rule, Rules as _};
 use quorumscope_core::types::{NodeId, Term, WallTime};
 
-use super::attacks::{Replica, domain, known, vote};
+use super::attacks::{Replica, domain, known_blocks, vote};
 use crate::adversary::Attacker;
 
 /// Builds a certificate for a statement.
@@ -23,42 +23,45 @@ type Certify = fn(&mut Attacker<'_, Replica>, &Statement) -> Certificate;
 
 /// Proposes a block that extends genesis, with a QC in which only the attackers' signatures are valid.
 pub(super) fn forged(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
-    after_nothing(message, attacker, |attacker, statement| attacker.certificate(|_| statement.clone()))
+    fork_from_genesis(message, attacker, |attacker, statement| attacker.certificate(|_| statement.clone()))
 }
 
 /// Like `forged`, but the certificate repeats the attacker's signature.
 pub(super) fn signed_thrice(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
-    after_nothing(message, attacker, |attacker, statement| {
+    fork_from_genesis(message, attacker, |attacker, statement| {
         let needed = attacker.plan.quorum.needed();
-        let own = (attacker.me, attacker.sign(statement));
-        repeated(&vec![own; needed as usize])
+        let own_signature = (attacker.me, attacker.sign(statement));
+        certificate_with_duplicates(&vec![own_signature; needed as usize])
     })
 }
 
 /// A certificate that may repeat signers. An honest certificate has each signer once.
-fn repeated(signed: &[(NodeId, Signature)]) -> Certificate {
-    let read = postcard::to_allocvec(signed).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
-    read.unwrap_or_default()
+fn certificate_with_duplicates(signatures: &[(NodeId, Signature)]) -> Certificate {
+    // The constructor would remove the duplicates, but decoding does not.
+    let Ok(bytes) = postcard::to_allocvec(signatures) else { return Certificate::default() };
+    postcard::from_bytes(&bytes).unwrap_or_default()
 }
 
-fn after_nothing(message: &Message, attacker: &mut Attacker<'_, Replica>, sign: Certify) -> Option<Vec<Message>> {
+fn fork_from_genesis(message: &Message, attacker: &mut Attacker<'_, Replica>, sign: Certify) -> Option<Vec<Message>> {
     let honest = own_proposal(message, attacker)?;
     let view = honest.block.view();
-    let lie = Block::new(view, Arc::new(QuorumCertificate::genesis()), honest.block.batch().clone());
-    if lie.hash() == honest.block.hash() {
+    let rival = Block::new(view, Arc::new(QuorumCertificate::genesis()), honest.block.batch().clone());
+    if rival.hash() == honest.block.hash() {
         return None;
     }
     let domain = domain(attacker);
     let names_view = attacker.config.rules.on(Rule::HotStuffCertificateNamesView);
-    let before = Term(view.0.checked_sub(1)?);
-    let entered_by = (before > Term(0)).then(|| {
-        let certificate = sign(attacker, &timeout_statement(&domain, before, Term(0)));
+    let previous_view = Term(view.0.checked_sub(1)?);
+    let entered_by = if previous_view > Term(0) {
+        let certificate = sign(attacker, &timeout_statement(&domain, previous_view, Term(0)));
         let highs = certificate.signatures().iter().map(|_| Term(0)).collect();
-        Arc::new(TimeoutCertificate { view: before, highs, certificate })
-    });
-    let certificate = sign(attacker, &vote_statement(&domain, view, &lie.hash(), names_view));
-    let certified = QuorumCertificate { view, block: lie.hash(), certificate };
-    Some(vec![propose(lie, entered_by, attacker), Message::Certificate(Arc::new(certified))])
+        Some(Arc::new(TimeoutCertificate { view: previous_view, highs, certificate }))
+    } else {
+        None
+    };
+    let certificate = sign(attacker, &vote_statement(&domain, view, &rival.hash(), names_view));
+    let quorum_certificate = QuorumCertificate { view, block: rival.hash(), certificate };
+    Some(vec![propose(rival, entered_by, attacker), Message::Certificate(Arc::new(quorum_certificate))])
 }
 
 /// Proposes a block that extends the oldest known QC, relabelled with the previous view. The attacker also votes for
@@ -66,14 +69,14 @@ fn after_nothing(message: &Message, attacker: &mut Attacker<'_, Replica>, sign: 
 pub(super) fn renamed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let honest = own_proposal(message, attacker)?;
     let highest = honest.block.justify();
-    let older = known(attacker).into_iter().map(|block| block.justify());
+    let older = known_blocks(attacker).into_iter().map(|block| block.justify());
     let older = older.filter(|proof| Term(0) < proof.view && proof.view < highest.view);
     let oldest = older.min_by_key(|proof| proof.view)?.as_ref().clone();
     let view = Term(honest.block.view().0.checked_sub(1)?);
     let justify = Arc::new(QuorumCertificate { view, ..oldest });
-    let lie = Block::new(honest.block.view(), justify, honest.block.batch().clone());
-    let own = vote(lie.view(), lie.hash(), attacker);
-    Some(vec![propose(lie, None, attacker), Message::Vote(own)])
+    let rival = Block::new(honest.block.view(), justify, honest.block.batch().clone());
+    let own_vote = vote(rival.view(), rival.hash(), attacker);
+    Some(vec![propose(rival, None, attacker), Message::Vote(own_vote)])
 }
 
 /// Proposes the honest block with its log time set to zero.
@@ -82,14 +85,15 @@ pub(super) fn with_zero_log_time(message: &Message, attacker: &mut Attacker<'_, 
     let block = &honest.block;
     block.batch().log_time()?;
     let batch = Batch::new(Some(WallTime(0)), block.batch().bundles().to_vec());
-    let lie = Block::new(block.view(), Arc::clone(block.justify()), batch);
-    Some(vec![propose(lie, honest.entered_by.clone(), attacker)])
+    let rival = Block::new(block.view(), Arc::clone(block.justify()), batch);
+    Some(vec![propose(rival, honest.entered_by.clone(), attacker)])
 }
 
 /// Returns the proposal if the attacker leads its view. Proposals relayed for other leaders are not altered.
 pub(super) fn own_proposal<'a>(message: &'a Message, attacker: &Attacker<'_, Replica>) -> Option<&'a Proposal> {
     let Message::Proposal(honest) = message else { return None };
-    (attacker.plan.quorum.primary_of(honest.block.view()) == Some(attacker.me)).then_some(honest.as_ref())
+    let leader = attacker.plan.quorum.primary_of(honest.block.view());
+    if leader == Some(attacker.me) { Some(honest.as_ref()) } else { None }
 }
 
 pub(super) fn propose(

@@ -85,7 +85,7 @@ impl Configure for Settings {
 }
 
 pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
-    kind == match message {
+    let message_kind = match message {
         Message::Proposal(_) => "proposal",
         Message::Vote(_) => "vote",
         Message::Certificate(_) => "certificate",
@@ -101,5 +101,6 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
         | Message::Chunk(_)
         | Message::Probe(_)
         | Message::Evidence(_) => "catch-up",
-    }
+    };
+    kind == message_kind
 }

@@ -11,16 +11,16 @@ use quorumscope_core::protocols::hotstuff::{Block, Message, Timeout, TimeoutCert
 use quorumscope_core::replica::{Batch, Certificate};
 use quorumscope_core::types::{NodeId, Term};
 
-use super::attacks::{Replica, domain, known, vote};
+use super::attacks::{Replica, domain, known_blocks, vote};
 use super::rival::{own_proposal, propose};
 use crate::adversary::Attacker;
 
 /// Moves the attacker's proposal from its parent to its grandparent.
 pub(super) fn skip_parent(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let honest = own_proposal(message, attacker)?;
-    let parent = known(attacker).into_iter().find(|block| block.hash() == honest.block.parent())?;
-    let lie = Block::new(honest.block.view(), Arc::clone(parent.justify()), honest.block.batch().clone());
-    Some(vec![propose(lie, honest.entered_by.clone(), attacker)])
+    let parent = known_blocks(attacker).into_iter().find(|block| block.hash() == honest.block.parent())?;
+    let fork = Block::new(honest.block.view(), Arc::clone(parent.justify()), honest.block.batch().clone());
+    Some(vec![propose(fork, honest.entered_by.clone(), attacker)])
 }
 
 /// Proposes a sibling of the block of `view` and votes for it. Returns `None` unless the attacker leads the next view
@@ -28,29 +28,36 @@ pub(super) fn skip_parent(message: &Message, attacker: &mut Attacker<'_, Replica
 pub(super) fn fork_after_timeouts(view: Term, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<(NodeId, Message)>> {
     let plan = attacker.plan;
     let leads_next = view < Term::MAX && plan.quorum.primary_of(view.next()) == Some(attacker.me);
-    let omitted = known(attacker).into_iter().find(|block| leads_next && block.view() == view)?;
-    let justify = Arc::clone(omitted.justify());
+    if !leads_next {
+        return None;
+    }
+    let omitted_block = known_blocks(attacker).into_iter().find(|block| block.view() == view)?;
+    let justify = Arc::clone(omitted_block.justify());
     let own_statement = timeout_statement(&domain(attacker), view, justify.view);
+
+    // Collect each voter's highest certified view and timeout signature.
     let memory = attacker.memory;
-    let mut signed = Vec::new();
+    let mut signatures = Vec::new();
     for voter in plan.quorum.voters().iter().copied() {
         if plan.byzantine.contains(&voter) {
-            signed.push((voter, justify.view, attacker.signature(voter, &own_statement)));
+            signatures.push((voter, justify.view, attacker.signature(voter, &own_statement)));
             continue;
         }
-        let stored = (0..).map_while(|index| memory.sender(index).zip(memory.at(index)));
-        let mut timeouts = stored.filter(|(sender, _)| *sender == voter).filter_map(|(_, message)| timeout(message));
+        let received = (0..).map_while(|index| memory.sender(index).zip(memory.at(index)));
+        let mut timeouts = received.filter(|(sender, _)| *sender == voter).filter_map(|(_, message)| timeout(message));
         if let Some(timeout) = timeouts.find(|timeout| timeout.view == view && timeout.high.view <= justify.view) {
-            signed.push((voter, timeout.high.view, timeout.signature));
+            signatures.push((voter, timeout.high.view, timeout.signature));
         }
     }
     let needed = plan.quorum.needed();
-    let signed = signed.get(..needed as usize)?;
-    let certificate = Certificate::of(signed.iter().map(|(voter, _, signature)| (*voter, *signature)), needed);
-    let proof = TimeoutCertificate { view, highs: signed.iter().map(|(_, high, _)| *high).collect(), certificate };
+    let signatures = signatures.get(..needed as usize)?;
+    let certificate = Certificate::of(signatures.iter().map(|(voter, _, signature)| (*voter, *signature)), needed);
+    let timeout_certificate =
+        TimeoutCertificate { view, highs: signatures.iter().map(|(_, high, _)| *high).collect(), certificate };
+
     let fork = Block::new(view.next(), justify, Batch::null());
     let own_vote = Message::Vote(vote(fork.view(), fork.hash(), attacker));
-    let proposal = propose(fork, Some(Arc::new(proof)), attacker);
+    let proposal = propose(fork, Some(Arc::new(timeout_certificate)), attacker);
     let peers = plan.quorum.voters().iter().filter(|voter| **voter != attacker.me);
     Some(peers.flat_map(|peer| [(*peer, proposal.clone()), (*peer, own_vote.clone())]).collect())
 }

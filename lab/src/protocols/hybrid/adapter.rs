@@ -39,32 +39,40 @@ impl Replica for Hybrid<Switches> {
 
 /// Updates the coverage counters for an event of the two-round mode.
 pub(crate) fn count_rounds(event: &rounds::Event, coverage: &mut Coverage) {
-    let is = |yes: bool| u64::from(yes);
-    coverage.terms_entered += is(matches!(event, rounds::Event::TermEntered { .. }));
-    coverage.stable_checkpoints += is(matches!(event, rounds::Event::Kernel(KernelEvent::CheckpointStable { .. })));
-    coverage.caught_up += is(matches!(event, rounds::Event::CaughtUp { .. }));
-    if let rounds::Event::Proposed { requests, .. } = event {
-        coverage.proposals += 1;
-        coverage.shared_batches += is(*requests > 1);
+    match event {
+        rounds::Event::TermEntered { .. } => coverage.terms_entered += 1,
+        rounds::Event::Kernel(KernelEvent::CheckpointStable { .. }) => coverage.stable_checkpoints += 1,
+        rounds::Event::CaughtUp { .. } => coverage.caught_up += 1,
+        rounds::Event::Proposed { requests, .. } => {
+            coverage.proposals += 1;
+            if *requests > 1 {
+                coverage.shared_batches += 1;
+            }
+        }
+        _ => {}
     }
 }
 
 /// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
-    let is = |yes: bool| u64::from(yes);
-    coverage.alarms += is(matches!(event, Event::Alarmed { .. }));
-    coverage.stops += is(matches!(event, Event::Stopped { .. }));
-    coverage.openings += is(matches!(event, Event::Opened { .. }));
-    coverage.switches += is(matches!(event, Event::Switched { .. }));
-    coverage.returns += is(matches!(event, Event::Returned { .. }));
-    coverage.rescues += is(matches!(event, Event::Switched { held: true, .. }));
-    if let Event::ThreatChanged { to, .. } = event {
-        match to {
+    match event {
+        Event::Alarmed { .. } => coverage.alarms += 1,
+        Event::Stopped { .. } => coverage.stops += 1,
+        Event::Opened { .. } => coverage.openings += 1,
+        Event::Switched { held, .. } => {
+            coverage.switches += 1;
+            if *held {
+                coverage.rescues += 1;
+            }
+        }
+        Event::Returned { .. } => coverage.returns += 1,
+        Event::ThreatChanged { to, .. } => match to {
             threat::Level::None => {}
             threat::Level::Low => coverage.threat_low += 1,
             threat::Level::Medium => coverage.threat_medium += 1,
             threat::Level::High => coverage.threat_high += 1,
             threat::Level::Critical => coverage.threat_critical += 1,
-        }
+        },
+        _ => {}
     }
 }

@@ -29,27 +29,30 @@ use crate::adversary::{Attack, Attackable, Attacker};
 type Replica = Hybrid<Switches>;
 
 /// The maximum amount by which `Attack::Inflate` raises a term.
-const FAR: u64 = 1_000;
+const MAX_INCREASE: u64 = 1_000;
 
 /// A placeholder until the message is signed.
 const UNSIGNED: Signature = Signature([0; 64]);
 
 impl Attackable for Hybrid<Switches> {
     fn attack(attack: Attack, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
-        let Message::Later { era, message } = message else { return attack_in(0, attack, message, attacker) };
-        let lies = attack_in(*era, attack, message, attacker)?;
-        Some(lies.into_iter().map(|lie| Message::Later { era: *era, message: Box::new(lie) }).collect())
+        let Message::Later { era, message } = message else { return attack_in_era(0, attack, message, attacker) };
+        let forgeries = attack_in_era(*era, attack, message, attacker)?;
+        Some(forgeries.into_iter().map(|forgery| Message::Later { era: *era, message: Box::new(forgery) }).collect())
     }
 
-    fn censor(message: Message, censored: &dyn Fn(ClientId) -> bool) -> Option<Message> {
+    fn censor(message: Message, is_censored: &dyn Fn(ClientId) -> bool) -> Option<Message> {
         match message {
             Message::Rounds(Round::Requests(mut bundles, committed)) => {
-                bundles.retain(|bundle| !censored(bundle.client()));
-                (!bundles.is_empty()).then_some(Message::Rounds(Round::Requests(bundles, committed)))
+                bundles.retain(|bundle| !is_censored(bundle.client()));
+                if bundles.is_empty() {
+                    return None;
+                }
+                Some(Message::Rounds(Round::Requests(bundles, committed)))
             }
-            Message::Bft(message) => Pbft::<Switches>::censor(message, censored).map(Message::Bft),
+            Message::Bft(message) => Pbft::<Switches>::censor(message, is_censored).map(Message::Bft),
             Message::Later { era, message } => {
-                let message = Box::new(Self::censor(*message, censored)?);
+                let message = Box::new(Self::censor(*message, is_censored)?);
                 Some(Message::Later { era, message })
             }
             _ => Some(message),
@@ -58,7 +61,7 @@ impl Attackable for Hybrid<Switches> {
 }
 
 /// The Byzantine messages to send in place of `message`, which belongs to `era`.
-fn attack_in(
+fn attack_in_era(
     era: u64,
     attack: Attack,
     message: &Message,
@@ -67,18 +70,19 @@ fn attack_in(
     match message {
         Message::Opening(message) => {
             if attack == Attack::FalseOpening {
-                return false_opening(message, &attacker.config.opening(era), attacker)
-                    .map(|lie| vec![Message::Opening(lie)]);
+                let forgery = false_opening(message, &attacker.config.opening(era), attacker)?;
+                return Some(vec![Message::Opening(forgery)]);
             }
-            let lies = attack_in_pbft(attack, message, &attacker.config.opening(era), attacker)?;
-            return Some(lies.into_iter().map(Message::Opening).collect());
+            let forgeries = attack_in_pbft(attack, message, &attacker.config.opening(era), attacker)?;
+            return Some(forgeries.into_iter().map(Message::Opening).collect());
         }
         Message::Bft(message) => {
             if attack == Attack::FalseEnd {
-                return false_end(era, message, attacker).map(|lie| vec![Message::Bft(message.clone()), lie]);
+                let forgery = false_end(era, message, attacker)?;
+                return Some(vec![Message::Bft(message.clone()), forgery]);
             }
-            let lies = attack_in_pbft(attack, message, &attacker.config.bft(era), attacker)?;
-            return Some(lies.into_iter().map(Message::Bft).collect());
+            let forgeries = attack_in_pbft(attack, message, &attacker.config.bft(era), attacker)?;
+            return Some(forgeries.into_iter().map(Message::Bft).collect());
         }
         _ => {}
     }
@@ -86,15 +90,17 @@ fn attack_in(
     match attack {
         Attack::HidePrepared => hide_prepared(message, &domain, attacker).map(|message| vec![message]),
         Attack::FalseAlarm => {
-            let lie = Message::Alarms(vec![(attacker.me, attacker.sign(&alarm(&domain)))]);
-            Some(vec![lie, message.clone()])
+            let forgery = Message::Alarms(vec![(attacker.me, attacker.sign(&alarm(&domain)))]);
+            Some(vec![forgery, message.clone()])
         }
         Attack::OtherCluster => for_other_cluster(message, &domain, attacker).map(|message| vec![message]),
-        Attack::Inflate => inflate(message, &domain, attacker).map(|lie| vec![message.clone(), lie]),
+        Attack::Inflate => inflate(message, &domain, attacker).map(|forgery| vec![message.clone(), forgery]),
         Attack::Forge => {
-            let lie = forge(message, &domain, attacker)?;
-            let framed = framed(message, &domain, attacker);
-            Some(framed.into_iter().chain([lie, message.clone()]).collect())
+            let forgery = forge(message, &domain, attacker)?;
+            Some(match forged_evidence(message, &domain, attacker) {
+                Some(evidence) => vec![evidence, forgery, message.clone()],
+                None => vec![forgery, message.clone()],
+            })
         }
         _ => None,
     }
@@ -106,19 +112,19 @@ fn false_opening(
     config: &pbft::Config<Switches>,
     attacker: &mut Attacker<'_, Replica>,
 ) -> Option<pbft::Message> {
-    let pbft::Message::PrePrepare(said) = message else { return None };
-    let batch = Batch::new(said.value.batch().log_time(), Vec::new());
-    let value = Arc::new(Value::new(said.value.origin(), batch));
-    let subject = VoteTarget { hash: value.hash(), ..said.target() };
+    let pbft::Message::PrePrepare(honest) = message else { return None };
+    let batch = Batch::new(honest.value.batch().log_time(), Vec::new());
+    let value = Arc::new(Value::new(honest.value.origin(), batch));
+    let subject = VoteTarget { hash: value.hash(), ..honest.target() };
     let signature = attacker.sign(&subject.pre_prepare(&config.settings.domain()));
-    Some(pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() }))
+    Some(pbft::Message::PrePrepare(PrePrepare { value, signature, ..honest.clone() }))
 }
 
 /// Turns a PBFT commit into a claim that PBFT ended with an empty state, from which the two-round mode would resume.
 fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let pbft::Message::Commit(_) = message else { return None };
     let domain = attacker.config.domain(era.saturating_add(1), 0, Family::Hybrid);
-    let nothing = Checkpoint {
+    let empty_state = Checkpoint {
         sequence: Sequence(0),
         index: LogIndex::ZERO,
         term: Term(0),
@@ -128,9 +134,9 @@ fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Repl
         bytes: 0,
         snapshot: Hash256::ZERO,
     };
-    let sealed = root(nothing, &domain);
-    let signature = attacker.sign(&sealed.statement(&domain));
-    Some(Message::Root(Box::new((sealed, signature))))
+    let root_checkpoint = root(empty_state, &domain);
+    let signature = attacker.sign(&root_checkpoint.statement(&domain));
+    Some(Message::Root(Box::new((root_checkpoint, signature))))
 }
 
 /// Applies PBFT's attacks to a message of this PBFT instance.
@@ -140,7 +146,9 @@ fn attack_in_pbft(
     config: &pbft::Config<Switches>,
     attacker: &mut Attacker<'_, Replica>,
 ) -> Option<Vec<pbft::Message>> {
-    let (plan, me, memory) = (attacker.plan, attacker.me, VecDeque::new());
+    let plan = attacker.plan;
+    let me = attacker.me;
+    let memory = VecDeque::new();
     let mut inner: Attacker<'_, Pbft<Switches>> = Attacker { config, plan, me, rng: attacker.rng, memory: &memory };
     Pbft::attack(attack, message, &mut inner)
 }
@@ -149,69 +157,75 @@ fn attack_in_pbft(
 fn hide_prepared(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     match message {
         Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me && vote.prepared.is_some() => {
-            Some(voted(Vote { prepared: None, ..vote.as_ref().clone() }, domain, attacker))
+            Some(signed_vote(Vote { prepared: None, ..vote.as_ref().clone() }, domain, attacker))
         }
         Message::Stop(stop) if stop.replica == attacker.me && stop.prepared.is_some() => {
-            Some(stopped(Stop { prepared: None, ..stop.as_ref().clone() }, domain, attacker))
+            Some(signed_stop(Stop { prepared: None, ..stop.as_ref().clone() }, domain, attacker))
         }
         _ => None,
     }
 }
 
-fn voted(mut vote: Vote, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
+fn signed_vote(mut vote: Vote, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
     vote.signature = attacker.sign(&vote.statement(domain));
     Message::Rounds(Round::Vote(Arc::new(vote)))
 }
 
-fn stopped(mut stop: Stop, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
+fn signed_stop(mut stop: Stop, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
     stop.signature = attacker.sign(&stop.statement(domain));
     Message::Stop(Arc::new(stop))
 }
 
-fn acknowledged(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Ack {
+fn signed_ack(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Ack {
     Ack { signature: attacker.sign(&ack.mark.acknowledge(domain, ack.named)), ..*ack }
 }
 
 /// Signs the message for another cluster.
-fn for_other_cluster(message: &Message, here: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
-    let there = Domain { cluster: here.cluster.wrapping_add(1), ..*here };
+fn for_other_cluster(message: &Message, own_domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    let other_domain = Domain { cluster: own_domain.cluster.wrapping_add(1), ..*own_domain };
     Some(match message {
         Message::Rounds(Round::Append(append)) => {
-            let ack = acknowledged(&append.ack, &there, attacker);
+            let ack = signed_ack(&append.ack, &other_domain, attacker);
             Message::Rounds(Round::Append(Box::new(Append { ack, ..append.as_ref().clone() })))
         }
-        Message::Rounds(Round::Ack(ack)) => Message::Rounds(Round::Ack(Box::new(acknowledged(ack, &there, attacker)))),
-        Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me => voted(vote.as_ref().clone(), &there, attacker),
-        Message::Stop(stop) if stop.replica == attacker.me => stopped(stop.as_ref().clone(), &there, attacker),
-        Message::Alarms(_) => Message::Alarms(vec![(attacker.me, attacker.sign(&alarm(&there)))]),
+        Message::Rounds(Round::Ack(ack)) => {
+            Message::Rounds(Round::Ack(Box::new(signed_ack(ack, &other_domain, attacker))))
+        }
+        Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me => {
+            signed_vote(vote.as_ref().clone(), &other_domain, attacker)
+        }
+        Message::Stop(stop) if stop.replica == attacker.me => {
+            signed_stop(stop.as_ref().clone(), &other_domain, attacker)
+        }
+        Message::Alarms(_) => Message::Alarms(vec![(attacker.me, attacker.sign(&alarm(&other_domain)))]),
         _ => return None,
     })
 }
 
 /// A wish, a vote or a history for a term far ahead of the other replicas.
 fn inflate(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
-    let far = |term: Term, attacker: &mut Attacker<'_, Replica>| {
-        Term(term.0.saturating_add(1 + attacker.rng.below(FAR)).min(Term::MAX.0))
+    let inflated = |term: Term, attacker: &mut Attacker<'_, Replica>| {
+        Term(term.0.saturating_add(1 + attacker.rng.below(MAX_INCREASE)).min(Term::MAX.0))
     };
     let Message::Rounds(message) = message else { return None };
     Some(match message {
         Round::Ack(ack) => {
-            let term = far(ack.mark.term, attacker);
+            let term = inflated(ack.mark.term, attacker);
             let signature = attacker.sign(&Wish::statement(domain, term));
             Message::Rounds(Round::Wishes(vec![(attacker.me, Wish { term, signature })]))
         }
         Round::Append(append) => {
-            let mark = Mark { term: far(append.ack.mark.term, attacker), ..append.ack.mark };
-            let ack = acknowledged(&Ack { mark, ..append.ack }, domain, attacker);
+            let mark = Mark { term: inflated(append.ack.mark.term, attacker), ..append.ack.mark };
+            let ack = signed_ack(&Ack { mark, ..append.ack }, domain, attacker);
             Message::Rounds(Round::Append(Box::new(Append { ack, ..append.as_ref().clone() })))
         }
         Round::Vote(vote) if vote.by == attacker.me => {
-            voted(Vote { term: far(vote.term, attacker), ..vote.as_ref().clone() }, domain, attacker)
+            signed_vote(Vote { term: inflated(vote.term, attacker), ..vote.as_ref().clone() }, domain, attacker)
         }
         Round::StatusReport(report) => {
-            let committed = Sequence(report.committed.0 + attacker.rng.below(FAR));
+            let committed = Sequence(report.committed.0 + attacker.rng.below(MAX_INCREASE));
             Message::Rounds(Round::StatusReport(StatusReport {
-                term: far(report.term, attacker),
+                term: inflated(report.term, attacker),
                 committed,
                 ..*report
             }))
@@ -229,29 +243,30 @@ fn forge(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica
         }
         Message::Rounds(Round::Ack(ack)) => Some(forged_decision(ack.mark, domain, attacker)),
         Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me => {
-            let below = Mark { term: Term(vote.term.0.saturating_sub(1)), sequence: Sequence(0), hash: Hash256::ZERO };
-            let prepared = Some(forged_prepared(below, domain, attacker));
-            Some(voted(Vote { prepared, ..vote.as_ref().clone() }, domain, attacker))
+            let earlier_mark =
+                Mark { term: Term(vote.term.0.saturating_sub(1)), sequence: Sequence(0), hash: Hash256::ZERO };
+            let prepared = Some(forged_prepared(earlier_mark, domain, attacker));
+            Some(signed_vote(Vote { prepared, ..vote.as_ref().clone() }, domain, attacker))
         }
         Message::Stop(stop) if stop.replica == attacker.me => {
-            let known = stop.prepared.as_ref().map(|prepared| prepared.mark);
-            let known = known.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
-            let prepared = Some(forged_prepared(known, domain, attacker));
-            Some(stopped(Stop { prepared, ..stop.as_ref().clone() }, domain, attacker))
+            let base_mark = stop.prepared.as_ref().map(|prepared| prepared.mark);
+            let base_mark = base_mark.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
+            let prepared = Some(forged_prepared(base_mark, domain, attacker));
+            Some(signed_stop(Stop { prepared, ..stop.as_ref().clone() }, domain, attacker))
         }
         _ => None,
     }
 }
 
 /// Forges evidence that an honest replica has acknowledged two histories.
-fn framed(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+fn forged_evidence(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let Message::Rounds(Round::Ack(ack)) = message else { return None };
     if !attacker.config.settings.bft.evidence {
         return None;
     }
-    let said = |mark| Attestation::Acknowledged { mark, named: None };
+    let attestation = |mark| Attestation::Acknowledged { mark, named: None };
     let other = Mark { hash: Hash256::of(&ack.mark.hash.0), ..ack.mark };
-    frame(domain, [said(ack.mark), said(other)], attacker).map(Message::Evidence)
+    frame(domain, [attestation(ack.mark), attestation(other)], attacker).map(Message::Evidence)
 }
 
 /// A fabricated history that extends `mark`.
@@ -260,22 +275,22 @@ fn fabricated(mark: Mark) -> Mark {
 }
 
 /// Acknowledgements from a quorum, in which only the attackers' signatures are valid.
-fn acks(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Vec<(NodeId, Ack)> {
+fn forged_acks(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Vec<(NodeId, Ack)> {
     let statement = ack.mark.acknowledge(domain, ack.named);
-    let signed = attacker.certificate(|_| statement.clone());
-    signed.signatures().iter().map(|(node, signature)| (*node, Ack { signature: *signature, ..*ack })).collect()
+    let certificate = attacker.certificate(|_| statement.clone());
+    certificate.signatures().iter().map(|(node, signature)| (*node, Ack { signature: *signature, ..*ack })).collect()
 }
 
-fn forged_prepared(known: Mark, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Arc<Prepared> {
-    let mark = fabricated(known);
-    Arc::new(Prepared { mark, acks: acks(&Ack { mark, named: None, signature: UNSIGNED }, domain, attacker) })
+fn forged_prepared(base_mark: Mark, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Arc<Prepared> {
+    let mark = fabricated(base_mark);
+    Arc::new(Prepared { mark, acks: forged_acks(&Ack { mark, named: None, signature: UNSIGNED }, domain, attacker) })
 }
 
-/// Forges a proof that an empty batch is committed after `known`.
-fn forged_decision(known: Mark, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
-    let link = ChainLink::new(known.term, Sequence(known.sequence.0 + 1), known.hash, Batch::null());
-    let mark = Mark { sequence: link.sequence(), hash: link.hash(), ..known };
-    let acks = acks(&Ack { mark, named: Some(mark), signature: UNSIGNED }, domain, attacker);
+/// Forges a proof that an empty batch is committed after `base_mark`.
+fn forged_decision(base_mark: Mark, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
+    let link = ChainLink::new(base_mark.term, Sequence(base_mark.sequence.0 + 1), base_mark.hash, Batch::null());
+    let mark = Mark { sequence: link.sequence(), hash: link.hash(), ..base_mark };
+    let acks = forged_acks(&Ack { mark, named: Some(mark), signature: UNSIGNED }, domain, attacker);
     let committed = Arc::new(Committed { mark, acks });
     Message::Rounds(Round::Decided(Box::new(Decided { links: vec![Arc::new(link)], committed })))
 }

@@ -17,22 +17,22 @@ use crate::protocols::replica::board;
 use crate::text::text;
 use crate::view::View;
 
-pub(super) fn grids(view: &View, most: usize) -> Board {
+pub(super) fn grids(view: &View, max_groups: usize) -> Board {
     board::grids(view, &|node, detail, quorum| {
         let Detail::Hybrid(replica) = detail else { return None };
-        Some((heading(replica, node.status.leader), groups(replica, quorum, most)))
+        Some((heading(replica, node.status.leader), groups(replica, quorum, max_groups)))
     })
 }
 
-fn groups(replica: &ReplicaStatus, quorum: &ByzantineQuorum, most: usize) -> Vec<VoteGroup> {
+fn groups(replica: &ReplicaStatus, quorum: &ByzantineQuorum, max_groups: usize) -> Vec<VoteGroup> {
     match (&replica.bft, &replica.rounds) {
-        (Some(bft), _) => pbft::board::groups(bft, quorum, most),
+        (Some(bft), _) => pbft::board::groups(bft, quorum, max_groups),
         (None, Some(rounds)) => {
             let switch = switch_group(replica, quorum);
-            let room = most.saturating_sub(switch.iter().len());
+            let max_links = if switch.is_some() { max_groups.saturating_sub(1) } else { max_groups };
             let leader = quorum.primary_of(rounds.term);
-            let newest = rounds.links.iter().skip(rounds.links.len().saturating_sub(room));
-            newest.map(|link| group(link, leader, quorum)).chain(switch).collect()
+            let newest = rounds.links.iter().skip(rounds.links.len().saturating_sub(max_links));
+            newest.map(|link| link_group(link, leader, quorum)).chain(switch).collect()
         }
         (None, None) => Vec::new(),
     }
@@ -40,7 +40,7 @@ fn groups(replica: &ReplicaStatus, quorum: &ByzantineQuorum, most: usize) -> Vec
 
 fn heading(replica: &ReplicaStatus, leader: Option<NodeId>) -> String {
     match (replica.phase, &replica.bft, &replica.rounds) {
-        (Phase::Rounds, _, Some(rounds)) => of_rounds(rounds, leader),
+        (Phase::Rounds, _, Some(rounds)) => two_round_heading(rounds, leader),
         (Phase::Rounds | Phase::Stopped, ..) => "switching: stopped, awaits the decision".into(),
         (Phase::Opened, ..) => "switching: fetches PBFT's initial state".into(),
         (Phase::Bft, Some(bft), _) => text!("PBFT: {doing}", doing = pbft::board::heading(bft)),
@@ -48,7 +48,7 @@ fn heading(replica: &ReplicaStatus, leader: Option<NodeId>) -> String {
     }
 }
 
-fn of_rounds(rounds: &rounds::ReplicaStatus, leader: Option<NodeId>) -> String {
+fn two_round_heading(rounds: &rounds::ReplicaStatus, leader: Option<NodeId>) -> String {
     match (rounds.wishes, leader) {
         (Some(term), _) => text!("two-round, requests term {term}", term = term.0),
         (None, Some(leader)) if rounds.active => {
@@ -58,46 +58,46 @@ fn of_rounds(rounds: &rounds::ReplicaStatus, leader: Option<NodeId>) -> String {
     }
 }
 
-fn group(link: &LinkStatus, leader: Option<NodeId>, quorum: &ByzantineQuorum) -> VoteGroup {
-    let reached = match (link.committed, link.prepared) {
+fn link_group(link: &LinkStatus, leader: Option<NodeId>, quorum: &ByzantineQuorum) -> VoteGroup {
+    let progress = match (link.committed, link.prepared) {
         (true, _) => (VoteProgress::Done, "committed"),
         (false, true) => (VoteProgress::Half, "prepared"),
         (false, false) => (VoteProgress::Open, "not prepared yet"),
     };
     // The replica holds the chain link, so the leader must have sent it.
-    let appended = |voter: &NodeId| if Some(*voter) == leader { VoteMark::Received } else { VoteMark::Never };
+    let append_mark = |voter: &NodeId| if Some(*voter) == leader { VoteMark::Received } else { VoteMark::Never };
     let append = VoteColumn {
         letter: "a",
         name: "append",
-        marks: quorum.voters().iter().map(appended).collect(),
+        marks: quorum.voters().iter().map(append_mark).collect(),
         needed: 1,
         full: true,
     };
-    let said = |letter, name, by: &[NodeId], full| VoteColumn {
+    let vote_column = |letter, name, senders: &[NodeId], full| VoteColumn {
         full,
-        ..VoteColumn::of(letter, name, quorum.voters(), by, quorum.needed())
+        ..VoteColumn::of(letter, name, quorum.voters(), senders, quorum.needed())
     };
     let columns = vec![
         append,
-        said(
+        vote_column(
             "k",
             "acknowledged: a quorum forms a prepare certificate",
             &link.acknowledged,
             link.prepared || link.committed,
         ),
-        said(
+        vote_column(
             "n",
             "confirmed the prepare certificate: a quorum forms a commit certificate",
             &link.named,
             link.committed,
         ),
     ];
-    board::slot(link.sequence, link.hash, Some(link.requests), reached, columns)
+    board::slot(link.sequence, link.hash, Some(link.requests), progress, columns)
 }
 
 /// The alarms that a replica has received and, once it has stopped, the stop statements.
 fn switch_group(replica: &ReplicaStatus, quorum: &ByzantineQuorum) -> Option<VoteGroup> {
-    let (label, template, by, column) = match replica.phase {
+    let (label, template, senders, column) = match replica.phase {
         Phase::Rounds if replica.alarms.is_empty() => return None,
         Phase::Rounds => {
             let column = VoteColumn::of("al", "alarm", quorum.voters(), &replica.alarms, quorum.one_honest());
@@ -109,5 +109,5 @@ fn switch_group(replica: &ReplicaStatus, quorum: &ByzantineQuorum) -> Option<Vot
         }
         Phase::Bft => return None,
     };
-    Some(board::tally(label.into(), text!(template, by, needed = column.needed), column))
+    Some(board::tally(label.into(), text!(template, by = senders, needed = column.needed), column))
 }

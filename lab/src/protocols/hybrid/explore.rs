@@ -42,8 +42,8 @@ impl Explore for Settings {
         self.bft.sustain(settings);
     }
 
-    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, voters: &[NodeId]) {
-        self.bft.vary(plan, drawn, voters);
+    fn vary(&mut self, plan: &FaultPlan, variation: &Variation, voters: &[NodeId]) {
+        self.bft.vary(plan, variation, voters);
     }
 
     fn covers(&self) -> RequiredCoverage {

@@ -29,18 +29,18 @@ impl Value for Prepared {
 }
 
 pub(crate) fn display(message: &Message) -> MessageDisplay {
-    in_era(0, message)
+    display_in_era(0, message)
 }
 
-fn in_era(era: u64, message: &Message) -> MessageDisplay {
+fn display_in_era(era: u64, message: &Message) -> MessageDisplay {
     let of_instance = |display: MessageDisplay, offset: u64| {
         let instance = era.saturating_mul(INSTANCES).saturating_add(offset);
         MessageDisplay { term: display.term.map(|term| term.in_instance(instance)), ..display }
     };
     match message {
-        Message::Later { era, message } => in_era(*era, message),
-        Message::InEpoch { epoch, message } => in_era(era, message).with(values![epoch]),
-        Message::Rounds(message) => of_instance(round(message), 0),
+        Message::Later { era, message } => display_in_era(*era, message),
+        Message::InEpoch { epoch, message } => display_in_era(era, message).with(values![epoch]),
+        Message::Rounds(message) => of_instance(display_round(message), 0),
         Message::Opening(message) => {
             let display = of_instance(pbft::display(message), OPENING);
             MessageDisplay { name: text!("{name} (switch)", name = display.name), ..display }
@@ -67,13 +67,16 @@ fn in_era(era: u64, message: &Message) -> MessageDisplay {
             };
             MessageKind::Question.display("Status: {phase}", values![phase])
         }
-        Message::Root(signed) => shared::checkpoint(&signed.0.checkpoint).named("PBFT ended at s{n}"),
+        Message::Root(signed) => {
+            let (root, _) = &**signed;
+            shared::checkpoint(&root.checkpoint).named("PBFT ended at s{n}")
+        }
         Message::Evidence(evidence) => shared::evidence(evidence),
         Message::Epoch(message) => shared::epoch(message),
     }
 }
 
-fn round(message: &Round) -> MessageDisplay {
+fn display_round(message: &Round) -> MessageDisplay {
     match message {
         Round::Requests(bundles, _) => shared::forwarded(bundles.iter().map(|bundle| bundle.proposals().len()).sum()),
         Round::Append(append) => {
@@ -82,10 +85,12 @@ fn round(message: &Round) -> MessageDisplay {
                 [link] => (MessageKind::Append, format!("Append {}", link.sequence())),
                 [first, .., last] => (MessageKind::Append, format!("Append {}–{}", first.sequence(), last.sequence())),
             };
-            let committed = append.committed.as_ref().map(|known| known.mark);
-            about(kind, &name, &append.ack.mark).with(values![prepared = append.prepared.as_deref(), committed])
+            let committed = append.committed.as_ref().map(|proof| proof.mark);
+            display_mark(kind, &name, &append.ack.mark).with(values![prepared = append.prepared.as_deref(), committed])
         }
-        Round::Ack(ack) => about(MessageKind::AppendReply, "Ack s{n}", &ack.mark).with(values![names = ack.named]),
+        Round::Ack(ack) => {
+            display_mark(MessageKind::AppendReply, "Ack s{n}", &ack.mark).with(values![names = ack.named])
+        }
         Round::Wishes(wishes) => {
             let term = wishes.iter().map(|(_, wish)| wish.term).max().unwrap_or_default();
             MessageKind::ViewChange
@@ -106,28 +111,37 @@ fn round(message: &Round) -> MessageDisplay {
                 .in_term(lead.term)
         }
         Round::Probe(probe) => shared::probe(probe),
-        Round::Checkpoint(signed) => shared::checkpoint(&signed.0.checkpoint).with(values![chain = signed.0.chain]),
+        Round::Checkpoint(signed) => {
+            let (chain_checkpoint, _) = &**signed;
+            shared::checkpoint(&chain_checkpoint.checkpoint).with(values![chain = chain_checkpoint.chain])
+        }
         Round::StatusReport(status) => MessageKind::Question
             .display("Status", values![term = status.term, stable = status.stable])
             .with(values![committed = status.committed, last = status.last])
             .in_term(status.term),
-        Round::Decided(decided) => about(MessageKind::Proof, "Proof that s{n} is committed", &decided.committed.mark),
+        Round::Decided(decided) => {
+            display_mark(MessageKind::Proof, "Proof that s{n} is committed", &decided.committed.mark)
+        }
         Round::Stable(stable) => shared::stable(&stable.proof.checkpoint),
         Round::FetchLinks { hash, after } => MessageKind::Question.display("Fetch history", values![h = hash, after]),
         Round::Links(links) => {
-            let ends = links.first().zip(links.last()).map(|(first, last)| (first.sequence(), last.sequence()));
-            let name = ends.map_or("History".into(), |(first, last)| text!("History s{first}–s{last}", first, last));
+            let name = match (links.first(), links.last()) {
+                (Some(first), Some(last)) => {
+                    text!("History s{first}–s{last}", first = first.sequence(), last = last.sequence())
+                }
+                _ => "History".into(),
+            };
             MessageKind::Proof.display(&name, &[])
         }
-        Round::FetchChunk(wanted) => shared::fetch_chunk(wanted),
+        Round::FetchChunk(request) => shared::fetch_chunk(request),
         Round::Chunk(chunk) => shared::chunk(chunk),
     }
 }
 
-fn about(kind: MessageKind, name: &str, mark: &Mark) -> MessageDisplay {
+fn display_mark(kind: MessageKind, name: &str, mark: &Mark) -> MessageDisplay {
     kind.display(name, values![term = mark.term, n = mark.sequence, h = mark.hash]).in_term(mark.term)
 }
 
-fn signers<T>(signed: &[(NodeId, T)]) -> Vec<NodeId> {
-    signed.iter().map(|(by, _)| *by).collect()
+fn signers<T>(signatures: &[(NodeId, T)]) -> Vec<NodeId> {
+    signatures.iter().map(|(signer, _)| *signer).collect()
 }

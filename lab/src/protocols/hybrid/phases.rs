@@ -28,14 +28,14 @@ const TERM: Route = Route {
 const SWITCH: Route = Route { title: "End of two-round mode", phases: &["alarm", "stop"], ..TERM };
 
 pub(crate) fn message_role(message: &Message, _: NodeId) -> Option<MessageRole> {
-    in_era(0, message)
+    role_in_era(0, message)
 }
 
-fn in_era(era: u64, message: &Message) -> Option<MessageRole> {
-    let (leg, offset) = match message {
-        Message::Later { era, message } => return in_era(*era, message),
-        Message::InEpoch { epoch, message } => return Some(in_era(era, message)?.within(*epoch, 0)),
-        Message::Rounds(message) => (round(message)?, 0),
+fn role_in_era(era: u64, message: &Message) -> Option<MessageRole> {
+    let (role, offset) = match message {
+        Message::Later { era, message } => return role_in_era(*era, message),
+        Message::InEpoch { epoch, message } => return Some(role_in_era(era, message)?.within(*epoch, 0)),
+        Message::Rounds(message) => (two_round_role(message)?, 0),
         Message::Opening(message) => (pbft::of(message)?, OPENING),
         Message::Bft(message) => (pbft::of(message)?, BFT),
         Message::Alarms(_) => (SWITCH.round(Term(0), 0).phase(0), 0),
@@ -47,15 +47,15 @@ fn in_era(era: u64, message: &Message) -> Option<MessageRole> {
         | Message::Evidence(_)
         | Message::Epoch(_) => return None,
     };
-    Some(leg.within(0, era.saturating_mul(INSTANCES).saturating_add(offset)))
+    Some(role.within(0, era.saturating_mul(INSTANCES).saturating_add(offset)))
 }
 
-fn round(message: &Round) -> Option<MessageRole> {
+fn two_round_role(message: &Round) -> Option<MessageRole> {
     Some(match message {
         Round::Requests(bundles, _) => MessageRole::Forward(requests(bundles)),
-        Round::Append(sent) => append(sent)?,
+        Round::Append(append) => append_role(append)?,
         Round::Ack(_) => MessageRole::Response,
-        Round::Wishes(wishes) => TERM.round(wishes.iter().map(|(_, pending)| pending.term).max()?, 0).phase(0),
+        Round::Wishes(wishes) => TERM.round(wishes.iter().map(|(_, wish)| wish.term).max()?, 0).phase(0),
         Round::Vote(vote) => TERM.round(vote.term, 0).phase(1),
         Round::Lead(lead) => TERM.round(lead.term, 0).phase(2),
         Round::Checkpoint(_)
@@ -71,10 +71,12 @@ fn round(message: &Round) -> Option<MessageRole> {
 }
 
 /// An append can carry data for three batches at once. It is assigned to the round of the newest.
-fn append(append: &Append) -> Option<MessageRole> {
+fn append_role(append: &Append) -> Option<MessageRole> {
     let batch = |mark: Mark| BATCH.round(mark.term, mark.sequence.0);
-    let (prepared, committed) = (append.prepared.as_ref(), append.committed.as_ref().map(|known| known.mark));
-    match (append.links.last(), prepared.map(|known| known.mark).filter(|mark| Some(*mark) != committed)) {
+    let committed = append.committed.as_ref().map(|certificate| certificate.mark);
+    let prepared = append.prepared.as_ref().map(|certificate| certificate.mark);
+    let only_prepared = prepared.filter(|mark| Some(*mark) != committed);
+    match (append.links.last(), only_prepared) {
         (Some(link), _) => Some(MessageRole::Of(batch(append.ack.mark), 0, requests(link.batch().bundles()))),
         (None, Some(prepared)) => Some(batch(prepared).phase(2)),
         (None, None) => Some(batch(committed?).phase(4)),

@@ -47,7 +47,11 @@ fn replica(node: &NodeView) -> Option<&ReplicaStatus> {
 
 fn leaderless(view: &View) -> Option<&'static str> {
     let mut voters = view.voters.iter().filter_map(|voter| replica(view.nodes.get(voter)?));
-    voters.any(|replica| matches!(replica.phase, Phase::Stopped | Phase::Opened)).then_some(
+    let is_switching = voters.any(|replica| matches!(replica.phase, Phase::Stopped | Phase::Opened));
+    if !is_switching {
+        return None;
+    }
+    Some(
         "Two-round mode has ended and PBFT has not begun: each replica reports its state, and a quorum of these \
          statements decides where PBFT starts.",
     )
@@ -85,28 +89,26 @@ fn stop_cause<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
 fn threat(node: &NodeView) -> Option<ThreatDisplay> {
     let replica = replica(node)?;
     let mut signs = replica.signs.clone();
-    small_sort::sort(&mut signs, |a, b| a.1 > b.1 || (a.1 == b.1 && a.0 < b.0));
-    let of = |(peer, count): &(_, u64)| {
-        text!(
-            if *count == 1 {
-                "{count} suspicious event on the link from {peer}"
-            } else {
-                "{count} suspicious events on the link from {peer}"
-            },
-            count,
-            peer
-        )
-    };
-    let mut reasons: Vec<String> = signs.iter().map(of).collect();
+    small_sort::sort(&mut signs, |(peer, count), (other_peer, other_count)| {
+        count > other_count || (count == other_count && peer < other_peer)
+    });
+
+    let mut reasons: Vec<String> = Vec::new();
+    for (peer, count) in &signs {
+        let template = if *count == 1 {
+            "{count} suspicious event on the link from {peer}"
+        } else {
+            "{count} suspicious events on the link from {peer}"
+        };
+        reasons.push(text!(template, count, peer));
+    }
     if reasons.is_empty() {
-        reasons.push(
-            if replica.threat == Level::None {
-                "no suspicious events"
-            } else {
-                "consecutive terms without progress, or a conviction"
-            }
-            .into(),
-        );
+        let reason = if replica.threat == Level::None {
+            "no suspicious events"
+        } else {
+            "consecutive terms without progress, or a conviction"
+        };
+        reasons.push(reason.into());
     }
     if !replica.alarms.is_empty() {
         reasons.push(text!("{by} reported a high threat level", by = replica.alarms));

@@ -100,8 +100,8 @@ impl Configure for Settings {
         self.bft.longest_timeout()
     }
 
-    fn liveness_bound(&self, usual: TimeDelta) -> TimeDelta {
-        with_switch(usual)
+    fn liveness_bound(&self, default_bound: TimeDelta) -> TimeDelta {
+        with_switch(default_bound)
     }
 
     /// Both rounds go through the leader.
@@ -111,7 +111,7 @@ impl Configure for Settings {
 }
 
 pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
-    kind == match message {
+    let message_kind = match message {
         Message::Opening(message) | Message::Bft(message) => return pbft::is_kind(kind, message),
         Message::Later { message, .. } | Message::InEpoch { message, .. } => return is_kind(kind, message),
         Message::Epoch(message) => epoch_kind(message),
@@ -136,5 +136,6 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
             | rounds::Message::FetchChunk(_)
             | rounds::Message::Chunk(_) => "catch-up",
         },
-    }
+    };
+    kind == message_kind
 }

@@ -62,11 +62,15 @@ impl SimProtocol for ProtocolNode {
     }
 
     fn count_sent(&self, message: &Message, _config: &Self::Config, coverage: &mut Coverage) {
-        coverage.snapshot_parts += u64::from(matches!(message.body, Body::Chunk { .. }));
+        if matches!(message.body, Body::Chunk { .. }) {
+            coverage.snapshot_parts += 1;
+        }
     }
 }
 
 /// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
-    coverage.left_to_others += u64::from(matches!(event, Event::SteppedDown(_, StepDownReason::DiskHangs)));
+    if matches!(event, Event::SteppedDown(_, StepDownReason::DiskHangs)) {
+        coverage.left_to_others += 1;
+    }
 }

@@ -17,20 +17,30 @@ use crate::view::{NodeView, View};
 const KEY: &str = "A cell shows an accepted value and its ballot. Dashed: not on disk yet. Filled: the node knows \
                    that the value is chosen. Only votes of one ballot add up to a majority.";
 
-pub(super) fn board(view: &View, most: usize) -> Board {
-    let newest = |node: &NodeView| {
-        let votes = hard(node.hard.as_ref()).map_or(&[][..], |hard| &hard.accepted);
-        votes.iter().map(|vote| vote.value.index.0).fold(node.last_index().0, u64::max)
-    };
-    let last = view.nodes.values().map(newest).fold(1, u64::max);
-    let instances = || (last.saturating_sub(most as u64)..last).map(|before| LogIndex(before + 1));
-    let row = |(id, node): (&NodeId, &NodeView)| {
+pub(super) fn board(view: &View, max_instances: usize) -> Board {
+    let last = view.nodes.values().map(newest_instance).fold(1, u64::max);
+    let instances = || (last.saturating_sub(max_instances as u64)..last).map(|previous| LogIndex(previous + 1));
+    let columns = instances().map(|instance| heading(view, instance)).collect();
+
+    let mut rows = Vec::new();
+    for (id, node) in &view.nodes {
         let ballot = hard(node.hard.as_ref()).map(|hard| hard.promised).filter(|ballot| ballot.round.0 > 0);
         let cells = instances().map(|instance| cell(node, instance)).collect();
-        Row { node: *id, up: is_running(node), note: text!("promised {ballot}", ballot), cells }
-    };
-    let columns = instances().map(|instance| heading(view, instance)).collect();
-    Board::Table(Table { key: KEY, columns, rows: view.nodes.iter().map(row).collect() })
+        rows.push(Row { node: *id, up: is_running(node), note: text!("promised {ballot}", ballot), cells });
+    }
+    Board::Table(Table { key: KEY, columns, rows })
+}
+
+/// The highest instance in which a node has accepted or learned a value.
+fn newest_instance(node: &NodeView) -> u64 {
+    accepted_votes(node).iter().map(|vote| vote.value.index.0).fold(node.last_index().0, u64::max)
+}
+
+fn accepted_votes(node: &NodeView) -> &[Vote] {
+    match hard(node.hard.as_ref()) {
+        Some(hard) => &hard.accepted,
+        None => &[],
+    }
 }
 
 /// An acceptor's promise, and its vote in the newest instance. A chosen value replaces the vote.
@@ -40,11 +50,12 @@ pub(super) fn notes(node: &NodeView) -> Vec<String> {
         Some(ballot) => text!("promised {ballot}", ballot),
         None => "no promise".into(),
     };
-    let votes = state.map_or(&[][..], |state| &state.accepted);
+    let votes = accepted_votes(node);
     let vote = votes.iter().filter(|vote| vote.value.index > node.last_index()).max_by_key(|vote| vote.value.index);
     let entry = vote.map(|vote| &vote.value).or(node.log.last());
     let instance = entry.map_or(node.last_index(), |entry| entry.index);
-    let (value, ballot) = (entry.map(|entry| view_model::entry(entry.borrowed()).label), vote.map(|vote| vote.ballot));
+    let value = entry.map(|entry| view_model::entry(entry.borrowed()).label);
+    let ballot = vote.map(|vote| vote.ballot);
     let template = match (instance.0, &value, ballot) {
         (0, ..) => "accepted nothing",
         (_, None, _) => "learned up to #{instance}",
@@ -60,11 +71,12 @@ pub(super) fn notes(node: &NodeView) -> Vec<String> {
 /// that have learned it.
 fn holders(view: &View, instance: LogIndex) -> Vec<NodeId> {
     let voters = view.members().voters;
-    let ballot = |id: &NodeId| Some(stored(view.nodes.get(id)?, instance)?.ballot);
-    let votes = |wanted: &_| voters.iter().filter(|id| ballot(id) == Some(*wanted)).count();
-    let strongest = voters.iter().filter_map(ballot).max_by_key(|ballot| (votes(ballot), *ballot));
+    let ballot = |id: &NodeId| Some(durable_vote(view.nodes.get(id)?, instance)?.ballot);
+    let vote_count = |wanted: &_| voters.iter().filter(|id| ballot(id) == Some(*wanted)).count();
+    let leading_ballot = voters.iter().filter_map(ballot).max_by_key(|ballot| (vote_count(ballot), *ballot));
     let has_learned = |id: &NodeId| view.nodes.get(id).is_some_and(|node| node.durable >= instance);
-    voters.iter().copied().filter(|id| (strongest.is_some() && ballot(id) == strongest) || has_learned(id)).collect()
+    let has_voted = |id: &NodeId| leading_ballot.is_some() && ballot(id) == leading_ballot;
+    voters.iter().copied().filter(|id| has_voted(id) || has_learned(id)).collect()
 }
 
 pub(super) fn support(view: &View, instance: LogIndex) -> CommitSupport {
@@ -75,8 +87,8 @@ pub(super) fn support(view: &View, instance: LogIndex) -> CommitSupport {
 
 /// The caption that announces an instance's chosen value.
 pub(super) fn chosen(view: &View, instance: LogIndex) -> Option<String> {
-    let voted = || Some(&stored(view.nodes.get(holders(view, instance).first()?)?, instance)?.value);
-    let entry = view.nodes.values().find_map(|node| node.entry(instance)).or_else(voted)?;
+    let accepted_value = || Some(&durable_vote(view.nodes.get(holders(view, instance).first()?)?, instance)?.value);
+    let entry = view.nodes.values().find_map(|node| node.entry(instance)).or_else(accepted_value)?;
     Some(text!("{value} is chosen", value = view_model::entry(entry.borrowed()).label))
 }
 
@@ -84,7 +96,7 @@ fn hard(any: Option<&AnyHard>) -> Option<&HardState> {
     if let AnyHard::Paxos(hard) = any? { Some(hard) } else { None }
 }
 
-fn stored(node: &NodeView, instance: LogIndex) -> Option<&Vote> {
+fn durable_vote(node: &NodeView, instance: LogIndex) -> Option<&Vote> {
     hard(node.durable_hard.as_ref())?.vote(instance)
 }
 
@@ -109,9 +121,9 @@ fn heading(view: &View, instance: LogIndex) -> Heading {
 /// The oracle reports instances in order. After a gap, the board counts the votes of the current voters.
 fn is_chosen_after_gap(view: &View, instance: LogIndex) -> bool {
     let voters = view.members().voters;
-    let ballots = || voters.iter().filter_map(|id| Some(stored(view.nodes.get(id)?, instance)?.ballot));
-    let has_quorum =
-        |ballot| ballots().filter(|other| *other == ballot).count() >= majority(voters.len() as u32) as usize;
+    let ballots = || voters.iter().filter_map(|id| Some(durable_vote(view.nodes.get(id)?, instance)?.ballot));
+    let quorum = majority(voters.len() as u32) as usize;
+    let has_quorum = |ballot| ballots().filter(|other| *other == ballot).count() >= quorum;
     instance.0 > view.decided.len() as u64 + 1 && ballots().any(has_quorum)
 }
 
@@ -123,11 +135,12 @@ fn cell(node: &NodeView, instance: LogIndex) -> Cell {
         (None, true) => (VoteProgress::Done, "✓", "knows the chosen value"),
         (None, false) => (VoteProgress::Open, "", "has accepted nothing"),
         (Some(_), false) => {
-            let reached = if stored(node, instance) == vote { VoteProgress::Half } else { VoteProgress::Open };
+            let reached = if durable_vote(node, instance) == vote { VoteProgress::Half } else { VoteProgress::Open };
             (reached, "{value} @{ballot}", "accepted {value} in ballot {ballot}")
         }
     };
-    let (value, ballot) = (entry.map(|entry| view_model::entry(entry.borrowed()).label), vote.map(|vote| vote.ballot));
+    let value = entry.map(|entry| view_model::entry(entry.borrowed()).label);
+    let ballot = vote.map(|vote| vote.ballot);
     let term = ballot.map(|ballot| ballot.round).or(entry.map(|entry| entry.term));
     Cell { text: text!(short, value, ballot), description: text!(long, value, ballot), term, reached }
 }

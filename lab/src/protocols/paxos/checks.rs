@@ -29,7 +29,8 @@ pub(super) struct PaxosChecks {
     votes: Arc<Vec<Vec<(NodeId, Vote)>>>,
     /// The chosen prefix, with the log times that replicas compute.
     chosen: Arc<Vec<Arc<Entry>>>,
-    fresh: Vec<(LogIndex, Term)>,
+    /// The instances chosen since the last call of `take_decided`.
+    newly_chosen: Vec<(LogIndex, Term)>,
     execution: Execution,
     /// Logs hold only chosen values, so agreement, validity, integrity and durability are as in the Byzantine
     /// protocols.
@@ -43,20 +44,20 @@ impl PaxosChecks {
             voters: vec![(1, voters.to_vec())],
             votes: Arc::default(),
             chosen: Arc::default(),
-            fresh: Vec::new(),
+            newly_chosen: Vec::new(),
             execution: Execution::default(),
             logs: ByzantineChecks::default(),
         }
     }
 
-    fn stored(&mut self, at: Time, node: NodeId, vote: &Vote) {
+    fn record_vote(&mut self, at: Time, node: NodeId, vote: &Vote) {
         let mut position = vote.value.index.previous().0 as usize;
         let votes = Arc::make_mut(&mut self.votes);
         votes.resize_with(votes.len().max(position + 1), Vec::new);
         votes[position].push((node, vote.clone()));
         // An instance's members depend on the chosen prefix, so an instance after a gap cannot be decided yet.
         while position <= self.chosen.len()
-            && let Some(value) = self.winner(at, position)
+            && let Some(value) = self.chosen_value(at, position)
             && position == self.chosen.len()
         {
             if value.kind == EntryKind::Configuration
@@ -65,7 +66,7 @@ impl PaxosChecks {
             {
                 self.voters.push((value.index.0 + self.window, members.voters));
             }
-            self.fresh.push((value.index, value.term));
+            self.newly_chosen.push((value.index, value.term));
             let log_time = log_time_after(self.chosen.last().map(|last| last.log_time), &value);
             Arc::make_mut(&mut self.chosen).push(Arc::new(Entry { log_time, ..Entry::clone(&value) }));
             position += 1;
@@ -73,23 +74,34 @@ impl PaxosChecks {
     }
 
     /// The value that a quorum has stored in one ballot. Reports a violation if there is a second such value.
-    fn winner(&mut self, at: Time, position: usize) -> Option<Arc<Entry>> {
-        let (votes, instance) = (self.votes.get(position)?, position as u64 + 1);
+    fn chosen_value(&mut self, at: Time, position: usize) -> Option<Arc<Entry>> {
+        let votes = self.votes.get(position)?;
+        let instance = position as u64 + 1;
         let (_, voters) = self.voters.iter().rfind(|(from, _)| *from <= instance)?;
-        let mut winners = votes.iter().map(|(_, vote)| vote).filter(|vote| {
-            let stored = |voter: &&NodeId| votes.iter().any(|(node, other)| node == *voter && other == *vote);
-            voters.iter().filter(stored).count() >= majority(voters.len() as u32) as usize
-        });
+        let quorum = majority(voters.len() as u32) as usize;
+        let has_stored = |voter: NodeId, vote: &Vote| votes.iter().any(|(node, other)| *node == voter && other == vote);
+        let has_quorum = |vote: &Vote| voters.iter().filter(|voter| has_stored(**voter, vote)).count() >= quorum;
+
+        let mut winners = votes.iter().map(|(_, vote)| vote).filter(|vote| has_quorum(vote));
         let first = winners.next()?;
         if let Some(second) = winners.find(|vote| vote.value != first.value) {
-            let (x, y) = (describe_content(&first.value), describe_content(&second.value));
-            let (x, y) = if x == y { describe_both(&first.value, &second.value) } else { (x, y) };
-            let (a, b) = (first.ballot, second.ballot);
-            let detail = format!("instance {instance} chose {x} in ballot {a}, but {y} in ballot {b}");
+            let detail = describe_conflict(instance, first, second);
             self.execution.report(at, None, (DECIDED_IS_FINAL, detail));
         }
         Some(Arc::clone(&first.value))
     }
+}
+
+fn describe_conflict(instance: u64, first: &Vote, second: &Vote) -> String {
+    let mut first_value = describe_content(&first.value);
+    let mut second_value = describe_content(&second.value);
+    if first_value == second_value {
+        (first_value, second_value) = describe_both(&first.value, &second.value);
+    }
+    format!(
+        "instance {instance} chose {first_value} in ballot {}, but {second_value} in ballot {}",
+        first.ballot, second.ballot
+    )
 }
 
 impl Checks for PaxosChecks {
@@ -97,13 +109,15 @@ impl Checks for PaxosChecks {
         self.logs.requested(proposal);
     }
 
-    fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
+    fn log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
         if let Some(entry) = append.iter().find(|entry| self.decided_entry(entry.index) != Some(entry)) {
-            let (node, value, instance) = (seen.node, describe(entry), entry.index);
+            let node = step.node;
+            let value = describe(entry);
+            let instance = entry.index;
             let detail = format!("{node} learned {value} for instance {instance}, which is not the chosen value");
-            self.execution.report(seen.at, Some(node), (COMMIT_IS_DECIDED, detail));
+            self.execution.report(step.at, Some(node), (COMMIT_IS_DECIDED, detail));
         }
-        self.logs.log_changed(seen, truncate, append);
+        self.logs.log_changed(step, truncate, append);
     }
 
     /// Paxos is safe with any number of leaders.
@@ -119,7 +133,9 @@ impl Checks for PaxosChecks {
 
     fn hard_state_durable(&mut self, at: Time, node: NodeId, hard: &AnyHard) {
         if let AnyHard::Paxos(hard) = hard {
-            hard.accepted.iter().for_each(|vote| self.stored(at, node, vote));
+            for vote in &hard.accepted {
+                self.record_vote(at, node, vote);
+            }
         }
     }
 
@@ -140,16 +156,17 @@ impl Checks for PaxosChecks {
     }
 
     fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
-        self.chosen.get(usize::try_from(index.0.checked_sub(1)?).ok()?).map(Arc::as_ref)
+        let position = usize::try_from(index.0.checked_sub(1)?).ok()?;
+        self.chosen.get(position).map(Arc::as_ref)
     }
 
     fn has_updates(&self) -> bool {
-        !self.fresh.is_empty() || self.execution.has_findings() || self.logs.has_updates()
+        !self.newly_chosen.is_empty() || self.execution.has_findings() || self.logs.has_updates()
     }
 
     fn take_decided(&mut self) -> Vec<(LogIndex, Term)> {
         self.logs.take_decided();
-        std::mem::take(&mut self.fresh)
+        std::mem::take(&mut self.newly_chosen)
     }
 
     fn take_findings(&mut self) -> Vec<Violation> {
@@ -179,7 +196,7 @@ mod tests {
 
     /// Stores votes (node, instance, round, value) at three voters with a window of 2. The value 0 makes n4 the only
     /// voter. Returns the length of the chosen prefix and the number of violations.
-    fn after(votes: &[(u32, u64, u64, u64)]) -> (u64, usize) {
+    fn outcome_of(votes: &[(u32, u64, u64, u64)]) -> (u64, usize) {
         let mut checks = PaxosChecks::new(&[1, 2, 3].map(NodeId), 2);
         for &(node, instance, round, value) in votes {
             let value = Arc::new(Entry {
@@ -193,34 +210,31 @@ mod tests {
                 tags: Tags::new(),
                 payload: Membership::of(vec![NodeId(4)]).encode(),
             });
-            checks.stored(
-                Time(0),
-                NodeId(node),
-                &Vote { ballot: Ballot { round: Term(round), node: NodeId(1) }, value },
-            );
+            let ballot = Ballot { round: Term(round), node: NodeId(1) };
+            checks.record_vote(Time(0), NodeId(node), &Vote { ballot, value });
         }
         (checks.through().0, checks.take_findings().len())
     }
 
     #[test]
     fn choosing_needs_distinct_voters_in_one_ballot() {
-        assert_eq!(after(&[(1, 1, 1, 7), (1, 1, 1, 7), (4, 1, 1, 7), (2, 1, 3, 7)]), (0, 0));
+        assert_eq!(outcome_of(&[(1, 1, 1, 7), (1, 1, 1, 7), (4, 1, 1, 7), (2, 1, 3, 7)]), (0, 0));
     }
 
     #[test]
     fn overwritten_vote_still_counts() {
-        assert_eq!(after(&[(1, 1, 1, 7), (1, 1, 2, 7), (2, 1, 1, 7)]), (1, 0));
+        assert_eq!(outcome_of(&[(1, 1, 1, 7), (1, 1, 2, 7), (2, 1, 1, 7)]), (1, 0));
     }
 
     #[test]
     fn second_chosen_value_is_violation() {
-        assert_eq!(after(&[(1, 1, 1, 7), (2, 1, 1, 7), (2, 1, 2, 8), (3, 1, 2, 8)]), (1, 1));
+        assert_eq!(outcome_of(&[(1, 1, 1, 7), (2, 1, 1, 7), (2, 1, 2, 8), (3, 1, 2, 8)]), (1, 1));
     }
 
     #[test]
     fn membership_change_applies_after_window() {
-        let old = [(1, 2, 1, 7), (2, 2, 1, 7), (1, 1, 1, 0), (2, 1, 1, 0), (1, 3, 1, 8), (2, 3, 1, 8)];
-        assert_eq!(after(&old), (2, 0));
-        assert_eq!(after(&[&old[..], &[(4, 3, 2, 9)]].concat()), (3, 0));
+        let old_votes = [(1, 2, 1, 7), (2, 2, 1, 7), (1, 1, 1, 0), (2, 1, 1, 0), (1, 3, 1, 8), (2, 3, 1, 8)];
+        assert_eq!(outcome_of(&old_votes), (2, 0));
+        assert_eq!(outcome_of(&[&old_votes[..], &[(4, 3, 2, 9)]].concat()), (3, 0));
     }
 }

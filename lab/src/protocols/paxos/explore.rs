@@ -29,7 +29,9 @@ impl Explore for Settings {
     /// Small chunks make a lagging node's snapshot span several messages.
     fn tune(&mut self, profile: Profile) {
         if profile != Profile::None {
-            (self.snapshot_threshold, self.retained_entries, self.chunk_bytes) = (12, 3, 96);
+            self.snapshot_threshold = 12;
+            self.retained_entries = 3;
+            self.chunk_bytes = 96;
         }
     }
 
@@ -38,14 +40,20 @@ impl Explore for Settings {
         self.heartbeat = pace.scale(self.heartbeat);
     }
 
-    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, _voters: &[NodeId]) {
-        if plan.varied {
-            (self.window, self.max_queued) = match drawn.limits {
-                Limits::Bytes => (3, 2),
-                Limits::Entries => (1, 2),
-                Limits::Append => (self.window, self.max_queued),
-            };
-            if drawn.limits == Limits::Append {
+    fn vary(&mut self, plan: &FaultPlan, variation: &Variation, _voters: &[NodeId]) {
+        if !plan.varied {
+            return;
+        }
+        match variation.limits {
+            Limits::Bytes => {
+                self.window = 3;
+                self.max_queued = 2;
+            }
+            Limits::Entries => {
+                self.window = 1;
+                self.max_queued = 2;
+            }
+            Limits::Append => {
                 self.max_queued_bytes = 2_048;
                 self.max_bytes_in_flight = 2_048;
             }
@@ -58,7 +66,8 @@ impl Explore for Settings {
     }
 
     fn sustain(&mut self, settings: SustainedSettings) {
-        (self.election_timeout, self.heartbeat) = (settings.timeout, settings.retry);
+        self.election_timeout = settings.timeout;
+        self.heartbeat = settings.retry;
         self.snapshot_threshold = settings.snapshot_interval;
         self.retained_entries = settings.snapshot_interval / 4;
         self.chunk_bytes = settings.chunk_bytes;

@@ -11,14 +11,14 @@ use crate::view::{NodeView, View};
 
 pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {
     let AnyMessage::Paxos(Message { ballot, body, .. }) = message else { return None };
-    let named = |template| MessageLabel::named(text!(template, ballot));
+    let label_with_ballot = |template| MessageLabel::named(text!(template, ballot));
     Some(match body {
         Body::Promise(votes) => {
-            named("Promise {ballot}").carrying(votes.iter().map(in_ballot), delivery.sender_log().as_ref())
+            label_with_ballot("Promise {ballot}").carrying(votes.iter().map(in_ballot), delivery.sender_log().as_ref())
         }
-        Body::Accept(value) => named("Accept {ballot}")
+        Body::Accept(value) => label_with_ballot("Accept {ballot}")
             .carrying([EntryRef { term: ballot.round, ..value.borrowed() }], delivery.sender_log().as_ref()),
-        Body::Accepted(_) => named("Accepted {ballot}"),
+        Body::Accepted(_) => label_with_ballot("Accepted {ballot}"),
         Body::Chosen => MessageLabel::named("Chosen"),
         Body::Values(values) => MessageLabel::named("Chosen").carrying(values.iter(), delivery.sender_log().as_ref()),
         Body::Prepare
@@ -32,8 +32,8 @@ pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Opt
 
 /// An acceptor's votes.
 pub(super) fn accepted(node: &NodeView) -> Vec<Entry> {
-    let votes = hard(node).map_or(&[][..], |hard| &hard.accepted);
-    votes.iter().map(|vote| in_ballot(vote).into()).collect()
+    let Some(hard) = hard(node) else { return Vec::new() };
+    hard.accepted.iter().map(|vote| in_ballot(vote).into()).collect()
 }
 
 /// A vote's value, with the round in which it was accepted in place of the round of its first proposal.
@@ -45,14 +45,14 @@ fn in_ballot(vote: &Vote) -> EntryRef<'_> {
 /// proposer learns the value from their overlap (§2.2).
 pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
     let mut sets = holders(view);
-    let all = || view.nodes.iter().filter_map(|(id, node)| Some((*id, hard(node)?)));
-    let Some(ballot) = all().map(|(_, hard)| hard.promised).max().filter(|ballot| ballot.round.0 > 0) else {
+    let acceptors = || view.nodes.iter().filter_map(|(id, node)| Some((*id, hard(node)?)));
+    let Some(ballot) = acceptors().map(|(_, hard)| hard.promised).max().filter(|ballot| ballot.round.0 > 0) else {
         return sets;
     };
-    let has_vote = all().any(|(_, hard)| hard.accepted.iter().any(|vote| vote.ballot == ballot));
+    let has_vote = acceptors().any(|(_, hard)| hard.accepted.iter().any(|vote| vote.ballot == ballot));
     let has_chosen = view.nodes.values().any(|node| node.log.last().is_some_and(|entry| entry.term == ballot.round));
     if !has_vote && !has_chosen {
-        let nodes: Vec<NodeId> = all().filter(|(_, hard)| hard.promised == ballot).map(|(id, _)| id).collect();
+        let nodes: Vec<NodeId> = acceptors().filter(|(_, hard)| hard.promised == ballot).map(|(id, _)| id).collect();
         sets.push(NodeSet { nodes, predicate: text!("promised {ballot}", ballot), term: Some(ballot.round) });
     }
     sets

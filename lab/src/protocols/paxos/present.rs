@@ -34,7 +34,10 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     decided: "Instance {index} is chosen: a majority has stored its value in one ballot.",
     decided_line: "instance {index} is chosen",
     board: Some(("Instances", board::board)),
-    members_at: |view, node| replica(node).map_or_else(|| view.members_in_log(node), |replica| replica.members.clone()),
+    members_at: |view, node| match replica(node) {
+        Some(replica) => replica.members.clone(),
+        None => view.members_in_log(node),
+    },
     support: |_, view, instance, _| board::support(view, instance),
     flash: board::chosen,
     explain_committed: |_, _, _, _, out| _ = out.set_sentence(PRESENTATION.decided).because(CHOSEN),
@@ -45,12 +48,13 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
 };
 
 /// A heartbeat interval of at least this many microseconds is too long to keep other nodes from proposing.
-const NO_HEARTBEAT: u64 = 60_000_000;
+const NO_HEARTBEAT_US: u64 = 60_000_000;
 
 /// Heartbeats make a proposer the distinguished proposer (§2.4). Without them, this is the leaderless Paxos of §2.2.
 fn uncrowned(node: &NodeView) -> Option<&'static str> {
     let timer = node.status.timer?;
-    (timer.deadline.0.saturating_sub(timer.armed.0) >= NO_HEARTBEAT).then_some("proposer")
+    let interval_us = timer.deadline.0.saturating_sub(timer.armed.0);
+    if interval_us >= NO_HEARTBEAT_US { Some("proposer") } else { None }
 }
 
 /// The status of a running node.

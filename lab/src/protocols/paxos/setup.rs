@@ -92,7 +92,7 @@ impl Configure for Settings {
 }
 
 pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
-    kind == match message.body {
+    let message_kind = match message.body {
         Body::Prepare => "prepare",
         Body::Promise(_) => "promise",
         Body::Accept(_) => "accept",
@@ -102,5 +102,6 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
         Body::Heartbeat(_) => "heartbeat",
         Body::HeartbeatReply { .. } => "heartbeat-reply",
         Body::Fetch { .. } | Body::Values(_) | Body::Chunk { .. } => "catch-up",
-    }
+    };
+    kind == message_kind
 }

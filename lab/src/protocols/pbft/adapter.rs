@@ -37,16 +37,20 @@ impl Replica for Pbft<Switches> {
 
 /// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
-    let is = |yes: bool| u64::from(yes);
-    coverage.view_changes += is(matches!(event, Event::ViewChangeBegan { .. }));
-    coverage.new_views += is(matches!(event, Event::NewViewMade { .. }));
-    coverage.stable_checkpoints += is(matches!(event, Event::Kernel(KernelEvent::CheckpointStable { .. })));
-    coverage.caught_up += is(matches!(event, Event::CaughtUp { .. }));
-    if let Event::Proposed { requests, .. } = event {
-        coverage.proposals += 1;
-        coverage.shared_batches += is(*requests > 1);
-    }
-    if let Event::NewViewMade { after, through, .. } = event {
-        coverage.reordered_again += through.0.saturating_sub(after.0);
+    match event {
+        Event::ViewChangeBegan { .. } => coverage.view_changes += 1,
+        Event::NewViewMade { after, through, .. } => {
+            coverage.new_views += 1;
+            coverage.reordered_again += through.0.saturating_sub(after.0);
+        }
+        Event::Kernel(KernelEvent::CheckpointStable { .. }) => coverage.stable_checkpoints += 1,
+        Event::CaughtUp { .. } => coverage.caught_up += 1,
+        Event::Proposed { requests, .. } => {
+            coverage.proposals += 1;
+            if *requests > 1 {
+                coverage.shared_batches += 1;
+            }
+        }
+        _ => {}
     }
 }

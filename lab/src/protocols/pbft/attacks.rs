@@ -23,7 +23,10 @@ use crate::adversary::{Attack, Attackable, Attacker};
 type Replica = Pbft<Switches>;
 
 /// The maximum amount by which `Attack::Inflate` raises a view.
-const FAR: u64 = 1_000;
+const MAX_INCREASE: u64 = 1_000;
+
+/// A placeholder until the message is signed.
+const UNSIGNED: Signature = Signature([0; 64]);
 
 impl Attackable for Pbft<Switches> {
     fn attack(attack: Attack, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
@@ -37,10 +40,13 @@ impl Attackable for Pbft<Switches> {
         }
     }
 
-    fn censor(message: Message, censored: &dyn Fn(ClientId) -> bool) -> Option<Message> {
+    fn censor(message: Message, is_censored: &dyn Fn(ClientId) -> bool) -> Option<Message> {
         let Message::Requests(Relayed { mut bundles, reorder, executed }) = message else { return Some(message) };
-        bundles.retain(|bundle| !censored(bundle.client()));
-        (!bundles.is_empty()).then_some(Message::Requests(Relayed { bundles, reorder, executed }))
+        bundles.retain(|bundle| !is_censored(bundle.client()));
+        if bundles.is_empty() {
+            return None;
+        }
+        Some(Message::Requests(Relayed { bundles, reorder, executed }))
     }
 }
 
@@ -49,7 +55,7 @@ fn domain(attacker: &Attacker<'_, Replica>) -> Domain {
 }
 
 /// Signs an altered view change again.
-fn sign_again(mut change: ViewChange, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
+fn sign_view_change(mut change: ViewChange, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
     change.signature = attacker.signature(change.replica, &change.statement(domain));
     Message::ViewChange(Arc::new(change))
 }
@@ -61,9 +67,9 @@ fn hide_prepared(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Opt
     }
     let mut prepared = change.prepared.clone();
     // Hide all prepared batches, or only the last, which few replicas may know.
-    let kept = if attacker.one_in(2) { 0 } else { prepared.len() - 1 };
-    prepared.truncate(kept);
-    Some(vec![sign_again(ViewChange { prepared, ..change.as_ref().clone() }, &domain(attacker), attacker)])
+    let kept_count = if attacker.one_in(2) { 0 } else { prepared.len() - 1 };
+    prepared.truncate(kept_count);
+    Some(vec![sign_view_change(ViewChange { prepared, ..change.as_ref().clone() }, &domain(attacker), attacker)])
 }
 
 fn false_new_view(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
@@ -71,56 +77,60 @@ fn false_new_view(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Op
     if attacker.plan.quorum.primary_of(honest.view) != Some(attacker.me) {
         return None; // Relayed for another primary.
     }
-    let mut lie = honest.as_ref().clone();
-    let low = lie.view_changes.iter().map(|change| change.low()).max().unwrap_or_default();
-    let null = Value::null().hash();
-    match (attacker.rng.below(3), lie.pre_prepares.last_mut()) {
-        (0, Some(last)) => last.hash = null,
+    let mut forgery = honest.as_ref().clone();
+    let low = forgery.view_changes.iter().map(|change| change.low()).max().unwrap_or_default();
+    let null_digest = Value::null().hash();
+    match (attacker.rng.below(3), forgery.pre_prepares.last_mut()) {
+        (0, Some(last)) => last.hash = null_digest,
         (1, Some(_)) => {
-            lie.pre_prepares.pop();
+            forgery.pre_prepares.pop();
         }
         (2, _) => {
-            lie.view_changes.pop();
+            forgery.view_changes.pop();
         }
         (_, None | Some(_)) => {
             let sequence = Sequence(low.0 + 1);
-            lie.pre_prepares = vec![Assigned { sequence, hash: null, signature: honest.signature }];
+            forgery.pre_prepares = vec![Assigned { sequence, hash: null_digest, signature: honest.signature }];
         }
     }
-    (lie != **honest).then(|| vec![sign_new_view(lie, attacker)])
+    if forgery == **honest {
+        return None;
+    }
+    Some(vec![sign_new_view(forgery, attacker)])
 }
 
-fn sign_new_view(mut lie: NewView, attacker: &mut Attacker<'_, Replica>) -> Message {
+fn sign_new_view(mut forgery: NewView, attacker: &mut Attacker<'_, Replica>) -> Message {
     let domain = domain(attacker);
-    for Assigned { sequence, hash, signature } in &mut lie.pre_prepares {
-        let subject = VoteTarget { view: lie.view, sequence: *sequence, hash: *hash };
+    for Assigned { sequence, hash, signature } in &mut forgery.pre_prepares {
+        let subject = VoteTarget { view: forgery.view, sequence: *sequence, hash: *hash };
         *signature = attacker.sign(&subject.pre_prepare(&domain));
     }
-    lie.signature = attacker.sign(&lie.statement(&domain));
-    Message::NewView(Arc::new(lie))
+    forgery.signature = attacker.sign(&forgery.statement(&domain));
+    Message::NewView(Arc::new(forgery))
 }
 
 /// Signs the message for another cluster.
 fn for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
-    let here = domain(attacker);
-    let there = Domain { cluster: here.cluster.wrapping_add(1), ..here };
+    let own_domain = domain(attacker);
+    let other_domain = Domain { cluster: own_domain.cluster.wrapping_add(1), ..own_domain };
     Some(match message {
-        Message::PrePrepare(said) => {
-            let signature = attacker.sign(&said.target().pre_prepare(&there));
-            Message::PrePrepare(PrePrepare { signature, ..said.clone() })
+        Message::PrePrepare(honest) => {
+            let signature = attacker.sign(&honest.target().pre_prepare(&other_domain));
+            Message::PrePrepare(PrePrepare { signature, ..honest.clone() })
         }
         Message::Prepare(Vote { subject, .. }) => {
-            Message::Prepare(Vote { subject: *subject, signature: attacker.sign(&subject.prepare(&there)) })
+            Message::Prepare(Vote { subject: *subject, signature: attacker.sign(&subject.prepare(&other_domain)) })
         }
         Message::Commit(Vote { subject, .. }) => {
-            Message::Commit(Vote { subject: *subject, signature: attacker.sign(&subject.commit(&there)) })
+            Message::Commit(Vote { subject: *subject, signature: attacker.sign(&subject.commit(&other_domain)) })
         }
-        Message::Checkpoint(said) => {
-            let signature = attacker.sign(&said.0.statement(&there));
-            Message::Checkpoint(Box::new((said.0, signature)))
+        Message::Checkpoint(honest) => {
+            let (checkpoint, _) = **honest;
+            let signature = attacker.sign(&checkpoint.statement(&other_domain));
+            Message::Checkpoint(Box::new((checkpoint, signature)))
         }
         Message::ViewChange(change) if change.replica == attacker.me => {
-            sign_again(change.as_ref().clone(), &there, attacker)
+            sign_view_change(change.as_ref().clone(), &other_domain, attacker)
         }
         _ => return None,
     })
@@ -129,60 +139,64 @@ fn for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) ->
 /// Adds a message for a view far ahead.
 fn inflate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let view = match message {
-        Message::PrePrepare(said) => said.view,
+        Message::PrePrepare(honest) => honest.view,
         Message::Prepare(vote) | Message::Commit(vote) => vote.subject.view,
         Message::ViewChange(change) => change.view,
         Message::StatusReport(report) => report.view,
         _ => return None,
     };
-    let view = Term(view.0.saturating_add(1 + attacker.rng.below(FAR)).min(Term::MAX.0));
+    let view = Term(view.0.saturating_add(1 + attacker.rng.below(MAX_INCREASE)).min(Term::MAX.0));
     let domain = domain(attacker);
-    let lie = match message {
+    let forgery = match message {
         Message::StatusReport(report) => {
             let mut report = report.clone();
-            (report.view, report.executed) = (view, Sequence(report.executed.0 + attacker.rng.below(FAR)));
+            report.view = view;
+            report.executed = Sequence(report.executed.0 + attacker.rng.below(MAX_INCREASE));
             Message::StatusReport(report)
         }
-        Message::PrePrepare(said) => {
-            let subject = VoteTarget { view, ..said.target() };
+        Message::PrePrepare(honest) => {
+            let subject = VoteTarget { view, ..honest.target() };
             Message::PrePrepare(PrePrepare {
                 view,
                 signature: attacker.sign(&subject.pre_prepare(&domain)),
-                ..said.clone()
+                ..honest.clone()
             })
         }
         _ => {
-            let (replica, signature) = (attacker.me, Signature([0; 64]));
-            sign_again(ViewChange { view, replica, stable: None, prepared: Vec::new(), signature }, &domain, attacker)
+            let change =
+                ViewChange { view, replica: attacker.me, stable: None, prepared: Vec::new(), signature: UNSIGNED };
+            sign_view_change(change, &domain, attacker)
         }
     };
-    Some(vec![message.clone(), lie])
+    Some(vec![message.clone(), forgery])
 }
 
 /// Adds a forged certificate.
 fn forge(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
-    let lie = match message {
+    let forgery = match message {
         Message::Prepare(vote) | Message::Commit(vote) => forged_decision(vote.subject, attacker),
-        Message::Checkpoint(said) => forged_checkpoint(said.0, attacker),
+        Message::Checkpoint(honest) => forged_checkpoint(honest.0, attacker),
         Message::ViewChange(change) if change.replica == attacker.me => forged_prepared(change, attacker),
         Message::NewView(new_view) if attacker.plan.quorum.primary_of(new_view.view) == Some(attacker.me) => {
             forged_view_changes(new_view, attacker)
         }
         _ => return None,
     };
-    let framed = framed(message, attacker);
-    Some(framed.into_iter().chain([lie, message.clone()]).collect())
+    Some(match forged_evidence(message, attacker) {
+        Some(evidence) => vec![evidence, forgery, message.clone()],
+        None => vec![forgery, message.clone()],
+    })
 }
 
 /// Forges evidence that an honest replica has committed two values.
-fn framed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+fn forged_evidence(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let Message::Commit(Vote { subject, .. }) = message else { return None };
     if !attacker.config.settings.evidence {
         return None;
     }
     let other = VoteTarget { hash: Value::null().hash(), ..*subject };
-    let words = [Attestation::Commit(*subject), Attestation::Commit(other)];
-    frame(&domain(attacker), words, attacker).map(Message::Evidence)
+    let attestations = [Attestation::Commit(*subject), Attestation::Commit(other)];
+    frame(&domain(attacker), attestations, attacker).map(Message::Evidence)
 }
 
 /// Forges a proof that the null request is committed at this sequence number.
@@ -203,28 +217,28 @@ fn forged_checkpoint(mut checkpoint: Checkpoint, attacker: &mut Attacker<'_, Rep
 /// Forges a view change that shows the null request as prepared.
 fn forged_prepared(change: &ViewChange, attacker: &mut Attacker<'_, Replica>) -> Message {
     let domain = domain(attacker);
-    let (view, sequence) = (Term(change.view.0.saturating_sub(1)), Sequence(change.low().0 + 1));
+    let view = Term(change.view.0.saturating_sub(1));
+    let sequence = Sequence(change.low().0 + 1);
     let subject = VoteTarget { view, sequence, hash: Value::null().hash() };
     let primary = attacker.plan.quorum.primary_of(view);
-    let certificate = attacker.certificate(|node| match Some(node) == primary {
-        true => subject.pre_prepare(&domain),
-        false => subject.prepare(&domain),
+    let certificate = attacker.certificate(|node| {
+        if Some(node) == primary { subject.pre_prepare(&domain) } else { subject.prepare(&domain) }
     });
-    let mut lie = change.clone();
-    lie.prepared.retain(|prepared| prepared.subject.sequence != sequence);
-    lie.prepared.insert(0, Arc::new(Prepared { subject, certificate }));
-    sign_again(lie, &domain, attacker)
+    let mut forgery = change.clone();
+    forgery.prepared.retain(|prepared| prepared.subject.sequence != sequence);
+    forgery.prepared.insert(0, Arc::new(Prepared { subject, certificate }));
+    sign_view_change(forgery, &domain, attacker)
 }
 
 /// Forges view changes in which no replica has prepared a batch.
 fn forged_view_changes(honest: &NewView, attacker: &mut Attacker<'_, Replica>) -> Message {
     let domain = domain(attacker);
-    let mut lie = honest.clone();
-    for change in &mut lie.view_changes {
-        let mut made_up = ViewChange { stable: None, prepared: Vec::new(), ..change.as_ref().clone() };
-        made_up.signature = attacker.signature(made_up.replica, &made_up.statement(&domain));
-        *change = Arc::new(made_up);
+    let mut forgery = honest.clone();
+    for change in &mut forgery.view_changes {
+        let mut empty_change = ViewChange { stable: None, prepared: Vec::new(), ..change.as_ref().clone() };
+        empty_change.signature = attacker.signature(empty_change.replica, &empty_change.statement(&domain));
+        *change = Arc::new(empty_change);
     }
-    lie.pre_prepares.clear();
-    sign_new_view(lie, attacker)
+    forgery.pre_prepares.clear();
+    sign_new_view(forgery, attacker)
 }

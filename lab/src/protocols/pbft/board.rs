@@ -14,10 +14,10 @@ use crate::protocols::replica::board;
 use crate::text::text;
 use crate::view::View;
 
-pub(crate) fn grids(view: &View, most: usize) -> Board {
+pub(crate) fn grids(view: &View, max_groups: usize) -> Board {
     let mut board = board::grids(view, &|_, detail, quorum| {
         let Detail::Pbft(replica) = detail else { return None };
-        Some((heading(replica), groups(replica, quorum, most)))
+        Some((heading(replica), groups(replica, quorum, max_groups)))
     });
     if let Board::Grids(grids) = &mut board {
         for grid in grids {
@@ -28,13 +28,13 @@ pub(crate) fn grids(view: &View, most: usize) -> Board {
 }
 
 /// The groups for the newest sequence numbers, and for a view change in progress.
-pub(crate) fn groups(replica: &ReplicaStatus, quorum: &ByzantineQuorum, most: usize) -> Vec<VoteGroup> {
-    let said = |slot: &&SlotStatus| slot.hash.is_some() || !slot.prepares.is_empty() || !slot.commits.is_empty();
-    let slots: Vec<&SlotStatus> = replica.slots.iter().filter(said).collect();
-    let next = (replica.phase == Phase::ViewChange).then(|| next_view(replica, quorum));
-    let room = most.saturating_sub(next.iter().len());
-    let newest = slots.iter().skip(slots.len().saturating_sub(room));
-    newest.map(|slot| group(slot, replica.primary, quorum)).chain(next).collect()
+pub(crate) fn groups(replica: &ReplicaStatus, quorum: &ByzantineQuorum, max_groups: usize) -> Vec<VoteGroup> {
+    let has_votes = |slot: &&SlotStatus| slot.hash.is_some() || !slot.prepares.is_empty() || !slot.commits.is_empty();
+    let slots: Vec<&SlotStatus> = replica.slots.iter().filter(has_votes).collect();
+    let view_change = if replica.phase == Phase::ViewChange { Some(view_change_group(replica, quorum)) } else { None };
+    let max_slots = if view_change.is_some() { max_groups.saturating_sub(1) } else { max_groups };
+    let newest = slots.iter().skip(slots.len().saturating_sub(max_slots));
+    newest.map(|slot| slot_group(slot, replica.primary, quorum)).chain(view_change).collect()
 }
 
 /// Describes the replica's current activity.
@@ -49,35 +49,35 @@ pub(crate) fn heading(replica: &ReplicaStatus) -> String {
     }
 }
 
-fn group(slot: &SlotStatus, primary: Option<NodeId>, quorum: &ByzantineQuorum) -> VoteGroup {
-    let ordered = |voter: &NodeId| match (Some(*voter) == primary, slot.prepares.contains(voter)) {
+fn slot_group(slot: &SlotStatus, primary: Option<NodeId>, quorum: &ByzantineQuorum) -> VoteGroup {
+    let pre_prepare_mark = |voter: &NodeId| match (Some(*voter) == primary, slot.prepares.contains(voter)) {
         (false, _) => VoteMark::Never,
         (true, true) => VoteMark::Received,
         (true, false) => VoteMark::Awaited,
     };
-    let prepared = |voter: &NodeId| match (Some(*voter) == primary, slot.prepares.contains(voter)) {
+    let prepare_mark = |voter: &NodeId| match (Some(*voter) == primary, slot.prepares.contains(voter)) {
         (true, true) => VoteMark::Counts,
         (true, false) => VoteMark::Never,
         (false, true) => VoteMark::Received,
         (false, false) => VoteMark::Awaited,
     };
     let column = |letter, name, marks: Vec<VoteMark>, needed, full| VoteColumn { letter, name, marks, needed, full };
-    let each = |mark: &dyn Fn(&NodeId) -> VoteMark| quorum.voters().iter().map(mark).collect::<Vec<_>>();
-    let reached = match (slot.executed, slot.committed, slot.prepared) {
+    let voter_marks = |mark: &dyn Fn(&NodeId) -> VoteMark| quorum.voters().iter().map(mark).collect::<Vec<_>>();
+    let progress = match (slot.executed, slot.committed, slot.prepared) {
         (true, ..) => (VoteProgress::Done, "executed"),
         (false, true, _) => (VoteProgress::Done, "committed"),
         (false, false, true) => (VoteProgress::Half, "prepared"),
         (false, false, false) => (VoteProgress::Open, "not prepared yet"),
     };
     let columns = vec![
-        column("pp", "pre-prepare", each(&ordered), 1, slot.hash.is_some()),
-        column("p", "prepare", each(&prepared), quorum.needed(), slot.prepared || slot.committed),
-        column("c", "commit", each(&received_from(&slot.commits)), quorum.needed(), slot.committed),
+        column("pp", "pre-prepare", voter_marks(&pre_prepare_mark), 1, slot.hash.is_some()),
+        column("p", "prepare", voter_marks(&prepare_mark), quorum.needed(), slot.prepared || slot.committed),
+        column("c", "commit", voter_marks(&received_from(&slot.commits)), quorum.needed(), slot.committed),
     ];
-    board::slot(slot.sequence, slot.hash, slot.requests, reached, columns)
+    board::slot(slot.sequence, slot.hash, slot.requests, progress, columns)
 }
 
-fn next_view(replica: &ReplicaStatus, quorum: &ByzantineQuorum) -> VoteGroup {
+fn view_change_group(replica: &ReplicaStatus, quorum: &ByzantineQuorum) -> VoteGroup {
     let by = &replica.view_changes;
     let column = VoteColumn::of("vc", "view change", quorum.voters(), by, quorum.needed());
     let view = replica.view;

@@ -19,30 +19,34 @@ pub(super) fn annotate(grid: &mut Grid, view: &View) {
     let is_current = |node: &&NodeView| grid.up && grid.votes && node.epoch() == view.epoch;
     let Some(hard) = view.nodes.get(&grid.node).filter(is_current).and_then(hard_state) else { return };
     for group in &mut grid.groups {
-        group.value = group.hash.map(|hash| value(view, hash)).unwrap_or_default();
+        group.value = group.hash.map(|hash| batch_label(view, hash)).unwrap_or_default();
     }
     let instance = grid.term.instance();
     let display = |prepared: &Prepared| PreparedCertificate {
         label: prepared.subject.sequence.to_string(),
-        value: value(view, prepared.subject.hash),
+        value: batch_label(view, prepared.subject.hash),
         term: prepared.subject.view.in_instance(instance),
         signers: prepared.certificate.voters().collect(),
     };
     let mut pending = hard.slots.iter().filter(|(sequence, _)| *sequence > hard.executed);
     grid.certificate = pending.find_map(|(_, slot)| slot.prepared.as_deref()).map(display);
-    grid.new_view = hard.new_view.as_deref().filter(|begun| is_recent(begun, hard)).map(|begun| {
-        let report = |change: &ViewChange| (change.replica, change.prepared.last().map(|prepared| display(prepared)));
-        NewViewDisplay {
-            term: begun.view.in_instance(instance),
-            view_changes: begun.view_changes.iter().map(|change| report(change)).collect(),
+    grid.new_view = match hard.new_view.as_deref() {
+        Some(new_view) if is_recent(new_view, hard) => {
+            let report =
+                |change: &ViewChange| (change.replica, change.prepared.last().map(|prepared| display(prepared)));
+            Some(NewViewDisplay {
+                term: new_view.view.in_instance(instance),
+                view_changes: new_view.view_changes.iter().map(|change| report(change)).collect(),
+            })
         }
-    });
+        _ => None,
+    };
 }
 
-fn is_recent(begun: &NewView, hard: &HardState) -> bool {
-    let last = begun.pre_prepares.last().map(|assigned| assigned.sequence);
-    let last = last.or_else(|| begun.view_changes.iter().map(|change| change.low()).max()).unwrap_or_default();
-    begun.view == hard.view && hard.executed.0 <= last.0.saturating_add(NEW_VIEW_BATCHES)
+fn is_recent(new_view: &NewView, hard: &HardState) -> bool {
+    let last = new_view.pre_prepares.last().map(|assigned| assigned.sequence);
+    let last = last.or_else(|| new_view.view_changes.iter().map(|change| change.low()).max()).unwrap_or_default();
+    new_view.view == hard.view && hard.executed.0 <= last.0.saturating_add(NEW_VIEW_BATCHES)
 }
 
 fn hard_state(node: &NodeView) -> Option<&HardState> {
@@ -50,7 +54,7 @@ fn hard_state(node: &NodeView) -> Option<&HardState> {
 }
 
 /// The label of a batch's first request and the number of further ones, from any replica that stores the batch.
-fn value(view: &View, hash: Hash256) -> String {
+fn batch_label(view: &View, hash: Hash256) -> String {
     let mut slots = view.nodes.values().filter_map(hard_state).flat_map(|hard| hard.slots.iter().rev());
     let Some(value) = slots.find_map(|(_, slot)| slot.value(hash)) else { return String::new() };
     let entries = value.batch().entries(LogIndex::ZERO, Term(0));

@@ -44,15 +44,18 @@ impl Explore for Settings {
     }
 
     fn sustain(&mut self, settings: SustainedSettings) {
-        (self.request_timeout, self.retransmit) = (settings.timeout, settings.retry);
+        self.request_timeout = settings.timeout;
+        self.retransmit = settings.retry;
         self.checkpoint_interval = settings.snapshot_interval;
         self.window = 4 * settings.snapshot_interval;
         self.chunk_bytes = settings.chunk_bytes;
     }
 
-    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, _voters: &[NodeId]) {
-        self.complain_on_timeout |= plan.varied && drawn.complains;
-        if plan.varied && drawn.limits == Limits::Bytes {
+    fn vary(&mut self, plan: &FaultPlan, variation: &Variation, _voters: &[NodeId]) {
+        if plan.varied && variation.complains {
+            self.complain_on_timeout = true;
+        }
+        if plan.varied && variation.limits == Limits::Bytes {
             self.checkpoint_bytes = 4_096;
             self.limits.reply_bytes = 4_096;
         }

@@ -13,14 +13,17 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         Message::Requests(relayed) => {
             shared::forwarded(relayed.bundles.iter().map(|bundle| bundle.proposals().len()).sum())
         }
-        Message::PrePrepare(proposal) => about(MessageKind::Proposal, "Pre-prepare s{n}", proposal.target())
+        Message::PrePrepare(proposal) => phase_message(MessageKind::Proposal, "Pre-prepare s{n}", proposal.target())
             .with(values![m = Count::Requests(proposal.value.batch().len() as u64)])
             .with_summary("{from} tells {to} that sequence number {n} is assigned to {m}"),
-        Message::Prepare(vote) => about(MessageKind::Prepare, "Prepare s{n}", vote.subject)
+        Message::Prepare(vote) => phase_message(MessageKind::Prepare, "Prepare s{n}", vote.subject)
             .with_summary("{from} tells {to} that it accepts the pre-prepare for sequence number {n}"),
-        Message::Commit(vote) => about(MessageKind::Commit, "Commit s{n}", vote.subject)
+        Message::Commit(vote) => phase_message(MessageKind::Commit, "Commit s{n}", vote.subject)
             .with_summary("{from} tells {to} that it has prepared sequence number {n}"),
-        Message::Checkpoint(signed) => shared::checkpoint(&signed.0).with(values![index = signed.0.index]),
+        Message::Checkpoint(signed) => {
+            let (checkpoint, _) = &**signed;
+            shared::checkpoint(checkpoint).with(values![index = checkpoint.index])
+        }
         Message::ViewChange(change) => {
             let prepared = sequences(change.prepared.iter().map(|prepared| prepared.subject.sequence));
             MessageKind::ViewChange
@@ -31,12 +34,12 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
                 .in_term(change.view)
                 .with_summary("{from} tells {to} that it wants to change to view {v}")
         }
-        Message::NewView(begun) => {
-            let by: Vec<_> = begun.view_changes.iter().map(|change| change.replica).collect();
-            let ordered = sequences(begun.pre_prepares.iter().map(|assigned| assigned.sequence));
+        Message::NewView(new_view) => {
+            let senders: Vec<_> = new_view.view_changes.iter().map(|change| change.replica).collect();
+            let assigned_sequences = sequences(new_view.pre_prepares.iter().map(|assigned| assigned.sequence));
             MessageKind::NewView
-                .display("New-view {v}", values![v = begun.view, V = by, O = ordered])
-                .in_term(begun.view)
+                .display("New-view {v}", values![v = new_view.view, V = senders, O = assigned_sequences])
+                .in_term(new_view.view)
                 .with_summary("{from} shows {to} that view {v} begins")
         }
         Message::StatusReport(status) => MessageKind::Question
@@ -44,16 +47,16 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             .in_term(status.view),
         Message::Committed(committed) => MessageDisplay {
             vote_tag: None,
-            ..about(MessageKind::Proof, "Proof that s{n} is committed", committed.proof.subject)
+            ..phase_message(MessageKind::Proof, "Proof that s{n} is committed", committed.proof.subject)
         },
         Message::Stable(stable) => shared::stable(&stable.proof.checkpoint),
-        Message::FetchValues(wanted) => {
-            MessageKind::Question.display("Fetch batches", values![n = sequences(wanted.iter().map(|(n, _)| *n))])
+        Message::FetchValues(request) => {
+            MessageKind::Question.display("Fetch batches", values![n = sequences(request.iter().map(|(n, _)| *n))])
         }
         Message::Body(n, value) => {
             MessageKind::Proof.display("Batch s{n}", values![n, d = value.hash()]).in_term(value.origin())
         }
-        Message::FetchChunk(wanted) => shared::fetch_chunk(wanted),
+        Message::FetchChunk(request) => shared::fetch_chunk(request),
         Message::Chunk(chunk) => shared::chunk(chunk),
         Message::Evidence(evidence) => shared::evidence(evidence),
         Message::Probe(probe) => shared::probe(probe),
@@ -70,11 +73,15 @@ pub(super) fn vote_tag(sequence: Sequence, hash: Hash256) -> VoteTag {
     VoteTag { prefix: "s", number: sequence.0, hash }
 }
 
-fn about(kind: MessageKind, name: &str, pbft::VoteTarget { view, sequence, hash }: pbft::VoteTarget) -> MessageDisplay {
+fn phase_message(
+    kind: MessageKind,
+    name: &str,
+    pbft::VoteTarget { view, sequence, hash }: pbft::VoteTarget,
+) -> MessageDisplay {
     kind.display(name, values![v = view, n = sequence, d = hash]).in_term(view).about(vote_tag(sequence, hash))
 }
 
 fn sequences(sequences: impl Iterator<Item = Sequence>) -> String {
-    let all: Vec<String> = sequences.map(|sequence| sequence.text()).collect();
-    if all.is_empty() { "none".into() } else { all.join(", ") }
+    let labels: Vec<String> = sequences.map(|sequence| sequence.text()).collect();
+    if labels.is_empty() { "none".into() } else { labels.join(", ") }
 }

@@ -30,12 +30,12 @@ pub(crate) fn of(message: &Message) -> Option<MessageRole> {
     Some(match message {
         Message::Requests(relayed) => MessageRole::Forward(requests(&relayed.bundles)),
         Message::PrePrepare(proposal) => {
-            MessageRole::Of(slot(proposal.target()), 0, requests(proposal.value.batch().bundles()))
+            MessageRole::Of(round_key(proposal.target()), 0, requests(proposal.value.batch().bundles()))
         }
-        Message::Prepare(vote) => slot(vote.subject).phase(1),
-        Message::Commit(vote) => slot(vote.subject).phase(2),
+        Message::Prepare(vote) => round_key(vote.subject).phase(1),
+        Message::Commit(vote) => round_key(vote.subject).phase(2),
         Message::ViewChange(change) => VIEW_CHANGE.round(change.view, 0).phase(0),
-        Message::NewView(begun) => VIEW_CHANGE.round(begun.view, 0).phase(1),
+        Message::NewView(new_view) => VIEW_CHANGE.round(new_view.view, 0).phase(1),
         Message::Later { epoch, message } => of(message)?.within(*epoch, 0),
         Message::Checkpoint(_)
         | Message::StatusReport(_)
@@ -52,6 +52,6 @@ pub(crate) fn of(message: &Message) -> Option<MessageRole> {
     })
 }
 
-fn slot(subject: VoteTarget) -> RoundKey {
+fn round_key(subject: VoteTarget) -> RoundKey {
     NORMAL.round(subject.view, subject.sequence.0)
 }

@@ -67,8 +67,8 @@ pub(crate) fn appended<'a>(node: &NodeView, batches: impl Iterator<Item = (&'a B
 /// The requests of the pre-prepares that a replica has accepted and not yet executed.
 pub(super) fn accepted(node: &NodeView) -> Vec<Entry> {
     let Some(hard) = hard(node) else { return Vec::new() };
-    let open = hard.slots.iter().filter(|(sequence, _)| *sequence > hard.executed);
-    let values = open.filter_map(|(_, slot)| slot.value(slot.accepted?.0.hash));
+    let unexecuted = hard.slots.iter().filter(|(sequence, _)| *sequence > hard.executed);
+    let values = unexecuted.filter_map(|(_, slot)| slot.value(slot.accepted?.0.hash));
     appended(node, values.map(|value| (value.batch(), value.origin())))
 }
 
@@ -79,16 +79,17 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
     let slots = || honest().flat_map(|replica| &replica.slots).filter(|slot| slot.hash.is_some());
     let mut sets = Vec::new();
     if let Some(newest) = slots().map(|slot| slot.sequence).max() {
-        let rivals = || slots().filter(|slot| slot.sequence == newest);
-        for hash in small_sort::distinct(rivals().filter_map(|slot| slot.hash)) {
+        let newest_slots = || slots().filter(|slot| slot.sequence == newest);
+        for hash in small_sort::distinct(newest_slots().filter_map(|slot| slot.hash)) {
             let Some(ShownValue { label, .. }) = first_value(view, newest, hash) else { continue };
-            let votes = rivals().filter(|slot| slot.hash == Some(hash)).flat_map(|slot| &slot.prepares);
+            let votes = newest_slots().filter(|slot| slot.hash == Some(hash)).flat_map(|slot| &slot.prepares);
             let nodes: Vec<NodeId> = small_sort::distinct(votes.copied());
             sets.push(NodeSet { nodes, predicate: text!("voted for {label}", label), term: None });
         }
     }
     if let Some(replica) = honest().max_by_key(|replica| (replica.view, replica.view_changes.len())) {
-        let (nodes, predicate) = (replica.view_changes.clone(), text!("want view {view}", view = replica.view));
+        let nodes = replica.view_changes.clone();
+        let predicate = text!("want view {view}", view = replica.view);
         sets.push(NodeSet { nodes, predicate, term: Some(replica.view) });
     }
     sets.retain(|set| !set.nodes.is_empty());
@@ -98,7 +99,7 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
 /// The first request of a batch, from any replica that stores it.
 fn first_value(view: &View, sequence: Sequence, hash: Hash256) -> Option<ShownValue> {
     let slots = view.nodes.values().filter_map(hard).flat_map(|hard| &hard.slots);
-    let value = slots.filter(|(at, _)| *at == sequence).find_map(|(_, slot)| slot.value(hash))?;
+    let value = slots.filter(|(slot_sequence, _)| *slot_sequence == sequence).find_map(|(_, slot)| slot.value(hash))?;
     value.batch().entries(LogIndex::ZERO, value.origin()).iter().next().map(ShownValue::of)
 }
 
@@ -107,9 +108,8 @@ fn hard(node: &NodeView) -> Option<&HardState> {
 }
 
 fn replica(node: &NodeView) -> Option<&ReplicaStatus> {
-    if let Detail::Pbft(replica) = node.status.detail.as_deref().filter(|_| is_running(node))? {
-        Some(replica)
-    } else {
-        None
+    match node.status.detail.as_deref() {
+        Some(Detail::Pbft(replica)) if is_running(node) => Some(replica),
+        _ => None,
     }
 }

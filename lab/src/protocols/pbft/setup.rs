@@ -76,7 +76,7 @@ impl Configure for Settings {
 }
 
 pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
-    kind == match message {
+    let message_kind = match message {
         Message::Requests(_) => "request",
         Message::PrePrepare(_) => "pre-prepare",
         Message::Prepare(_) => "prepare",
@@ -95,7 +95,8 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
         | Message::Chunk(_)
         | Message::Probe(_)
         | Message::Evidence(_) => "catch-up",
-    }
+    };
+    kind == message_kind
 }
 
 /// The scenario name for the kind of an epoch message. Shared by all protocols with epochs.

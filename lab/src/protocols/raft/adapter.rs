@@ -51,7 +51,7 @@ impl SimProtocol for ProtocolNode {
     }
 
     fn count_sent(&self, message: &Message, config: &Self::Config, coverage: &mut Coverage) {
-        sent(coverage, message, self.log(), config);
+        count_message(coverage, message, self.log(), config);
     }
 
     fn own_config(config: AnyConfig) -> Option<Self::Config> {
@@ -65,7 +65,7 @@ impl SimProtocol for ProtocolNode {
 
 /// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
-    *match event {
+    let counter = match event {
         Event::SnapshotTransferResumed { .. } => &mut coverage.transfers_resumed,
         Event::SnapshotPartsDropped { by: Some(_), .. } => &mut coverage.transfers_superseded,
         Event::SnapshotPartsDropped { by: None, .. } => &mut coverage.transfers_not_needed,
@@ -79,23 +79,27 @@ pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
         Event::SnapshotStarted { reason: SnapshotReason::Bytes(_), .. } => &mut coverage.snapshots_by_bytes,
         Event::SnapshotStarted { reason: SnapshotReason::Interval(_), .. } => &mut coverage.snapshots_by_interval,
         _ => return, // Most events have no counter.
-    } += 1;
+    };
+    *counter += 1;
 }
 
 /// Updates the coverage counters for a sent message. `log` and `config` determine which limit capped an append.
-fn sent(coverage: &mut Coverage, message: &Message, log: &Log, config: &Config<Switches>) {
-    let is_part = |message: &Message| matches!(message, Message::InstallSnapshot(part) if !part.data.is_empty());
-    coverage.snapshot_parts += u64::from(is_part(message));
-    coverage.relayed += u64::from(matches!(message, Message::Relayed(_)));
-    if let Message::AppendEntries(append) = message {
-        sent_entries(coverage, append, log, config);
+fn count_message(coverage: &mut Coverage, message: &Message, log: &Log, config: &Config<Switches>) {
+    match message {
+        Message::InstallSnapshot(chunk) if !chunk.data.is_empty() => coverage.snapshot_parts += 1,
+        Message::Relayed(_) => coverage.relayed += 1,
+        Message::AppendEntries(append) => count_append(coverage, append, log, config),
+        _ => {}
     }
 }
 
-fn sent_entries(coverage: &mut Coverage, append: &AppendEntries, log: &Log, config: &Config<Switches>) {
+fn count_append(coverage: &mut Coverage, append: &AppendEntries, log: &Log, config: &Config<Switches>) {
     let Some(last) = append.entries.last() else { return };
     let count = append.entries.len() as u64;
-    coverage.batched += if count > 1 { count } else { 0 };
+    if count > 1 {
+        coverage.batched += count;
+    }
+
     let Some(next) = log.get(last.index.next()) else { return };
     let bytes = append.entries.iter().chain([next]).map(|entry| entry.payload.len() as u64).sum::<u64>();
     if count >= u64::from(config.max_entries_per_append) {

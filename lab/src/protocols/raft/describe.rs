@@ -468,7 +468,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         }
         Event::LeadershipPreferred { to, zone, own, calm } => {
             // Zones are displayed 1-based.
-            let (zone, own) = (zone.saturating_add(1), own.map(|own| text!("zone {own}", own = own.saturating_add(1))));
+            let zone = zone.saturating_add(1);
+            let own = own.map(|own| text!("zone {own}", own = own.saturating_add(1)));
             with!(out, to, zone, own, calm)
                 .set_sentence(
                     "{node} wants {to} to lead: {to} is in preferred zone {zone}, and {node} in {own}. {to} is \

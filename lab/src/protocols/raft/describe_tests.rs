@@ -147,7 +147,8 @@ fn one_of_each() -> Vec<Event> {
             needed: 3,
         });
     }
-    let (index, base) = (LogIndex(9), LogIndex(4));
+    let index = LogIndex(9);
+    let base = LogIndex(4);
     for reason in [
         SnapshotReason::Entries(5),
         SnapshotReason::Bytes(5),
@@ -162,7 +163,9 @@ fn one_of_each() -> Vec<Event> {
     for commit in [base, index] {
         events.push(Event::SnapshotNotNeeded { leader: NodeId(1), index, commit });
     }
-    let (leader, follower, next) = (NodeId(1), NodeId(2), LogIndex(3));
+    let leader = NodeId(1);
+    let follower = NodeId(2);
+    let next = LogIndex(3);
     events.extend([
         Event::FeederChosen { node: follower, feeder: Some(NodeId(3)) },
         Event::FeederChosen { node: follower, feeder: None },

@@ -30,7 +30,7 @@ struct Copies {
 
 /// Counts the copies of an entry. Fills `{nodes}`; `{have}`, `{of}` and `{needed}` for the voters; and the same with
 /// `old_` for the outgoing half of a joint configuration.
-fn count(view: &View, index: LogIndex, term: Term, out: &mut Description) -> Copies {
+fn count_copies(view: &View, index: LogIndex, term: Term, out: &mut Description) -> Copies {
     let members = view.members();
     let mut copies = Copies { is_joint: members.is_joint(), ..Copies::default() };
     for member in members.members() {
@@ -50,7 +50,8 @@ fn count(view: &View, index: LogIndex, term: Term, out: &mut Description) -> Cop
         let have = half.iter().filter(|voter| copies.durable.contains(voter)).count();
         (have, half.len(), majority(u32::try_from(half.len()).unwrap_or(u32::MAX)))
     };
-    let ((have, of, needed), (old_have, old_of, old_needed)) = (tally(&members.voters), tally(&members.outgoing));
+    let (have, of, needed) = tally(&members.voters);
+    let (old_have, old_of, old_needed) = tally(&members.outgoing);
     with!(out, nodes = copies.durable, have, of, needed, old_have, old_of, old_needed);
     let on_disk =
         out.fill(if copies.is_joint { "{have} of {of} and {old_have} of {old_of}" } else { "{have} of {of}" });
@@ -61,22 +62,19 @@ fn count(view: &View, index: LogIndex, term: Term, out: &mut Description) -> Cop
 
 pub(super) fn support(_: Records<'_, '_>, view: &View, index: LogIndex, term: Term) -> CommitSupport {
     let mut out = Description::new(NodeId::default(), true);
-    let copies = count(view, index, term, &mut out);
-    let words = out.fill(match copies.is_joint {
-        true => "on {have} of {of} new and {old_have} of {old_of} old disks",
-        false => "on {have} of {of} disks",
-    });
-    CommitSupport { by: copies.durable, words }
+    let copies = count_copies(view, index, term, &mut out);
+    let template = if copies.is_joint {
+        "on {have} of {of} new and {old_have} of {old_of} old disks"
+    } else {
+        "on {have} of {of} disks"
+    };
+    CommitSupport { by: copies.durable, words: out.fill(template) }
 }
 
 pub(super) fn committed(records: Records<'_, '_>, view: &View, index: LogIndex, term: Term, out: &mut Description) {
-    // An entry of an older term is committed with a later entry of the leader's own term.
-    let counted = counted_with(records, index).filter(|(with, _)| *with > index);
-    let own = |with: LogIndex| view.nodes.values().find_map(|node| node.term_at(with));
-    let counted = counted.and_then(|(with, known)| Some((with, known.or_else(|| own(with))?)));
-    let (with, of_leader) = counted.filter(|(_, of_leader)| *of_leader > term).unwrap_or((index, term));
-    let copies = count(view, with, of_leader, out);
-    with!(out, with = of_term(with, of_leader), term = of_leader).set_sentence(match (with == index, copies.is_joint) {
+    let (counted_index, counted_term) = later_committing_entry(records, view, index, term).unwrap_or((index, term));
+    let copies = count_copies(view, counted_index, counted_term, out);
+    let template = match (counted_index == index, copies.is_joint) {
         _ if !copies.is_quorum => {
             "Entry {entry} is committed: a majority stored it during term {term}. Now {have} of {of} voters hold it on \
              disk ({nodes})."
@@ -93,42 +91,58 @@ pub(super) fn committed(records: Records<'_, '_>, view: &View, index: LogIndex, 
             "Entry {entry} is committed together with entry {with}: {have} of {of} voters hold that one on disk \
              ({nodes}), and a majority stored it during term {term}."
         }
-    });
+    };
+    with!(out, with = of_term(counted_index, counted_term), term = counted_term).set_sentence(template);
+}
+
+/// An entry of an older term is committed with a later entry of the leader's own term. Returns that later entry.
+fn later_committing_entry(
+    records: Records<'_, '_>,
+    view: &View,
+    index: LogIndex,
+    term: Term,
+) -> Option<(LogIndex, Term)> {
+    let (last_index, recorded_term) = last_committed_with(records, index)?;
+    let last_term = recorded_term.or_else(|| view.nodes.values().find_map(|node| node.term_at(last_index)))?;
+    if last_index > index && last_term > term { Some((last_index, last_term)) } else { None }
 }
 
 /// The last entry that was committed together with the one at `index`, and its term if the records have it.
-fn counted_with<'a>(
+fn last_committed_with<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     index: LogIndex,
 ) -> Option<(LogIndex, Option<Term>)> {
     let mut batch: Option<(Option<RecordId>, LogIndex, Term)> = None;
-    let mut counted = None;
+    let mut commit_end = None;
     for record in newest_first {
         match &record.body {
             // Entries that are committed together share one cause. The scan meets the last of them first.
             Body::Decided { index: last, term } => {
-                let begun = batch.filter(|(cause, ..)| *cause == record.cause);
-                let (_, with, of_leader) = *batch.insert(begun.unwrap_or((record.cause, *last, *term)));
+                let (batch_index, batch_term) = match batch {
+                    Some((cause, batch_index, batch_term)) if cause == record.cause => (batch_index, batch_term),
+                    _ => (*last, *term),
+                };
+                batch = Some((record.cause, batch_index, batch_term));
                 if *last == index {
-                    return Some((with, Some(of_leader)));
+                    return Some((batch_index, Some(batch_term)));
                 }
             }
             Body::Event(AnyEvent::Raft(Event::CommitAdvanced { from, to, reason: CommitReason::QuorumHolds }))
                 if *from < index && index <= *to =>
             {
-                counted = Some((*to, None));
+                commit_end = Some((*to, None));
             }
             _ => {}
         }
     }
-    counted
+    commit_end
 }
 
 pub(super) fn uncommitted(view: &View, index: LogIndex, term: Term, out: &mut Description) {
-    let copies = count(view, index, term, out);
+    let copies = count_copies(view, index, term, out);
     let leader = view.leader().and_then(|leader| Some((leader, view.nodes.get(&leader)?.status.term)));
     with!(out, held = copies.durable.len()).clause("who", if copies.durable.is_empty() { "" } else { " ({nodes})" });
-    match leader.filter(|(_, leads)| *leads > term) {
+    match leader.filter(|(_, leader_term)| *leader_term > term) {
         _ if !copies.is_quorum && copies.is_joint => out.set_sentence(
             "Entry {entry} is not committed: joint consensus needs {needed} new and {old_needed} old voters, but \
              {have} and {old_have} hold it on disk{who}.",
@@ -148,13 +162,13 @@ pub(super) fn uncommitted(view: &View, index: LogIndex, term: Term, out: &mut De
              node that is still in term {term}, and no node's commit index covers it.",
         ),
     };
-    let others = [
+    let notes = [
         (!copies.is_quorum, copies.unsynced, "In memory only: {nodes}."),
         (!copies.is_quorum, copies.lacking, "Missing on: {nodes}."),
         (true, copies.voteless, "Copies on non-voters, which do not count: {nodes}."),
     ];
-    for (matters, nodes, template) in &others {
-        if *matters && !nodes.is_empty() {
+    for (is_relevant, nodes, template) in &notes {
+        if *is_relevant && !nodes.is_empty() {
             out.add_sentence(&text!(template, nodes));
         }
     }

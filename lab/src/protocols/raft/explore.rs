@@ -62,35 +62,39 @@ impl Explore for Settings {
         self.set_profile(pace.0);
     }
 
-    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, voters: &[NodeId]) {
-        let (raft, usual) = (&mut self.config, Self::of(self.profile).config);
-        if plan.zones && drawn.zones {
+    fn vary(&mut self, plan: &FaultPlan, variation: &Variation, voters: &[NodeId]) {
+        let default_config = Self::of(self.profile).config;
+        let config = &mut self.config;
+        if plan.zones && variation.zones {
             // Prefer two zones, each with a third of the nodes.
-            raft.leader_zones = voters.chunks(voters.len().div_ceil(3)).take(2).map(<[NodeId]>::to_vec).collect();
+            let zone_size = voters.len().div_ceil(3);
+            config.leader_zones = voters.chunks(zone_size).take(2).map(<[NodeId]>::to_vec).collect();
         }
         if !plan.varied {
             return;
         }
-        match drawn.limits {
+        match variation.limits {
             Limits::Bytes => {}
             Limits::Entries => {
-                (raft.max_entries_per_append, raft.max_entries_in_flight, raft.max_uncommitted) = (2, 4, 6);
-                raft.max_bytes_per_append = usual.max_bytes_per_append;
-                raft.max_bytes_in_flight = usual.max_bytes_in_flight;
-                raft.max_uncommitted_bytes = usual.max_uncommitted_bytes;
+                config.max_entries_per_append = 2;
+                config.max_entries_in_flight = 4;
+                config.max_uncommitted = 6;
+                config.max_bytes_per_append = default_config.max_bytes_per_append;
+                config.max_bytes_in_flight = default_config.max_bytes_in_flight;
+                config.max_uncommitted_bytes = default_config.max_uncommitted_bytes;
             }
             Limits::Append => {
-                raft.max_bytes_per_append = 50;
-                raft.max_bytes_in_flight = 200;
-                raft.max_uncommitted_bytes = usual.max_uncommitted_bytes;
+                config.max_bytes_per_append = 50;
+                config.max_bytes_in_flight = 200;
+                config.max_uncommitted_bytes = default_config.max_uncommitted_bytes;
             }
         }
-        let own = raft.snapshots;
-        raft.snapshots = match drawn.snapshots {
-            SnapshotTrigger::Entries => own,
-            SnapshotTrigger::Bytes => SnapshotConfig { threshold: 0, threshold_bytes: 200, ..own },
+        let snapshots = config.snapshots;
+        config.snapshots = match variation.snapshots {
+            SnapshotTrigger::Entries => snapshots,
+            SnapshotTrigger::Bytes => SnapshotConfig { threshold: 0, threshold_bytes: 200, ..snapshots },
             SnapshotTrigger::Interval => {
-                SnapshotConfig { threshold: 0, interval: TimeDelta::from_millis(1_000), ..own }
+                SnapshotConfig { threshold: 0, interval: TimeDelta::from_millis(1_000), ..snapshots }
             }
         };
     }
@@ -113,7 +117,8 @@ impl Explore for Settings {
 
     fn sustain(&mut self, settings: SustainedSettings) {
         let config = &mut self.config;
-        (config.election_timeout, config.heartbeat) = (settings.timeout, settings.retry);
+        config.election_timeout = settings.timeout;
+        config.heartbeat = settings.retry;
         config.snapshots.threshold = settings.snapshot_interval;
         config.snapshots.retained_entries = settings.snapshot_interval / 4;
         config.snapshots.chunk_bytes = settings.chunk_bytes;

@@ -29,10 +29,10 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         }
         Message::RequestVoteReply(reply) => vote(MessageKind::VoteReply, "RequestVote denied", reply)
             .with_summary("{from} denies {to} its vote, and is in term {term}"),
-        Message::AppendEntries(sent) => append(sent),
+        Message::AppendEntries(request) => append(request),
         Message::FeedEdge(feed) => append(&feed.append).with(values![subscription = feed.subscription]),
         Message::Relayed(relayed) => append(&relayed.append).with(values![leader = relayed.leader]),
-        Message::Relay(order) => relay(order),
+        Message::Relay(request) => relay(request),
         Message::AppendEntriesReply(reply) => append_reply(reply),
         Message::InstallSnapshot(chunk) => install(chunk),
         Message::InstallSnapshotReply(reply) => install_reply(reply),
@@ -41,7 +41,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             .in_term(request.term)
             .with_summary("{from} asks {to} for a read index"),
         Message::ReadIndexReply(reply) => {
-            let (name, says) = match reply.index {
+            let (name, summary) = match reply.index {
                 Some(_) => ("ReadIndex {readIndex}", "{from} tells {to} that a read has to wait for entry {readIndex}"),
                 None => ("ReadIndex rejected", "{from} rejects {to}'s ReadIndex request because it is not the leader"),
             };
@@ -49,11 +49,11 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
                 .display(name, values![term = reply.term, token = reply.token.sequence, readIndex = reply.index])
                 .in_term(reply.term)
                 .granted(reply.index.is_some())
-                .with_summary(says)
+                .with_summary(summary)
         }
-        Message::TimeoutNow(order) => MessageKind::TimeoutNow
-            .display("TimeoutNow", values![term = order.term])
-            .in_term(order.term)
+        Message::TimeoutNow(request) => MessageKind::TimeoutNow
+            .display("TimeoutNow", values![term = request.term])
+            .in_term(request.term)
             .with_summary("{from} tells {to} to start an election immediately"),
     }
 }
@@ -72,14 +72,18 @@ fn vote(kind: MessageKind, name: &str, reply: &RequestVoteReply) -> MessageDispl
 
 fn append(append: &AppendEntries) -> MessageDisplay {
     /// The maximum number of entries to list.
-    const LISTED: usize = 8;
+    const MAX_LISTED_ENTRIES: usize = 8;
     let labels = append.entries.iter().map(|sent| format!("{} {}", pair(sent.index, sent.term), entry(sent).label));
-    let more = (append.entries.len() > LISTED).then(|| format!("+{}", append.entries.len() - LISTED));
-    let listed: Vec<String> = labels.take(LISTED).chain(more).collect();
+    let mut listed: Vec<String> = labels.take(MAX_LISTED_ENTRIES).collect();
+    if append.entries.len() > MAX_LISTED_ENTRIES {
+        listed.push(format!("+{}", append.entries.len() - MAX_LISTED_ENTRIES));
+    }
     let listed = if listed.is_empty() { "[]".into() } else { listed.join(", ") };
-    let display = match append.entries.first().zip(append.entries.last()).map(|(first, last)| (first.index, last.index))
-    {
-        Some((first, last)) => {
+
+    let display = match append.entries.first().zip(append.entries.last()) {
+        Some((first_entry, last_entry)) => {
+            let first = first_entry.index;
+            let last = last_entry.index;
             let name = if first == last { "AppendEntries {first}" } else { "AppendEntries {first}–{last}" };
             MessageKind::Append
                 .display(&text!(name, first, last), &[])
@@ -134,17 +138,16 @@ fn append_reply(reply: &AppendEntriesReply) -> MessageDisplay {
 }
 
 fn install(InstallSnapshot { term, meta, offset, data, total, .. }: &InstallSnapshot) -> MessageDisplay {
-    let (index, end) = (meta.index, offset.saturating_add(data.len() as u64));
-    let display = match data.is_empty() {
-        true => MessageKind::Heartbeat
-            .display(&text!("InstallSnapshot {index} (heartbeat)", index), &[])
-            .with_summary(HEARTBEAT),
-        false => MessageKind::Snapshot
-            .display(
-                &text!("InstallSnapshot {index}, bytes {offset} to {end} of {total}", index, offset, end, total),
-                &[],
-            )
-            .with_summary("{from} sends {to} a chunk of its snapshot through entry {lastIncludedIndex}"),
+    let index = meta.index;
+    let end = offset.saturating_add(data.len() as u64);
+    let display = if data.is_empty() {
+        let name = text!("InstallSnapshot {index} (heartbeat)", index);
+        MessageKind::Heartbeat.display(&name, &[]).with_summary(HEARTBEAT)
+    } else {
+        let name = text!("InstallSnapshot {index}, bytes {offset} to {end} of {total}", index, offset, end, total);
+        MessageKind::Snapshot
+            .display(&name, &[])
+            .with_summary("{from} sends {to} a chunk of its snapshot through entry {lastIncludedIndex}")
     };
     display
         .in_term(*term)

@@ -33,12 +33,11 @@ pub(crate) fn message_role(message: &Message, from: NodeId) -> Option<MessageRol
     match message {
         Message::PreVote(request) => Some(ELECTION.round(request.term, 0).owned_by(from).phase(0)),
         Message::RequestVote(request) => Some(ELECTION.round(request.term, 0).owned_by(from).phase(2)),
-        Message::AppendEntries(sent) => append(sent),
+        Message::AppendEntries(request) => append(request),
         Message::FeedEdge(feed) => append(&feed.append),
         Message::Relayed(relayed) => append(&relayed.append),
-        Message::InstallSnapshot(chunk) => {
-            (!chunk.data.is_empty()).then(|| CHUNK.round(chunk.term, chunk.offset).phase(0))
-        }
+        Message::InstallSnapshot(chunk) if chunk.data.is_empty() => None,
+        Message::InstallSnapshot(chunk) => Some(CHUNK.round(chunk.term, chunk.offset).phase(0)),
         Message::PreVoteReply(_)
         | Message::RequestVoteReply(_)
         | Message::AppendEntriesReply(_)
@@ -50,9 +49,6 @@ pub(crate) fn message_role(message: &Message, from: NodeId) -> Option<MessageRol
 /// An append belongs to the round of its last entry.
 fn append(append: &AppendEntries) -> Option<MessageRole> {
     let last = append.entries.last()?;
-    Some(MessageRole::Of(
-        ENTRY.round(append.term, last.index.0),
-        0,
-        append.entries.iter().filter_map(request_of).collect(),
-    ))
+    let requests = append.entries.iter().filter_map(request_of).collect();
+    Some(MessageRole::Of(ENTRY.round(append.term, last.index.0), 0, requests))
 }

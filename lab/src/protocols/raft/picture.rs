@@ -18,7 +18,7 @@ pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Opt
         Message::PreVoteReply(_) => MessageLabel::named("pre-vote"),
         Message::RequestVote(_) => MessageLabel::named("RequestVote"),
         Message::RequestVoteReply(_) => MessageLabel::named("vote"),
-        Message::AppendEntries(sent) => append(sent),
+        Message::AppendEntries(request) => append(request),
         Message::FeedEdge(feed) => append(&feed.append),
         Message::Relayed(relayed) => append(&relayed.append),
         Message::AppendEntriesReply(reply) => match reply.outcome {
@@ -41,12 +41,14 @@ pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Opt
 fn acknowledgement(index: LogIndex, Delivery { view, message, receiver }: Delivery<'_>) -> MessageLabel {
     let is_sender = |progress: &&Progress| Endpoint::Node(progress.node) == message.from;
     let progress = receiver.and_then(|leader| leader.status.progress.iter().find(is_sender));
-    let says_the_same = |other: &MessageView| {
+    let is_same_reply = |other: &MessageView| {
         let Content::Peer(AnyMessage::Raft(Message::AppendEntriesReply(reply))) = &other.content else { return false };
         other.from == message.from && reply.outcome == AppendOutcome::Matched(index)
     };
-    let first = view.messages.values().find(|other| says_the_same(other));
-    if progress.is_none_or(|progress| progress.matched >= index) || first.is_some_and(|first| first != message) {
+    let first = view.messages.values().find(|other| is_same_reply(other));
+    let raises_match_index = progress.is_some_and(|progress| progress.matched < index);
+    let is_duplicate = first.is_some_and(|first| first != message);
+    if !raises_match_index || is_duplicate {
         return MessageLabel::default();
     }
     MessageLabel::named("stored")
@@ -62,9 +64,10 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
         return sets;
     }
     for candidate in view.nodes.keys() {
-        let voted =
-            |node: &NodeView| hard(node).is_some_and(|it| it.current_term == term && it.voted_for == Some(*candidate));
-        let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| voted(node)).map(|(id, _)| *id).collect();
+        let has_voted = |node: &NodeView| {
+            hard(node).is_some_and(|state| state.current_term == term && state.voted_for == Some(*candidate))
+        };
+        let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| has_voted(node)).map(|(id, _)| *id).collect();
         if !nodes.is_empty() {
             sets.push(NodeSet { nodes, predicate: text!("voted for {candidate}", candidate), term: Some(term) });
         }

@@ -75,36 +75,38 @@ pub(super) fn follower(reason: FollowerReason, leader: Option<NodeId>, out: &mut
 
 /// Fills `{theirs}`, `{own}` and `{comparison}` from the last entries of a candidate and a voter (§5.4.1).
 pub(super) fn compare_logs(theirs: (LogIndex, Term), own: (LogIndex, Term), out: &mut Description) {
-    let ends = |(index, term)| match index {
+    let describe_log = |(index, term)| match index {
         LogIndex::ZERO => "is empty".into(),
         _ => text!("ends with entry {entry}", entry = of_term(index, term)),
     };
-    let last = |(index, term)| if index == LogIndex::ZERO { "(empty)".into() } else { pair(index, term) };
-    let comparison = match (theirs.0, own.0) {
+    let describe_last_entry =
+        |(index, term)| if index == LogIndex::ZERO { "(empty)".into() } else { pair(index, term) };
+    let (candidate_index, candidate_term) = theirs;
+    let (voter_index, voter_term) = own;
+    let is_candidate_ahead = (candidate_term, candidate_index) > (voter_term, voter_index);
+    let comparison = match (candidate_index, voter_index) {
         (LogIndex::ZERO, LogIndex::ZERO) => "both logs are empty, so {candidate} is not behind",
         _ if theirs == own => "{candidate}'s log {theirs}, as {node}'s does, so {candidate} is not behind",
-        _ if (theirs.1, theirs.0) > (own.1, own.0) => {
-            "{candidate}'s log {theirs} and {node}'s {own}, so {candidate} is not behind"
-        }
+        _ if is_candidate_ahead => "{candidate}'s log {theirs} and {node}'s {own}, so {candidate} is not behind",
         _ => "it did so although {candidate} is behind, as its log {theirs} and {node}'s {own}",
     };
-    with!(out, theirs = ends(theirs), own = ends(own))
+    with!(out, theirs = describe_log(theirs), own = describe_log(own))
         .clause("comparison", comparison)
-        .shows("candidate's last entry", &last(theirs))
-        .shows("own last entry", &last(own));
+        .shows("candidate's last entry", &describe_last_entry(theirs))
+        .shows("own last entry", &describe_last_entry(own));
 }
 
-pub(super) fn vote(rejection: VoteRejection, pre_vote: bool, out: &mut Description) -> &mut Description {
-    let node = out.node;
+pub(super) fn vote(rejection: VoteRejection, is_pre_vote: bool, out: &mut Description) -> &mut Description {
     match rejection {
         VoteRejection::StaleTerm => out.reason("the request is from an older term").because(rationale::STALE_TERM),
-        VoteRejection::AlreadyVotedFor(other) => with!(out, other)
-            .reason(match other == node {
-                true => "it has voted for itself in this term",
-                false => "it has voted for {other} in this term",
-            })
-            .because(rationale::ONE_VOTE)
-            .by(&[Rule::OneVotePerTerm]),
+        VoteRejection::AlreadyVotedFor(other) => {
+            let reason = if other == out.node {
+                "it has voted for itself in this term"
+            } else {
+                "it has voted for {other} in this term"
+            };
+            with!(out, other).reason(reason).because(rationale::ONE_VOTE).by(&[Rule::OneVotePerTerm])
+        }
         VoteRejection::LogBehind => out
             .reason("{candidate} is behind, as its log {theirs} and {node}'s {own}")
             .because(rationale::UP_TO_DATE)
@@ -113,9 +115,10 @@ pub(super) fn vote(rejection: VoteRejection, pre_vote: bool, out: &mut Descripti
             let reason =
                 if other == out.node { "it is the leader itself" } else { "it is in contact with {other}, the leader" };
             with!(out, other).reason(reason);
-            match pre_vote {
-                true => out.because(rationale::LEADER_ALIVE),
-                false => out.because(rationale::VOTE_LEASE).by(&[Rule::VoteLease]),
+            if is_pre_vote {
+                out.because(rationale::LEADER_ALIVE)
+            } else {
+                out.because(rationale::VOTE_LEASE).by(&[Rule::VoteLease])
             }
         }
         VoteRejection::JustRestarted => out
@@ -150,14 +153,14 @@ pub(super) fn ignored(reason: IgnoreReason, out: &mut Description) -> &mut Descr
 
 /// Fills `{part}` with the node's own membership status in a configuration.
 pub(super) fn part<'a>(members: &Membership, out: &'a mut Description) -> &'a mut Description {
-    let joint: &[Rule] = &[Rule::JointConsensus, Rule::ConfigurationFollowsLog, Rule::AutoLeave];
+    let joint_rules: &[Rule] = &[Rule::JointConsensus, Rule::ConfigurationFollowsLog, Rule::AutoLeave];
     let (part, basis, rules): (_, _, &[Rule]) = match MemberStatus::of(out.node, members) {
-        MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving => ("", rationale::JOINT, joint),
+        MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving => ("", rationale::JOINT, joint_rules),
         MemberStatus::Learner => (", in which it is a learner", rationale::CAUGHT_UP, &[Rule::PromoteCaughtUp]),
         MemberStatus::Observer => (", in which it is an observer", rationale::OBSERVER, &[Rule::VotersConfirm]),
         MemberStatus::Edge => (", in which it is an edge", rationale::EDGE, &[Rule::EdgeResyncs]),
         MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired => {
-            (", in which it is not a member", rationale::JOINT, joint)
+            (", in which it is not a member", rationale::JOINT, joint_rules)
         }
     };
     out.clause("part", part).because(basis).by(rules)

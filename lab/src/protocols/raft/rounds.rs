@@ -22,45 +22,57 @@ pub(super) fn rounds<'a>(
 ) -> Option<LeaderRounds> {
     let node = view.nodes.get(&leader).filter(|node| node.status.role == Role::Leader)?;
     let term = node.status.term;
-    let (mut sent, mut heard) = (Vec::<(u64, Time)>::new(), Vec::<(NodeId, u64, Time)>::new());
+    // The start time of each round, newest first, and each peer's latest reply.
+    let mut round_starts: Vec<(u64, Time)> = Vec::new();
+    let mut replies: Vec<(NodeId, u64, Time)> = Vec::new();
     for record in newest_first.filter(|record| record.node == Some(leader)) {
         match &record.body {
-            Body::Sent { message, .. } => match (round_of(message, term), sent.last_mut()) {
-                // The scan runs backward, so the last message found of a round is the first one sent.
-                (Some((round, false)), Some(last)) if last.0 == round => last.1 = record.at,
-                (Some((round, false)), _) => sent.push((round, record.at)),
-                (Some((_, true)) | None, _) => {}
-            },
+            Body::Sent { message, .. } => {
+                let Some(RoundMessage::Request(round)) = round_of(message, term) else { continue };
+                match round_starts.last_mut() {
+                    // The scan runs backward, so the last message found of a round is the first one sent.
+                    Some((last_round, start)) if *last_round == round => *start = record.at,
+                    _ => round_starts.push((round, record.at)),
+                }
+            }
             Body::Delivered { message } => {
                 let Some(Record { node: Some(from), body: Body::Sent { message, .. }, .. }) = lookup(*message) else {
                     continue;
                 };
-                if let Some((round, true)) = round_of(message, term)
-                    && !heard.iter().any(|(node, ..)| node == from)
+                if let Some(RoundMessage::Reply(round)) = round_of(message, term)
+                    && !replies.iter().any(|(node, ..)| node == from)
                 {
-                    heard.push((*from, round, record.at));
+                    replies.push((*from, round, record.at));
                 }
             }
             _ => {}
         }
     }
+
     let quorum = Majority::of(&view.members_at(node), false);
-    let answered = |voter: NodeId, round: u64| {
-        voter == leader || heard.iter().any(|(node, own, _)| *node == voter && *own >= round)
+    let has_acked = |voter: NodeId, round: u64| {
+        voter == leader || replies.iter().any(|(node, acked_round, _)| *node == voter && *acked_round >= round)
     };
-    let proven = sent.iter().find(|(round, _)| quorum.is_quorum(|voter| answered(voter, *round))).copied();
-    small_sort::sort(&mut heard, |a, b| a.0 < b.0);
-    Some(LeaderRounds { latest: sent.first()?.0, acked: heard, proven })
+    let proven = round_starts.iter().find(|(round, _)| quorum.is_quorum(|voter| has_acked(voter, *round))).copied();
+    let (latest, _) = *round_starts.first()?;
+    small_sort::sort(&mut replies, |(node, ..), (other, ..)| node < other);
+    Some(LeaderRounds { latest, acked: replies, proven })
 }
 
-/// The round of a message in term `of`, and whether the message is a reply.
-fn round_of(message: &AnyMessage, of: Term) -> Option<(u64, bool)> {
+/// A message's direction and round number.
+enum RoundMessage {
+    Request(u64),
+    Reply(u64),
+}
+
+/// The round of a message; `None` if it has no round or is not from `leader_term`.
+fn round_of(message: &AnyMessage, leader_term: Term) -> Option<RoundMessage> {
     let AnyMessage::Raft(message) = message else { return None };
-    let (term, round, response) = match message {
-        Message::AppendEntries(append) => (append.term, append.round, false),
-        Message::InstallSnapshot(install) => (install.term, install.round, false),
-        Message::AppendEntriesReply(reply) => (reply.term, reply.round, true),
-        Message::InstallSnapshotReply(reply) => (reply.term, reply.round, true),
+    let (term, round) = match message {
+        Message::AppendEntries(append) => (append.term, RoundMessage::Request(append.round)),
+        Message::InstallSnapshot(install) => (install.term, RoundMessage::Request(install.round)),
+        Message::AppendEntriesReply(reply) => (reply.term, RoundMessage::Reply(reply.round)),
+        Message::InstallSnapshotReply(reply) => (reply.term, RoundMessage::Reply(reply.round)),
         Message::PreVote(_)
         | Message::PreVoteReply(_)
         | Message::RequestVote(_)
@@ -73,7 +85,7 @@ fn round_of(message: &AnyMessage, of: Term) -> Option<(u64, bool)> {
         | Message::Relay(_)
         | Message::Relayed(_) => return None,
     };
-    (term == of).then_some((round, response))
+    (term == leader_term).then_some(round)
 }
 
 #[cfg(test)]
@@ -92,10 +104,10 @@ mod tests {
         timeline.push(run.take_records());
         let view = run.simulation().view();
         let leader = view.leader().expect("somebody leads");
-        let lookup = |id| timeline.find(id).and_then(|found| timeline.record(found));
-        let newest_first = (0..timeline.len()).rev().filter_map(|at| timeline.record(at));
-        let found = rounds(newest_first, lookup, &view, leader).expect("it leads");
-        (found, view)
+        let lookup = |id| timeline.find(id).and_then(|index| timeline.record(index));
+        let newest_first = (0..timeline.len()).rev().filter_map(|index| timeline.record(index));
+        let leader_rounds = rounds(newest_first, lookup, &view, leader).expect("it leads");
+        (leader_rounds, view)
     }
 
     #[test]
@@ -110,8 +122,9 @@ mod tests {
     fn isolated_leader_rounds_stay_unconfirmed() {
         let (before, _) = rounds_at(1_000);
         let (cut_off, _) = rounds_at(1_200);
-        let (before, after) = (before.proven.expect("one was"), cut_off.proven.expect("one was"));
-        assert!(after.0 <= before.0 + 1, "only what was on its way is still answered");
-        assert!(cut_off.latest > after.0 + 1);
+        let (proven_before, _) = before.proven.expect("a round was confirmed");
+        let (proven_after, _) = cut_off.proven.expect("a round was confirmed");
+        assert!(proven_after <= proven_before + 1, "only the round in flight is still acknowledged");
+        assert!(cut_off.latest > proven_after + 1);
     }
 }

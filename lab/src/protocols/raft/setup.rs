@@ -158,7 +158,8 @@ impl Configure for Settings {
     }
 
     fn configure(&self, setup: &Setup) -> AnyConfig {
-        let (voters, zones) = (setup.voters.clone(), setup.zones.clone());
+        let voters = setup.voters.clone();
+        let zones = setup.zones.clone();
         AnyConfig::Raft(Config { voters, zones, rules: setup.rules, ..self.config.clone() })
     }
 
@@ -171,17 +172,18 @@ impl Configure for Settings {
     }
 
     fn set_profile(&mut self, profile: Profile) {
-        let (old, new) = (Self::of(self.profile).config, Self::of(profile).config);
-        macro_rules! each {
+        let old_defaults = Self::of(self.profile).config;
+        let new_defaults = Self::of(profile).config;
+        macro_rules! replace_defaults {
             ($($field:ident),*) => {
-                $(if self.config.$field == old.$field {
-                    self.config.$field = new.$field;
+                $(if self.config.$field == old_defaults.$field {
+                    self.config.$field = new_defaults.$field;
                 })*
             };
         }
-        each!(election_timeout, heartbeat, pre_vote, check_quorum, drift_bound_ppm, snapshots);
-        each!(max_entries_per_append, max_entries_in_flight, max_uncommitted);
-        each!(max_bytes_per_append, max_bytes_in_flight, max_uncommitted_bytes, max_entry_bytes);
+        replace_defaults!(election_timeout, heartbeat, pre_vote, check_quorum, drift_bound_ppm, snapshots);
+        replace_defaults!(max_entries_per_append, max_entries_in_flight, max_uncommitted);
+        replace_defaults!(max_bytes_per_append, max_bytes_in_flight, max_uncommitted_bytes, max_entry_bytes);
         self.profile = profile;
     }
 }
@@ -207,5 +209,6 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
 
 /// Whether an append with or without entries is of this kind.
 pub(crate) fn is_append(kind: &str, is_empty: bool) -> bool {
-    kind == "append-entries" || kind == if is_empty { "heartbeat" } else { "entries" }
+    let specific_kind = if is_empty { "heartbeat" } else { "entries" };
+    kind == "append-entries" || kind == specific_kind
 }

@@ -17,71 +17,91 @@ use crate::view::{NodeView, View};
 type Content<'a> = &'a dyn Fn(&NodeView, &Detail, &ByzantineQuorum) -> Option<(String, Vec<VoteGroup>)>;
 
 /// Builds one grid per replica. The grid of a replica that is down is empty.
-pub(crate) fn grids(view: &View, of: Content<'_>) -> Board {
+pub(crate) fn grids(view: &View, content: Content<'_>) -> Board {
     let quorum = ByzantineQuorum::of(&view.voters, false);
-    let grid = |(id, node): (&NodeId, &NodeView)| {
-        let up = is_running(node);
-        let votes = quorum.is_voter(*id);
-        let told = node.status.detail.as_deref().filter(|_| up).and_then(|detail| of(node, detail, &quorum));
-        let (mut words, mut groups) = told.unwrap_or_default();
-
-        let epoch = node.epoch();
-        // A non-voter, or a replica in an earlier epoch, has no votes of this epoch to show.
-        if !votes || epoch < view.epoch {
-            groups.clear();
-        }
-        words = match view.member_status(*id) {
-            part @ (MemberStatus::Standby | MemberStatus::Retired) => member_status_label(part).to_owned(),
-            _ if epoch < view.epoch => text!("still in epoch {epoch}", epoch),
-            _ if epoch > 0 => text!("epoch {epoch}, {doing}", epoch, doing = words),
-            _ => words,
-        };
-        Grid {
-            node: *id,
-            up,
-            term: node.status.term,
-            description: words,
-            votes,
-            rows: quorum.voters().to_vec(),
-            groups,
-            certificate: None,
-            new_view: None,
-        }
-    };
-    let mut grids: Vec<Grid> = view.nodes.iter().map(grid).collect();
+    let mut grids: Vec<Grid> = view.nodes.iter().map(|(id, node)| grid(view, *id, node, &quorum, content)).collect();
     label_batches(&mut grids);
     Board::Grids(grids)
+}
+
+fn grid(view: &View, id: NodeId, node: &NodeView, quorum: &ByzantineQuorum, content: Content<'_>) -> Grid {
+    let is_up = is_running(node);
+    let (activity, mut groups) = match node.status.detail.as_deref() {
+        Some(detail) if is_up => content(node, detail, quorum).unwrap_or_default(),
+        _ => (String::new(), Vec::new()),
+    };
+
+    // A non-voter, or a replica in an earlier epoch, has no votes of this epoch to show.
+    let is_voter = quorum.is_voter(id);
+    let epoch = node.epoch();
+    if !is_voter || epoch < view.epoch {
+        groups.clear();
+    }
+
+    let description = match view.member_status(id) {
+        status @ (MemberStatus::Standby | MemberStatus::Retired) => member_status_label(status).to_owned(),
+        _ if epoch < view.epoch => text!("still in epoch {epoch}", epoch),
+        _ if epoch > 0 => text!("epoch {epoch}, {activity}", epoch, activity),
+        _ => activity,
+    };
+    Grid {
+        node: id,
+        up: is_up,
+        term: node.status.term,
+        description,
+        votes: is_voter,
+        rows: quorum.voters().to_vec(),
+        groups,
+        certificate: None,
+        new_view: None,
+    }
 }
 
 /// Assigns letters to conflicting digests at the same position. A position is scoped to one instance and one protocol,
 /// so the same sequence number in another instance or protocol is not a conflict.
 fn label_batches(grids: &mut [Grid]) {
-    type Position = (u64, String, Option<&'static str>);
-    let index = |term: Term, group: &VoteGroup| -> Position {
-        (term.instance(), group.label.clone(), group.columns.first().map(|column| column.letter))
-    };
-    let mut known: Vec<(Position, Vec<Hash256>)> = Vec::new();
+    let mut digests: Vec<(Position, Vec<Hash256>)> = Vec::new();
     for grid in &*grids {
         for group in &grid.groups {
-            let (index, Some(hash)) = (index(grid.term, group), group.hash) else { continue };
-            match known.iter_mut().find(|(other, _)| *other == index) {
+            let Some(hash) = group.hash else { continue };
+            let position = Position::of(grid.term, group);
+            match digests.iter_mut().find(|(other, _)| *other == position) {
                 Some((_, hashes)) if hashes.contains(&hash) => {}
                 Some((_, hashes)) => hashes.push(hash),
-                None => known.push((index, vec![hash])),
+                None => digests.push((position, vec![hash])),
             }
         }
     }
+
     // The letters match those of the votes in flight.
-    known.iter_mut().for_each(|(_, hashes)| small_sort::sort(hashes, |a, b| a < b));
+    for (_, hashes) in &mut digests {
+        small_sort::sort(hashes, |a, b| a < b);
+    }
+
     for grid in grids {
         let term = grid.term;
         for group in &mut grid.groups {
-            let at = index(term, group);
-            let hashes =
-                known.iter().find(|(other, hashes)| *other == at && hashes.len() > 1).map(|(_, hashes)| hashes);
-            let number = hashes.and_then(|hashes| hashes.iter().position(|hash| Some(*hash) == group.hash));
-            group.batch = number.and_then(|number| ('A'..='Z').nth(number));
+            let position = Position::of(term, group);
+            let conflict = digests.iter().find(|(other, hashes)| *other == position && hashes.len() > 1);
+            let rank = conflict.and_then(|(_, hashes)| hashes.iter().position(|hash| Some(*hash) == group.hash));
+            group.batch = rank.and_then(|rank| ('A'..='Z').nth(rank));
         }
+    }
+}
+
+/// The position of a batch in the agreed order.
+#[derive(PartialEq)]
+struct Position {
+    instance: u64,
+    label: String,
+    /// The letter of the first column, which identifies the protocol.
+    first_column: Option<&'static str>,
+}
+
+impl Position {
+    fn of(term: Term, group: &VoteGroup) -> Self {
+        let first_column = group.columns.first().map(|column| column.letter);
+        Self { instance: term.instance(), label: group.label.clone(), first_column }
     }
 }
 
@@ -99,28 +119,12 @@ pub(crate) fn slot(
     columns: Vec<VoteColumn>,
 ) -> VoteGroup {
     let requests = count.map_or_else(|| "requests not received yet".into(), requests);
-    let words = text!("sequence number {sequence}: {requests}, {reached}", sequence, requests, reached = state);
-    VoteGroup {
-        label: sequence.to_string(),
-        description: words,
-        value: String::new(),
-        hash,
-        batch: None,
-        reached,
-        columns,
-    }
+    let description = text!("sequence number {sequence}: {requests}, {state}", sequence, requests, state);
+    VoteGroup { label: sequence.to_string(), description, value: String::new(), hash, batch: None, reached, columns }
 }
 
 /// Builds a single-column group that counts the votes for leaving a view or protocol.
-pub(crate) fn tally(label: String, words: String, column: VoteColumn) -> VoteGroup {
+pub(crate) fn tally(label: String, description: String, column: VoteColumn) -> VoteGroup {
     let reached = if column.full { VoteProgress::Half } else { VoteProgress::Open };
-    VoteGroup {
-        label,
-        description: words,
-        value: String::new(),
-        hash: None,
-        batch: None,
-        reached,
-        columns: vec![column],
-    }
+    VoteGroup { label, description, value: String::new(), hash: None, batch: None, reached, columns: vec![column] }
 }

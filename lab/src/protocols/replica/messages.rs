@@ -27,7 +27,8 @@ pub(crate) fn epoch(message: &Message) -> MessageDisplay {
 }
 
 pub(crate) fn evidence(evidence: &Evidence) -> MessageDisplay {
-    let (against, offence) = (evidence.culprit(), evidence.offence().ok().map(Offence::name));
+    let against = evidence.culprit();
+    let offence = evidence.offence().ok().map(Offence::name);
     MessageKind::Proof.display("Evidence against {against}", values![against, offence, instance = evidence.instance()])
 }
 

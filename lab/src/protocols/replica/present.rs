@@ -48,16 +48,17 @@ pub(crate) fn role_label(role: Role) -> &'static str {
 }
 
 fn support(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term) -> CommitSupport {
-    match proof(records, None, index).and_then(|(record, _)| Description::facts(record)?.support) {
+    match find_commit_proof(records, None, index).and_then(|(record, _)| Description::facts(record)?.support) {
         Some((template, by)) => CommitSupport { words: text!(template, have = by.len(), of = view.voters.len()), by },
         None => known_to(view, index),
     }
 }
 
 fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term, out: &mut Description) {
-    let (of, needed) = (view.voters.len(), ByzantineQuorum::of(&view.voters, false).needed());
+    let of = view.voters.len();
+    let needed = ByzantineQuorum::of(&view.voters, false).needed();
     with!(out, of, needed).shows("quorum", &text!("{needed} of {of}", needed, of));
-    match proof(records, Some(out.node), index) {
+    match find_commit_proof(records, Some(out.node), index) {
         Some((Record { body: Body::Event(event), .. }, template)) => {
             let mut certificate = Description::new(out.node, true);
             describe(event, &mut certificate);
@@ -79,19 +80,21 @@ fn explain_uncommitted(_: &View, _: LogIndex, _: Term, out: &mut Description) {
 
 /// Finds the event that proved the commit of `index` to `node`, and its template. If `node` is `None`, uses the last
 /// replica that learned of the commit.
-fn proof<'a>(
+fn find_commit_proof<'a>(
     newest_first: Records<'_, 'a>,
     mut node: Option<NodeId>,
     index: LogIndex,
 ) -> Option<(&'a Record, &'static str)> {
-    let (mut batch, mut chain) = (None, None);
+    let mut batch = None;
+    let mut chain = None;
     for record in newest_first {
         if node.is_some() && record.node != node {
             continue;
         }
         match Description::facts(record).and_then(|facts| facts.proof) {
             Some(CommitProof::Executed { sequence, entries, last }) if index <= last && last.0 - index.0 < entries => {
-                (node, batch) = (record.node, Some(sequence))
+                node = record.node;
+                batch = Some(sequence);
             }
             Some(CommitProof::Batch(sequence, reason)) if batch == Some(sequence) => return Some((record, reason)),
             Some(CommitProof::BatchesThrough(sequence, reason)) if batch.is_some_and(|batch| batch <= sequence) => {
@@ -99,7 +102,10 @@ fn proof<'a>(
             }
             // This commit ends before `index`, so the next one, already in `chain`, covered the entry.
             Some(CommitProof::EntriesThrough(last, _)) if last < index => break,
-            Some(CommitProof::EntriesThrough(_, reason)) => (node, chain) = (record.node, Some((record, reason))),
+            Some(CommitProof::EntriesThrough(_, reason)) => {
+                node = record.node;
+                chain = Some((record, reason));
+            }
             _ => {}
         }
     }

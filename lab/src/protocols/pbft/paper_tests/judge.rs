@@ -16,8 +16,10 @@ use super::WINDOW;
 use crate::protocols::paper_tests::Step;
 use crate::view::NodeView;
 
+const CHECKPOINT_INTERVAL: u64 = WINDOW / 2;
+
 /// The rules whose failure drops a message, with an event that says so.
-const DROPPING: [&str; 28] = [
+const DROPPING_RULES: [&str; 28] = [
     "filter.sender",
     "filter.limits",
     "filter.needed",
@@ -79,7 +81,8 @@ struct Facts<'a> {
 pub(super) fn judge(step: &Step<'_>) -> Result<(), String> {
     // A replica that is down or has halted has no state to compare with.
     let has_halted = step.effects.iter().any(|record| matches!(record.body, Body::Halted { .. }));
-    let Some((before, after)) = status(step.before).zip(status(step.after)) else { return Ok(()) };
+    let Some(before) = status(step.before) else { return Ok(()) };
+    let Some(after) = status(step.after) else { return Ok(()) };
     if has_halted {
         return Ok(());
     }
@@ -120,20 +123,27 @@ impl Facts<'_> {
                         add("request.relay", operands![bundle.proposals()[0].number.0, self.after.primary], is_poll);
                     }
                 }
-                Message::PrePrepare(sent) => add("order.assign", target(sent.target()), is_response),
-                Message::Prepare(vote) => add("accept.prepare", target(vote.subject), is_response),
-                Message::Commit(vote) => add("prepared.commit", target(vote.subject), is_response),
+                Message::PrePrepare(pre_prepare) => {
+                    add("order.assign", target_operands(pre_prepare.target()), is_response)
+                }
+                Message::Prepare(vote) => add("accept.prepare", target_operands(vote.subject), is_response),
+                Message::Commit(vote) => add("prepared.commit", target_operands(vote.subject), is_response),
                 Message::Checkpoint(vote) => {
-                    add("snapshot.send", operands![vote.0.sequence, vote.0.snapshot], is_response)
+                    let (checkpoint, _) = &**vote;
+                    add("snapshot.send", operands![checkpoint.sequence, checkpoint.snapshot], is_response)
                 }
                 Message::ViewChange(change) => {
-                    let is_old = change.view == self.before.view;
-                    add("leave.prepared", operands![change.view, change.low(), change.prepared.len()], is_old);
-                    add("leave.view", operands![], is_old);
+                    let is_retransmission = change.view == self.before.view;
+                    add(
+                        "leave.prepared",
+                        operands![change.view, change.low(), change.prepared.len()],
+                        is_retransmission,
+                    );
+                    add("leave.view", operands![], is_retransmission);
                 }
-                Message::NewView(sent) => {
-                    add("announce.quorum", operands![sent.view], is_response);
-                    add("announce.send", operands![sent.view, sent.pre_prepares.len()], is_response);
+                Message::NewView(new_view) => {
+                    add("announce.quorum", operands![new_view.view], is_response);
+                    add("announce.send", operands![new_view.view, new_view.pre_prepares.len()], is_response);
                 }
                 Message::StatusReport(report) => add("catch-up.poll", operands![report.executed], false),
                 Message::Committed(_)
@@ -173,10 +183,10 @@ impl Facts<'_> {
                 if let Some((subject, _)) = slot.accepted
                     && self.pre_prepare(sequence.0) == Some(subject)
                 {
-                    self.add("accept.log", target(subject));
+                    self.add("accept.log", target_operands(subject));
                 }
                 if let Some(prepared) = &slot.prepared {
-                    self.add("prepared.pre-prepare", target(prepared.subject));
+                    self.add("prepared.pre-prepare", target_operands(prepared.subject));
                     self.add("prepared.quorum", operands![*sequence]);
                 }
                 if let Some(proof) = &slot.committed {
@@ -219,7 +229,7 @@ impl Facts<'_> {
         let is_dropped = self.is_unfounded()
             || has_event!(self, Event::Ignored { .. } | Event::Forged { .. })
             || has_event!(self, Event::PrePrepareRejected { .. } | Event::NewViewRejected { .. });
-        let has_failed = DROPPING.iter().any(|rule| self.step.failed(rule));
+        let has_failed = DROPPING_RULES.iter().any(|rule| self.step.failed(rule));
         if is_dropped != has_failed && !self.step.failed("buffer.space") {
             return Err(format!("dropped: {is_dropped}, but a dropping rule failed: {has_failed}"));
         }
@@ -250,12 +260,14 @@ impl Facts<'_> {
     fn should_allow(&self, evaluation: &Evaluation) -> bool {
         let Self { step, before, after, .. } = *self;
         let operands = &evaluation.operands;
-        let number = |position| number(evaluation, position);
+        // Most rules begin with a view or a sequence number.
+        let number = |position| numeric_operand(evaluation, position);
         let is_off = |switch| step.scenario.rules_off.contains(&switch);
         let was_changing = hard(step.before.hard.as_ref()).is_some_and(|hard| hard.changing);
         let is_malformed = || has_event!(self, Event::Ignored { reason: IgnoreReason::Malformed, .. });
         let has_bad_proof = || has_event!(self, Event::NewViewRejected { reason: NewViewRejection::ViewChanges, .. });
-        let is_accepted = |n| self.pre_prepare(n).is_some_and(|accepted| Some(accepted) == self.subject());
+        let is_accepted =
+            |sequence| self.pre_prepare(sequence).is_some_and(|accepted| Some(accepted) == self.input_target());
         let is_counted = |event: &AnyEvent| {
             let AnyEvent::Pbft(Event::ViewChangeCounted { from, view, .. }) = event else { return false };
             operands![*from, *view] == *operands
@@ -274,8 +286,9 @@ impl Facts<'_> {
             "request.primary" | "relayed.primary" => after.primary == Some(step.node),
             "relayed.queue" => {
                 let queued = step.all("relayed.queue").filter(|queue| queue.outcome == RuleOutcome::Passed).count();
-                let adds_up = before.waiting + queued as u64 == after.waiting || self.reports("request.new");
-                adds_up == (evaluation.outcome == RuleOutcome::Passed)
+                let is_queue_consistent =
+                    before.waiting + queued as u64 == after.waiting || self.reports("request.new");
+                is_queue_consistent == (evaluation.outcome == RuleOutcome::Passed)
             }
             "backlog.watermark" => number(0) <= after.stable.0 + WINDOW,
             "backlog.pipeline" => self.allows("order.assign", &[after.view.into(), number(0).into()]),
@@ -293,16 +306,16 @@ impl Facts<'_> {
             "buffer.space" | "buffer.turn" => is_accepted(number(0)),
             "buffer.new-view" => !was_changing,
             "accept.committed" => !is_committed(before, number(0)) || operands[1] == operands[2],
-            "accept.log" => self.pre_prepare(number(1)).map(target).as_ref() == Some(operands),
+            "accept.log" => self.pre_prepare(number(1)).map(target_operands).as_ref() == Some(operands),
             "prepare.needed" => !slot(before, number(0)).is_some_and(|slot| slot.prepared),
             "commit.needed" => !is_committed(before, number(0)),
             "prepare.log" => self.is_vote_logged(evaluation, |slot| &slot.prepares),
             "commit.log" => self.is_vote_logged(evaluation, |slot| &slot.commits),
             "match.digest" => is_off(Rule::PbftVotesMatchDigest) || is_accepted(number(1)),
-            "prepared.pre-prepare" => self.pre_prepare(number(1)).map(target).as_ref() == Some(operands),
+            "prepared.pre-prepare" => self.pre_prepare(number(1)).map(target_operands).as_ref() == Some(operands),
             // A replica that accepts a second digest forgets its certificate, although that stays on disk.
             "committed.prepared" if is_off(Rule::PbftOneDigestPerSlot) => self.reports("committed.quorum"),
-            "committed.prepared" => self.stored(number(0)).is_some_and(|slot| {
+            "committed.prepared" => self.stored_slot(number(0)).is_some_and(|slot| {
                 let has_pre_prepare = slot.accepted.is_some_and(|(subject, _)| subject.view == after.view);
                 slot.prepared.is_some() || (has_pre_prepare && is_off(Rule::PbftCommitAfterPrepared))
             }),
@@ -311,7 +324,7 @@ impl Facts<'_> {
             "execute.run" => before.executed.0 < number(0) && number(0) <= after.executed.0,
 
             "checkpoint.newer" => number(0) > before.stable.0,
-            "checkpoint.due" => number(0).is_multiple_of(WINDOW / 2),
+            "checkpoint.due" => number(0).is_multiple_of(CHECKPOINT_INTERVAL),
 
             "timeout.expired" => step.before.status.timer.is_some_and(|timer| timer.deadline <= step.first.mono),
             "progress.awaited" => self.reports("timer.start") || after.waiting == 0 || after.executed < after.stable,
@@ -320,7 +333,8 @@ impl Facts<'_> {
             }
             "view-change.log" => step.events().any(is_counted),
             "wait.quorum" => {
-                self.reports("timer.start") && number(1) + u64::from(is_off(Rule::PbftQuorum)) >= number(2)
+                let tolerated_shortfall = if is_off(Rule::PbftQuorum) { 1 } else { 0 };
+                self.reports("timer.start") && number(1) + tolerated_shortfall >= number(2)
             }
             "join.others" if is_off(Rule::PbftJoinViewChange) => !has_acted && number(1) >= number(2),
             "new-view.quorum" => !has_bad_proof() || step.failed("new-view.valid"),
@@ -341,16 +355,16 @@ impl Facts<'_> {
         let voters = self.step.scenario.nodes.len() as u32;
         let quorum = byzantine_quorum(voters);
         let has_count = |position: usize, needed: u32| {
-            let count = number(evaluation, position);
+            let count = numeric_operand(evaluation, position);
             let is_enough = count >= u64::from(needed);
-            number(evaluation, position + 1) == u64::from(needed)
+            numeric_operand(evaluation, position + 1) == u64::from(needed)
                 && evaluation.operands[position + 2..].len() as u64 >= count
                 && (evaluation.outcome == is_enough.into() || evaluation.outcome == RuleOutcome::Waived)
         };
         let low = self.before.stable.0;
-        let view = self.subject().map(|subject| subject.view);
-        let sequence = self.subject().map(|subject| subject.sequence);
-        let digest = self.subject().map(|subject| subject.hash);
+        let view = self.input_target().map(|subject| subject.view);
+        let sequence = self.input_target().map(|subject| subject.sequence);
+        let digest = self.input_target().map(|subject| subject.hash);
         let expected = match &*evaluation.rule {
             "prepared.quorum" => return has_count(1, quorum - 1) && self.are_signers_listed(evaluation),
             "committed.quorum" | "wait.quorum" | "announce.quorum" => return has_count(1, quorum),
@@ -371,22 +385,28 @@ impl Facts<'_> {
 
     /// Whether `prepared.quorum` lists the backups of the certificate that it led to.
     fn are_signers_listed(&self, evaluation: &Evaluation) -> bool {
-        let is_listed =
-            |voter| evaluation.operands.contains(&Operand::Node(voter)) != (Some(voter) == self.after.primary);
-        let prepared = self.stored(number(evaluation, 0)).and_then(|slot| slot.prepared.as_ref());
-        evaluation.outcome == RuleOutcome::Failed
-            || prepared.is_some_and(|prepared| prepared.certificate.voters().all(is_listed))
+        let prepared = self.stored_slot(numeric_operand(evaluation, 0)).and_then(|slot| slot.prepared.as_ref());
+        if evaluation.outcome == RuleOutcome::Failed {
+            return true;
+        }
+        let Some(prepared) = prepared else { return false };
+        prepared.certificate.voters().all(|voter| {
+            let is_listed = evaluation.operands.contains(&Operand::Node(voter));
+            let is_backup = Some(voter) != self.after.primary;
+            is_listed == is_backup
+        })
     }
 
     /// Whether the input has added its sender to `voters`. The status shows only the votes that can count: those of the
     /// current view for the accepted digest, and no prepare of the primary. For any other, this returns the report.
     fn is_vote_logged(&self, evaluation: &Evaluation, voters: fn(&SlotStatus) -> &Vec<NodeId>) -> bool {
-        let vote = self.subject().expect("the input is a vote");
+        let vote = self.input_target().expect("the input is a vote");
         let sender = self.sender().expect("the input is a vote");
         let has_vote = |status| slot(status, vote.sequence.0).is_some_and(|slot| voters(slot).contains(&sender));
         let digest = slot(self.after, vote.sequence.0).and_then(|slot| slot.hash);
         let is_primarys_prepare = evaluation.rule == "prepare.log" && Some(sender) == self.after.primary;
-        if vote.view != self.after.view || digest.is_some_and(|digest| digest != vote.hash) || is_primarys_prepare {
+        let is_other_digest = digest.is_some_and(|digest| digest != vote.hash);
+        if vote.view != self.after.view || is_other_digest || is_primarys_prepare {
             return evaluation.outcome == RuleOutcome::Passed;
         }
         has_vote(self.after) && !has_vote(self.before)
@@ -403,25 +423,28 @@ impl Facts<'_> {
             return evaluation.operands == operands![min_s(new_view), max_s];
         }
 
-        let sequence = Sequence(number(evaluation, 0));
-        let highest: Option<Term> =
+        let sequence = Sequence(numeric_operand(evaluation, 0));
+        let highest_view: Option<Term> =
             prepared.filter(|subject| subject.sequence == sequence).map(|subject| subject.view).max();
         let assigned = new_view.pre_prepares.iter().find(|assigned| assigned.sequence == sequence);
         let digest = assigned.map(|assigned| assigned.hash);
-        let is_false = self.step.all("new-view.follows").any(|follows| follows.outcome != RuleOutcome::Passed);
+        let is_invalid = self.step.all("new-view.follows").any(|follows| follows.outcome != RuleOutcome::Passed);
         if evaluation.rule == "plan.prepared" {
-            return evaluation.operands[2] == highest.into() && (is_false || evaluation.operands[1] == digest.into());
+            return evaluation.operands[2] == highest_view.into()
+                && (is_invalid || evaluation.operands[1] == digest.into());
         }
-        let filler = if self.step.scenario.rules_off.contains(&Rule::PbftNullRequests) {
+        let null_digest = if self.step.scenario.rules_off.contains(&Rule::PbftNullRequests) {
             None
         } else {
             Some(Value::null().hash())
         };
-        highest.is_none() && (is_false || digest == filler)
+        highest_view.is_none() && (is_invalid || digest == null_digest)
     }
 
     fn allows(&self, rule: &str, operands: &[Operand]) -> bool {
-        self.step.all(rule).any(|found| found.outcome != RuleOutcome::Failed && found.operands.starts_with(operands))
+        self.step
+            .all(rule)
+            .any(|evaluation| evaluation.outcome != RuleOutcome::Failed && evaluation.operands.starts_with(operands))
     }
 
     fn reports(&self, rule: &str) -> bool {
@@ -448,22 +471,26 @@ impl Facts<'_> {
     }
 
     /// The v, n and d of the input, if it belongs to one of the three phases.
-    fn subject(&self) -> Option<VoteTarget> {
-        if let Message::PrePrepare(pre_prepare) = self.input? {
-            return Some(pre_prepare.target());
+    fn input_target(&self) -> Option<VoteTarget> {
+        match self.input? {
+            Message::PrePrepare(pre_prepare) => Some(pre_prepare.target()),
+            Message::Prepare(vote) | Message::Commit(vote) => Some(vote.subject),
+            _ => None,
         }
-        let (Message::Prepare(vote) | Message::Commit(vote)) = self.input? else { return None };
-        Some(vote.subject)
     }
 
     /// The slot as the replica has written it by the end of the step.
-    fn stored(&self, sequence: u64) -> Option<&HardSlot> {
-        hard(self.step.after.hard.as_ref())?.slots.iter().find(|(at, _)| at.0 == sequence).map(|(_, slot)| slot)
+    fn stored_slot(&self, sequence: u64) -> Option<&HardSlot> {
+        hard(self.step.after.hard.as_ref())?
+            .slots
+            .iter()
+            .find(|(slot_sequence, _)| slot_sequence.0 == sequence)
+            .map(|(_, slot)| slot)
     }
 
     /// The stored pre-prepare, if its request is stored too.
     fn pre_prepare(&self, sequence: u64) -> Option<VoteTarget> {
-        let slot = self.stored(sequence)?;
+        let slot = self.stored_slot(sequence)?;
         let (subject, _) = slot.accepted?;
         slot.value(subject.hash)?;
         Some(subject)
@@ -501,11 +528,11 @@ fn min_s(new_view: &NewView) -> Sequence {
     new_view.view_changes.iter().map(|change| change.low()).max().unwrap_or_default()
 }
 
-fn target(subject: VoteTarget) -> Vec<Operand> {
+fn target_operands(subject: VoteTarget) -> Vec<Operand> {
     operands![subject.view, subject.sequence, subject.hash]
 }
 
-fn number(evaluation: &Evaluation, position: usize) -> u64 {
+fn numeric_operand(evaluation: &Evaluation, position: usize) -> u64 {
     let Operand::Number(number) = evaluation.operands[position] else { panic!("`{evaluation}` lacks a number") };
     number
 }

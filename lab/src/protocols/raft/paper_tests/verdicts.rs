@@ -46,7 +46,8 @@ impl Facts<'_> {
     fn expected(&self, evaluation: &Evaluation) -> Expected {
         let rule = &*evaluation.rule;
         let operands = &evaluation.operands;
-        match rule.split_once('.')?.0 {
+        let (handler, _) = rule.split_once('.')?;
+        match handler {
             "append" => self.append(rule),
             "vote" | "pre-vote" | "lease" => self.vote(rule, operands),
             "snapshot" => self.snapshot(rule),
@@ -64,40 +65,52 @@ impl Facts<'_> {
         let append = append_in(self.message?)?;
         let previous = append.prev_log_index.max(before.base.index);
         let previous_term = if previous == append.prev_log_index { append.prev_log_term } else { before.base.term };
-        let found = term_at(before, previous);
+        let local_term = term_at(before, previous);
         let last_new = previous.max(LogIndex(append.prev_log_index.0 + append.entries.len() as u64));
-        let new = append.entries.iter().find(|new| new.index > previous && before.term_at(new.index) != Some(new.term));
-        let first_new = new.map_or(last_new.next(), |entry| entry.index);
+        let first_new_entry = append
+            .entries
+            .iter()
+            .find(|entry| entry.index > previous && before.term_at(entry.index) != Some(entry.term));
+        let first_new = first_new_entry.map_or(last_new.next(), |entry| entry.index);
         match rule {
             "append.term" => self.term(Some(Rule::RejectStaleLeader)),
             "append.follow" => expect!(true, [self.sender, timeout_ms(after)?]),
             "append.compacted" => expect!(previous > append.prev_log_index, [append.prev_log_index, previous]),
             "append.previous-entry" => {
                 expect!(
-                    self.check(found == Some(previous_term), Rule::ConsistencyCheck),
-                    [previous, previous_term, found]
+                    self.check(local_term == Some(previous_term), Rule::ConsistencyCheck),
+                    [previous, previous_term, local_term]
                 )
             }
-            "append.gap" => expect!(found.is_some(), [previous, before.last_index()]),
+            "append.gap" => expect!(local_term.is_some(), [previous, before.last_index()]),
             "append.conflict" => {
-                let own = before.term_at(first_new);
-                let conflicts = new.is_some() && own.is_some();
-                let outcome = RuleOutcome::of(conflicts, own.is_none() || self.is_on(Rule::KeepMatchingSuffix));
+                let existing_term = before.term_at(first_new);
+                let has_conflict = first_new_entry.is_some() && existing_term.is_some();
+                let outcome =
+                    RuleOutcome::of(has_conflict, existing_term.is_none() || self.is_on(Rule::KeepMatchingSuffix));
                 expect!(
                     outcome,
-                    [conflicts.then_some(first_new), own, new.map(|entry| entry.term), before.last_index()]
+                    [
+                        has_conflict.then_some(first_new),
+                        existing_term,
+                        first_new_entry.map(|entry| entry.term),
+                        before.last_index()
+                    ]
                 )
             }
             "append.committed" => expect!(first_new > before.status.commit, [first_new, before.status.commit]),
             "append.store" => {
-                expect!(new.is_some(), [new.map(|entry| entry.index), last_new, last_new.next().0 - first_new.0])
+                expect!(
+                    first_new_entry.is_some(),
+                    [first_new_entry.map(|entry| entry.index), last_new, last_new.next().0 - first_new.0]
+                )
             }
             "append.commit" => {
-                let old = before.status.commit;
-                let is_unverified = after.status.commit > old.max(last_new);
-                let advances = append.leader_commit.min(last_new) > old;
+                let old_commit = before.status.commit;
+                let is_unverified = after.status.commit > old_commit.max(last_new);
+                let advances = append.leader_commit.min(last_new) > old_commit;
                 let outcome = if is_unverified { RuleOutcome::Waived } else { advances.into() };
-                expect!(outcome, [append.leader_commit, last_new, old, after.status.commit])
+                expect!(outcome, [append.leader_commit, last_new, old_commit, after.status.commit])
             }
             "append.persist" => {
                 let is_pending =
@@ -154,13 +167,13 @@ impl Facts<'_> {
         let was_candidate = before.status.role == Role::Candidate;
         match rule {
             "apply.entries" => {
-                let restored = find!(self.events, Event::SnapshotRestored { index } => *index);
-                let first = restored.unwrap_or(before.status.applied).next();
+                let restored_index = find!(self.events, Event::SnapshotRestored { index } => *index);
+                let first = restored_index.unwrap_or(before.status.applied).next();
                 expect!(true, [before.status.applied, after.status.commit, first, after.status.applied])
             }
             "term.adopt" => {
-                let seen = self.message?.term();
-                expect!(self.action(seen > term, Rule::AdoptHigherTerm), [seen, term])
+                let message_term = self.message?.term();
+                expect!(self.action(message_term > term, Rule::AdoptHigherTerm), [message_term, term])
             }
             "follower.timeout" => expect!(!was_candidate, [timeout_ms(before)?]),
             "candidate.timeout" => expect!(was_candidate, [term, timeout_ms(before)?]),
@@ -231,7 +244,9 @@ impl Facts<'_> {
         let next = before.last_index().next();
         let mut nodes = operands.iter().filter_map(|operand| find!([operand], Operand::Node(node) => *node));
         match rule {
-            "elected.indexes" => expect!(after.status.progress.iter().all(|new| new.matched == LogIndex::ZERO), [next]),
+            "elected.indexes" => {
+                expect!(after.status.progress.iter().all(|progress| progress.matched == LogIndex::ZERO), [next])
+            }
             "elected.no-op" => {
                 expect!(after.entry(next).is_some_and(|entry| entry.kind == EntryKind::NoOp), [next, after.status.term])
             }
@@ -272,7 +287,7 @@ impl Facts<'_> {
                 let count = self.sent.iter().find_map(|sent| {
                     let is_request =
                         sent.to == follower && append_in(sent.message)?.prev_log_index.next() == next_index;
-                    is_request.then(|| sent.entry_count())
+                    if is_request { Some(sent.entry_count()) } else { None }
                 })?;
                 expect!(count > 0, [follower, next_index, last_index, count])
             }
@@ -301,22 +316,30 @@ impl Facts<'_> {
         };
         let uncommitted = (before.status.commit.next().0..=before.last_index().0).map(LogIndex);
         let highest = uncommitted.rev().find(|index| is_quorum(&members, &supporters(*index), is_enforced));
-        let n = highest.unwrap_or(before.status.commit.next());
-        let nodes = supporters(n);
+        let commit_index = highest.unwrap_or(before.status.commit.next());
+        let nodes = supporters(commit_index);
         let outcome = RuleOutcome::of(is_quorum(&members, &nodes, true), !is_quorum(&members, &nodes, is_enforced));
         match rule {
             "tally.majority" | "campaign.majority" => expect!(outcome, [voters(&members).len()], nodes),
-            "commit.majority" => expect!(outcome, [n, voters(&members).len()], nodes),
+            "commit.majority" => expect!(outcome, [commit_index, voters(&members).len()], nodes),
             "joint.majorities" => {
-                let old = &members.outgoing;
-                let new = &members.voters;
-                expect!(outcome, [count(old, &nodes), old.len(), count(new, &nodes), new.len()])
+                let old_voters = &members.outgoing;
+                let new_voters = &members.voters;
+                expect!(
+                    outcome,
+                    [count(old_voters, &nodes), old_voters.len(), count(new_voters, &nodes), new_voters.len()]
+                )
             }
             "commit.own-term" => {
                 let term = before.term_at(highest?)?;
-                expect!(self.check(term == before.status.term, Rule::CommitOwnTermOnly), [n, term, before.status.term])
+                expect!(
+                    self.check(term == before.status.term, Rule::CommitOwnTermOnly),
+                    [commit_index, term, before.status.term]
+                )
             }
-            "commit.advance" => expect!(highest == Some(self.step.after.status.commit), [before.status.commit, n]),
+            "commit.advance" => {
+                expect!(highest == Some(self.step.after.status.commit), [before.status.commit, commit_index])
+            }
             _ => None,
         }
     }
@@ -324,8 +347,8 @@ impl Facts<'_> {
     fn membership(&self, rule: &str, operands: &[Operand]) -> Expected {
         let before = self.step.before;
         let after = self.step.after;
-        let old = self.members(before);
-        let new = self.members(after);
+        let old_members = self.members(before);
+        let new_members = self.members(after);
         let rejection = find!(self.events, Event::ChangeRejected { reason } => *reason);
         // A compacted configuration has no index in the view.
         let entry = before.log.iter().rfind(|entry| entry.kind == EntryKind::Configuration);
@@ -333,7 +356,10 @@ impl Facts<'_> {
         match rule {
             "change.leader" => expect!(before.status.role == Role::Leader, [before.status.leader]),
             "change.previous" => {
-                expect!(self.check(!old.is_joint() && is_committed(before), Rule::OneChangeAtATime), [operands[0]])
+                expect!(
+                    self.check(!old_members.is_joint() && is_committed(before), Rule::OneChangeAtATime),
+                    [operands[0]]
+                )
             }
             "change.own-term" => {
                 let term = term_at(before, before.status.commit)?;
@@ -346,18 +372,21 @@ impl Facts<'_> {
             "change.caught-up" => {
                 expect!(rejection.is_none(), [find!(rejection, ChangeRejection::NotCaughtUp(learner) => *learner)])
             }
-            "change.joint" => expect!(RuleOutcome::of(new.is_joint(), new.voters == old.voters), [after.last_index()]),
+            "change.joint" => expect!(
+                RuleOutcome::of(new_members.is_joint(), new_members.voters == old_members.voters),
+                [after.last_index()]
+            ),
             "configuration.adopt" => self.events.iter().find_map(|event| {
                 let Event::MembershipActivated { index, members } = event else { return None };
                 if operands[0] == (*index).into() { expect!(true, [*index], voters(members)) } else { None }
             }),
             "transition.final" => {
                 expect!(
-                    old.is_joint() && is_committed(after) && new == old.leave_joint(),
+                    old_members.is_joint() && is_committed(after) && new_members == old_members.leave_joint(),
                     [operands[0], after.last_index()]
                 )
             }
-            "removal.step-down" => expect!(is_committed(after) && !new.is_voter(self.step.node), [operands[0]]),
+            "removal.step-down" => expect!(is_committed(after) && !new_members.is_voter(self.step.node), [operands[0]]),
             _ => None,
         }
     }
@@ -368,13 +397,13 @@ impl Facts<'_> {
         let index = install.meta.index;
         let term = install.meta.term;
         let commit = before.status.commit;
-        let found = term_at(before, index);
+        let local_term = term_at(before, index);
         match rule {
             "snapshot.term" => self.term(None),
             "snapshot.follow" => expect!(true, [self.sender, timeout_ms(self.step.after)?]),
             "snapshot.newer" => expect!(self.check(index > commit, Rule::StaleSnapshotIgnored), [index, commit]),
             "snapshot.missing" => {
-                expect!(self.check(found != Some(term), Rule::SnapshotKeepsNewerLog), [index, term, found])
+                expect!(self.check(local_term != Some(term), Rule::SnapshotKeepsNewerLog), [index, term, local_term])
             }
             "snapshot.create" => expect!(!self.continues_transfer, [install.total]),
             "snapshot.write" => expect!(!install.data.is_empty(), [install.offset, install.data.len()]),
@@ -432,21 +461,23 @@ impl Facts<'_> {
 
     /// The index up to which the delivered reply confirms the log.
     fn acknowledged(&self) -> Option<LogIndex> {
-        if let Message::InstallSnapshotReply(reply) = self.message? {
-            return (reply.outcome == InstallOutcome::Installed).then_some(reply.index);
+        match self.message? {
+            Message::InstallSnapshotReply(reply) if reply.outcome == InstallOutcome::Installed => Some(reply.index),
+            Message::AppendEntriesReply(reply) => {
+                let AppendOutcome::Matched(index) = reply.outcome else { return None };
+                Some(index)
+            }
+            _ => None,
         }
-        let Message::AppendEntriesReply(reply) = self.message? else { return None };
-        let AppendOutcome::Matched(index) = reply.outcome else { return None };
-        Some(index)
     }
 
     fn match_index(&self, voter: NodeId) -> LogIndex {
         if voter == self.step.node {
             return self.step.after.durable;
         }
-        let known = progress(self.step.before, voter).map(|progress| progress.matched);
-        let new = if self.sender == Some(voter) { self.acknowledged() } else { None };
-        known.max(new).unwrap_or_default()
+        let previous_match = progress(self.step.before, voter).map(|progress| progress.matched);
+        let new_match = if self.sender == Some(voter) { self.acknowledged() } else { None };
+        previous_match.max(new_match).unwrap_or_default()
     }
 
     fn has_voted(&self, rule: &str, voter: NodeId) -> bool {
@@ -481,7 +512,8 @@ fn count(voters: &[NodeId], nodes: &[NodeId]) -> usize {
 /// Whether `nodes` has a majority of each set of voters. Unless `is_enforced`, one node fewer suffices.
 fn is_quorum(members: &Membership, nodes: &[NodeId], is_enforced: bool) -> bool {
     [&members.voters, &members.outgoing].into_iter().all(|voters| {
-        let needed = voters.len() / 2 + usize::from(is_enforced);
+        let half = voters.len() / 2;
+        let needed = if is_enforced { half + 1 } else { half };
         voters.is_empty() || count(voters, nodes) >= needed.max(1)
     })
 }
