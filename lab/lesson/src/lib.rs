@@ -157,10 +157,10 @@ impl Claim {
     }
 }
 
-/// Returns the index and time of the choice that came true first. `came` yields the time at which each choice came
+/// Returns the index and time of the choice that came true first. `times` yields the time at which each choice came
 /// true, if it did.
-pub fn decide<T: Ord + Copy>(came: impl IntoIterator<Item = Option<T>>) -> Option<(usize, T)> {
-    came.into_iter().enumerate().filter_map(|(choice, at)| Some((choice, at?))).min_by_key(|(_, at)| *at)
+pub fn decide<T: Ord + Copy>(times: impl IntoIterator<Item = Option<T>>) -> Option<(usize, T)> {
+    times.into_iter().enumerate().filter_map(|(choice, at)| Some((choice, at?))).min_by_key(|(_, at)| *at)
 }
 
 impl Page {
@@ -173,11 +173,11 @@ impl Page {
     /// Returns the feedback sentence for a learner who picked `chosen`, given the correct choice `answer`.
     #[must_use]
     pub fn verdict(&self, chosen: Option<usize>, answer: Option<usize>) -> String {
-        let Some(right) = answer.and_then(|answer| self.choices.get(answer)) else {
+        let Some(correct_choice) = answer.and_then(|answer| self.choices.get(answer)) else {
             return "None of these happens in this run.".into();
         };
-        let words = right.statement.trim_end_matches('.');
-        if chosen == answer { format!("Correct: {words}.") } else { format!("The answer: {words}.") }
+        let statement = correct_choice.statement.trim_end_matches('.');
+        if chosen == answer { format!("Correct: {statement}.") } else { format!("The answer: {statement}.") }
     }
 
     /// Returns the names and numbers in the page's text, captions and explanation that are not backed by an event or by
@@ -187,14 +187,14 @@ impl Page {
         let claims = || self.events.iter().chain(self.choices.get(answer));
         let facts = claims().flat_map(|claim| &claim.expectation).map(|entry| &entry.value);
         let evidence = facts.chain(claims().flat_map(|claim| &claim.lines));
-        let backed: Vec<&str> = evidence.flat_map(|text| numeric_words(text)).collect();
+        let backed_words: Vec<&str> = evidence.flat_map(|text| numeric_words(text)).collect();
         let texts = [&self.text, &self.explanation].map(|word| (&word.text, word.offset));
         let texts = texts.into_iter().chain(self.events.iter().map(|event| (&event.statement, event.offset)));
         let mut unbacked: Vec<SpannedString> = Vec::new();
         for (text, offset) in texts {
-            for figure in numeric_words(text).filter(|figure| !backed.contains(figure)) {
-                if unbacked.iter().all(|known| known.text != figure) {
-                    unbacked.push(SpannedString { text: figure.into(), offset });
+            for word in numeric_words(text).filter(|word| !backed_words.contains(word)) {
+                if unbacked.iter().all(|listed| listed.text != word) {
+                    unbacked.push(SpannedString { text: word.into(), offset });
                 }
             }
         }
@@ -204,6 +204,6 @@ impl Page {
 
 /// Returns the words that contain a digit: numbers, and names such as `n4`.
 fn numeric_words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|letter: char| !letter.is_ascii_alphanumeric())
+    text.split(|character: char| !character.is_ascii_alphanumeric())
         .filter(|word| word.bytes().any(|byte| byte.is_ascii_digit()))
 }

@@ -61,8 +61,10 @@ impl<'a> Value<'a> {
 
     /// The elements of a list. Any other value counts as a list of one.
     pub fn items(self) -> Vec<Self> {
-        let list = self.tree.get_ref().as_array();
-        list.map_or_else(|| vec![self], |list| list.iter().map(|tree| Self { tree, ..self }).collect())
+        match self.tree.get_ref().as_array() {
+            Some(list) => list.iter().map(|tree| Self { tree, ..self }).collect(),
+            None => vec![self],
+        }
     }
 
     pub fn words(self) -> ParseResult<Vec<SpannedString>> {
@@ -71,10 +73,10 @@ impl<'a> Value<'a> {
 }
 
 pub(crate) fn parse(text: &str) -> ParseResult<DeTable<'_>> {
-    let wrong = |error: toml::de::Error| {
+    let to_lesson_error = |error: toml::de::Error| {
         Error::at(text, error.span().map_or(0, |span| span.start), error.message().replace('\n', "; "))
     };
-    DeTable::parse(text).map(Spanned::into_inner).map_err(wrong)
+    DeTable::parse(text).map(Spanned::into_inner).map_err(to_lesson_error)
 }
 
 impl Lesson {
@@ -110,37 +112,38 @@ impl Lesson {
     }
 }
 
-fn page(page: Value<'_>, before: Option<&Page>) -> ParseResult<Page> {
+fn page(page: Value<'_>, previous_page: Option<&Page>) -> ParseResult<Page> {
     if let Some(key) = page.table("[[page]]")?.keys().find(|key| !PAGE_KEYS.contains(&&**key.get_ref())) {
         let known = PAGE_KEYS.join(", ");
         let message = format!("unknown page key \"{}\"; valid keys: {known}", key.get_ref());
         return Err(Error::at(page.file, key.span().start, message));
     }
-    let need = |key, meaning| page.require("a page", key, meaning);
-    let (at, text) = (need("at", "the time of its question")?.word()?, need("text", "its introductory text")?.word()?);
-    let (ask, list) = (need("ask", "its question")?.word()?, need("choices", "the possible answers")?);
+    let require = |key, meaning| page.require("a page", key, meaning);
+    let at = require("at", "the time of its question")?.word()?;
+    let text = require("text", "its introductory text")?.word()?;
+    let question = require("ask", "its question")?.word()?;
+    let list = require("choices", "the possible answers")?;
     let choices: Vec<Claim> = list.items().into_iter().map(choice).collect::<ParseResult<_>>()?;
     if !(2..=MAX_CHOICES).contains(&choices.len()) {
         return Err(list.error(format!("a question needs 2 to {MAX_CHOICES} choices")));
     }
     let with = page.get("with").map(|with| with.table("with.nodes = 3")).transpose()?;
-    let show = page.get("show").map(Value::words).transpose()?;
+    let show = match (page.get("show"), previous_page) {
+        (Some(show), _) => show.words()?,
+        (None, Some(previous_page)) => previous_page.show.clone(),
+        (None, None) => Vec::new(),
+    };
+    let events = page.get("events").map(Value::items).unwrap_or_default();
     Ok(Page {
         at,
         until: page.optional("until")?,
         holds_until: page.optional("holds_until")?,
-        show: show.or_else(|| Some(before?.show.clone())).unwrap_or_default(),
+        show,
         text,
-        question: ask,
+        question,
         choices,
-        events: page
-            .get("events")
-            .map(Value::items)
-            .unwrap_or_default()
-            .into_iter()
-            .map(event)
-            .collect::<ParseResult<_>>()?,
-        explanation: need("why", "the explanation of the answer")?.word()?,
+        events: events.into_iter().map(event).collect::<ParseResult<_>>()?,
+        explanation: require("why", "the explanation of the answer")?.word()?,
         source: page.optional("source")?.unwrap_or_default().text,
         with: with.map(|with| Layer::of(page.file, with, &[])).unwrap_or_default(),
     })

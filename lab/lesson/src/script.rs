@@ -26,7 +26,7 @@ impl Entry {
             .map(|(key, value)| Self {
                 key: key.get_ref().to_string(),
                 raw_key: file.get(key.span()).unwrap_or_default().into(),
-                value: inline(file, value),
+                value: inline_toml(file, value),
                 offset: value.span().start,
             })
             .collect()
@@ -38,14 +38,14 @@ impl Entry {
     }
 }
 
-fn inline(file: &str, value: &Spanned<DeValue<'_>>) -> String {
+fn inline_toml(file: &str, value: &Spanned<DeValue<'_>>) -> String {
     if let Some(table) = value.get_ref().as_table() {
         let pairs =
             Entry::all(file, table, &[]).into_iter().map(|entry| format!("{} = {}", entry.raw_key, entry.value));
         return format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "));
     }
     match value.get_ref().as_array() {
-        Some(list) => format!("[{}]", list.iter().map(|item| inline(file, item)).collect::<Vec<_>>().join(", ")),
+        Some(list) => format!("[{}]", list.iter().map(|item| inline_toml(file, item)).collect::<Vec<_>>().join(", ")),
         None => file.get(value.span()).unwrap_or_default().into(),
     }
 }
@@ -90,12 +90,13 @@ impl Layer {
         self.values.first().map(|entry| entry.offset).or(self.sections.first().map(|section| section.offset))
     }
 
-    fn add(&mut self, later: &Self) {
-        replace(&mut self.values, &later.values);
-        for section in &later.sections {
-            let is_same = |known: &&mut Section| known.header == section.header && !known.header.starts_with("[[");
-            match self.sections.iter_mut().find(is_same) {
-                Some(known) => replace(&mut known.entries, &section.entries),
+    fn add(&mut self, overrides: &Self) {
+        override_entries(&mut self.values, &overrides.values);
+        for section in &overrides.sections {
+            let is_same_table =
+                |existing: &&mut Section| existing.header == section.header && !existing.header.starts_with("[[");
+            match self.sections.iter_mut().find(is_same_table) {
+                Some(existing) => override_entries(&mut existing.entries, &section.entries),
                 None => self.sections.push(section.clone()),
             }
         }
@@ -103,18 +104,22 @@ impl Layer {
 
     /// Sets the position of all keys to `offset`. Used for keys that come from another file.
     fn at_offset(mut self, offset: usize) -> Self {
-        self.values.iter_mut().for_each(|entry| entry.offset = offset);
+        for entry in &mut self.values {
+            entry.offset = offset;
+        }
         for section in &mut self.sections {
             section.offset = offset;
-            section.entries.iter_mut().for_each(|entry| entry.offset = offset);
+            for entry in &mut section.entries {
+                entry.offset = offset;
+            }
         }
         self
     }
 }
 
-fn replace(entries: &mut Vec<Entry>, later: &[Entry]) {
-    entries.retain(|entry| later.iter().all(|other| other.key != entry.key));
-    entries.extend_from_slice(later);
+fn override_entries(entries: &mut Vec<Entry>, overrides: &[Entry]) {
+    entries.retain(|entry| overrides.iter().all(|other| other.key != entry.key));
+    entries.extend_from_slice(overrides);
 }
 
 /// A generated scenario for the host to parse, with a source map.
@@ -154,7 +159,8 @@ impl Script {
     }
 
     pub(crate) fn line(&mut self, text: &str, offset: usize) {
-        self.text.extend([text, "\n"]);
+        self.text.push_str(text);
+        self.text.push('\n');
         self.offsets.extend(text.split('\n').map(|_| offset));
     }
 }
@@ -166,16 +172,16 @@ impl Lesson {
     /// # Errors
     /// Fails if the lesson names a scenario that does not exist or is not valid TOML.
     pub fn script(&self, page: &Page, built_in: &dyn Fn(&str) -> Result<String, String>) -> Result<Script, Error> {
-        let mut whole = Layer::default();
+        let mut merged = Layer::default();
         if let Some(name) = &self.scenario {
             let text = built_in(&name.text).map_err(|message| self.error(name.offset, message))?;
             let table = read::parse(&text).map_err(|error| self.error(name.offset, error.message))?;
-            whole = Layer::of(&text, &table, &["expect", "about"]).at_offset(name.offset);
+            merged = Layer::of(&text, &table, &["expect", "about"]).at_offset(name.offset);
         }
-        whole.add(&self.layer);
-        whole.add(&page.with);
+        merged.add(&self.layer);
+        merged.add(&page.with);
         let mut script = Script::default();
-        script.layer(&whole);
+        script.layer(&merged);
         Ok(script)
     }
 }

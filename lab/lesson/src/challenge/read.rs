@@ -67,14 +67,15 @@ impl Challenge {
                 return Err(value.error(format!("a challenge cannot have \"{key}\"; {advice}")));
             }
         }
-        let need = |key, meaning| file.require("a challenge", key, meaning);
-        let turn = need("turn", "how long the run plays on after a move")?.word()?;
+        let require = |key, meaning| file.require("a challenge", key, meaning);
+        let turn = require("turn", "how long the run plays on after a move")?.word()?;
         let par = file.get("par").map(number).transpose()?;
         let mut moves = file.get("par").map(|par| controls(par.offset(), &turn)).unwrap_or_default();
-        for value in items(Some(need("moves", "the moves that the player can make")?))? {
+        for value in items(Some(require("moves", "the moves that the player can make")?))? {
             let kind = move_kind(value, &turn)?;
-            if let Some(known) = moves.iter().find(|known| known.id.text == kind.id.text) {
-                let advice = if known.control.is_some() { "remove it, because \"par\" adds it" } else { "rename one" };
+            if let Some(existing) = moves.iter().find(|existing| existing.id.text == kind.id.text) {
+                let advice =
+                    if existing.control.is_some() { "remove it, because \"par\" adds it" } else { "rename one" };
                 return Err(value.error(format!("two moves have the id \"{}\"; {advice}", kind.id.text)));
             }
             if par.is_some() && value.get("turn").is_some() {
@@ -84,21 +85,21 @@ impl Challenge {
         }
         let answers = table.iter().filter(|(key, _)| matches!(&**key.get_ref(), "solution" | "wrong"));
         Ok(Self {
-            name: need("name", "its title")?.word()?.text,
+            name: require("name", "its title")?.word()?.text,
             about: file.optional("about")?.unwrap_or_default().text,
-            task: need("task", "the text that states the goal")?.word()?,
-            start: need("start", "the time of the first move")?.word()?,
-            limit: number(need("limit", "the maximum number of moves")?)?,
+            task: require("task", "the text that states the goal")?.word()?,
+            start: require("start", "the time of the first move")?.word()?,
+            limit: number(require("limit", "the maximum number of moves")?)?,
             par,
             show: words(file.get("show"))?,
             given: conditions(file.get("given"), false)?,
-            goals: conditions(Some(need("goals", "what the player must reach")?), true)?,
+            goals: conditions(Some(require("goals", "what the player must reach")?), true)?,
             keep: conditions(file.get("keep"), true)?,
             moves,
             hints: words(file.get("hints"))?,
             solution: words(file.get("solution"))?,
             wrong: items(file.get("wrong"))?.into_iter().map(attempt).collect::<ParseResult<_>>()?,
-            explanation: need("why", "the explanation of the solution")?.word()?,
+            explanation: require("why", "the explanation of the solution")?.word()?,
             source: file.optional("source")?.unwrap_or_default().text,
             text: text.into(),
             answers: answers.map(|(key, value)| key.span().start..value.span().end).collect(),
@@ -119,7 +120,10 @@ fn items(list: Option<Value<'_>>) -> ParseResult<Vec<Value<'_>>> {
 }
 
 fn words(list: Option<Value<'_>>) -> ParseResult<Vec<SpannedString>> {
-    list.map_or(Ok(Vec::new()), Value::words)
+    match list {
+        Some(list) => list.words(),
+        None => Ok(Vec::new()),
+    }
 }
 
 fn attempt(value: Value<'_>) -> ParseResult<Vec<SpannedString>> {
@@ -144,16 +148,16 @@ fn conditions(list: Option<Value<'_>>, needs_text: bool) -> ParseResult<Vec<Cond
 }
 
 fn condition(value: Value<'_>, needs_text: bool) -> ParseResult<Condition> {
-    let shared = facts(value, &["say", "any", "after_moves"])?;
+    let shared_facts = facts(value, &["say", "any", "after_moves"])?;
     if needs_text {
         value.require("a condition", "say", "its text")?;
     }
     let mut alternatives = Vec::new();
     for alternative in items(value.get("any"))? {
-        alternatives.push([shared.clone(), facts(alternative, &[])?].concat());
+        alternatives.push([shared_facts.clone(), facts(alternative, &[])?].concat());
     }
     if alternatives.is_empty() {
-        alternatives.push(shared);
+        alternatives.push(shared_facts);
     }
     Ok(Condition {
         statement: value.optional("say")?.unwrap_or_default().text,
@@ -206,7 +210,8 @@ fn move_kind(value: Value<'_>, turn: &SpannedString) -> ParseResult<MoveKind> {
     let select = match value.get("select") {
         Some(select) if uses_nodes => range(select)?,
         Some(select) => return Err(select.error("remove \"select\", or use \"$nodes\" in the move's steps")),
-        None => usize::from(uses_nodes)..=usize::from(uses_nodes),
+        None if uses_nodes => 1..=1,
+        None => 0..=0,
     };
     Ok(MoveKind {
         id,
@@ -248,9 +253,10 @@ fn step(value: Value<'_>) -> ParseResult<Table> {
 }
 
 fn range(value: Value<'_>) -> ParseResult<RangeInclusive<usize>> {
-    match value.items().into_iter().map(number).collect::<ParseResult<Vec<_>>>()?[..] {
+    let bounds: Vec<usize> = value.items().into_iter().map(number).collect::<ParseResult<_>>()?;
+    match bounds[..] {
         [count] => Ok(count..=count),
-        [least, most] if least <= most => Ok(least..=most),
+        [min, max] if min <= max => Ok(min..=max),
         _ => Err(value.error("select: expected a number of nodes, or a range such as [1, 2]")),
     }
 }
