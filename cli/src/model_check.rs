@@ -145,7 +145,8 @@ fn validate(arguments: &Arguments) -> Result<Bounds, String> {
     if lost_stores > crashes {
         return Err(format!("--lost-stores {lost_stores}: must not exceed --max-crashes, which is {crashes}"));
     }
-    let rules_off = arguments.rule_off.iter().map(|name| rule(name)).collect::<Result<_, _>>()?;
+    let rules_off =
+        arguments.rule_off.iter().map(|name| rule(name).map_err(|error| error.message)).collect::<Result<_, _>>()?;
     Ok(Bounds { nodes, terms, commands, crashes, lost_stores, in_flight, pending, batch, rules_off })
 }
 

@@ -7,6 +7,7 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use quorumscope_core::types::{Digest, Time};
+use quorumscope_lab::check::property::BROKEN_INVARIANT;
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::sim::Coverage;
@@ -106,7 +107,7 @@ pub fn first_of_each_property(violations: &[ViolationReport]) -> Vec<&ViolationR
 
 /// Says that a property was violated. Its name is quoted, because some names are clauses.
 pub fn violated(property: &str) -> String {
-    if property == "broken invariant" {
+    if property == BROKEN_INVARIANT {
         "An internal invariant was violated".into()
     } else {
         format!("The property “{property}” was violated")

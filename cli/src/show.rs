@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write as _};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
@@ -123,9 +124,14 @@ impl ShowOptions {
             let explanation = explanation::explain(record, protocol, lookup);
             let reasons = if self.reasons { reasons(&explanation) } else { String::new() };
             // With `--reasons`, print the full explanation, which adds the deciding values to the short line.
-            let sentence = line.filter(|_| !self.reasons).unwrap_or(explanation.sentence);
+            let (sentence, has_full_stop) = match line {
+                Some(line) if !self.reasons => (line, false),
+                Some(_) | None => (explanation.sentence, true),
+            };
+            // A line may end in a value, which keeps its dots.
+            let shown = if has_full_stop { sentence.strip_suffix('.').unwrap_or(&sentence) } else { &sentence };
             let at_ms = report::millis(record.at);
-            let mut lines = format!("{at_ms:>12.3} ms  {}\n", sentence.trim_end_matches('.'));
+            let mut lines = format!("{at_ms:>12.3} ms  {shown}\n");
             let node = record.node.map(|node| node.to_string());
             let mut event = json!({ "at_ms": at_ms, "node": node, "text": sentence });
             if !reasons.is_empty() {
@@ -212,7 +218,7 @@ fn message(sent: &Record) -> Option<Message> {
         }
         Body::RequestSent { client, number, to, operation, .. } => Message {
             ends: [Endpoint::Client(*client), Endpoint::Node(*to)],
-            content: Content::Request { number: *number, operation: operation.clone() },
+            content: Content::Request { number: *number, operation: Arc::clone(operation) },
         },
         Body::ResponseSent { client, number, outcome } => Message {
             ends: [node?, Endpoint::Client(*client)],

@@ -13,7 +13,8 @@
 //! - A message is in flight from `Departed` until `Delivered` or `Dropped`. Before `Departed`, its sender holds it
 //!   until a write is durable.
 //!
-//! See `command` for operator commands and `any` for the enums that wrap each protocol's types.
+//! See `request` for the clients' operations and results, `command` for operator commands, and `any` for the enums that
+//! wrap each protocol's types.
 
 use std::sync::Arc;
 
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use strum::IntoStaticStr;
 
 use crate::event::Event;
+use crate::membership::MembershipChange;
 use crate::protocol::{Evaluation, Outcome, Status};
 use crate::snapshot::{LogBase, SnapshotMeta};
 use crate::storage::Write;
@@ -31,10 +33,12 @@ use crate::types::{
 
 mod any;
 mod command;
+mod request;
 mod status;
 
 pub use any::{AnyHard, AnyMessage, Detail, Recordable};
 pub use command::{Addressing, Command, CommandOf, Direction, Ids, Translate};
+pub use request::{ClientOperation, OperationResult, RequestError};
 pub use status::{StatusChange, StatusTracker};
 
 pub use crate::protocol::{Progress, Role, Timer, TimerKind, TransferProgress};
@@ -228,8 +232,8 @@ pub enum Body {
         number: RequestNumber,
         /// The receiving node.
         to: NodeId,
-        /// The operation in human-readable form, such as `set x = 1`.
-        operation: String,
+        /// The operation, which all attempts share.
+        operation: Arc<ClientOperation>,
         /// The attempt number, starting at 1.
         attempt: u32,
     },
@@ -241,8 +245,8 @@ pub enum Body {
         number: RequestNumber,
         /// The outcome.
         verdict: Verdict,
-        /// The result in human-readable form.
-        result: String,
+        /// The result, or the reason why there is none.
+        result: OperationResult,
     },
     /// A client received one replica's signed reply. It needs f+1 matching replies.
     ReplyReceived {
@@ -252,8 +256,8 @@ pub enum Body {
         number: RequestNumber,
         /// The replica.
         by: NodeId,
-        /// The reply's result in human-readable form.
-        result: String,
+        /// The reply's result.
+        result: OperationResult,
         /// The number of matching replies so far, including this one.
         equal: u32,
         /// The number required: f+1.
@@ -276,7 +280,9 @@ pub enum Body {
     },
     /// A network or disk condition changed.
     ConditionChanged {
-        /// A human-readable description of the change.
+        /// The kind of change.
+        kind: ConditionKind,
+        /// A description of the change, for display only.
         text: String,
     },
     /// The oracle considers an entry committed: a quorum stored it durably during the entry's term.
@@ -389,6 +395,49 @@ impl Body {
             | Self::EarlyAckResolved { .. }
             | Self::Violated { .. } => false,
         }
+    }
+}
+
+/// The kind of a [`Body::ConditionChanged`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ConditionKind {
+    /// The network's loss rate changed.
+    Loss,
+    /// The network's duplication rate changed.
+    Duplication,
+    /// The network's latency changed.
+    Latency,
+    /// A node sends each response twice.
+    RespondTwice,
+    /// A node's clocks moved forward.
+    Skew,
+    /// A node's wall clock jumped.
+    Jump,
+    /// The rate of a node's clocks changed.
+    Drift,
+    /// A node's timer was fired early.
+    Timeout,
+    /// The latency of a node's disk changed.
+    DiskLatency,
+    /// A node lost its disk.
+    DiskLoss,
+    /// An operator requested a leadership transfer.
+    Transfer,
+    /// An operator requested a membership change that removes no node.
+    MembershipChange,
+    /// An operator requested a membership change that removes a node.
+    Removal,
+    /// An operator requested a new subscription for edges.
+    Subscription,
+    /// A node, its host or the relay reports its own state, such as a full backlog.
+    Notice,
+}
+
+impl ConditionKind {
+    /// The kind of an operator's request for `change`.
+    #[must_use]
+    pub fn of_change(change: &MembershipChange) -> Self {
+        if change.remove.is_empty() { Self::MembershipChange } else { Self::Removal }
     }
 }
 

@@ -47,12 +47,6 @@ pub(crate) fn unknown_key(word: &str, known: Vec<&str>) -> String {
     format!("unknown key \"{word}\"; the nearest is \"{name}\", and the key \"{QUERY}\" lists all")
 }
 
-/// The names that [`unknown`] has listed in `message` in response to [`QUERY`].
-pub(crate) fn listed(message: &str) -> Option<Vec<&str>> {
-    let (_, list) = message.split_once(format!("\"{QUERY}\"; known: ").as_str())?;
-    Some(list.split(" (").next()?.split(", ").collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,10 +3,11 @@
 //! A sentence is a template with named placeholders (`{node}`) and is written where it is used. Templates pass through
 //! `fill`, so the English text can serve as a translation key. This module does not depend on the rest of the crate.
 
-pub(crate) use quorumscope_core::client::OperationResult;
+use std::sync::Arc;
+
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{ClientOperation, Endpoint, OperationResult};
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime};
 
 /// A value that can fill a placeholder of a template.
@@ -53,6 +54,24 @@ impl<T: Value + ?Sized> Value for &T {
 impl<T: Value> Value for Box<T> {
     fn text(&self) -> String {
         T::text(self)
+    }
+}
+
+impl<T: Value> Value for Arc<T> {
+    fn text(&self) -> String {
+        T::text(self)
+    }
+}
+
+impl Value for ClientOperation {
+    fn text(&self) -> String {
+        printable(&self.to_string())
+    }
+}
+
+impl Value for OperationResult {
+    fn text(&self) -> String {
+        printable(&self.to_string())
     }
 }
 
@@ -189,9 +208,23 @@ pub(crate) fn membership_change(node: NodeId, change: &MembershipChange) -> Stri
     format!("{node} is asked to change the membership: {parts}")
 }
 
-/// Formats a recorded result for display: `nothing` becomes `no value`.
-pub(crate) fn display_result(result: &str) -> &str {
-    if OperationResult::parse(result) == OperationResult::Nothing { "no value" } else { result }
+/// An absent value, in a sentence.
+pub(crate) const NO_VALUE: &str = "no value";
+
+/// Formats a client's key or value for one line. Control characters are escaped, and an empty text gets quotes.
+pub(crate) fn printable(text: &str) -> String {
+    if text.is_empty() {
+        return "“”".into();
+    }
+    let mut line = String::new();
+    for character in text.chars() {
+        if character.is_control() {
+            line.extend(character.escape_default());
+        } else {
+            line.push(character);
+        }
+    }
+    line
 }
 
 #[cfg(test)]
@@ -206,6 +239,11 @@ mod tests {
     #[test]
     fn fill_keeps_unknown_placeholders_and_unmatched_braces() {
         assert_eq!(fill("{a} {", &[]), "{a} {");
+    }
+
+    #[test]
+    fn printable_text_is_one_visible_line() {
+        assert_eq!(["", "a\nb", "Zoë \"Z\""].map(printable), ["“”", "a\\nb", "Zoë \"Z\""]);
     }
 
     #[test]

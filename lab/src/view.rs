@@ -7,10 +7,11 @@ use litemap::LiteMap;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-pub(crate) use quorumscope_core::client::OPEN_SESSION;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::record::{AnyHard, AnyMessage, EarlyAckOutcome, Endpoint, NodeStatus, Roster, Verdict};
+use quorumscope_core::record::{
+    AnyHard, AnyMessage, ClientOperation, EarlyAckOutcome, Endpoint, NodeStatus, OperationResult, Roster, Verdict,
+};
 use quorumscope_core::replica::epoch::EpochProof;
 use quorumscope_core::replica::evidence::{Conviction, Offence};
 use quorumscope_core::snapshot::{LogBase, SnapshotMeta};
@@ -114,7 +115,7 @@ pub enum RejectionReason {
     /// The node was the primary, and a request was not executed in time. The node may be honest.
     RequestTimeout,
     /// The reply has this result, but the client accepted another.
-    OutvotedReply(String),
+    OutvotedReply(OperationResult),
 }
 
 /// The conviction of a Byzantine node.
@@ -271,8 +272,8 @@ pub enum Content {
     Request {
         /// The client's request number.
         number: RequestNumber,
-        /// The operation as text.
-        operation: String,
+        /// The operation.
+        operation: Arc<ClientOperation>,
     },
     /// A response to a client.
     Response {
@@ -294,7 +295,7 @@ impl ClientView {
     /// The latest operation, unless it has only opened a session and is complete.
     #[must_use]
     pub fn latest_request(&self) -> Option<&OperationView> {
-        self.operations.last().filter(|latest| latest.operation != OPEN_SESSION || latest.completion.is_none())
+        self.operations.last().filter(|latest| !latest.operation.opens_session() || latest.completion.is_none())
     }
 }
 
@@ -303,8 +304,8 @@ impl ClientView {
 pub struct OperationView {
     /// The client's request number.
     pub number: RequestNumber,
-    /// The operation as text.
-    pub operation: String,
+    /// The operation.
+    pub operation: Arc<ClientOperation>,
     /// The time of the first attempt.
     pub invoked_at: Time,
     /// The number of attempts so far.
@@ -313,8 +314,8 @@ pub struct OperationView {
     pub to: NodeId,
     /// The newest signed reply of each replica.
     pub replies: Vec<ReplyView>,
-    /// The completion time, verdict and result text; `None` while the operation is pending.
-    pub completion: Option<(Time, Verdict, String)>,
+    /// The completion time, verdict and result; `None` while the operation is pending.
+    pub completion: Option<(Time, Verdict, OperationResult)>,
     /// Whether the operation committed or was lost, if it was acknowledged before a quorum had it.
     pub early: Option<EarlyAckOutcome>,
 }
@@ -324,8 +325,8 @@ pub struct OperationView {
 pub struct ReplyView {
     /// The replica that sent the reply.
     pub by: NodeId,
-    /// The result as text.
-    pub result: String,
+    /// The result that the replica has signed.
+    pub result: OperationResult,
     /// The number of matching replies that the client had received so far, including this one.
     pub equal: u32,
     /// The number of matching replies that the client needs to accept the result.

@@ -257,13 +257,13 @@ fn operation_shape(operation: &OperationView) -> OperationShape {
     let told = operation.completion.as_ref();
     OperationShape {
         number: operation.number.0,
-        operation: operation.operation.clone(),
+        operation: operation.operation.to_string(),
         asked: millis(operation.invoked_at),
         attempts: operation.attempts,
         to: operation.to.to_string(),
         told: told.map(|(at, _, _)| millis(*at)),
         verdict: told.map(|(_, verdict, _)| verdict.into()),
         early: operation.early.map(Into::into),
-        result: told.map(|(_, _, result)| result.clone()),
+        result: told.map(|(_, _, result)| result.to_string()),
     }
 }

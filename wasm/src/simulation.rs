@@ -309,7 +309,8 @@ fn scenario(options: &convert::Options) -> Result<Scenario, Error> {
         }
         Some(text) => Scenario::from_toml(text)?,
         None => {
-            let name = options.protocol.as_deref().map(protocol).transpose().map_err(Error::Options)?;
+            let name =
+                options.protocol.as_deref().map(protocol).transpose().map_err(|error| Error::Options(error.message))?;
             let nodes = options.nodes.map_or(Ok(DEFAULT_NODES), convert::node_count)?;
             Scenario { until: LONGEST, ..Scenario::new(name.unwrap_or(ProtocolName::Raft), nodes, 0) }
         }

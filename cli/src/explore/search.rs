@@ -128,11 +128,12 @@ impl SearchPlan {
 
 /// Validates the options. They come from the command line, from a report or from a coordinator.
 pub(super) fn validate(search: &SearchOptions) -> Result<SearchPlan, String> {
-    let protocol = protocol(search.protocol.as_deref().unwrap_or_default())?;
+    let protocol = protocol(search.protocol.as_deref().unwrap_or_default()).map_err(|error| error.message)?;
     if !(1..=MAX_NODES).contains(&search.nodes) {
         return Err(format!("--nodes {}: expected an integer from 1 to {MAX_NODES}", search.nodes));
     }
-    let rules_off = search.rule_off.iter().map(|name| rule(name)).collect::<Result<Vec<_>, _>>()?;
+    let rules_off =
+        search.rule_off.iter().map(|name| rule(name).map_err(|error| error.message)).collect::<Result<Vec<_>, _>>()?;
     let profile = search.faults.as_deref().map(faults).transpose()?;
     let until = Time(parse_duration(&search.until).map_err(|error| format!("--until {error}"))?.0);
     if until < SHORTEST_RUN || until > Time(3_600_000_000) {

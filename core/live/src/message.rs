@@ -3,13 +3,15 @@
 //! A tab applies, and the host grants it an ID. The host then sends each node a notice every second, and the node
 //! responds with a report. Both carry complete state rather than deltas, so losing one is harmless.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use quorumscope_core::crypto::{PublicKey, Signature};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{ReadRequest, Role};
 use quorumscope_core::protocols::raft::{self, AllOn, Config, SnapshotConfig};
-use quorumscope_core::record::Verdict;
+use quorumscope_core::record::{ClientOperation, OperationResult, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta, WallTime};
 use quorumscope_core::wire::ClientResponse;
 use serde::{Deserialize, Serialize};
@@ -82,9 +84,9 @@ pub(crate) enum Message {
 /// A step of a client's request. Each becomes the record of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Activity {
-    RequestSent { to: NodeId, operation: String },
-    ReplyReceived { by: NodeId, result: String, equal: u32, needed: u32 },
-    RequestCompleted { verdict: Verdict, result: String },
+    RequestSent { to: NodeId, operation: Arc<ClientOperation> },
+    ReplyReceived { by: NodeId, result: OperationResult, equal: u32, needed: u32 },
+    RequestCompleted { verdict: Verdict, result: OperationResult },
 }
 
 impl Message {

@@ -9,7 +9,7 @@ use crate::crypto::Signer;
 use crate::entry::{DurabilityClass, Proposal};
 use crate::machine::kv::{CommandResult, Operation};
 use crate::protocol::{ReadConsistency, ReadRequest};
-use crate::record::Verdict;
+use crate::record::{ClientOperation, OperationResult, Verdict};
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 
 /// An operation for a client to send.
@@ -17,8 +17,8 @@ use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 pub struct Submission<T> {
     /// The encoded command or query.
     pub command: Bytes,
-    /// A human-readable description of the operation.
-    pub text: String,
+    /// The operation for the records. The client fills in the consistency of a read.
+    pub operation: ClientOperation,
     /// The consistency of a read without a log entry, or `None` for a command. Byzantine protocols take only commands.
     pub consistency: Option<ReadConsistency>,
     /// Determines whether a command may be acknowledged before a quorum has it.
@@ -33,7 +33,7 @@ impl<T> Submission<T> {
     /// A key-value operation that goes through the log and is never acknowledged early.
     pub fn new(operation: &Operation, to: Option<NodeId>, tag: T) -> Self {
         let class = DurabilityClass::Critical;
-        Self { command: operation.encode(), text: operation.to_string(), consistency: None, class, to, tag }
+        Self { command: operation.encode(), operation: operation.clone().into(), consistency: None, class, to, tag }
     }
 }
 
@@ -44,8 +44,8 @@ pub enum ClientAction<T> {
     Send {
         /// The nodes that each get a copy.
         recipients: Vec<NodeId>,
-        /// A human-readable description of the request.
-        text: Arc<str>,
+        /// The operation for the records.
+        operation: Arc<ClientOperation>,
         /// The attempt number, starting at 1.
         attempt: u32,
         /// The request, which is the same in every attempt.
@@ -57,8 +57,8 @@ pub enum ClientAction<T> {
         number: RequestNumber,
         /// The voter.
         by: NodeId,
-        /// A human-readable description of the reply's result.
-        result: String,
+        /// The reply's result.
+        result: OperationResult,
         /// The number of matching replies so far, including this one.
         equal: u32,
         /// The number required: f+1.
@@ -92,8 +92,8 @@ pub struct Completion<T> {
     pub response: Option<CommandResult>,
     /// Whether the request succeeded, failed, or has an unknown outcome.
     pub verdict: Verdict,
-    /// A human-readable description of the result.
-    pub result: String,
+    /// The result for the records.
+    pub result: OperationResult,
 }
 
 /// The kind and content of a request.

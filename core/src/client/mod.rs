@@ -13,5 +13,5 @@ mod tests;
 pub use action::{ClientAction, Completion, RequestKind, Submission, sign};
 pub use config::{ClientConfig, Routing};
 pub use quorumscope_base::client::*;
-pub use result::{OperationResult, interpret};
-pub use session::{Client, ForgedReply, OPEN_SESSION, PendingRequest};
+pub use result::interpret;
+pub use session::{Client, ForgedReply, PendingRequest};

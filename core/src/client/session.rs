@@ -21,11 +21,8 @@ use crate::entry::{DurabilityClass, Proposal};
 use crate::machine::session::{Payload, SessionResponse};
 use crate::protocol::{Outcome, ReadConsistency, ReadRequest};
 use crate::quorum::ByzantineQuorum;
-use crate::record::Verdict;
+use crate::record::{ClientOperation, OperationResult, RequestError, Verdict};
 use crate::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Term, TimeDelta};
-
-/// The description of the request that opens a session.
-pub const OPEN_SESSION: &str = "open a session";
 
 /// The number of pending and queued requests at which a client has no capacity. Sufficient for interactive use.
 pub(super) const MAX_WAITING: usize = 64;
@@ -74,8 +71,8 @@ enum Session {
 pub struct PendingRequest<T> {
     /// The request.
     pub request: RequestKind,
-    /// A human-readable description of the request.
-    pub text: Arc<str>,
+    /// The operation for the records.
+    pub operation: Arc<ClientOperation>,
     /// The submission's tag, or `None` for a request that opens or closes a session.
     pub tag: Option<T>,
     /// The node that the client expects to serve the request.
@@ -219,7 +216,7 @@ impl<T> Client<T> {
         }
         self.session = Session::Opening;
         let request = RequestKind::Propose(self.next_proposal(&Payload::Open));
-        self.begin(now, request, OPEN_SESSION, to, None)
+        self.begin(now, request, ClientOperation::OpenSession, to, None)
     }
 
     /// Closes the session, unless it is not open or requests are waiting. The client then continues as `next_id`. That
@@ -230,7 +227,7 @@ impl<T> Client<T> {
         }
         self.session = Session::Closing { next_id };
         let request = RequestKind::Propose(self.next_proposal(&Payload::Close));
-        self.begin(now, request, "close the session", None, None)
+        self.begin(now, request, ClientOperation::CloseSession, None, None)
     }
 
     /// Sends an operation. Without a session, the client queues the operation and opens one.
@@ -245,18 +242,14 @@ impl<T> Client<T> {
         }
         let mut proposal = self.next_command(session, submission.command);
         proposal.class = submission.class;
-        self.begin(now, RequestKind::Propose(proposal), &submission.text, to, Some(submission.tag))
+        self.begin(now, RequestKind::Propose(proposal), submission.operation, to, Some(submission.tag))
     }
 
     /// Sends `query` as a read without a log entry. Unlike [`Client::submit`], this does not wait for a session.
     pub fn read(&mut self, now: MonoTime, query: Submission<T>, consistency: ReadConsistency) -> Vec<ClientAction<T>> {
-        let suffix = match consistency {
-            ReadConsistency::Index => " (read index)",
-            ReadConsistency::Lease => " (lease)",
-            ReadConsistency::Stale => " (stale)",
-        };
+        let operation = query.operation.with_consistency(Some(consistency));
         let read = ReadRequest { client: self.id, number: self.next_number(), consistency, query: query.command };
-        self.begin(now, RequestKind::Read(read), &(query.text + suffix), query.to, Some(query.tag))
+        self.begin(now, RequestKind::Read(read), operation, query.to, Some(query.tag))
     }
 
     /// Numbers a command that the client neither sends nor waits for. Returns `None` without an open session.
@@ -292,7 +285,7 @@ impl<T> Client<T> {
         let is_exhausted = limit > 0 && pending.attempt >= limit;
         let must_not_repeat = self.single_attempt_timeout.is_some() && pending.is_command() && pending.is_uncertain;
         if is_exhausted || must_not_repeat {
-            return self.give_up(now, number, "gave up".into());
+            return self.give_up(now, number, RequestError::GaveUp);
         }
         self.send(now, number)
     }
@@ -303,20 +296,14 @@ impl<T> Client<T> {
             return Vec::new();
         }
         match outcome {
-            Outcome::Applied { index, result } => return self.on_result(now, number, index, &result, ""),
+            Outcome::Applied { index, result } => return self.on_result(now, number, index, &result, None),
             Outcome::Read { index, consistency, result } => {
-                let suffix = match consistency {
-                    ReadConsistency::Index => "",
-                    ReadConsistency::Lease => " (by lease)",
-                    ReadConsistency::Stale => " (stale)",
-                };
-                return self.on_result(now, number, index, &result, suffix);
+                return self.on_result(now, number, index, &result, Some(consistency));
             }
             Outcome::Accepted { index, term } => return self.on_early_ack(number, index, term),
             // Every node would reject the request, so do not retry.
             Outcome::TooLarge { bytes, limit } => {
-                let reason = format!("too large: {bytes} bytes, but the entry size limit is {limit}");
-                return self.give_up(now, number, reason);
+                return self.give_up(now, number, RequestError::TooLarge { bytes, limit });
             }
             Outcome::NotLeader { leader } => self.back_off(now, number, leader),
             Outcome::Overloaded => self.on_overloaded(now, number),
@@ -363,7 +350,7 @@ impl<T> Client<T> {
             if self.retained.len() > self.config.retained_requests {
                 self.retained.remove(0);
             }
-            actions.append(&mut self.on_result(now, number, reply.index, &reply.result, ""));
+            actions.append(&mut self.on_result(now, number, reply.index, &reply.result, None));
         }
         Ok(actions)
     }
@@ -397,14 +384,14 @@ impl<T> Client<T> {
         &mut self,
         now: MonoTime,
         request: RequestKind,
-        text: &str,
+        operation: ClientOperation,
         to: Option<NodeId>,
         tag: Option<T>,
     ) -> Vec<ClientAction<T>> {
         let number = request.number();
         self.pending.push(PendingRequest {
             request,
-            text: text.into(),
+            operation: Arc::new(operation),
             tag,
             to: to.unwrap_or(self.leader_hint),
             deadline: None,
@@ -432,8 +419,8 @@ impl<T> Client<T> {
             Routing::Primary if pending.attempt == 1 && self.nodes.contains(&pending.to) => vec![pending.to],
             Routing::Primary | Routing::All => self.nodes.clone(),
         };
-        let text = Arc::clone(&pending.text);
-        vec![ClientAction::Send { recipients, text, attempt: pending.attempt, request: pending.request.clone() }]
+        let operation = Arc::clone(&pending.operation);
+        vec![ClientAction::Send { recipients, operation, attempt: pending.attempt, request: pending.request.clone() }]
     }
 
     /// Retries at the same node, which is usually a busy leader. A node with a hung disk also rejects requests as
@@ -485,17 +472,17 @@ impl<T> Client<T> {
         vec![ClientAction::ReportEarlyAck { number, index, term }]
     }
 
-    /// Completes a request that was applied or read at `index`. `suffix` is appended to the result's description.
+    /// Completes a request that was applied or read at `index`. `served_with` is the consistency of a read.
     fn on_result(
         &mut self,
         now: MonoTime,
         number: RequestNumber,
         index: LogIndex,
-        result: &[u8],
-        suffix: &str,
+        encoded: &[u8],
+        served_with: Option<ReadConsistency>,
     ) -> Vec<ClientAction<T>> {
         let Some(PendingRequest { request, tag, .. }) = self.remove(number) else { return Vec::new() };
-        let decoded = SessionResponse::decode(result);
+        let decoded = SessionResponse::decode(encoded);
         match (&decoded, self.session) {
             (Some(SessionResponse::Opened(id)), Session::Opening) if tag.is_none() => {
                 self.session = Session::Open { id: *id, opened_by: number };
@@ -505,17 +492,20 @@ impl<T> Client<T> {
             }
             (Some(_) | None, _) => {}
         }
-        let (verdict, text, response) = interpret(decoded.as_ref());
+        let (verdict, mut result, response) = interpret(decoded.as_ref());
+        if let OperationResult::Value { consistency, .. } = &mut result {
+            *consistency = served_with;
+        }
         let client = request.client();
-        let result = text + suffix;
         self.complete(now, Completion { client, number, tag, index: Some(index), response, verdict, result })
     }
 
-    fn give_up(&mut self, now: MonoTime, number: RequestNumber, reason: String) -> Vec<ClientAction<T>> {
+    fn give_up(&mut self, now: MonoTime, number: RequestNumber, error: RequestError) -> Vec<ClientAction<T>> {
         let Some(PendingRequest { request, tag, is_uncertain, .. }) = self.remove(number) else { return Vec::new() };
         let verdict = if is_uncertain { Verdict::Unknown } else { Verdict::Failed };
         let client = request.client();
-        self.complete(now, Completion { client, number, tag, index: None, response: None, verdict, result: reason })
+        let result = OperationResult::Error(error);
+        self.complete(now, Completion { client, number, tag, index: None, response: None, verdict, result })
     }
 
     /// Removes a pending request. Its node becomes the presumed leader, unless any node could have served it.
@@ -561,7 +551,7 @@ impl<T> Client<T> {
             index: None,
             response: None,
             verdict: Verdict::Failed,
-            result: "failed to open a session".into(),
+            result: OperationResult::Error(RequestError::SessionNotOpened),
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::entry::DurabilityClass;
 use crate::machine::kv::{CommandResult, Operation};
 use crate::machine::session::SessionResponse;
 use crate::protocol::{Outcome, ReadConsistency};
-use crate::record::Verdict;
+use crate::record::{OperationResult, RequestError, Verdict};
 use crate::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Term};
 
 const N1: NodeId = NodeId(1);
@@ -20,6 +20,7 @@ const NOW: MonoTime = MonoTime(1);
 const TAG: u64 = 7;
 const OPENED: SessionResponse = SessionResponse::Opened(LogIndex(2));
 const EARLY_ACK: Outcome = Outcome::Accepted { index: LogIndex(3), term: Term(1) };
+const GAVE_UP: OperationResult = OperationResult::Error(RequestError::GaveUp);
 
 type Actions = Vec<ClientAction<u64>>;
 
@@ -50,11 +51,11 @@ fn sent(actions: &Actions) -> Vec<(NodeId, u64, u32)> {
     copies
 }
 
-fn completed(actions: &Actions) -> Vec<(Option<u64>, Verdict, &str)> {
+fn completed(actions: &Actions) -> Vec<(Option<u64>, Verdict, OperationResult)> {
     let mut outcomes = Vec::new();
     for action in actions {
         if let ClientAction::Complete(completion) = action {
-            outcomes.push((completion.tag, completion.verdict, completion.result.as_str()));
+            outcomes.push((completion.tag, completion.verdict, completion.result.clone()));
         }
     }
     outcomes
@@ -124,7 +125,10 @@ fn overloaded_node_is_retried_for_one_timeout() {
 fn response_is_delivered_once_and_leader_is_cached() {
     let mut client = with_session();
     client.submit(NOW, Submission { to: Some(N2), ..write() });
-    assert_eq!(completed(&respond(&mut client, 3, &written())), [(Some(TAG), Verdict::Ok, "nothing")]);
+    assert_eq!(
+        completed(&respond(&mut client, 3, &written())),
+        [(Some(TAG), Verdict::Ok, OperationResult::value(None))]
+    );
     assert_eq!(respond(&mut client, 3, &written()), []);
     assert_eq!(sent(&client.submit(NOW, write())), [(N2, 4, 1)]);
 }
@@ -137,7 +141,7 @@ fn request_fails_only_if_always_rejected() {
         (None, Verdict::Unknown),
     ] {
         let actions = run_timers(&mut with_session(), response.as_ref());
-        assert_eq!(completed(&actions), [(Some(TAG), verdict, "gave up")], "{response:?}");
+        assert_eq!(completed(&actions), [(Some(TAG), verdict, GAVE_UP)], "{response:?}");
     }
 }
 
@@ -145,7 +149,10 @@ fn request_fails_only_if_always_rejected() {
 fn queued_operation_fails_with_its_session() {
     let mut client = client();
     client.submit(NOW, write());
-    let expected = [(None, Verdict::Unknown, "gave up"), (Some(TAG), Verdict::Failed, "failed to open a session")];
+    let expected = [
+        (None, Verdict::Unknown, GAVE_UP),
+        (Some(TAG), Verdict::Failed, OperationResult::Error(RequestError::SessionNotOpened)),
+    ];
     assert_eq!(completed(&run_timers(&mut client, None)), expected);
     assert_eq!(sent(&client.submit(NOW, write())).len(), 1, "the next operation opens a session");
 }
@@ -192,7 +199,9 @@ fn stale_read_needs_no_session_and_is_marked() {
     assert_eq!(sent(&client.read(NOW, query, ReadConsistency::Stale)), [(N2, 1, 1)]);
     let result = SessionResponse::Result(CommandResult::Value(Some("1".into())).encode()).encode();
     let outcome = Outcome::Read { index: LogIndex(4), consistency: ReadConsistency::Stale, result };
-    assert_eq!(completed(&client.on_response(NOW, RequestNumber(1), outcome)), [(Some(TAG), Verdict::Ok, "1 (stale)")]);
+    let stale =
+        OperationResult::Value { value: Some("1".into()), revision: None, consistency: Some(ReadConsistency::Stale) };
+    assert_eq!(completed(&client.on_response(NOW, RequestNumber(1), outcome)), [(Some(TAG), Verdict::Ok, stale)]);
     assert_eq!(sent(&client.submit(NOW, write())), [(N1, 2, 1)], "a stale read does not identify the leader");
 }
 
@@ -253,7 +262,7 @@ fn result_needs_matching_signatures_of_two_voters() {
     assert_eq!(deliver_reply(&mut client, 5, 5, 7), Ok(Vec::new()), "n5 is not a voter");
 
     let actions = deliver_reply(&mut client, 2, 2, 1).unwrap();
-    assert_eq!(completed(&actions), [(None, Verdict::Ok, "done")]);
+    assert_eq!(completed(&actions), [(None, Verdict::Ok, OperationResult::Done)]);
     assert_eq!(sent(&actions), [(NodeId(3), 2, 1)], "n3 is the primary of view 2");
     let late = deliver_reply(&mut client, 3, 3, 1).unwrap();
     assert!(matches!(late[..], [ClientAction::ReportReply { equal: 3, .. }]));

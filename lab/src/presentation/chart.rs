@@ -5,6 +5,8 @@
 //! and phases. Heartbeats and catch-up traffic belong to no round. A retransmission with the same outcome as the
 //! original is omitted. See `lanes` for all messages on a time axis.
 
+use std::sync::Arc;
+
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::record::{AnyMessage, Body, Endpoint};
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term, Time};
@@ -48,6 +50,8 @@ pub struct PhaseColumn {
     pub round: String,
     /// The round's full name, with the operations that it orders.
     pub title: String,
+    /// The title without the round's requests.
+    pub short_title: String,
     /// The round's term, which determines the colour. `None` for a column of client requests or replies.
     pub term: Option<Term>,
     /// The messages, in order of departure.
@@ -197,6 +201,7 @@ impl Charts {
                 phase: step.name(round.key),
                 round: chained.map(|key| key.named(key.route.label)).unwrap_or_default(),
                 title: title(round, timeline),
+                short_title: short_title(round),
                 term: round.key.filter(|_| matches!(step, ColumnKind::Phase(_))).map(RoundKey::global_term),
                 flights,
                 down: down(timeline, began),
@@ -221,14 +226,18 @@ fn votes(round: &Round) -> Option<VoteLocation> {
     })
 }
 
+fn short_title(round: &Round) -> String {
+    round.key.map_or("Request, not ordered yet".into(), |key| key.named(key.route.title))
+}
+
 fn title(round: &Round, timeline: &Timeline) -> String {
-    let name = round.key.map_or("Request, not ordered yet".into(), |key| key.named(key.route.title));
+    let name = short_title(round);
     let asked = round.of(ColumnKind::Request).find_map(|trip| match &timeline.record(trip.position)?.body {
         Body::RequestSent { operation, .. } => Some(operation),
         _ => None,
     });
     match (asked, round.requests.len()) {
-        (Some(operation), 1) => format!("{name}: {operation}"),
+        (Some(operation), 1) => text!("{name}: {operation}", name, operation),
         (_, 0 | 1) => name,
         (_, count) => format!("{name}: {count} requests"),
     }
@@ -239,7 +248,7 @@ fn flight(trip: &Trip, timeline: &Timeline) -> Option<Flight> {
     let display = match &record.body {
         Body::Sent { message, .. } => view_model::peer(message),
         Body::RequestSent { number, operation, .. } => {
-            view_model::message(&Content::Request { number: *number, operation: operation.clone() })
+            view_model::message(&Content::Request { number: *number, operation: Arc::clone(operation) })
         }
         Body::ResponseSent { number, outcome, .. } => {
             view_model::message(&Content::Response { number: *number, outcome: outcome.clone() })

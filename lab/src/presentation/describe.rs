@@ -76,6 +76,8 @@ pub(crate) struct Description {
     values: Vec<(&'static str, String)>,
     sentence: &'static str,
     pub(crate) line: Option<(Importance, &'static str)>,
+    /// Identifies the kind of a headline: its unfilled template, or that of the inner event if it is nested.
+    pub(crate) headline_kind: &'static str,
     explanation: Explanation,
     pub(crate) step: Option<PhaseStep>,
     pub(crate) role: Option<RoleCause>,
@@ -144,6 +146,7 @@ impl Description {
     /// Sets the event-list line and marks it to be announced by screen readers.
     pub(crate) fn headline(&mut self, template: &'static str) -> &mut Self {
         self.line = Some((Importance::Headline, template));
+        self.headline_kind = template;
         self
     }
 

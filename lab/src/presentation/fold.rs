@@ -51,21 +51,19 @@ impl View {
             }
             Body::RequestSent { client, number, to, operation, attempt } => {
                 if let Some(view) = self.client_mut(*client) {
-                    let (number, to, attempts, operation) = (*number, *to, *attempt, operation.clone());
-                    let (heard, told, early) = (Vec::new(), None, None);
                     let seen = OperationView {
-                        number,
-                        operation,
+                        number: *number,
+                        operation: Arc::clone(operation),
                         invoked_at: at,
-                        attempts,
-                        to,
-                        replies: heard,
-                        completion: told,
-                        early,
+                        attempts: *attempt,
+                        to: *to,
+                        replies: Vec::new(),
+                        completion: None,
+                        early: None,
                     };
                     record_request(view, seen);
                 }
-                let content = Content::Request { number: *number, operation: operation.clone() };
+                let content = Content::Request { number: *number, operation: Arc::clone(operation) };
                 // A tab reports its own client's requests, but not their delivery.
                 if !self.tabs.clients.contains_key(client) {
                     self.send(record, Endpoint::Client(*client), Endpoint::Node(*to), content);

@@ -39,9 +39,10 @@ pub fn line<'a>(
     describe(record, protocol.presentation(), &lookup, true).to_line()
 }
 
-/// Whether the line of `record` is a headline. This formats no text.
-pub(super) fn is_headline(record: &Record, protocol: ProtocolName) -> bool {
-    matches!(describe(record, protocol.presentation(), &|_| None, false).line, Some((Importance::Headline, _)))
+/// The kind of the headline of `record`, if its line is one. This formats no text.
+pub(super) fn headline_kind(record: &Record, protocol: ProtocolName) -> Option<&'static str> {
+    let description = describe(record, protocol.presentation(), &|_| None, false);
+    matches!(description.line, Some((Importance::Headline, _))).then_some(description.headline_kind)
 }
 
 #[cfg(test)]

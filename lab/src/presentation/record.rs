@@ -3,8 +3,10 @@
 //! One arm for each kind of [`Body`] gives its sentence, line and principle. Events go to their protocol's `describe`.
 
 use quorumscope_core::internal::small_sort;
+use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{
-    AnyHard, AnyMessage, Body, DropReason, EarlyAckOutcome, Endpoint, Record, StatusChange, Verdict,
+    AnyHard, AnyMessage, Body, ClientOperation, DropReason, EarlyAckOutcome, Endpoint, OperationResult, Record,
+    StatusChange, Verdict,
 };
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, WriteId};
@@ -14,7 +16,7 @@ use super::describe::{self, Description, Rationale, with};
 use super::explanation::{Lookup, MAX_LINKS};
 use super::present::Presentation;
 use super::view_model;
-use crate::text::{OperationResult, Value, display_result, entries, list, of_term, text};
+use crate::text::{Value, entries, list, of_term, printable, text};
 
 pub(crate) const STORE_LOST: &str =
     "A node that lost its store cannot know its earlier votes and promises, so it makes no new ones.";
@@ -85,7 +87,7 @@ pub(super) fn describe(
             .set_sentence("{node} started writing {parts} (write {write_id}).")
             .cites(durable.1),
         Body::ResponseSent { client, number, outcome } => {
-            with!(out, client, number = number.0, outcome = display_result(&view_model::outcome(outcome).text))
+            with!(out, client, number = number.0, outcome = view_model::outcome_phrase(outcome))
                 .set_sentence("{node} responded to request {number} of {client}: {outcome}.")
         }
         Body::Status(StatusChange { status, .. }) => {
@@ -138,7 +140,7 @@ pub(super) fn describe(
                         "{client} retried and asked {to} to {operation} (request {number}, attempt {attempt}).",
                     );
                     // Even an idle client retries its session for as long as there is no leader.
-                    if operation == crate::view::OPEN_SESSION {
+                    if operation.opens_session() {
                         out
                     } else {
                         out.detail("{client} has no result yet and asks {to} to {operation}")
@@ -208,7 +210,7 @@ pub(super) fn describe(
         Body::ClockChanged { rate_ppm, .. } => with!(out, rate = rate_ppm)
             .set_sentence("The clock of {node} was set; it now runs at {rate} parts per million of global time.")
             .detail("the clock of {node} was set"),
-        Body::ConditionChanged { text } => with!(out, text).set_sentence("{text}").headline("{text}"),
+        Body::ConditionChanged { text, .. } => with!(out, text).set_sentence("{text}").headline("{text}"),
         Body::BecameByzantine { attacks, .. } if attacks.is_empty() => {
             out.set_sentence("{node} stopped its attacks.").headline("{node} stopped its attacks")
         }
@@ -286,7 +288,7 @@ fn name_message(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> 
             with!(out, message = text!("“{operation}”", operation), from = client, to)
         }
         Some((from, Body::ResponseSent { client, outcome, .. })) => {
-            let message = text!("“{outcome}”", outcome = display_result(&view_model::outcome(outcome).text));
+            let message = text!("“{outcome}”", outcome = view_model::outcome_phrase(outcome));
             with!(out, message, from, to = client)
         }
         _ => {
@@ -326,36 +328,45 @@ fn parts(write: &Write<AnyHard>, protocol: &Presentation) -> String {
     if parts.is_empty() { "nothing new".into() } else { parts.join(", ") }
 }
 
-/// Completes "request 2 …" with its result. `operation` is spelled as in scenario files, and names the key.
-pub(super) fn describe_result(verdict: Verdict, result: &str, operation: Option<&str>) -> String {
-    let mut operation = operation.unwrap_or_default().split(' ');
-    let (verb, key) = (operation.next().unwrap_or_default(), operation.next().unwrap_or_default());
-    let template = match (OperationResult::parse(result), verb) {
-        (OperationResult::Done, _) if verdict != Verdict::Ok => "",
+/// Completes "request 2 …" with its result. Without `operation`, the text cannot name the key.
+pub(super) fn describe_result(
+    verdict: Verdict,
+    result: &OperationResult,
+    operation: Option<&ClientOperation>,
+) -> String {
+    let operation = operation.and_then(ClientOperation::as_kv);
+    let template = match result {
+        OperationResult::Done if verdict != Verdict::Ok => "",
         _ if verdict != Verdict::Ok => ": {result}",
-        (OperationResult::Done, _) => "succeeded",
-        (OperationResult::Nothing, "set") => "succeeded; {key} had no earlier value",
-        (OperationResult::Nothing, "get" | "delete") => "succeeded; {key} had no value",
-        (OperationResult::Nothing, _) => "succeeded; there was no value",
-        (OperationResult::Rejected(reason), _) => return text!("was rejected: {reason}", reason),
-        // A conditional write returns its revision, not the earlier value.
-        (OperationResult::Value(_), "set" | "delete") if !result.starts_with("revision ") => {
-            "succeeded; {key} was {result} before"
-        }
-        (OperationResult::Value(_), "get") => "succeeded: {key} is {result}",
-        (OperationResult::Value(_), _) => "succeeded with the result {result}",
+        _ if result.is_rejection() => "was {result}",
+        OperationResult::Done => "succeeded",
+        OperationResult::Value { value: None, .. } => match operation {
+            Some(Operation::Set { .. } | Operation::SetFor { .. }) => "succeeded; {key} had no earlier value",
+            Some(Operation::Get { .. } | Operation::Delete { .. }) => "succeeded; {key} had no value{remark}",
+            Some(Operation::Read { .. } | Operation::Update(_)) | None => "succeeded; there was no value{remark}",
+        },
+        OperationResult::Value { value: Some(_), .. } => match operation {
+            Some(Operation::Set { .. } | Operation::SetFor { .. } | Operation::Delete { .. }) => {
+                "succeeded; {key} was {result} before"
+            }
+            Some(Operation::Get { .. }) => "succeeded: {key} is {result}",
+            Some(Operation::Read { .. } | Operation::Update(_)) | None => "succeeded with the result {result}",
+        },
+        OperationResult::Written(_)
+        | OperationResult::Rejected(_)
+        | OperationResult::Accepted { .. }
+        | OperationResult::Error(_) => "succeeded with the result {result}",
     };
-    text!(template, result, key)
+    let key = printable(operation.map_or("", Operation::key));
+    text!(template, result, key, remark = result.read_remark())
 }
 
 /// The operation that `record` completes, if its causal chain leads back to the request.
-fn operation_of<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a str> {
+fn operation_of<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a ClientOperation> {
     let Body::RequestCompleted { client: of, number: end, .. } = &record.body else { return None };
     let causes = core::iter::successors(lookup(record.cause?), |record| lookup(record.cause?));
     causes.take(MAX_LINKS).find_map(|record| match &record.body {
-        Body::RequestSent { client, number, operation, .. } if (client, number) == (of, end) => {
-            Some(operation.as_str())
-        }
+        Body::RequestSent { client, number, operation, .. } if (client, number) == (of, end) => Some(&**operation),
         _ => None,
     })
 }
@@ -411,29 +422,59 @@ fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
 
 #[cfg(test)]
 mod tests {
+    use quorumscope_core::machine::CommandRejection;
+    use quorumscope_core::machine::kv::WriteResult;
+    use quorumscope_core::protocol::ReadConsistency;
+    use quorumscope_core::record::RequestError;
+
     use super::*;
+
+    fn value(text: &str) -> OperationResult {
+        OperationResult::value(Some(text.into()))
+    }
+
+    fn succeeded(operation: &Operation, result: &OperationResult) -> String {
+        describe_result(Verdict::Ok, result, Some(&operation.clone().into()))
+    }
 
     #[test]
     fn results_format_as_sentence_fragments() {
-        let of = |result| describe_result(Verdict::Ok, result, None);
-        assert_eq!(["", "done"].map(of), ["succeeded"; 2]);
-        assert_eq!(of("nothing"), "succeeded; there was no value");
-        assert_eq!((display_result("nothing"), display_result("1")), ("no value", "1"));
-        assert_eq!(of("open v1"), "succeeded with the result open v1");
-        assert_eq!(of("rejected: the current version is 2"), "was rejected: the current version is 2");
-        let of_x = |result, operation| describe_result(Verdict::Ok, result, Some(operation));
-        assert_eq!(of_x("nothing", "set x = 1"), "succeeded; x had no earlier value");
-        assert_eq!(of_x("1", "set x = 2"), "succeeded; x was 1 before");
-        assert_eq!(of_x("revision 4", "set x = 2 if absent"), "succeeded with the result revision 4");
+        let absent = OperationResult::value(None);
+        let of = |result: &OperationResult| describe_result(Verdict::Ok, result, None);
+        assert_eq!(of(&OperationResult::Done), "succeeded");
+        assert_eq!(of(&absent), "succeeded; there was no value");
+        assert_eq!(of(&value("open v1")), "succeeded with the result open v1");
         assert_eq!(
-            (of_x("2", "get x"), of_x("nothing", "get x")),
-            ("succeeded: x is 2".into(), "succeeded; x had no value".into())
+            of(&OperationResult::Rejected(CommandRejection::Version(2))),
+            "was rejected: the current version is 2"
         );
-        let other = |verdict, result| describe_result(verdict, result, Some("set x = 1"));
-        assert_eq!(
-            (other(Verdict::Failed, ""), other(Verdict::Unknown, "gave up")),
-            (String::new(), ": gave up".into())
-        );
+
+        let set = Operation::Set { key: "x".into(), value: "2".into() };
+        assert_eq!(succeeded(&set, &absent), "succeeded; x had no earlier value");
+        assert_eq!(succeeded(&set, &value("1")), "succeeded; x was 1 before");
+
+        let update = Operation::from_text("set x = 2 if absent").unwrap();
+        let written = OperationResult::Written(WriteResult::Done { revision: 4, existed: false });
+        let unmet = OperationResult::Written(WriteResult::Unmet { current: Some(2) });
+        assert_eq!(succeeded(&update, &written), "succeeded with the result revision 4");
+        assert_eq!(succeeded(&update, &unmet), "was rejected: the key has revision 2");
+
+        let get = Operation::Get { key: "x".into() };
+        let stale = OperationResult::Value { value: None, revision: None, consistency: Some(ReadConsistency::Stale) };
+        assert_eq!(succeeded(&get, &value("2")), "succeeded: x is 2");
+        assert_eq!(succeeded(&get, &absent), "succeeded; x had no value");
+        assert_eq!(succeeded(&get, &stale), "succeeded; x had no value (stale)");
+
+        assert_eq!(describe_result(Verdict::Failed, &OperationResult::Done, None), "");
+        assert_eq!(describe_result(Verdict::Unknown, &OperationResult::Error(RequestError::GaveUp), None), ": gave up");
+    }
+
+    #[test]
+    fn values_are_not_mistaken_for_results() {
+        let set = Operation::Set { key: "first name".into(), value: "Bob".into() };
+        for old in ["done", "nothing", "rejected: no income", "revision 4", "{key}"] {
+            assert_eq!(succeeded(&set, &value(old)), format!("succeeded; first name was {old} before"));
+        }
     }
 
     #[test]

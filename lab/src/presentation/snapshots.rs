@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::machine::any::{AnyMachine, MachineKind};
-use quorumscope_core::machine::kv::{KeyValue, ListRequest};
-use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::machine::kv::{KeyValue, ListRequest, Operation};
+use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::snapshot::SnapshotMeta;
 use quorumscope_core::types::{Digest, LogIndex, NodeId};
 
@@ -78,6 +78,18 @@ impl SnapshotCache {
     #[must_use]
     pub fn of_node(&self, node: &NodeView) -> Option<&SnapshotContents> {
         self.contents(node.snapshot.as_ref()?.digest)
+    }
+
+    /// Whether the node's newest snapshot has the value that `entry` sets. `None` if its contents are unknown.
+    #[must_use]
+    pub fn has_value_of(&self, node: &NodeView, entry: &Entry) -> Option<bool> {
+        let digest = node.snapshot.as_ref()?.digest;
+        let known = self.0.iter().find(|known| known.digest == digest)?;
+        let AnyMachine::Kv(store) = known.state.machine() else { return Some(false) };
+        let Some(Payload::Command { command, .. }) = Payload::decode(&entry.payload) else { return Some(false) };
+        let Some(operation) = Operation::decode(&command) else { return Some(false) };
+        let stored = store.get(operation.key()).map(str::as_bytes);
+        Some(entry.kind == EntryKind::Command && stored.is_some() && stored == operation.value())
     }
 }
 

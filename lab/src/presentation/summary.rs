@@ -4,9 +4,12 @@
 //! lower than the previous one, so that a hundred requests do not hide one crash.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use quorumscope_core::event::Event;
-use quorumscope_core::record::{Body, Record, Role, StatusChange, Verdict};
+use quorumscope_core::record::{
+    Body, ClientOperation, ConditionKind, OperationResult, Record, Role, StatusChange, Verdict,
+};
 use quorumscope_core::replica::evidence;
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term, Time};
 
@@ -16,7 +19,7 @@ use super::operator::OperatorOutcome;
 use super::record::describe_result;
 use super::timeline::MarkKind;
 use crate::protocols::ProtocolName;
-use crate::view::OPEN_SESSION;
+use crate::text::text;
 
 /// The rank of the first fault, leader change or other turning point of its kind.
 pub const MAJOR: usize = 1;
@@ -41,6 +44,17 @@ pub struct SummaryEvent {
     pub rank: usize,
 }
 
+/// The events that count as repetitions of each other.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum EventKind {
+    Leader,
+    Cut,
+    Heal,
+    Condition(ConditionKind),
+    /// Any other headline, by its `Description::headline_kind`.
+    Headline(&'static str),
+}
+
 /// Returns the `count` events of the lowest ranks, in the order of time.
 #[must_use]
 pub fn select(events: &[SummaryEvent], count: usize) -> Vec<&SummaryEvent> {
@@ -59,10 +73,10 @@ pub struct Summary {
     /// The run's first record, which lists the nodes.
     began: Option<Record>,
     /// The time and the operation of each request that has no result yet.
-    pending: BTreeMap<(ClientId, RequestNumber), (Time, String)>,
+    pending: BTreeMap<(ClientId, RequestNumber), (Time, Arc<ClientOperation>)>,
     events: Vec<SummaryEvent>,
-    /// The number of events of each kind. A kind is a text without its digits.
-    repetitions: BTreeMap<String, usize>,
+    /// The number of events of each kind.
+    repetitions: BTreeMap<EventKind, usize>,
     /// The headlines of a Byzantine protocol so far, without the replica's name.
     reported: BTreeSet<String>,
     leaders: BTreeSet<(NodeId, Term)>,
@@ -70,6 +84,8 @@ pub struct Summary {
     last_leader: Option<usize>,
     /// The position in `events` of the latest list of cut links.
     last_cut: Option<usize>,
+    /// The position in `events` of the latest headline about a node's own event, and that node.
+    last_announcement: Option<(usize, NodeId)>,
     /// Whether a leader was named since the last turning point.
     has_named_leader: bool,
     /// The number of responses since the last turning point.
@@ -82,8 +98,8 @@ impl Summary {
         if let Body::Began(_) = &record.body {
             self.began = Some(record.clone());
         } else if let Body::RequestSent { client, number, operation, .. } = &record.body {
-            if operation != OPEN_SESSION {
-                self.pending.entry((*client, *number)).or_insert_with(|| (record.at, operation.clone()));
+            if !operation.opens_session() {
+                self.pending.entry((*client, *number)).or_insert_with(|| (record.at, Arc::clone(operation)));
             }
         } else if let Body::Status(StatusChange { status, .. }) = &record.body {
             if protocol.signs() && status.role == Role::Leader {
@@ -93,10 +109,12 @@ impl Summary {
             && let Some((_, operation)) = self.pending.remove(&(*client, *number))
         {
             self.add_response(record.at, response(*client, &operation, *verdict, result));
-        } else if narrate::is_headline(record, protocol) && !is_left_out(record) {
+        } else if let Some(headline_kind) = narrate::headline_kind(record, protocol)
+            && !is_left_out(record)
+        {
             let lookup = |id| self.began.as_ref().filter(|began| began.id == id);
             if let Some(line) = narrate::line(record, protocol, lookup) {
-                self.add_headline(record, line.text, protocol);
+                self.add_headline(record, kind_of(record, headline_kind), line.text, protocol);
             }
         }
     }
@@ -105,7 +123,7 @@ impl Summary {
     #[must_use]
     pub fn finish(mut self) -> Vec<SummaryEvent> {
         for (rank, ((client, _), (at, operation))) in (RESPONSE..).zip(self.pending) {
-            let text = format!("{client} sent “{operation}”, which has no result by the end");
+            let text = text!("{client} sent “{operation}”, which has no result by the end", client, operation);
             self.events.push(SummaryEvent { at, text, rank });
         }
         // However many leaders came before, the last one is part of the outcome.
@@ -130,8 +148,12 @@ impl Summary {
         }
         self.has_named_leader = true;
         // This line replaces the node's own announcement.
-        let subject = format!("{node} ");
-        self.events.pop_if(|last| last.at == record.at && last.rank >= MINOR && last.text.starts_with(&subject));
+        if let Some((position, announcer)) = self.last_announcement.take()
+            && announcer == node
+            && position + 1 == self.events.len()
+        {
+            self.events.pop_if(|last| last.at == record.at && last.rank >= MINOR);
+        }
         let era = presentation.era;
         let text = if presentation.rotates {
             format!("{node} leads {era} {} (leaders rotate)", term.within_instance().0)
@@ -144,16 +166,19 @@ impl Summary {
         if !presentation.rotates {
             self.last_leader = Some(self.events.len());
         }
-        self.add(record.at, text, MAJOR);
+        self.add(record.at, EventKind::Leader, text, MAJOR);
     }
 
-    fn add_headline(&mut self, record: &Record, text: String, protocol: ProtocolName) {
+    fn add_headline(&mut self, record: &Record, kind: EventKind, text: String, protocol: ProtocolName) {
         // Every replica reports the same view change, switch or conviction. The first report stands for all.
         if protocol.signs() && matches!(record.body, Body::Event(_)) {
-            let node = record.node.unwrap_or_default().to_string();
-            if !self.reported.insert(text.replacen(&node, "", 1)) {
+            let anonymous = Record { node: None, ..record.clone() };
+            if let Some(line) = narrate::line(&anonymous, protocol, |_| None)
+                && !self.reported.insert(line.text)
+            {
                 return;
             }
+            self.last_announcement = record.node.map(|node| (self.events.len(), node));
         }
         if matches!(record.body, Body::LinksCut { .. }) {
             // Each record lists all cut links, so it supersedes an earlier one of the same instant.
@@ -169,18 +194,17 @@ impl Summary {
             self.last_leader = Some(self.events.len());
         }
         if matches!(record.body, Body::ConditionChanged { .. }) {
-            self.add(record.at, text, CONDITION);
+            self.add(record.at, kind, text, CONDITION);
         } else if is_turning_point(record) {
             self.responses = 0;
             self.has_named_leader = false;
-            self.add(record.at, text, MAJOR);
+            self.add(record.at, kind, text, MAJOR);
         } else {
-            self.add(record.at, text, MINOR);
+            self.add(record.at, kind, text, MINOR);
         }
     }
 
-    fn add(&mut self, at: Time, text: String, first_rank: usize) {
-        let kind = text.replace(|letter: char| letter.is_ascii_digit(), "");
+    fn add(&mut self, at: Time, kind: EventKind, text: String, first_rank: usize) {
         let repetitions = self.repetitions.entry(kind).or_default();
         let is_new_leader = self.last_leader == Some(self.events.len());
         let penalty = if is_new_leader { *repetitions / LEADERS_PER_RANK } else { *repetitions };
@@ -190,14 +214,24 @@ impl Summary {
 }
 
 /// Describes the outcome of a request. Unlike its line in `narrate`, this names the operation instead of its number.
-fn response(client: ClientId, operation: &str, verdict: Verdict, result: &str) -> String {
+fn response(client: ClientId, operation: &ClientOperation, verdict: Verdict, result: &OperationResult) -> String {
     let outcome = match verdict {
         Verdict::Ok => "",
         Verdict::Failed => "failed",
         Verdict::Unknown => "has an unknown outcome",
         Verdict::Early => "is stored on one node",
     };
-    format!("{client}: “{operation}” {outcome}{}", describe_result(verdict, result, Some(operation)))
+    let result = describe_result(verdict, result, Some(operation));
+    text!("{client}: “{operation}” {outcome}{result}", client, operation, outcome, result)
+}
+
+fn kind_of(record: &Record, headline_kind: &'static str) -> EventKind {
+    match &record.body {
+        Body::LinksCut { cut } if cut.is_empty() => EventKind::Heal,
+        Body::LinksCut { .. } => EventKind::Cut,
+        Body::ConditionChanged { kind, .. } => EventKind::Condition(*kind),
+        _ => EventKind::Headline(headline_kind),
+    }
 }
 
 fn is_left_out(record: &Record) -> bool {

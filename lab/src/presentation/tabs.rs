@@ -79,10 +79,10 @@ impl TabsView {
 }
 
 impl Rejection {
-    /// Returns what was rejected, and why. Both texts refer to nodes by their IDs.
+    /// Returns what was rejected, and why. Both texts call a tab by the name in `tabs`.
     #[must_use]
-    pub fn describe(&self) -> (String, String) {
-        let from = self.from;
+    pub fn describe(&self, tabs: &TabsView) -> (String, String) {
+        let from = tabs.name(Endpoint::Node(self.from)).map_or_else(|| self.from.to_string(), String::from);
         let (what, why) = match &self.reason {
             RejectionReason::InvalidSignature => ("A message from", "a signature in it is invalid".into()),
             RejectionReason::ConflictingPrePrepare => {
@@ -149,6 +149,10 @@ fn rejection(event: &Event, node: &NodeView) -> Option<(NodeId, RejectionReason)
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use quorumscope_core::machine::kv::Operation;
+    use quorumscope_core::record::OperationResult;
     use quorumscope_core::types::{MonoTime, RecordId};
 
     use super::*;
@@ -202,21 +206,21 @@ mod tests {
     fn reply_is_rejected_once_another_is_accepted() {
         let mut view = class();
         let number = RequestNumber(2);
-        fold(&mut view, 5, Body::RequestSent { client: PHONE, number, to: ADA, operation: "get x".into(), attempt: 1 });
-        for (by, result, equal) in [(4, "false", 1), (1, "true", 1), (2, "true", 2)] {
+        let operation = Arc::new(Operation::Get { key: "x".into() }.into());
+        fold(&mut view, 5, Body::RequestSent { client: PHONE, number, to: ADA, operation, attempt: 1 });
+        // The lie has the same text as the truth.
+        let truth = OperationResult::value(None);
+        let lie = OperationResult::value(Some(truth.to_string()));
+        for (by, result, equal) in [(4, &lie, 1), (1, &truth, 1), (2, &truth, 2)] {
             let by = NodeId(by);
             fold(
                 &mut view,
                 5,
-                Body::ReplyReceived { client: PHONE, number, by, result: result.into(), equal, needed: 2 },
+                Body::ReplyReceived { client: PHONE, number, by, result: result.clone(), equal, needed: 2 },
             );
         }
         assert!(view.tabs.rejections.is_empty() && view.messages.is_empty());
-        fold(
-            &mut view,
-            5,
-            Body::RequestCompleted { client: PHONE, number, verdict: Verdict::Ok, result: "true".into() },
-        );
+        fold(&mut view, 5, Body::RequestCompleted { client: PHONE, number, verdict: Verdict::Ok, result: truth });
         assert!(matches!(
             view.tabs.rejections[..],
             [Rejection { from: ADA, reason: RejectionReason::OutvotedReply(_), .. }]

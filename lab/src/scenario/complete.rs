@@ -1,10 +1,10 @@
 //! Completion of keys and values in a scenario file.
 //!
-//! There is no separate schema. The parser reads the text with a placeholder at the caret, and its error lists the
+//! There is no separate schema. The parser reads the text with a placeholder at the caret, and its error holds the
 //! names that it accepts there. An error that the parser meets first leaves nothing to complete.
 
-use super::{Scenario, ScenarioError};
-use crate::suggest::{QUERY, listed};
+use super::{Scenario, ScenarioError, ScenarioErrorKind};
+use crate::suggest::QUERY;
 
 /// Returns the keys or values, as TOML tokens, that can stand between the texts `before` and `after`.
 #[must_use]
@@ -21,15 +21,16 @@ pub fn completions(before: &str, after: &str) -> Vec<String> {
             if error.line != Some(line_number) {
                 continue;
             }
-            if error.message.contains("expected true or false") {
-                return vec!["true".into(), "false".into()];
-            }
-            let Some(mut names) = listed(&error.message) else { continue };
+            let mut names = match error.kind {
+                ScenarioErrorKind::ExpectedBoolean => return vec!["true".into(), "false".into()],
+                ScenarioErrorKind::UnknownName { name, expected } if name == QUERY => expected,
+                _ => continue,
+            };
             if is_header {
                 names.retain(|name| !error_with(name).is_some_and(|error| rejects_header(&error)));
             }
             let is_key = is_header || !assignment.is_empty();
-            let token = |name: &str| if is_key && !name.contains('.') { name.into() } else { format!("\"{name}\"") };
+            let token = |name: String| if is_key && !name.contains('.') { name } else { format!("\"{name}\"") };
             return names.into_iter().map(token).collect();
         }
     }
@@ -38,7 +39,7 @@ pub fn completions(before: &str, after: &str) -> Vec<String> {
 
 /// Whether the error says that a key exists already, or has another type than its header gives it.
 fn rejects_header(error: &ScenarioError) -> bool {
-    error.message.contains("duplicate key") || error.message.contains(", found ")
+    matches!(error.kind, ScenarioErrorKind::Syntax | ScenarioErrorKind::ExpectedBoolean | ScenarioErrorKind::WrongType)
 }
 
 /// The brackets and braces that close those left open in `line`.

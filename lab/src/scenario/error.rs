@@ -3,7 +3,6 @@
 //! Each error is one line with the location, the problem, and the closest valid name.
 
 use core::fmt;
-use core::ops::Range;
 
 pub use crate::suggest::{nearest, unknown};
 
@@ -14,6 +13,42 @@ pub struct ScenarioError {
     pub line: Option<u32>,
     /// The problem, and how to fix it.
     pub message: String,
+    /// The kind of problem. Code that reacts to an error matches on this, not on `message`.
+    pub kind: ScenarioErrorKind,
+}
+
+/// The kind of a [`ScenarioError`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ScenarioErrorKind {
+    /// The text is not valid TOML. A duplicate key is such an error.
+    Syntax,
+    /// A key or a word is not valid at its position.
+    UnknownName {
+        /// The key or the word.
+        name: String,
+        /// All names that are valid there.
+        expected: Vec<String>,
+    },
+    /// A value must be `true` or `false`.
+    ExpectedBoolean,
+    /// Any other value has the wrong TOML type.
+    WrongType,
+    /// No built-in scenario has the requested name.
+    UnknownScenario,
+    /// Any other problem.
+    Invalid,
+}
+
+impl ScenarioErrorKind {
+    pub(crate) fn unknown_name(name: &str, expected: &[&str]) -> Self {
+        Self::UnknownName { name: name.into(), expected: expected.iter().copied().map(String::from).collect() }
+    }
+}
+
+impl From<String> for ScenarioError {
+    fn from(message: String) -> Self {
+        Self::new(message)
+    }
 }
 
 impl fmt::Display for ScenarioError {
@@ -29,14 +64,25 @@ impl ScenarioError {
     /// An error without a line.
     #[must_use]
     pub fn new(message: impl Into<String>) -> Self {
-        Self { line: None, message: one_line(&message.into()) }
+        Self { line: None, message: one_line(&message.into()), kind: ScenarioErrorKind::Invalid }
     }
 
-    /// An error at a position in the text.
-    pub(crate) fn at(text: &str, index: &Range<usize>, message: impl Into<String>) -> Self {
-        let before = text.get(..index.start.min(text.len())).unwrap_or(text);
+    /// An error for a `name` that is not in `expected`. `what` says what the name stands for, such as `role`.
+    pub(crate) fn unknown_name(what: &str, name: &str, expected: &[&str]) -> Self {
+        Self::new(unknown(what, name, expected.to_vec())).with_kind(ScenarioErrorKind::unknown_name(name, expected))
+    }
+
+    /// Replaces the error's kind.
+    #[must_use]
+    pub fn with_kind(self, kind: ScenarioErrorKind) -> Self {
+        Self { kind, ..self }
+    }
+
+    /// Gives the error the line of a byte offset in `text`.
+    pub(crate) fn at(self, text: &str, offset: usize) -> Self {
+        let before = text.get(..offset).unwrap_or(text);
         let line = u32::try_from(before.bytes().filter(|byte| *byte == b'\n').count() + 1).ok();
-        Self { line, message: one_line(&message.into()) }
+        Self { line, ..self }
     }
 
     /// The error as `file:line: message`.
@@ -56,11 +102,22 @@ fn one_line(message: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::Scenario;
 
     #[test]
     fn error_is_single_line_with_location() {
-        let error = ScenarioError::at("a\nb\nc", &(4..5), "first\n\n second");
+        let error = ScenarioError::new("first\n\n second").at("a\nb\nc", 4);
         assert_eq!(error.to_string(), "line 3: first; second");
         assert_eq!(error.in_file("x.toml"), "x.toml:3: first; second");
+    }
+
+    #[test]
+    fn error_kind_names_the_problem() {
+        let kind = |rest: &str| Scenario::from_toml(&format!("protocol = 'raft'\nnodes = 3\n{rest}")).unwrap_err().kind;
+        assert_eq!(kind("nodes = 4"), ScenarioErrorKind::Syntax);
+        assert_eq!(kind("seed = 'one'"), ScenarioErrorKind::WrongType);
+        assert_eq!(kind("open_sessions = 1"), ScenarioErrorKind::ExpectedBoolean);
+        assert_eq!(kind("until = 'expected true or false'"), ScenarioErrorKind::Invalid);
+        assert_eq!(kind("machine = 'kw'"), ScenarioErrorKind::unknown_name("kw", &["kv", "workflow", "cluster"]));
     }
 }

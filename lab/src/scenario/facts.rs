@@ -328,7 +328,7 @@ impl FactContext<'_> {
 
     /// The latest operation with this text.
     fn latest_operation(&self, operation: &str) -> Result<&OperationView, Unmet> {
-        let asked = self.simulation.operations().filter(|asked| asked.operation == operation);
+        let asked = self.simulation.operations().filter(|asked| asked.operation.to_string() == operation);
         asked.max_by_key(|asked| asked.invoked_at).ok_or_else(|| format!("no client requested \"{operation}\"").into())
     }
 
@@ -352,7 +352,7 @@ impl FactContext<'_> {
             | (Some((_, Belief::Failed, _)), ExpectedResponse::Failed)
             | (Some((_, Belief::Unknown, _)), ExpectedResponse::Unknown)
             | (Some((_, Belief::Early, _)), ExpectedResponse::Early) => Ok(()),
-            (Some((_, _, told)), ExpectedResponse::Text(text)) if told == text => Ok(()),
+            (Some((_, _, told)), ExpectedResponse::Text(text)) if told.to_string() == *text => Ok(()),
             (Some((_, verdict, told)), _) => {
                 let verdict = match verdict {
                     Belief::Ok => "",

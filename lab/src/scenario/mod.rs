@@ -57,7 +57,7 @@ pub use document::{
     MemberChange, MessageTarget, Pattern, ProtocolName, Scenario, Selector, Selectors, Step, StepCommand, Targets,
     Trigger, Wait, When,
 };
-pub use error::{ScenarioError, nearest, unknown};
+pub use error::{ScenarioError, ScenarioErrorKind, nearest, unknown};
 pub use evaluate::ExpectationResult;
 pub(crate) use facts::after_idle_time;
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};

@@ -2,7 +2,7 @@
 //!
 //! The sentences have no quotes, brackets or field names. `file` has the TOML form, and `facts` evaluates expectations.
 
-use quorumscope_core::record::EarlyAckOutcome;
+use quorumscope_core::record::{EarlyAckOutcome, OperationResult};
 use quorumscope_core::types::TimeDelta;
 
 use super::document::{
@@ -97,7 +97,10 @@ fn fact(fact: &Fact) -> String {
         Fact::Convicted(nodes) => format!("the convicted nodes are exactly: {}", all_of(nodes, "nobody")),
         Fact::Told { operation, is } => match is {
             ExpectedResponse::Nothing => format!("{operation} has no response"),
-            ExpectedResponse::Text(text) => format!("{operation} returned: {}", text::display_result(text)),
+            ExpectedResponse::Text(text) if text == OperationResult::ABSENT => {
+                format!("{operation} returned: {}", text::NO_VALUE)
+            }
+            ExpectedResponse::Text(text) => format!("{operation} returned: {text}"),
             ExpectedResponse::Failed => format!("{operation} definitely failed"),
             ExpectedResponse::Unknown => format!("the outcome of {operation} is unknown"),
             ExpectedResponse::Early => format!("{operation} was acknowledged early"),

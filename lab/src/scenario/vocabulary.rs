@@ -8,7 +8,7 @@ use quorumscope_core::record::Role;
 use quorumscope_core::rules::Rule;
 
 use super::document::ProtocolName;
-use super::error::unknown;
+use super::error::{ScenarioError, ScenarioErrorKind};
 use super::properties;
 use crate::adversary::Attack;
 use crate::check::property;
@@ -20,65 +20,70 @@ fn find(
     what: &str,
     word: &str,
     words: fn(ProtocolName) -> Vec<&'static str>,
-) -> Result<usize, String> {
+) -> Result<usize, ScenarioError> {
     let its = words(protocol);
     match its.iter().position(|known| *known == word) {
         Some(index) => Ok(index),
         None if ProtocolName::ALL.into_iter().any(|other| words(other).contains(&word)) => {
-            Err(missing(protocol, what, word, its.into_iter()))
+            Err(missing(protocol, what, word, &its))
         }
-        None => Err(unknown(what, word, its)),
+        None => Err(ScenarioError::unknown_name(what, word, &its)),
     }
 }
 
-pub(super) fn role(protocol: ProtocolName, word: &str) -> Result<Role, String> {
+pub(super) fn role(protocol: ProtocolName, word: &str) -> Result<Role, ScenarioError> {
     let index = find(protocol, "role", word, |protocol| protocol.spec().roles.iter().map(|(name, _)| *name).collect())?;
     Ok(protocol.spec().roles[index].1)
 }
 
-pub(super) fn counter(protocol: ProtocolName, word: &str) -> Result<(), String> {
+pub(super) fn counter(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
     let counters = |protocol| Coverage::NAMES.iter().copied().filter(|name| has_counter(protocol, name)).collect();
     find(protocol, "counter", word, counters).map(drop)
 }
 
-pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<(), String> {
+pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
     find(protocol, "message kind", word, ProtocolName::kinds).map(drop)
 }
 
-pub(super) fn attack(protocol: ProtocolName, word: &str) -> Result<(), String> {
+pub(super) fn attack(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
     let (name, _) = Attack::split_delay(word)?;
     find(protocol, "attack", name, |protocol| Attack::of(protocol).map(Attack::name).collect()).map(drop)
 }
 
 /// The protocol with this name. The error suggests valid names.
-pub fn protocol(word: &str) -> Result<ProtocolName, String> {
+pub fn protocol(word: &str) -> Result<ProtocolName, ScenarioError> {
     let known = ProtocolName::ALL.map(ProtocolName::name);
     match ProtocolName::named(word) {
         Some(protocol) => Ok(protocol),
-        None => Err(unknown("protocol", word, known)),
+        None => Err(ScenarioError::unknown_name("protocol", word, &known)),
     }
 }
 
 /// The rule with this name. The error suggests the nearest name.
-pub fn rule(word: &str) -> Result<Rule, String> {
-    Rule::named(word).ok_or_else(|| unknown("rule", word, Rule::ALL.map(Rule::name)))
+pub fn rule(word: &str) -> Result<Rule, ScenarioError> {
+    Rule::named(word).ok_or_else(|| ScenarioError::unknown_name("rule", word, &Rule::ALL.map(Rule::name)))
 }
 
 /// Looks up a property of `protocol` by name.
 ///
 /// # Errors
 /// If the protocol has no such property, the error suggests the nearest name or lists the valid ones.
-pub fn property(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
+pub fn property(protocol: ProtocolName, word: &str) -> Result<&'static str, ScenarioError> {
     let its = || properties_of(protocol);
     match properties::named(word) {
         Some(property) if has_property(protocol, property) => Ok(property),
         Some(property) => {
             let its: Vec<String> = its().collect();
-            Err(missing(protocol, "property", &properties::slug(property), its.iter().map(String::as_str)))
+            Err(missing(
+                protocol,
+                "property",
+                &properties::slug(property),
+                &its.iter().map(String::as_str).collect::<Vec<_>>(),
+            ))
         }
         None => {
             let known: Vec<String> = its().chain([properties::ANY.to_owned()]).collect();
-            Err(unknown("property", word, known.iter().map(String::as_str).collect::<Vec<_>>()))
+            Err(ScenarioError::unknown_name("property", word, &known.iter().map(String::as_str).collect::<Vec<_>>()))
         }
     }
 }
@@ -88,9 +93,9 @@ pub fn properties_of(protocol: ProtocolName) -> impl Iterator<Item = String> {
     properties::all().filter(move |property| has_property(protocol, property)).map(properties::slug)
 }
 
-fn missing<'a>(protocol: ProtocolName, what: &str, word: &str, its: impl Iterator<Item = &'a str>) -> String {
-    let its: Vec<&str> = its.collect();
-    format!("{} has no {what} \"{word}\"; expected one of: {}", protocol.name(), its.join(", "))
+fn missing(protocol: ProtocolName, what: &str, word: &str, expected: &[&str]) -> ScenarioError {
+    let message = format!("{} has no {what} \"{word}\"; expected one of: {}", protocol.name(), expected.join(", "));
+    ScenarioError::new(message).with_kind(ScenarioErrorKind::unknown_name(word, expected))
 }
 
 /// Whether a property applies to this protocol. That includes its own properties, those checked at the end of every

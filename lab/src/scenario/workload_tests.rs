@@ -58,8 +58,8 @@ fn history_check_finds_duplicates_under_churn() {
 #[test]
 fn few_values_are_large() {
     let run = run(&scenario(ProtocolName::Raft, "large_value_bytes = 500", ""));
-    let writes = run.simulation().operations().filter(|seen| seen.operation.starts_with("set"));
-    let (large, small): (Vec<_>, Vec<_>) = writes.partition(|seen| seen.operation.len() > 500);
+    let writes = run.simulation().operations().filter_map(|seen| seen.operation.as_kv()?.value());
+    let (large, small): (Vec<_>, Vec<_>) = writes.partition(|value| value.len() >= 500);
     assert!(!large.is_empty() && large.len() < small.len(), "{} large, {} small", large.len(), small.len());
 }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use quorumscope_core::client::RequestKind;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::session::Payload;
+use quorumscope_core::record::ClientOperation;
 use quorumscope_core::replica::Bundle;
 use quorumscope_core::types::{NodeId, RequestNumber};
 
@@ -21,8 +22,8 @@ use crate::adversary::{ClientAttack, pick};
 /// The maximum length of a malformed payload, in bytes. Short payloads are the most likely to decode.
 const MAX_MALFORMED_BYTES: u64 = 12;
 
-/// One copy of a request: its recipient, its packet, and the operation as text.
-pub(super) type RequestCopy<M> = (NodeId, Packet<M>, Arc<str>);
+/// One copy of a request: its recipient, its packet, and its operation.
+pub(super) type RequestCopy<M> = (NodeId, Packet<M>, Arc<ClientOperation>);
 
 impl<P: SimProtocol> World<P> {
     /// Returns the copies that client `index` sends in an attempt of this request, or `None` if it sends them honestly.
@@ -38,26 +39,27 @@ impl<P: SimProtocol> World<P> {
             return None;
         }
         let honest = Proposal::new(proposal.client, number, proposal.payload.clone());
-        let honest_text = Arc::clone(&request.text);
+        let honest_operation = Arc::clone(&request.operation);
         let primary = request.to;
         let attack = *pick(&mut client.rng, &client.setup.attacks)?;
         let first_half = usize::from(client.rng.below(2) == 0);
-        let (payload, text): (_, Arc<str>) = match attack {
+        let (payload, operation) = match attack {
             ClientAttack::Equivocate => {
                 let Payload::Command { session, acknowledged, .. } = Payload::decode(&honest.payload)? else {
                     return None;
                 };
                 let workload = client.setup.workload?;
                 let other = client.generate_command(self.setup.machine.kind, &workload);
-                (Payload::Command { session, acknowledged, command: other.encode() }.encode(), other.to_string().into())
+                let payload = Payload::Command { session, acknowledged, command: other.encode() };
+                (payload.encode(), Arc::new(ClientOperation::new(other, None)))
             }
             ClientAttack::Malformed => {
                 let length = client.rng.below(MAX_MALFORMED_BYTES + 1);
                 let bytes: Vec<u8> = (0..length).map(|_| client.rng.bits().to_le_bytes()[0] >> 5).collect();
-                (bytes.into(), "a malformed request".into())
+                (bytes.into(), Arc::new(ClientOperation::Malformed))
             }
             ClientAttack::BypassPrimary | ClientAttack::BadSignature => {
-                (honest.payload.clone(), Arc::clone(&honest_text))
+                (honest.payload.clone(), Arc::clone(&honest_operation))
             }
         };
         let lie = Proposal { payload, ..honest.clone() };
@@ -65,21 +67,24 @@ impl<P: SimProtocol> World<P> {
         lie.hash(&mut self.chain);
         self.coverage.client_lies += 1;
         let signing = self.signing.as_ref()?;
-        let packet = |bundle: Arc<Bundle>, text: &Arc<str>| Packet::Signed { bundle, text: Arc::clone(text) };
-        let honest = packet(signing.sign(honest), &honest_text);
+        let packet = |bundle: Arc<Bundle>, operation: &Arc<ClientOperation>| Packet::Signed {
+            bundle,
+            operation: Arc::clone(operation),
+        };
+        let honest = packet(signing.sign(honest), &honest_operation);
         let is_forged = attack == ClientAttack::BadSignature;
-        let lie = packet(if is_forged { signing.sign_for_other_cluster(lie) } else { signing.sign(lie) }, &text);
+        let lie = packet(if is_forged { signing.sign_for_other_cluster(lie) } else { signing.sign(lie) }, &operation);
         let mut copies = Vec::new();
         for (position, to) in self.voters().iter().copied().enumerate() {
             match attack {
                 ClientAttack::BypassPrimary if to == primary => {}
                 ClientAttack::Equivocate | ClientAttack::BadSignature if position % 2 == first_half => {
-                    copies.push((to, honest.clone(), Arc::clone(&honest_text)));
+                    copies.push((to, honest.clone(), Arc::clone(&honest_operation)));
                 }
                 ClientAttack::Equivocate
                 | ClientAttack::BypassPrimary
                 | ClientAttack::BadSignature
-                | ClientAttack::Malformed => copies.push((to, lie.clone(), Arc::clone(&text))),
+                | ClientAttack::Malformed => copies.push((to, lie.clone(), Arc::clone(&operation))),
             }
         }
         Some(copies)

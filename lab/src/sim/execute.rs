@@ -10,7 +10,7 @@ use quorumscope_core::driver::gateway_of;
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::executor::{Outgoing, StopReason};
 use quorumscope_core::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, Outcome, ReadConsistency};
-use quorumscope_core::record::{Body, DropReason, Endpoint, Role, StatusChange, StatusTracker};
+use quorumscope_core::record::{Body, ConditionKind, DropReason, Endpoint, Role, StatusChange, StatusTracker};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Now, RecordId, RequestNumber, Term, WriteId};
 
@@ -414,7 +414,8 @@ impl<P: SimProtocol> World<P> {
         node.is_backlogged = is_backlogged;
         let change = if is_backlogged { "ignores messages: its backlog is full" } else { "accepts messages again" };
         let text = format!("{} {change}", node.id);
-        self.recorder.emit(self.stamp(index, Some(cause)), || Body::ConditionChanged { text });
+        self.recorder
+            .emit(self.stamp(index, Some(cause)), || Body::ConditionChanged { kind: ConditionKind::Notice, text });
     }
 
     /// Finishes a step: starts a disk sync, arms the timer, collects the checkers' findings and records the status.

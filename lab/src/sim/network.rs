@@ -11,7 +11,7 @@ use std::sync::Arc;
 use litemap::LiteMap;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{Outcome, ReadRequest};
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{ClientOperation, Endpoint};
 use quorumscope_core::replica::Bundle;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber, Time, TimeDelta};
@@ -69,22 +69,22 @@ pub(crate) enum Packet<M> {
     Request {
         /// The command.
         proposal: Proposal,
-        /// The operation as text.
-        text: Arc<str>,
+        /// The operation, for display.
+        operation: Arc<ClientOperation>,
     },
     /// A signed client request.
     Signed {
         /// The commands.
         bundle: Arc<Bundle>,
-        /// The operation as text.
-        text: Arc<str>,
+        /// The operation, for display.
+        operation: Arc<ClientOperation>,
     },
     /// A client's read that bypasses the log.
     Read {
         /// The query.
         request: ReadRequest,
-        /// The operation as text.
-        text: Arc<str>,
+        /// The operation, for display.
+        operation: Arc<ClientOperation>,
     },
     /// A response to a client.
     Response {

@@ -1,6 +1,5 @@
 //! Carries out the actions of the clients: sends their requests, runs their timers, and records their outcomes.
 
-use std::fmt::Write as _;
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -9,7 +8,7 @@ use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::{CommandResult, Operation};
 use quorumscope_core::protocol::{Outcome, ReadConsistency};
-use quorumscope_core::record::{Body, EarlyAckOutcome, Endpoint, Verdict};
+use quorumscope_core::record::{Body, ClientOperation, EarlyAckOutcome, Endpoint, OperationResult, Verdict};
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term};
 
 use super::client::{SimClient, SimOperation, record_reply, record_request};
@@ -52,12 +51,9 @@ impl<P: SimProtocol> World<P> {
             return self.notify_drivers(DriverInput::Operation { client: index, operation: pending, cause });
         }
         let is_read = pending.operation.queried_name().is_some();
-        // `to_string` would grow its buffer several times. Writing to a `String` cannot fail.
-        let mut text = String::with_capacity(64);
-        let _ = write!(text, "{}", pending.operation);
         let submission = Submission {
             command: pending.operation.encode(),
-            text,
+            operation: ClientOperation::new(pending.operation.clone(), None),
             consistency: pending.consistency,
             class: if is_read { DurabilityClass::Critical } else { pending.class.unwrap_or(client.setup.class) },
             to: pending.to,
@@ -116,8 +112,8 @@ impl<P: SimProtocol> World<P> {
         let mut unblocks_workload = false;
         for action in actions {
             match action {
-                ClientAction::Send { recipients, text, attempt, request } => {
-                    self.send_request(index, request, &recipients, &text, attempt, cause);
+                ClientAction::Send { recipients, operation, attempt, request } => {
+                    self.send_request(index, request, &recipients, &operation, attempt, cause);
                 }
                 ClientAction::ReportReply { number, by, result, equal, needed } => {
                     self.report_reply(index, number, ReplyView { by, result, equal, needed }, cause);
@@ -151,7 +147,7 @@ impl<P: SimProtocol> World<P> {
         index: usize,
         request: RequestKind,
         recipients: &[NodeId],
-        text: &Arc<str>,
+        operation: &Arc<ClientOperation>,
         attempt: u32,
         cause: Option<RecordId>,
     ) {
@@ -173,17 +169,17 @@ impl<P: SimProtocol> World<P> {
         let packet = match request {
             RequestKind::Read(read) => {
                 read.hash(&mut self.chain);
-                Packet::Read { request: read, text: Arc::clone(text) }
+                Packet::Read { request: read, operation: Arc::clone(operation) }
             }
             RequestKind::Propose(proposal) => {
                 proposal.hash(&mut self.chain);
                 self.watch_request(&proposal);
-                self.request(proposal, text)
+                self.request(proposal, operation)
             }
         };
-        let honest_copies = || recipients.iter().map(|to| (*to, packet.clone(), Arc::clone(text))).collect();
-        for (to, packet, text) in self.attack_with_request(index, number).unwrap_or_else(honest_copies) {
-            let sent = self.record_attempt(index, number, to, &text, attempt, cause);
+        let honest_copies = || recipients.iter().map(|to| (*to, packet.clone(), Arc::clone(operation))).collect();
+        for (to, packet, operation) in self.attack_with_request(index, number).unwrap_or_else(honest_copies) {
+            let sent = self.record_attempt(index, number, to, operation, attempt, cause);
             self.depart(sent, Endpoint::Client(id), Endpoint::Node(to), packet, sent);
         }
     }
@@ -194,17 +190,18 @@ impl<P: SimProtocol> World<P> {
         index: usize,
         number: RequestNumber,
         to: NodeId,
-        text: &str,
+        operation: Arc<ClientOperation>,
         attempt: u32,
         cause: Option<RecordId>,
     ) -> RecordId {
         let client = &mut self.clients[index];
-        let body = || Body::RequestSent { client: client.setup.id, number, to, operation: text.to_string(), attempt };
+        let body =
+            || Body::RequestSent { client: client.setup.id, number, to, operation: Arc::clone(&operation), attempt };
         let sent = self.recorder.emit(Stamp { at: self.now, cause, node: None }, body);
         client.acted = Some(sent);
         let displayed = OperationView {
             number,
-            operation: text.to_string(),
+            operation,
             invoked_at: self.now,
             attempts: attempt,
             to,
@@ -243,7 +240,7 @@ impl<P: SimProtocol> World<P> {
         if let Some(displayed) = client.displayed(number) {
             displayed.early = Some(EarlyAckOutcome::Open);
         }
-        let result = format!("entry {entry} of term {}, not yet safe", term.0);
+        let result = OperationResult::Accepted { index: entry, term };
         let Some(record) = self.record_verdict(index, number, Verdict::Early, result, cause) else { return };
         self.coverage.answered_early += 1;
         self.watch_early_response((id, number), entry, term, record);
@@ -274,9 +271,9 @@ impl<P: SimProtocol> World<P> {
         if let Some(response) = &response {
             self.clients.get_mut(index)?.learn(&operation, response);
         }
-        // The cluster machine returns values only for lookups, so its commands show as "done".
+        // The cluster machine returns values only for lookups, so its commands have none.
         if matches!((&operation, &response), (AnyCommand::Cluster(_), Some(CommandResult::Value(None)))) {
-            result = "done".into();
+            result = OperationResult::Done;
         }
         let record = self.record_verdict(index, number, verdict, result, cause);
         match verdict {
@@ -293,7 +290,7 @@ impl<P: SimProtocol> World<P> {
         index: usize,
         number: RequestNumber,
         verdict: Verdict,
-        result: String,
+        result: OperationResult,
         cause: Option<RecordId>,
     ) -> Option<RecordId> {
         let client = self.clients.get_mut(index)?;

@@ -10,7 +10,7 @@ use quorumscope_core::crypto::{Identity, InvalidSignature, SignatureCache, Signa
 use quorumscope_core::driver::gateway_of;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::Input;
-use quorumscope_core::record::{Body, Endpoint};
+use quorumscope_core::record::{Body, ClientOperation, Endpoint};
 use quorumscope_core::replica::epoch::ChangeRequest;
 use quorumscope_core::replica::request::OPERATOR;
 use quorumscope_core::replica::{Bundle, Signers};
@@ -137,11 +137,11 @@ impl Signing {
 
 impl<P: SimProtocol> World<P> {
     /// Builds a request packet, which is signed if the protocol is Byzantine.
-    pub(super) fn request(&self, proposal: Proposal, text: &Arc<str>) -> Packet<P::Message> {
-        let text = Arc::clone(text);
+    pub(super) fn request(&self, proposal: Proposal, operation: &Arc<ClientOperation>) -> Packet<P::Message> {
+        let operation = Arc::clone(operation);
         match &self.signing {
-            Some(trust) => Packet::Signed { bundle: trust.sign(proposal), text },
-            None => Packet::Request { proposal, text },
+            Some(trust) => Packet::Signed { bundle: trust.sign(proposal), operation },
+            None => Packet::Request { proposal, operation },
         }
     }
 

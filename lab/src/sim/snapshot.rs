@@ -2,6 +2,8 @@
 //!
 //! Tests compare the cluster's view with the one folded from the records. The web UI never shows it.
 
+use std::sync::Arc;
+
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::AnyMessage;
 use quorumscope_core::sim::lowest_changed;
@@ -64,12 +66,16 @@ impl<P: SimProtocol> World<P> {
 pub(super) fn content_of<M: Clone + Into<AnyMessage>>(packet: &Packet<M>) -> Content {
     match packet {
         Packet::Peer(message) | Packet::Twin(message) => Content::Peer(message.clone().into()),
-        Packet::Request { proposal, text } => Content::Request { number: proposal.number, operation: text.to_string() },
-        Packet::Signed { bundle, text } => Content::Request {
+        Packet::Request { proposal, operation } => {
+            Content::Request { number: proposal.number, operation: Arc::clone(operation) }
+        }
+        Packet::Signed { bundle, operation } => Content::Request {
             number: bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number),
-            operation: text.to_string(),
+            operation: Arc::clone(operation),
         },
-        Packet::Read { request, text } => Content::Request { number: request.number, operation: text.to_string() },
+        Packet::Read { request, operation } => {
+            Content::Request { number: request.number, operation: Arc::clone(operation) }
+        }
         Packet::Response { number, outcome } => Content::Response { number: *number, outcome: outcome.clone() },
     }
 }

@@ -5,7 +5,9 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::{SnapshotConfig, Switches};
-use quorumscope_core::record::{Body, Command, Direction, EarlyAckOutcome, Endpoint, Record, Verdict};
+use quorumscope_core::record::{
+    Body, Command, Direction, EarlyAckOutcome, Endpoint, OperationResult, Record, RequestError, Verdict,
+};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Time, TimeDelta};
 
@@ -296,13 +298,19 @@ fn client_reopens_expired_session() {
         simulation.run_until(Time(40_000_000));
         let view = simulation.view();
         let seen = &view.clients[&ClientId(2)].operations;
-        let opened = seen.iter().filter(|seen| seen.operation == "open a session").count();
+        let opened = seen.iter().filter(|seen| seen.operation.opens_session()).count();
         let ok = |seen: &&OperationView| matches!(seen.completion, Some((_, Verdict::Ok, _)));
         assert_eq!((opened, seen.len(), seen.iter().filter(ok).count()), (2, 202, 201), "seed {seed}");
         let told = |seen: &OperationView| seen.completion.as_ref().map(|told| told.0);
         let lost = seen.iter().position(|seen| !ok(&seen)).expect("one outcome is unknown");
         let in_turn = |pair: &[OperationView]| told(&pair[0]) <= Some(pair[1].invoked_at);
-        assert!(seen[lost].completion.as_ref().is_some_and(|told| told.2 == "no session"), "seed {seed}");
+        assert!(
+            seen[lost]
+                .completion
+                .as_ref()
+                .is_some_and(|told| told.2 == OperationResult::Error(RequestError::NoSession)),
+            "seed {seed}"
+        );
         assert!(seen.windows(2).all(in_turn), "seed {seed}");
         assert_eq!(simulation.coverage().sessions_reopened, 1);
         assert_eq!(linearizable::check(simulation.history(), 1_000_000), linearizable::Verdict::Linearizable);
@@ -359,13 +367,11 @@ fn relaxed_writes_stay_pending_until_result_arrives() {
             let early = matches!(operation.completion, Some((_, Verdict::Early, _)));
             assert!(safe || early, "no result without a commit: {operation:?}");
         }
-        assert!(
-            operations.iter().all(|operation| !operation.operation.starts_with("get") || operation.early.is_none())
-        );
+        assert!(operations.iter().all(|operation| !operation.operation.is_read() || operation.early.is_none()));
         let open = simulation.history().completed_since(Time(0)).filter(|(_, answered)| answered.is_none()).count();
         let waits = |seen: &&OperationView| !matches!(seen.completion, Some((_, Verdict::Ok | Verdict::Failed, _)));
         let of_all = view.clients.values().flat_map(|client| &client.operations);
-        assert_eq!(open, of_all.filter(waits).filter(|seen| seen.operation != "open a session").count());
+        assert_eq!(open, of_all.filter(waits).filter(|seen| !seen.operation.opens_session()).count());
         assert_eq!(linearizable::check(simulation.history(), 1_000_000), linearizable::Verdict::Linearizable);
         assert_eq!(simulation.violations(), []);
         coverage.add(simulation.coverage());

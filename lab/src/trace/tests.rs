@@ -5,6 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorumscope_core::entry::{DurabilityClass, Entry, EntryKind, Tags};
 use quorumscope_core::event::{Event, VoteRejection};
+use quorumscope_core::machine::CommandRejection;
+use quorumscope_core::machine::kv::{Operation, WriteResult};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Outcome, ReadConsistency};
 use quorumscope_core::protocols::raft;
@@ -13,8 +15,8 @@ use quorumscope_core::protocols::raft::{
     Message, ReadIndex, ReadIndexReply, ReadToken, RequestVote, RequestVoteReply, TimeoutNow,
 };
 use quorumscope_core::record::{
-    AnyHard, AnyMessage, DropReason, Endpoint, NodeState, NodeStatus, Progress, Role, StreamStart, Timer, TimerKind,
-    TransferProgress, Verdict,
+    AnyHard, AnyMessage, ClientOperation, ConditionKind, DropReason, Endpoint, NodeState, NodeStatus, OperationResult,
+    Progress, RequestError, Role, StreamStart, Timer, TimerKind, TransferProgress, Verdict,
 };
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
@@ -194,14 +196,19 @@ fn bodies() -> Vec<Body> {
         Body::Departed { message: id(1), arrives: Some(Time(BIG)), duplicate: true },
         Body::Dropped { message: id(1), reason: DropReason::SenderCrashed },
         Body::Held { message: id(1) },
-        Body::RequestSent { client, number, to: NODE, operation: "set x = 1".into(), attempt: 2 },
-        Body::RequestCompleted { client, number, verdict: Verdict::Unknown, result: String::new() },
-        Body::ReplyReceived { client, number, by: NODE, result: "done".into(), equal: 1, needed: 2 },
+        Body::RequestSent { client, number, to: NODE, operation: Arc::new(ClientOperation::OpenSession), attempt: 2 },
+        Body::RequestCompleted {
+            client,
+            number,
+            verdict: Verdict::Unknown,
+            result: OperationResult::Error(RequestError::GaveUp),
+        },
+        Body::ReplyReceived { client, number, by: NODE, result: OperationResult::Done, equal: 1, needed: 2 },
         Body::Crashed { survived: Some(write_id()) },
         Body::Paused,
         Body::Resumed,
         Body::LinksCut { cut: vec![(Endpoint::Node(NODE), Endpoint::Client(client))] },
-        Body::ConditionChanged { text: "slow disk".into() },
+        Body::ConditionChanged { kind: ConditionKind::DiskLatency, text: "slow disk".into() },
         Body::Decided { index: LogIndex(1), term: Term(1) },
         Body::Violated { property: "p".into(), detail: "d".into() },
         Body::Gap { missing: None },
@@ -224,6 +231,33 @@ fn bodies() -> Vec<Body> {
         Outcome::Read { index: LogIndex(1), consistency: ReadConsistency::Stale, result: Bytes::from_static(b"\xff") },
     ] {
         bodies.push(Body::ResponseSent { client, number, outcome });
+    }
+    for operation in [
+        ClientOperation::CloseSession,
+        Operation::Set { key: "first name".into(), value: "\"Zoë\"\n".into() }.into(),
+        Operation::from_text("set x = 1 for 5 ms if revision 4 6").unwrap().into(),
+        ClientOperation::Kv {
+            operation: Operation::Get { key: "x".into() },
+            consistency: Some(ReadConsistency::Lease),
+        },
+        ClientOperation::Opaque { label: "Deposit".into() },
+        ClientOperation::Malformed,
+    ] {
+        bodies.push(Body::RequestSent { client, number, to: NODE, operation: Arc::new(operation), attempt: 1 });
+    }
+    for result in [
+        OperationResult::value(None),
+        OperationResult::Value {
+            value: Some("1".into()),
+            revision: Some(BIG),
+            consistency: Some(ReadConsistency::Stale),
+        },
+        OperationResult::Written(WriteResult::Unmet { current: Some(4) }),
+        OperationResult::Rejected(CommandRejection::Version(2)),
+        OperationResult::Accepted { index: LogIndex(3), term: Term(1) },
+        OperationResult::Error(RequestError::TooLarge { bytes: BIG, limit: 7 }),
+    ] {
+        bodies.push(Body::RequestCompleted { client, number, verdict: Verdict::Ok, result });
     }
     bodies
 }

@@ -4,12 +4,15 @@
 //! requests and injects faults through the REST API, and asks the daemons' supervisor to kill and start processes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::record::{Body, Command, Direction, DropReason, Endpoint, Record, Verdict};
+use quorumscope_core::record::{
+    Body, Command, ConditionKind, Direction, DropReason, Endpoint, OperationResult, Record, RequestError, Verdict,
+};
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 use quorumscope_core::wire::{Capability, ClusterInfo, ErrorCode, Frame, Problem, Records};
 use quorumscope_node::net::link::{LinkEvent, RelayAddress, RelayLink};
@@ -55,7 +58,7 @@ pub struct ProcessRequest {
 }
 
 /// An operation that has ended, and the client that is free again.
-type Finished = (Client, RequestNumber, Result<Option<String>, ClientError>);
+type Finished = (Client, RequestNumber, Result<OperationResult, ClientError>);
 
 /// The host of a relay room that shows daemons.
 pub struct DaemonHost {
@@ -172,7 +175,7 @@ impl DaemonHost {
         if !self.cut.is_empty()
             && let Err(problem) = self.inject_cuts(node).await
         {
-            self.record(Some(node), None, Body::ConditionChanged { text: problem.text });
+            self.record(Some(node), None, Body::ConditionChanged { kind: ConditionKind::Notice, text: problem.text });
         }
     }
 
@@ -245,7 +248,8 @@ impl DaemonHost {
 
         self.last_request.0 += 1;
         let number = self.last_request;
-        let asked = Body::RequestSent { client: CLIENT, number, to, operation: operation.to_string(), attempt: 1 };
+        let recorded = Arc::new(operation.clone().into());
+        let asked = Body::RequestSent { client: CLIENT, number, to, operation: recorded, attempt: 1 };
         let message = self.record(None, None, asked);
         if self.running.contains(&to) {
             self.record(Some(to), Some(message), Body::Delivered { message });
@@ -262,9 +266,11 @@ impl DaemonHost {
     fn on_finished(&mut self, (client, number, result): Finished) {
         self.idle.push(client);
         let (verdict, result) = match result {
-            Ok(value) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into())),
-            Err(error @ ClientError::Unknown(_)) => (Verdict::Unknown, error.to_string()),
-            Err(error) => (Verdict::Failed, error.to_string()),
+            Ok(result) => (Verdict::Ok, result),
+            Err(error) => {
+                let verdict = if matches!(error, ClientError::Unknown(_)) { Verdict::Unknown } else { Verdict::Failed };
+                (verdict, OperationResult::Error(RequestError::Node(error.to_string())))
+            }
         };
         self.record(None, None, Body::RequestCompleted { client: CLIENT, number, verdict, result });
     }
@@ -299,12 +305,12 @@ impl DaemonHost {
     }
 }
 
-/// Executes an operation, and returns its result as text.
-async fn send(client: &mut Client, operation: Operation) -> Result<Option<String>, ClientError> {
+/// Executes an operation, and returns its result.
+async fn send(client: &mut Client, operation: Operation) -> Result<OperationResult, ClientError> {
     match operation {
-        Operation::Get { key } => client.get(&key, ReadConsistency::Index).await,
-        Operation::Set { key, value } => client.set(&key, &value, None).await.map(|_| Some("done".into())),
-        Operation::Delete { key } => client.delete(&key).await.map(|_| Some("done".into())),
+        Operation::Get { key } => client.get(&key, ReadConsistency::Index).await.map(OperationResult::value),
+        Operation::Set { key, value } => client.set(&key, &value, None).await.map(|_| OperationResult::Done),
+        Operation::Delete { key } => client.delete(&key).await.map(|_| OperationResult::Done),
         _ => Err(ClientError::Config(UNSUPPORTED.into())),
     }
 }

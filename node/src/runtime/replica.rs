@@ -12,7 +12,7 @@ use quorumscope_core::driver::{self, Driver, ProposeError};
 use quorumscope_core::executor::{RecordingExecutor, StopReason};
 use quorumscope_core::protocol::OperatorResponse;
 use quorumscope_core::protocols::raft;
-use quorumscope_core::record::{Body, Role};
+use quorumscope_core::record::{Body, ConditionKind, Role};
 use quorumscope_core::snapshot::TakenSnapshot;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta, WriteId};
@@ -162,7 +162,7 @@ impl<P: NativeProtocol> Replica<P> {
         if let Some(reason) = voters_mismatch(image, &voters) {
             tracing::warn!("{reason}");
             hooks.on_settings_differ(&reason);
-            executor.record(Body::ConditionChanged { text: reason });
+            executor.record(Body::ConditionChanged { kind: ConditionKind::Notice, text: reason });
         }
         let mut machine_thread = None;
         if let Some(thread) = thread {

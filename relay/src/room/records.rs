@@ -6,7 +6,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use quorumscope_core::record::{Body, DropReason, Record, StreamStart};
+use quorumscope_core::record::{Body, ConditionKind, DropReason, Record, StreamStart};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_core::wire::{ClusterInfo, ErrorCode, Frame, Problem, RELAY, RecordBatch, Records, Role};
 
@@ -70,7 +70,7 @@ impl State {
             return;
         }
         let text = format!("{node} left the relay, and is shown as crashed until it returns");
-        self.append_own(Some(node), Body::ConditionChanged { text });
+        self.append_own(Some(node), Body::ConditionChanged { kind: ConditionKind::Notice, text });
         self.append_own(Some(node), Body::Crashed { survived: None });
     }
 

@@ -61,9 +61,8 @@ function newPlainFigure(source, host) {
   try {
     return newFigure(source, host);
   } catch (error) {
-    throw /** @type {Error} */ (error).message.includes("no scenario is named")
-      ? new Error(STRINGS.notAScenario(/** @type {Error} */ (error).message, source))
-      : error;
+    const { message, unknownScenario } = /** @type {Error & { unknownScenario?: boolean }} */ (error);
+    throw unknownScenario ? new Error(STRINGS.notAScenario(message, source)) : error;
   }
 }
 

@@ -57,12 +57,12 @@ const FACTS = {
 };
 
 /** @param {ClientRequest} request */
-function describeRequest({ client, operation, sent, completed, verdict, result }) {
+function describeRequest({ client, isRead, sent, completed, verdict, result }) {
   const name = CLIENT_NAMES[client] ?? client;
   if (completed === undefined) return `${name} is still waiting.`;
   if (verdict === "unknown") return `${name} does not learn the outcome.`;
   if (verdict === "failed") return `${name}'s request fails.`;
-  const response = operation.startsWith("get ") ? `reads “${result}”` : "gets a response";
+  const response = isRead ? `reads “${result}”` : "gets a response";
   return `${name} ${response} after ${ms(completed - sent)}.`;
 }
 

@@ -136,6 +136,8 @@ export interface FigureState {
 /** `completed`, `verdict` and `result` are absent while the client waits. */
 export interface ClientRequest extends Pick<OperationView, "operation" | "verdict" | "result"> {
   client: string;
+  /** Whether the operation only reads. `operation` and `result` are for display. */
+  isRead: boolean;
   sent: number;
   completed?: number;
 }

@@ -47,6 +47,8 @@ export interface PbftState {
   replies: [node: number, result: string][];
   /** The result that the tab has accepted for that request, as text. */
   accepted: string | null;
+  /** The voters that have signed another result than the accepted one. Different results can have the same text. */
+  outvoted: number[];
 }
 
 /** Whether an invitation is to a PBFT cluster. */

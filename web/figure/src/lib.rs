@@ -29,6 +29,8 @@ mod summary;
 #[cfg(test)]
 mod tests;
 pub mod translate;
+#[cfg(test)]
+mod value_tests;
 
 pub use draw::{FrameOptions, Panel, Theme, stylesheet};
 pub use named::{names, pages, resolve_alias, source_of};

@@ -4,7 +4,7 @@
 //! keeps the text of the lessons out of the engine.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{ScenarioError, nearest};
+use quorumscope_lab::scenario::{ScenarioError, ScenarioErrorKind, nearest};
 
 use crate::draw::cluster::Details;
 use crate::scenarios::{CLASSICS, OTHERS, papers};
@@ -106,5 +106,6 @@ pub(crate) fn find(name: &str) -> Result<&'static NamedRun, ScenarioError> {
             (_, None) => "quorumscope figure --list prints the names".into(),
         };
         ScenarioError::new(format!("no scenario is named \"{name}\"; {hint}"))
+            .with_kind(ScenarioErrorKind::UnknownScenario)
     })
 }

@@ -130,7 +130,7 @@ impl Script {
             if !line.starts_with(|letter: char| letter.is_ascii_digit()) {
                 continue;
             }
-            let error = |message| ScenarioError { line: Some(number), message };
+            let error = |message: String| ScenarioError { line: Some(number), ..message.into() };
             let form = || error("a caption needs a time and text, such as #: 600ms The network splits.".into());
             let (at, caption) = line.split_once(' ').ok_or_else(form)?;
             self.caption(Time(parse_duration(at).map_err(error)?.0), caption.trim());
@@ -147,7 +147,7 @@ fn read_details(text: &str) -> Result<Option<Details>, ScenarioError> {
         let only = |name: &str| Details::of_lesson(|detail| detail == name);
         if let Some(name) = names.iter().find(|name| only(name) == only("")) {
             let message = format!("no detail is named \"{name}\"; write a list such as #: show roles clients values");
-            return Err(ScenarioError { line: Some(number), message });
+            return Err(ScenarioError { line: Some(number), ..message.into() });
         }
         return Ok(Some(Details::of_lesson(|detail| names.contains(&detail))));
     }
@@ -163,7 +163,12 @@ fn overridden(text: &str, options: &Overrides) -> Result<(Scenario, bool), Error
         return Ok((Scenario::from_toml(text)?, false));
     };
     let find = |name: &str| table.get_ref().iter().find(|(key, _)| key.get_ref() == name);
-    let chosen = options.protocol.as_deref().map(scenario::protocol).transpose().map_err(Error::Option)?;
+    let chosen = options
+        .protocol
+        .as_deref()
+        .map(scenario::protocol)
+        .transpose()
+        .map_err(|error| Error::Option(error.message))?;
     let written = || scenario::protocol(find("protocol")?.1.get_ref().as_str()?).ok();
     let signs = chosen.or_else(written).is_some_and(|protocol| protocol.signs());
     let keys = [

@@ -4,7 +4,7 @@
 //! was before or after the edit.
 
 use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::record::Command;
+use quorumscope_core::record::{ClientOperation, Command};
 use quorumscope_core::types::NodeId;
 
 use super::cursor::{CursorPosition, instant};
@@ -72,7 +72,7 @@ impl Model {
         if let Command::Propose { operation, .. } = &command
             && let Some(operation) = AnyCommand::decode(operation)
         {
-            self.pending.push((instant(self.cursor.time), operation.to_string()));
+            self.pending.push((instant(self.cursor.time), ClientOperation::new(operation, None)));
         }
         if let Command::Crash(node) = command {
             // A live cluster is ahead of the cursor.

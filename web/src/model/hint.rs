@@ -69,7 +69,7 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
     if members.is_joint() {
         return words::joint(&members);
     }
-    let has_ballots = view.presentation().era == "ballot";
+    let has_ballots = view.protocol_name() == ProtocolName::Paxos;
     match (leader, down) {
         _ if asks && has_ballots => words::BALLOT.into(),
         (None, _) if has_ballots && down.is_none_or(|down| !down.paused) => words::BALLOT_SOON.into(),
@@ -279,7 +279,9 @@ mod tests {
         let client = view.clients.entry(quorumscope_core::types::ClientId(1)).or_default();
         client.operations.push(quorumscope_lab::view::OperationView {
             number: quorumscope_core::types::RequestNumber(1),
-            operation: "set x = 1".into(),
+            operation: std::sync::Arc::new(
+                quorumscope_core::machine::kv::Operation::Set { key: "x".into(), value: "1".into() }.into(),
+            ),
             invoked_at: quorumscope_core::types::Time(0),
             attempts: 1,
             to: NodeId(1),

@@ -5,7 +5,7 @@
 //! playback and the cursor, `edits` handles edits and undo, `responses` handles the source's responses, `queries` has
 //! the queries for components, and `lesson` handles lessons.
 
-use quorumscope_core::record::Command;
+use quorumscope_core::record::{ClientOperation, Command};
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::StepSummary;
 
@@ -149,7 +149,7 @@ pub struct Model {
     pairs: pair::Pairs,
     guide: Option<guide::Guide>,
     /// Operations that the user has proposed, which may still wait for a client to send them.
-    pending: Vec<(Time, String)>,
+    pending: Vec<(Time, ClientOperation)>,
     /// Steps that were skipped, and why.
     skipped: Vec<(Time, String)>,
     /// The nodes that the user has crashed, with the times.

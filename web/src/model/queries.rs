@@ -2,6 +2,7 @@
 //!
 //! They derive their results from the model and change nothing.
 
+use quorumscope_core::record::ClientOperation;
 use quorumscope_core::types::Time;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
@@ -136,11 +137,12 @@ impl Model {
     /// The operations requested up to the cursor that no client has sent yet.
     #[must_use]
     pub fn pending(&self) -> Vec<String> {
-        let sent = |at: &Time, text: &String| {
+        let sent = |at: &Time, requested: &ClientOperation| {
             let mut operations = self.cursor.view.clients.values().flat_map(|client| &client.operations);
-            operations.any(|operation| operation.operation == *text && operation.invoked_at >= *at)
+            operations.any(|operation| *operation.operation == *requested && operation.invoked_at >= *at)
         };
-        let here = self.pending.iter().filter(|(at, text)| at.0 as f64 <= self.cursor.time && !sent(at, text));
-        here.map(|(_, text)| text.clone()).collect()
+        let here =
+            self.pending.iter().filter(|(at, requested)| at.0 as f64 <= self.cursor.time && !sent(at, requested));
+        here.map(|(_, requested)| requested.to_string()).collect()
     }
 }

@@ -32,8 +32,7 @@ pub fn requests(view: &Shared<View>) -> Html {
             </li>
         }
     };
-    let latest =
-        latest_operations(view).into_iter().filter(|(_, it)| it.operation != words::OPENS_SESSION).take(REQUESTS);
+    let latest = latest_operations(view).into_iter().filter(|(_, it)| !it.operation.opens_session()).take(REQUESTS);
     html! { <ul class="requests" aria-label={words::REQUESTS} data-testid="requests">{ for latest.map(card) }</ul> }
 }
 
@@ -41,12 +40,12 @@ pub fn requests(view: &Shared<View>) -> Html {
 pub fn rejections(view: &Shared<View>) -> Html {
     let named = |text: &str| view.tabs.with_names(text, str::to_owned);
     let row = |rejection: &Rejection| {
-        let (what, why) = rejection.describe();
+        let (what, why) = rejection.describe(&view.tabs);
         html! {
             <tr>
-                <th scope="row">{ named(&what) }</th>
+                <th scope="row">{ what }</th>
                 <td>{ named(&words::rejecters(&rejection.by)) }</td>
-                <td>{ named(&why) }</td>
+                <td>{ why }</td>
             </tr>
         }
     };

@@ -7,7 +7,7 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, Verdict};
+use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, OperationResult, Verdict};
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_lab::check::property::EDGE_STATE;
 use quorumscope_lab::presentation::view_model::{self, Glyph};
@@ -19,7 +19,6 @@ use crate::js::field;
 use crate::model::Action;
 use crate::shared::Shared;
 use crate::source::{Capabilities, Expectation};
-use crate::words::live::OPENS_SESSION;
 use crate::words::{act, checks as words, inspect};
 
 /// The props of the clients' section.
@@ -45,7 +44,7 @@ const OPERATIONS: usize = 5;
 /// The clients' operations, latest first, and the form for the next.
 pub fn clients(props: &ClientsProps) -> Html {
     let (sessions, mut operations): (Vec<_>, Vec<_>) =
-        latest_operations(&props.view).into_iter().partition(|(_, it)| it.operation == OPENS_SESSION);
+        latest_operations(&props.view).into_iter().partition(|(_, it)| it.operation.opens_session());
     operations.truncate(OPERATIONS);
     let protocol = props.view.protocol_name();
     html! {
@@ -90,8 +89,8 @@ pub(super) fn outcome_mark(sign: Option<Glyph>) -> (&'static str, &'static str) 
 fn line(client: ClientId, operation: &OperationView, props: &ClientsProps) -> Html {
     let machine = props.machine;
     let (mut sign, verdict) = view_model::operation(operation);
-    let rejected = operation.completion.as_ref().is_some_and(|(_, _, result)| view_model::is_rejection(result));
-    if machine != MachineKind::Kv && rejected {
+    let rejected = operation.completion.as_ref().is_some_and(|(_, _, result)| result.is_rejection());
+    if rejected {
         sign = Some(Glyph::Minus);
     }
     let (class, mark) = outcome_mark(sign);
@@ -104,28 +103,28 @@ fn line(client: ClientId, operation: &OperationView, props: &ClientsProps) -> Ht
         |(at, _, result)| {
             // The outcome of a command with an early response is known only after that response, so show no duration.
             let took = if judged(operation) { TimeDelta(0) } else { *at - operation.invoked_at };
-            words::outcome(result_text(operation, sign, verdict, machine, result), took)
+            words::outcome(&result_text(operation, sign, verdict, machine, result), took)
                 + &words::attempts(operation.attempts)
         },
     );
     html! {
         <li {class} key={format!("{client}/{}", operation.number.0)} data-testid="operation">
-            <i aria-label={verdict}>{ mark }</i><b>{ sender }{ &operation.operation }</b><span>{ told }</span>
+            <i aria-label={verdict}>{ mark }</i><b>{ sender }{ operation.operation.to_string() }</b><span>{ told }</span>
         </li>
     }
 }
 
-/// Returns the text for a client's result. A get, a workflow command and a failure show the result itself. Other
+/// Returns the text for a client's result. A read, a workflow command and a failure show the result itself. Other
 /// successes, and early responses with a known outcome, show the verdict.
-fn result_text<'a>(
+fn result_text(
     operation: &OperationView,
     sign: Option<Glyph>,
-    verdict: &'a str,
+    verdict: &str,
     machine: MachineKind,
-    result: &'a str,
-) -> &'a str {
-    let plain = machine != MachineKind::Workflow && !operation.operation.starts_with("get");
-    if result.is_empty() || judged(operation) || (plain && sign == Some(Glyph::Plus)) { verdict } else { result }
+    result: &OperationResult,
+) -> String {
+    let plain = machine != MachineKind::Workflow && !operation.operation.is_read();
+    if judged(operation) || (plain && sign == Some(Glyph::Plus)) { verdict.into() } else { result.to_string() }
 }
 
 /// Whether the operation got an early response and its final outcome is now known.

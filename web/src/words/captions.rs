@@ -2,6 +2,7 @@
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::protocols::paxos::Vote;
+use quorumscope_core::record::{ClientOperation, OperationResult};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Sequence, Term, Time};
 use quorumscope_lab::presentation::view_model::{self, EntryClass};
 use quorumscope_lab::scenario::ProtocolName;
@@ -89,24 +90,24 @@ pub fn lost((node, lost): (NodeId, &Entry), is_acknowledged: bool, (nodes, kept)
     format!("{promise}, but {nodes} committed {} in its place.", value(kept))
 }
 
-/// A later read misses a lost write. `result` is spelled as in records.
+/// A later read misses a lost write.
 #[must_use]
-pub fn reads(reader: ClientId, key: &str, result: &str) -> String {
-    match result {
-        "nothing" => format!("{} then finds no value for {key}.", client(reader)),
-        _ => format!("{} then reads {key}={result}.", client(reader)),
+pub fn reads(reader: ClientId, key: &str, value: Option<&str>) -> String {
+    match value {
+        None => format!("{} then finds no value for {key}.", client(reader)),
+        Some(value) => format!("{} then reads {key}={value}.", client(reader)),
     }
 }
 
 /// The response that makes a history non-linearizable.
 #[must_use]
-pub fn impossible_response(asker: ClientId, operation: &str, result: &str) -> String {
+pub fn impossible_response(asker: ClientId, operation: &ClientOperation, result: &OperationResult) -> String {
     format!("{} gets “{result}” for “{operation}”, which contradicts the other responses.", client(asker))
 }
 
 /// A request that has no response.
 #[must_use]
-pub fn still_waiting(asker: ClientId, operation: &str, since: Time) -> String {
+pub fn still_waiting(asker: ClientId, operation: &ClientOperation, since: Time) -> String {
     format!("{} has been waiting for “{operation}” since {}.", client(asker), marks::clock(since.0 as f64))
 }
 

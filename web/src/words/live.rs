@@ -69,8 +69,6 @@ pub const SAMPLING: &str = "Only a sample of requests is slowed.";
 pub const STOP_WRITES: &str = "Stop writes";
 /// Starts the demo client.
 pub const START_WRITES: &str = "Start writes";
-/// The operation with which a client opens its session, as records spell it.
-pub const OPENS_SESSION: &str = "open a session";
 
 /// Names an episode and its real duration.
 #[must_use]
@@ -78,12 +76,14 @@ pub fn episode(episode: &Episode, protocol: ProtocolName) -> String {
     /// A longer operation does not fit on a phone.
     const MAX_CHARS: usize = 24;
     let subject = match &episode.kind {
-        EpisodeKind::LeaderChange(Some(leader)) if protocol.presentation().era != "view" => {
+        EpisodeKind::LeaderChange(Some(leader)) if !matches!(protocol, ProtocolName::Pbft | ProtocolName::HotStuff) => {
             format!("The election of {leader}")
         }
         EpisodeKind::LeaderChange(_) => "The view change".into(),
         EpisodeKind::Snapshot(node) => format!("The snapshot transfer to {node}"),
-        EpisodeKind::Request(Some(operation)) if operation.chars().count() <= MAX_CHARS => format!("“{operation}”"),
+        EpisodeKind::Request(Some(operation)) if operation.to_string().chars().count() <= MAX_CHARS => {
+            format!("“{operation}”")
+        }
         EpisodeKind::Request(_) => "This request".into(),
     };
     let micros = (episode.end - episode.start).0;

@@ -1,6 +1,6 @@
 //! Text for the side-by-side comparison of two runs.
 
-use quorumscope_core::record::Verdict;
+use quorumscope_core::record::{ClientOperation, Verdict};
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{ClientId, Time, TimeDelta};
 use quorumscope_lab::scenario::{ProtocolName, Step};
@@ -134,13 +134,13 @@ pub fn arriving(sentence: &str, arrives: Time) -> String {
 }
 
 /// Quotes an operation, with non-breaking spaces around its equals sign.
-fn quoted(operation: &str) -> String {
-    format!("“{}”", operation.replace(" = ", "\u{a0}=\u{a0}"))
+fn quoted(operation: &ClientOperation) -> String {
+    format!("“{}”", operation.to_string().replace(" = ", "\u{a0}=\u{a0}"))
 }
 
 /// A client accepts an outcome.
 #[must_use]
-pub fn accepted(client: ClientId, operation: &str, verdict: Verdict, after: TimeDelta) -> String {
+pub fn accepted(client: ClientId, operation: &ClientOperation, verdict: Verdict, after: TimeDelta) -> String {
     let what = match verdict {
         Verdict::Ok => "gets the result of",
         Verdict::Failed => "gets an error for",
@@ -152,13 +152,13 @@ pub fn accepted(client: ClientId, operation: &str, verdict: Verdict, after: Time
 
 /// Describes a client that is still waiting for a response.
 #[must_use]
-pub fn waits(client: ClientId, operation: &str) -> String {
+pub fn waits(client: ClientId, operation: &ClientOperation) -> String {
     format!("{client} is still waiting for the result of {}.", quoted(operation))
 }
 
 /// Describes a client that has no such request outstanding.
 #[must_use]
-pub fn not_sent(client: ClientId, operation: &str) -> String {
+pub fn not_sent(client: ClientId, operation: &ClientOperation) -> String {
     format!("{client} has no request {} in progress.", quoted(operation))
 }
 

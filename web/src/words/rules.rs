@@ -59,8 +59,6 @@ pub const OFF: &str = "Off:";
 /// The tag of a rule that is needed only for liveness.
 pub const LIVENESS: &str = "liveness";
 
-/// The simulator's name for a check that a node makes of itself. The violation's detail is the fact that should hold.
-const INVARIANT: &str = "broken invariant";
 /// The simulator's name for its check of messages that promise something durable.
 const PROMISE: &str = "a promise waits for its write";
 
@@ -129,7 +127,8 @@ const UNFETCHED: &str = "The rule's witness could not be loaded. Check the conne
 /// Names the violated property and the time of the violation.
 #[must_use]
 pub fn headline(found: &Counterexample) -> String {
-    let name = if found.property == INVARIANT { "a node's internal invariant" } else { &found.property };
+    let name =
+        if found.property == property::BROKEN_INVARIANT { "a node's internal invariant" } else { &found.property };
     format!("Counterexample to {name}")
 }
 
@@ -158,7 +157,9 @@ pub fn happens(found: &Counterexample) -> String {
         property::LINEARIZABILITY => "A client gets a response that a single copy of the store could not have given.",
         property::LIVENESS => "The faults have ended, but the cluster still makes no progress. Safety is not violated.",
         PROMISE => "# acknowledges a write that is not on its disk yet.",
-        INVARIANT => return format!("{node} stops because this invariant is violated: {}.", found.detail),
+        property::BROKEN_INVARIANT => {
+            return format!("{node} stops because this invariant is violated: {}.", found.detail);
+        }
         _ => "# fails a simulator check.",
     };
     template.replace('#', &node)
@@ -184,7 +185,7 @@ pub fn detail(found: &Counterexample, protocol: ProtocolName) -> String {
         }
     };
     match found.property.as_str() {
-        INVARIANT => String::new(),
+        property::BROKEN_INVARIANT => String::new(),
         _ if found.detail.is_empty() => String::new(),
         // This message quotes client keys and values, which must not be expanded.
         property::LINEARIZABILITY => format!("{}.", found.detail),

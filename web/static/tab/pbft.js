@@ -119,7 +119,7 @@ function effect({ node, role, leader, pbft: { attack, coalition, splitsWrites } 
  * @param {PbftNodeState} state
  * @param {NameOf} nameOf
  */
-function showReplies({ voters, pbft: { replies, accepted } }, nameOf) {
+function showReplies({ voters, pbft: { replies, accepted, outvoted } }, nameOf) {
   /** @param {number} voter */
   const reply = (voter) => {
     const result = replies.find(([by]) => by === voter)?.[1];
@@ -128,9 +128,9 @@ function showReplies({ voters, pbft: { replies, accepted } }, nameOf) {
         ? ["", "no reply"]
         : accepted === null
           ? ["", "signed"]
-          : result === accepted
-            ? ["ok", "✓ matches"]
-            : ["bad", "✕ outvoted"];
+          : outvoted.includes(voter)
+            ? ["bad", "✕ outvoted"]
+            : ["ok", "✓ matches"];
     return make(
       "li",
       { className },

@@ -3,8 +3,9 @@
 //! A tab reports its own client's requests. The host cannot check them, but a tab cannot report for another.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
-use quorumscope_core::record::{Body, Roster, Verdict};
+use quorumscope_core::record::{Body, OperationResult, RequestError, Roster, Verdict};
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber};
 
 use super::Host;
@@ -17,7 +18,7 @@ const MAX_CLIENTS: usize = 32;
 /// The number of pending requests that the host tracks.
 const MAX_PENDING: usize = 256;
 
-/// The maximum length of an operation or a result, in characters.
+/// The maximum length of a key or a value in a record, in characters.
 const MAX_TEXT_CHARS: usize = 80;
 
 #[derive(Default)]
@@ -35,22 +36,24 @@ impl Host {
         if tab_of(client) != Some(tab) {
             return;
         }
-        let short = |text: String| text.chars().take(MAX_TEXT_CHARS).collect();
         let body = match activity {
-            Activity::RequestSent { to, operation } => {
+            Activity::RequestSent { to, mut operation } => {
+                Arc::make_mut(&mut operation).truncate(MAX_TEXT_CHARS);
                 self.roster.clients.retain(|known| *known != client);
                 self.roster.clients.push_front(client);
                 self.roster.clients.truncate(MAX_CLIENTS);
                 self.roster.pending.push_front((tab, client, number));
                 self.roster.pending.truncate(MAX_PENDING);
-                Body::RequestSent { client, number, to, operation: short(operation), attempt: 1 }
+                Body::RequestSent { client, number, to, operation, attempt: 1 }
             }
-            Activity::ReplyReceived { by, result, equal, needed } => {
-                Body::ReplyReceived { client, number, by, result: short(result), equal, needed }
+            Activity::ReplyReceived { by, mut result, equal, needed } => {
+                result.truncate(MAX_TEXT_CHARS);
+                Body::ReplyReceived { client, number, by, result, equal, needed }
             }
-            Activity::RequestCompleted { verdict, result } => {
+            Activity::RequestCompleted { verdict, mut result } => {
+                result.truncate(MAX_TEXT_CHARS);
                 self.roster.pending.retain(|request| *request != (tab, client, number));
-                Body::RequestCompleted { client, number, verdict, result: short(result) }
+                Body::RequestCompleted { client, number, verdict, result }
             }
         };
         self.output.notes.push((tab, body));
@@ -62,7 +65,7 @@ impl Host {
             let Some(known) = self.nodes.get(&tab) else { return false };
             let is_responsive = known.is_responsive(self.now.mono);
             if !is_responsive {
-                let result = "the tab stopped responding".into();
+                let result = OperationResult::Error(RequestError::TabUnresponsive);
                 self.output
                     .notes
                     .push((tab, Body::RequestCompleted { client, number, verdict: Verdict::Unknown, result }));

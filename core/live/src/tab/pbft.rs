@@ -10,7 +10,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::pbft::{self, Config};
 use quorumscope_core::quorum::ByzantineQuorum;
-use quorumscope_core::record::Verdict;
+use quorumscope_core::record::{OperationResult, Verdict};
 use quorumscope_core::rules::AllOn;
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term};
 use quorumscope_core::wire::ClientResponse;
@@ -40,10 +40,12 @@ pub struct PbftScreen {
     pub convicted: Vec<NodeId>,
     /// Whether the host has proof that agreement is violated.
     pub is_forked: bool,
-    /// The result that each voter has signed for the tab's latest request.
+    /// The result that each voter has signed for the tab's latest request, as text.
     pub replies: Vec<(NodeId, String)>,
-    /// The result that the client has accepted for that request.
+    /// The result that the client has accepted for that request, as text.
     pub accepted: Option<String>,
+    /// The voters that have signed another result than the accepted one. Different results can have the same text.
+    pub outvoted: Vec<NodeId>,
 }
 
 /// A tab's volatile state beside its replica.
@@ -65,8 +67,8 @@ pub(crate) struct Local {
 #[derive(Default)]
 struct LatestRequest {
     number: RequestNumber,
-    replies: Vec<(NodeId, String)>,
-    accepted: Option<String>,
+    replies: Vec<(NodeId, OperationResult)>,
+    accepted: Option<OperationResult>,
 }
 
 impl TabProtocol for Replica {
@@ -191,8 +193,9 @@ impl TabProtocol for Replica {
             coalition: directory.coalition,
             convicted: node.machine().convicted().iter().map(|conviction| conviction.culprit).collect(),
             is_forked: directory.is_forked,
-            replies: local.latest.replies.clone(),
-            accepted: local.latest.accepted.clone(),
+            replies: local.latest.replies.iter().map(|(voter, result)| (*voter, result.to_string())).collect(),
+            accepted: local.latest.accepted.as_ref().map(ToString::to_string),
+            outvoted: local.latest.outvoted(),
         });
         screen.voters = directory.voters;
     }
@@ -301,13 +304,18 @@ impl Tab<Replica> {
 }
 
 impl LatestRequest {
+    fn outvoted(&self) -> Vec<NodeId> {
+        let Some(accepted) = &self.accepted else { return Vec::new() };
+        self.replies.iter().filter(|(_, result)| result != accepted).map(|(voter, _)| *voter).collect()
+    }
+
     /// Follows the client's action, and returns the step that the live view shows for it.
     fn track(&mut self, action: &ClientAction<u64>) -> Option<(RequestNumber, Activity)> {
         match *action {
-            ClientAction::Send { ref recipients, ref request, ref text, .. } if request.number() > self.number => {
+            ClientAction::Send { ref recipients, ref request, ref operation, .. } if request.number() > self.number => {
                 let to = *recipients.first()?;
                 *self = Self { number: request.number(), ..Self::default() };
-                Some((self.number, Activity::RequestSent { to, operation: String::from(&**text) }))
+                Some((self.number, Activity::RequestSent { to, operation: Arc::clone(operation) }))
             }
             ClientAction::Send { .. } | ClientAction::ReportEarlyAck { .. } => None,
             ClientAction::ReportReply { number, by, ref result, equal, needed } => {

@@ -167,9 +167,9 @@ impl Tab {
 /// The step that the live view shows: a request's first attempt, or its outcome.
 fn activity(action: &ClientAction<u64>) -> Option<(RequestNumber, Activity)> {
     match action {
-        ClientAction::Send { recipients, text, attempt: 1, request } => Some((
+        ClientAction::Send { recipients, operation, attempt: 1, request } => Some((
             request.number(),
-            Activity::RequestSent { to: *recipients.first()?, operation: String::from(&**text) },
+            Activity::RequestSent { to: *recipients.first()?, operation: Arc::clone(operation) },
         )),
         ClientAction::Send { .. } | ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => None,
         ClientAction::Complete(Completion { number, verdict, result, .. }) => {

@@ -176,6 +176,7 @@ fn natives_and_client_reject_each_lie() {
     room.behave(&[0], Some(Attack::FalseReply));
     assert_eq!(room.get(1).as_deref(), Some("free"));
     room.until("the lie", |room| room.pbft_screen(1).replies.contains(&(NodeId(4), "Mallory".into())));
+    assert_eq!(room.pbft_screen(1).outvoted, [NodeId(4)]);
 
     room.behave(&[0], Some(Attack::Equivocate));
     room.until("a conviction", |room| room.pbft().convicted == [NodeId(4)]);

@@ -143,14 +143,23 @@ impl Operation {
         }
     }
 
+    /// The value that the operation stores, if any.
+    #[must_use]
+    pub fn value(&self) -> Option<&[u8]> {
+        match self {
+            Self::Set { value, .. } | Self::SetFor { value, .. } => Some(value.as_bytes()),
+            Self::Update(update) => match &update.action {
+                Action::Set { value, .. } => Some(value),
+                Action::Delete | Action::Renew { .. } => None,
+            },
+            Self::Get { .. } | Self::Delete { .. } | Self::Read { .. } => None,
+        }
+    }
+
     /// Whether the operation stores a value. A node with a full disk rejects such operations.
     #[must_use]
     pub fn adds_data(&self) -> bool {
-        match self {
-            Self::Set { .. } | Self::SetFor { .. } => true,
-            Self::Update(update) => matches!(update.action, Action::Set { .. }),
-            Self::Get { .. } | Self::Delete { .. } | Self::Read { .. } => false,
-        }
+        self.value().is_some()
     }
 
     /// A short label for a log view: `x=1`, `x?`, `x✕`.

@@ -23,7 +23,7 @@ use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::membership::MembershipChange;
 use crate::protocol::{Input, OperatorResponse, Outcome, ReadRequest};
-use crate::record::{Body, DropReason, NodeState, NodeStatus, Progress, Recordable, StatusTracker};
+use crate::record::{Body, ConditionKind, DropReason, NodeState, NodeStatus, Progress, Recordable, StatusTracker};
 use crate::snapshot::{LogBase, TakenSnapshot};
 use crate::storage::{DiskImage, Write};
 use crate::types::{
@@ -256,13 +256,13 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     /// Handles a membership change. Returns `None` if the node has halted or has lost its store.
     pub fn on_change_request(&mut self, change: MembershipChange) -> Option<OperatorResponse> {
         let text = format!("{} is asked to change the membership", self.hook.node);
-        self.step_operator(text, Input::Reconfigure(Box::new(change)))
+        self.step_operator(ConditionKind::of_change(&change), text, Input::Reconfigure(Box::new(change)))
     }
 
     /// Handles a leadership transfer. Returns `None` if the node has halted or has lost its store.
     pub fn on_transfer_request(&mut self, to: NodeId) -> Option<OperatorResponse> {
         let text = format!("{} is asked to transfer leadership to {to}", self.hook.node);
-        self.step_operator(text, Input::TransferLeadership { to })
+        self.step_operator(ConditionKind::Transfer, text, Input::TransferLeadership { to })
     }
 
     /// Fires the node's timer if its deadline has passed, or if a jump of the wall clock has made it outdated. Returns
@@ -488,8 +488,13 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// Steps the node with an operator request and returns the immediate response. The final outcome is reported
     /// through events.
-    fn step_operator(&mut self, text: String, asked: Input<P::Message>) -> Option<OperatorResponse> {
-        let now = self.begin(None, Body::ConditionChanged { text });
+    fn step_operator(
+        &mut self,
+        kind: ConditionKind,
+        text: String,
+        asked: Input<P::Message>,
+    ) -> Option<OperatorResponse> {
+        let now = self.begin(None, Body::ConditionChanged { kind, text });
         self.step(now, asked);
         self.node.outbox.operator.drain(..).next()
     }

@@ -12,7 +12,7 @@ use crate::presentation::state::state_of;
 use crate::presentation::timeline::Timeline;
 use crate::presentation::view_model::{self, Glyph};
 use crate::trace;
-use crate::view::{Content, Liveness, OPEN_SESSION, View};
+use crate::view::{Content, Liveness, View};
 use crate::{FailureKind, ProtocolName};
 
 /// Loads a trace as the page does: the file's reader, then postcard between its two modules, then a timeline.
@@ -51,13 +51,13 @@ fn trace_shows_commands_outputs_and_violation() {
         assert!(!texts.iter().any(|text| text.contains("not a known operation")), "{texts:?}");
 
         let operations = view.clients.values().flat_map(|client| &client.operations);
-        let deposits = operations.filter(|operation| operation.operation != OPEN_SESSION);
+        let deposits = operations.filter(|operation| !operation.operation.opens_session());
         let mut completions: Vec<_> = deposits.filter_map(|operation| operation.completion.as_ref()).collect();
         // A command has no result if its node crashed.
         completions.retain(|(_, verdict, _)| *verdict != Verdict::Unknown);
         assert!(!completions.is_empty(), "{protocol:?}");
         for (_, verdict, output) in completions {
-            assert!(*verdict == Verdict::Ok && output.parse::<u64>().is_ok(), "{verdict:?} {output}");
+            assert!(*verdict == Verdict::Ok && output.to_string().parse::<u64>().is_ok(), "{verdict:?} {output}");
         }
         for message in view.messages.values() {
             if let Content::Response { outcome, .. } = &message.content {

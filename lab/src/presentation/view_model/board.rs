@@ -67,6 +67,11 @@ pub struct Cell {
     pub reached: VoteProgress,
 }
 
+impl Cell {
+    /// The label of a chosen value that the node no longer has in its log.
+    pub const COMPACTED: &'static str = "✓";
+}
+
 /// The votes that one replica has received.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Grid {

@@ -7,11 +7,11 @@ use quorumscope_core::entry::{Entry, EntryKind, EntryRef};
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::record::{Endpoint, Verdict};
+use quorumscope_core::record::{ClientOperation, Endpoint, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term};
 
-use super::{EntryClass, Glyph, MessageDisplay, is_rejection, is_running};
-use crate::text::text;
+use super::{EntryClass, Glyph, MessageDisplay, is_running};
+use crate::text::{Value as _, printable, text};
 use crate::view::{Content, MessageView, NodeView, OperationView, View};
 
 /// The maximum number of values listed for one message.
@@ -110,7 +110,7 @@ pub fn message_label(view: &View, message: &MessageView, display: &MessageDispla
             let result = super::outcome(outcome);
             let name = match (outcome, result.glyph) {
                 (Outcome::NotLeader { .. }, _) => "not leader".into(),
-                (_, Glyph::Plus) if request.is_some_and(|request| is_read(&request.operation)) => result.text,
+                (_, Glyph::Plus) if request.is_some_and(|request| request.operation.is_read()) => result.text,
                 (_, Glyph::Plus) => "ok".into(),
                 (_, Glyph::Minus) => "rejected".into(),
                 (_, Glyph::Question) => "unconfirmed".into(),
@@ -135,17 +135,11 @@ impl<'a> Delivery<'a> {
     }
 }
 
-/// Whether a command, in the syntax of scenario files, only reads.
-fn is_read(command: &str) -> bool {
-    matches!(command.split(' ').next(), Some("get" | "read"))
-}
-
-/// Abbreviates a command, in the syntax of scenario files, as its log entry is labelled.
-fn request_label(command: &str) -> String {
-    match command.split(' ').collect::<Vec<_>>()[..] {
-        ["set", key, "=", value] | ["set", key, "=", value, "if" | "for" | "unless", ..] => format!("{key}={value}"),
-        ["get" | "read", key, ..] => format!("{key}?"),
-        _ => command.into(),
+/// Abbreviates a read or a set as its log entry is labelled.
+fn request_label(operation: &ClientOperation) -> String {
+    match operation.as_kv() {
+        Some(kv) if operation.is_read() || kv.adds_data() => printable(&kv.label()),
+        Some(_) | None => operation.text(),
     }
 }
 
@@ -158,6 +152,8 @@ pub struct RequestStatus {
     pub glyph: Option<Glyph>,
     /// The state as text: `waiting`, `ok`, or the result of a read.
     pub state: String,
+    /// Whether the operation is a read.
+    pub is_read: bool,
 }
 
 /// Describes a request as its client sees it.
@@ -169,12 +165,12 @@ pub fn request_status(operation: &OperationView) -> RequestStatus {
         (None, Some(reply)) => (None, text!("{equal} of {needed} replies", equal = reply.equal, needed = reply.needed)),
         (None, None) if operation.attempts > 1 => (None, "retrying".into()),
         (None, None) => (None, "waiting".into()),
-        (Some((_, Verdict::Ok, result)), _) if is_read(&operation.operation) => (glyph, result.clone()),
-        (Some((_, Verdict::Ok, result)), _) if is_rejection(result) => (Some(Glyph::Minus), "rejected".into()),
+        (Some((_, Verdict::Ok, result)), _) if operation.operation.is_read() => (glyph, result.text()),
+        (Some((_, Verdict::Ok, result)), _) if result.is_rejection() => (Some(Glyph::Minus), "rejected".into()),
         (Some((_, Verdict::Ok, _)), _) => (glyph, "ok".into()),
         (Some(_), _) => (glyph, status.into()),
     };
-    RequestStatus { request: request_label(&operation.operation), glyph, state }
+    RequestStatus { request: request_label(&operation.operation), glyph, state, is_read: operation.operation.is_read() }
 }
 
 /// What a node holds at one log index.

@@ -1,5 +1,7 @@
 //! Tests of the picture's data against real runs.
 
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::Time;
 
 use super::*;
@@ -89,6 +91,18 @@ fn rival_pbft_quorums_share_only_byzantine_nodes() {
 
 #[test]
 fn request_label_abbreviates_key_value_commands() {
-    let commands = ["set x = 1", "set seat = Ann if absent", "set x = two words", "get x (lease)", "kill agent a1"];
-    assert_eq!(commands.map(request_label), ["x=1", "seat=Ann", "set x = two words", "x?", "kill agent a1"]);
+    let set = |value: &str| ClientOperation::from(Operation::Set { key: "x".into(), value: value.into() });
+    let operations = [
+        set("1"),
+        set("two words"),
+        Operation::from_text("set seat = Ann if absent").unwrap().into(),
+        ClientOperation::Kv {
+            operation: Operation::Get { key: "x".into() },
+            consistency: Some(ReadConsistency::Lease),
+        },
+        Operation::Delete { key: "x".into() }.into(),
+        ClientOperation::Opaque { label: "set x = 1".into() },
+    ];
+    let labels = operations.each_ref().map(request_label);
+    assert_eq!(labels, ["x=1", "x=two words", "seat=Ann", "x?", "delete x", "set x = 1"]);
 }

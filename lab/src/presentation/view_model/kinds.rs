@@ -6,6 +6,7 @@ use quorumscope_core::types::{Digest, Term};
 
 use super::vote_tag::VoteTag;
 use crate::protocols::ProtocolName;
+use crate::protocols::paxos;
 use crate::text::{Values, fill_texts};
 
 /// How a kind of message is drawn and named.
@@ -39,6 +40,9 @@ macro_rules! kinds {
         }
 
         impl MessageKind {
+    /// A Paxos acceptor's promise, or its rejection of a ballot.
+    pub const PROMISE: Self = Self::Own(paxos::messages::PROMISE);
+
             const SHARED: &[Self] = &[$(Self::$kind),+];
 
             fn row(self) -> &'static MessageStyle {

@@ -43,7 +43,8 @@ pub use nodes::{
     ByzantineVoters, RingStyle, RoleDisplay, attacks, byzantine_voters, marked, member_status_label, members, role,
     short_role, status_label, targeted, term, timer_label, victims,
 };
-pub use outcomes::{OutcomeDisplay, is_rejection, operation, outcome};
+pub(crate) use outcomes::outcome_phrase;
+pub use outcomes::{OutcomeDisplay, operation, outcome};
 pub use replication::carried_entries;
 pub use tallies::{Tally, tallies, tally_legend};
 pub use threat::{STEPS, ThreatDisplay, threat};

@@ -6,11 +6,11 @@
 use quorumscope_core::machine::kv::{CommandResult, WriteResult};
 use quorumscope_core::machine::session::SessionResponse;
 use quorumscope_core::protocol::{Outcome, ReadConsistency};
-use quorumscope_core::record::{EarlyAckOutcome, Verdict};
+use quorumscope_core::record::{EarlyAckOutcome, OperationResult, Verdict};
 use quorumscope_core::types::NodeId;
 
 use super::kinds::Glyph;
-use crate::text::{OperationResult, text};
+use crate::text::{NO_VALUE, printable, text};
 use crate::view::OperationView;
 
 /// An operation's outcome, as its client knows it.
@@ -25,9 +25,19 @@ pub struct OutcomeDisplay {
 /// Builds the display data for a response to a client.
 #[must_use]
 pub fn outcome(outcome: &Outcome) -> OutcomeDisplay {
+    display(outcome, OperationResult::ABSENT)
+}
+
+/// Formats a response to a client for use in a sentence.
+pub(crate) fn outcome_phrase(outcome: &Outcome) -> String {
+    display(outcome, NO_VALUE).text
+}
+
+/// `absent` is the text for a key that has no value.
+fn display(outcome: &Outcome, absent: &str) -> OutcomeDisplay {
     match outcome {
-        Outcome::Applied { result, .. } => applied(result),
-        Outcome::Replied(reply) => applied(&reply.result),
+        Outcome::Applied { result, .. } => applied(result, absent),
+        Outcome::Replied(reply) => applied(&reply.result, absent),
         Outcome::NotLeader { leader } => OutcomeDisplay { glyph: Glyph::Minus, text: not_leader(*leader) },
         Outcome::Overloaded => OutcomeDisplay { glyph: Glyph::Minus, text: "overloaded".into() },
         Outcome::Unknown => OutcomeDisplay { glyph: Glyph::Question, text: "unknown".into() },
@@ -41,9 +51,11 @@ pub fn outcome(outcome: &Outcome) -> OutcomeDisplay {
                 text: text!("entry {index} of term {term}, not yet safe", index, term),
             }
         }
-        Outcome::Read { consistency: ReadConsistency::Index | ReadConsistency::Lease, result, .. } => applied(result),
+        Outcome::Read { consistency: ReadConsistency::Index | ReadConsistency::Lease, result, .. } => {
+            applied(result, absent)
+        }
         Outcome::Read { consistency: ReadConsistency::Stale, result, .. } => {
-            let OutcomeDisplay { glyph: sign, text: value } = applied(result);
+            let OutcomeDisplay { glyph: sign, text: value } = applied(result, absent);
             OutcomeDisplay { glyph: sign, text: text!("{value} (stale)", value) }
         }
     }
@@ -56,21 +68,19 @@ fn not_leader(leader: Option<NodeId>) -> String {
     }
 }
 
-fn applied(result: &[u8]) -> OutcomeDisplay {
+fn applied(result: &[u8], absent: &str) -> OutcomeDisplay {
     let (sign, words) = match SessionResponse::decode(result) {
         Some(SessionResponse::Opened(_)) => (Glyph::Plus, "session opened".into()),
         Some(SessionResponse::Closed) => (Glyph::Plus, "session closed".into()),
         Some(SessionResponse::Result(bytes) | SessionResponse::Bound { result: bytes, .. }) => {
             match CommandResult::decode(&bytes) {
-                Some(CommandResult::Value(Some(value))) => (Glyph::Plus, value),
+                Some(CommandResult::Value(Some(value))) => (Glyph::Plus, printable(&value)),
                 Some(CommandResult::Written { written: done @ WriteResult::Done { .. }, .. }) => {
                     (Glyph::Plus, done.to_string())
                 }
                 Some(CommandResult::Written { written, .. }) => (Glyph::Minus, written.to_string()),
-                Some(CommandResult::Item(Some(item))) => (Glyph::Plus, item.to_string()),
-                Some(CommandResult::Value(None) | CommandResult::Item(None)) => {
-                    (Glyph::Plus, OperationResult::Nothing.to_string())
-                }
+                Some(CommandResult::Item(Some(item))) => (Glyph::Plus, printable(&item.to_string())),
+                Some(CommandResult::Value(None) | CommandResult::Item(None)) => (Glyph::Plus, absent.into()),
                 Some(CommandResult::Rejected(rejection)) => {
                     (Glyph::Minus, text!("rejected: {reason}", reason = rejection.to_string()))
                 }
@@ -103,10 +113,4 @@ pub fn operation(operation: &OperationView) -> (Option<Glyph>, &'static str) {
             Some(EarlyAckOutcome::Open) | None => (Some(Glyph::Question), "not yet safe"),
         },
     }
-}
-
-/// Whether a result text is a rejection by the state machine. In the key-value store, such a text is an ordinary value.
-#[must_use]
-pub fn is_rejection(told: &str) -> bool {
-    matches!(OperationResult::parse(told), OperationResult::Rejected(_))
 }

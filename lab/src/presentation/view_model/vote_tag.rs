@@ -63,11 +63,29 @@ impl VoteTags {
     #[must_use]
     pub fn tag(&self, display: &MessageDisplay) -> Option<String> {
         let subject = display.vote_tag?;
+        let mut tag = format!("{}{}", subject.prefix, subject.number);
+        tag.extend(self.letter(display));
+        Some(tag)
+    }
+
+    /// The letter of the batch that a vote is for, from `A`. `None` unless there are conflicting batches.
+    #[must_use]
+    pub fn letter(&self, display: &MessageDisplay) -> Option<char> {
+        let subject = display.vote_tag?;
         let same = |(of, other): &&(u64, VoteTag)| *of == instance(display.term) && other.number == subject.number;
-        let there: Vec<&VoteTag> = self.0.iter().filter(same).map(|(_, other)| other).collect();
-        let letter = there.iter().position(|other| **other == subject).filter(|_| there.len() > 1);
-        let letter = letter.and_then(|number| ('A'..='Z').nth(number)).map(String::from).unwrap_or_default();
-        Some(format!("{}{}{letter}", subject.prefix, subject.number))
+        let rivals: Vec<&VoteTag> = self.0.iter().filter(same).map(|(_, other)| other).collect();
+        if rivals.len() < 2 {
+            return None;
+        }
+        let position = rivals.iter().position(|other| **other == subject)?;
+        ('A'..='Z').nth(position)
+    }
+
+    /// The vote's [tag](Self::tag) and [letter](Self::letter), if there are conflicting batches.
+    #[must_use]
+    pub fn conflict_tag(&self, display: &MessageDisplay) -> Option<(String, char)> {
+        let letter = self.letter(display)?;
+        Some((self.tag(display)?, letter))
     }
 }
 

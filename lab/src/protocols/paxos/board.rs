@@ -120,7 +120,7 @@ fn cell(node: &NodeView, instance: LogIndex) -> Cell {
     let entry = node.entry(instance).or(vote.map(|vote| &vote.value));
     let (reached, short, long) = match (entry, knows(node, instance)) {
         (Some(_), true) => (VoteProgress::Done, "{value}", "knows that {value} is chosen"),
-        (None, true) => (VoteProgress::Done, "✓", "knows the chosen value"),
+        (None, true) => (VoteProgress::Done, Cell::COMPACTED, "knows the chosen value"),
         (None, false) => (VoteProgress::Open, "", "has accepted nothing"),
         (Some(_), false) => {
             let reached = if stored(node, instance) == vote { VoteProgress::Half } else { VoteProgress::Open };

@@ -17,7 +17,7 @@ const fn look(
 }
 
 const PREPARE: &MessageStyle = &look(Shape::Diamond, "P", FillStyle::Filled, "prepare", "Paxos: requests a promise");
-const PROMISE: &MessageStyle =
+pub(crate) const PROMISE: &MessageStyle =
     &look(Shape::Diamond, "P", FillStyle::Response, "promise", "the reply; − rejects a ballot");
 const ACCEPT: &MessageStyle = &look(Shape::Square, "a", FillStyle::Filled, "accept", "Paxos: proposes a value");
 const ACCEPTED: &MessageStyle = &look(Shape::Square, "a", FillStyle::Response, "accepted", "the reply");

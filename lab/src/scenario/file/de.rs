@@ -15,7 +15,7 @@ type Keys = &'static [&'static str];
 
 impl de::Error for Error {
     fn custom<T: core::fmt::Display>(message: T) -> Self {
-        Self { at: None, message: message.to_string() }
+        Self::new(None, message.to_string())
     }
 
     fn missing_field(key: &'static str) -> Self {
@@ -191,7 +191,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value> {
-        Err(Error { at: None, message: String::new() })
+        Err(Error::new(None, String::new()))
     }
 
     fn deserialize_enum<V: Visitor<'de>>(self, _: &str, variants: Keys, visitor: V) -> Result<V::Value> {

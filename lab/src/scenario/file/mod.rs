@@ -25,7 +25,7 @@ pub(super) mod write;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::{ProtocolName, Scenario, ScenarioError};
+use super::{ProtocolName, Scenario, ScenarioError, ScenarioErrorKind};
 use names::Names;
 use value::Value;
 
@@ -60,10 +60,15 @@ pub fn read_document<T>(text: &str, read: impl FnOnce(Value<'_>) -> value::Resul
     let table = DeTable::parse(text).map_err(|error| syntax_error(text, &error))?;
     let tree = Spanned::new(0..0, DeValue::Table(table.into_inner()));
     let names = Names::of(&Scenario::new(ProtocolName::ALL[0], 1, 1));
-    match read(Value { tree: &tree, name: "a scenario", names: &names, outer: &[] }) {
-        Ok(read) => Ok(read),
-        Err(value::Error { at: Some(at), message }) => Err(ScenarioError::at(text, &(at..at), message)),
-        Err(value::Error { at: None, message }) => Err(ScenarioError::new(message)),
+    let root = Value { tree: &tree, name: "a scenario", names: &names, outer: &[] };
+    read(root).map_err(|error| value_error(text, error))
+}
+
+fn value_error(text: &str, value::Error { at, message, kind }: value::Error) -> ScenarioError {
+    let error = ScenarioError::new(message).with_kind(*kind);
+    match at {
+        Some(offset) => error.at(text, offset),
+        None => error,
     }
 }
 
@@ -74,5 +79,5 @@ fn syntax_error(text: &str, error: &toml::de::Error) -> ScenarioError {
     let key = line(index.start).rsplit_once('=').map_or_else(|| line(index.end), |(key, _)| key);
     let key = key.split([' ', ',', '{', '[', ']']).rfind(|word| !word.is_empty());
     let key = key.map(|key| format!("{key}: ")).unwrap_or_default();
-    ScenarioError::at(text, &index, format!("{key}{}", error.message()))
+    ScenarioError::new(format!("{key}{}", error.message())).with_kind(ScenarioErrorKind::Syntax).at(text, index.start)
 }

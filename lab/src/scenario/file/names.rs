@@ -3,8 +3,7 @@
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::types::{ClientId, NodeId};
 
-use crate::scenario::{ProtocolName, Scenario, Selector};
-use crate::suggest::unknown;
+use crate::scenario::{ProtocolName, Scenario, ScenarioError, Selector};
 
 /// The names that are valid at one point of a file.
 pub(super) struct Names {
@@ -32,9 +31,9 @@ impl Names {
     }
 
     /// A selector for nodes or a client.
-    pub(super) fn selector(&self, word: &str) -> Result<Selector, String> {
+    pub(super) fn selector(&self, word: &str) -> Result<Selector, ScenarioError> {
         let missing = |what, known: Vec<String>| {
-            Err(format!("there is no {what} {word} in this scenario; valid {what}s: {}", known.join(", ")))
+            Err(format!("there is no {what} {word} in this scenario; valid {what}s: {}", known.join(", ")).into())
         };
         match Selector::named(word) {
             Selector::Node(node) if !self.nodes.contains(&node) => {
@@ -45,14 +44,14 @@ impl Names {
             }
             Selector::Bound(name) if !self.bound.contains(&name) => {
                 if self.bound_anywhere.contains(&name) {
-                    return Err(format!("\"{word}\" is not bound yet: a later step binds it"));
+                    return Err(format!("\"{word}\" is not bound yet: a later step binds it").into());
                 }
                 let keywords = Selector::WORDS.into_iter().map(|(name, _)| name);
                 let nodes: Vec<String> = self.nodes.iter().map(ToString::to_string).collect();
-                Err(unknown(
+                Err(ScenarioError::unknown_name(
                     "selector",
                     word,
-                    keywords.chain(self.bound.iter().chain(&nodes).map(String::as_str)).collect::<Vec<_>>(),
+                    &keywords.chain(self.bound.iter().chain(&nodes).map(String::as_str)).collect::<Vec<_>>(),
                 ))
             }
             selector => Ok(selector),
@@ -60,17 +59,17 @@ impl Names {
     }
 
     /// A selector for nodes.
-    pub(super) fn node(&self, word: &str) -> Result<Selector, String> {
+    pub(super) fn node(&self, word: &str) -> Result<Selector, ScenarioError> {
         match self.selector(word)? {
-            Selector::Client(client) => Err(format!("expected a node, but {client} is a client")),
+            Selector::Client(client) => Err(format!("expected a node, but {client} is a client").into()),
             selector => Ok(selector),
         }
     }
 
-    pub(super) fn client(&self, word: &str) -> Result<ClientId, String> {
+    pub(super) fn client(&self, word: &str) -> Result<ClientId, ScenarioError> {
         match self.selector(word)? {
             Selector::Client(client) => Ok(client),
-            other => Err(format!("expected a client such as \"c1\", but {other} is a node")),
+            other => Err(format!("expected a client such as \"c1\", but {other} is a node").into()),
         }
     }
 }

@@ -145,7 +145,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     }
     scenario.setup().validate().map_err(|error| {
         let at = culprit(document, scenario, &error).map(|value| value.tree.span().start);
-        Error { at, message: error.to_string() }
+        Error::new(at, error.to_string())
     })
 }
 
@@ -185,7 +185,7 @@ fn until(value: Value<'_>) -> Result<Time> {
 fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
     let (protocol, mut off) = (table.names.protocol, Vec::new());
     for value in table.entries()? {
-        let rule = vocabulary::rule(value.name).map_err(|message| value.error(&message))?;
+        let rule = vocabulary::rule(value.name).map_err(|error| value.wrap(error))?;
         if !protocol.has(rule) {
             return Err(value.error(&format!("{} has no rule \"{}\" to switch off", protocol.name(), value.name)));
         }

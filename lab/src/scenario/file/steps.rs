@@ -12,7 +12,7 @@ use crate::protocols::Feature;
 use crate::scenario::document::unsupported;
 use crate::scenario::units::format_duration;
 use crate::scenario::{
-    Bound, Comparison, Expect, Fact, Pattern, Scenario, Selector, Step, Trigger, Wait, When, vocabulary,
+    Bound, Comparison, Expect, Fact, Pattern, Scenario, ScenarioError, Selector, Step, Trigger, Wait, When, vocabulary,
 };
 
 /// Matches every kind of message.
@@ -180,7 +180,7 @@ fn awaited(value: Value<'_>) -> Result<Vec<Fact>> {
 }
 
 /// Parses a fact written as a short phrase.
-fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, String> {
+fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, ScenarioError> {
     match text.split_whitespace().collect::<Vec<_>>()[..] {
         ["no", "node", "leads"] => Ok(Fact::Leaders(0)),
         ["a", "node", "leads"] => Ok(Fact::Leaders(1)),
@@ -197,7 +197,7 @@ fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, String> {
             let forms =
                 "\"n2 leads\", \"a node leads\", \"no node leads\", \"n2 is candidate\" and \"n2 is in term 3\"";
             let others = "for other conditions use a table, such as when = { committed = { index = 3 } }";
-            Err(format!("a step can wait for {forms}; {others}"))
+            Err(format!("a step can wait for {forms}; {others}").into())
         }
     }
 }

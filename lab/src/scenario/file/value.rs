@@ -10,9 +10,9 @@ use toml::de::DeValue;
 
 use super::examples::with_example;
 use super::names::Names;
-use crate::scenario::{MAX_NODES, units};
+use crate::scenario::{MAX_NODES, ScenarioError, ScenarioErrorKind, units};
 use crate::sim::MAX_RATE_PPM;
-use crate::suggest::{unknown, unknown_key};
+use crate::suggest::unknown_key;
 
 /// An error message, with its byte offset in the text.
 #[derive(Debug, thiserror::Error)]
@@ -20,6 +20,19 @@ use crate::suggest::{unknown, unknown_key};
 pub struct Error {
     pub(super) at: Option<usize>,
     pub(super) message: String,
+    /// Boxed to keep a [`Result`] small.
+    pub(super) kind: Box<ScenarioErrorKind>,
+}
+
+impl Error {
+    pub(super) fn new(at: Option<usize>, message: String) -> Self {
+        Self { at, message, kind: Box::new(ScenarioErrorKind::Invalid) }
+    }
+
+    fn with_kind(mut self, kind: ScenarioErrorKind) -> Self {
+        *self.kind = kind;
+        self
+    }
 }
 
 /// The result of reading a [`Value`].
@@ -46,7 +59,12 @@ impl<'a> Value<'a> {
         let key = self.name;
         let has_key = message.contains(&format!("\"{key}\"")) || message.contains(&format!("unknown {key} "));
         let message = if has_key || self.toml().is_table() { message.into() } else { format!("{key}: {message}") };
-        Error { at: Some(self.tree.span().start), message }
+        Error::new(Some(self.tree.span().start), message)
+    }
+
+    /// Like [`Value::error`], and keeps the kind of `error`.
+    pub(super) fn wrap(self, error: ScenarioError) -> Error {
+        self.error(&error.message).with_kind(error.kind)
     }
 
     /// An error about a table's shape, with an example.
@@ -56,11 +74,12 @@ impl<'a> Value<'a> {
 
     /// An error at one key of this table, or at the table if it lacks the key.
     pub(super) fn error_at(self, key: &str, message: &str) -> Error {
-        Error { at: Some(self.get(key).unwrap_or(self).tree.span().start), message: message.into() }
+        Error::new(Some(self.get(key).unwrap_or(self).tree.span().start), message.into())
     }
 
     pub(super) fn expected(self, what: &str) -> Error {
         self.error(&format!("expected {what}, found {}", self.toml().type_str()))
+            .with_kind(ScenarioErrorKind::WrongType)
     }
 
     /// Adds this value's position to an error that has none.
@@ -76,7 +95,11 @@ impl<'a> Value<'a> {
     pub fn table(self, name: &'a str, keys: &[&str]) -> Result<Self> {
         let known: Vec<&str> = self.outer.iter().chain(keys).copied().filter(|key| *key != super::INLINE).collect();
         match self.entries()?.iter().find(|entry| !known.contains(&entry.name)) {
-            Some(entry) => Err(self.error_at(entry.name, &format!("{} (in {name})", unknown_key(entry.name, known)))),
+            Some(entry) => {
+                let kind = ScenarioErrorKind::unknown_name(entry.name, &known);
+                let message = format!("{} (in {name})", unknown_key(entry.name, known));
+                Err(self.error_at(entry.name, &message).with_kind(kind))
+            }
             None => Ok(Self { name, ..self }),
         }
     }
@@ -84,7 +107,8 @@ impl<'a> Value<'a> {
     /// The values of a table.
     pub(super) fn entries(self) -> Result<Vec<Self>> {
         let Some(table) = self.toml().as_table() else {
-            return Err(self.shape_error(&format!("expected a table, found {}", self.toml().type_str())));
+            let message = format!("expected a table, found {}", self.toml().type_str());
+            return Err(self.shape_error(&message).with_kind(ScenarioErrorKind::WrongType));
         };
         Ok(table.keys().filter_map(|key| self.get(key.get_ref())).collect())
     }
@@ -133,18 +157,22 @@ impl<'a> Value<'a> {
     }
 
     /// Parses a string value.
-    pub fn parse<T>(self, parse: impl FnOnce(&str) -> core::result::Result<T, String>) -> Result<T> {
-        parse(self.text()?).map_err(|message| self.error(&message))
+    pub fn parse<T, E: Into<ScenarioError>>(self, parse: impl FnOnce(&str) -> core::result::Result<T, E>) -> Result<T> {
+        parse(self.text()?).map_err(|error| self.wrap(error.into()))
     }
 
     /// Returns the index of this string in `known`, or an error if it is not listed.
     pub fn one_of(self, what: &str, known: Vec<&str>) -> Result<usize> {
-        self.parse(|word| known.iter().position(|name| *name == word).ok_or_else(|| unknown(what, word, known)))
+        let word = self.text()?;
+        let position = known.iter().position(|name| *name == word);
+        position.ok_or_else(|| self.wrap(ScenarioError::unknown_name(what, word, &known)))
     }
 
     /// Reads a boolean.
     pub fn flag(self) -> Result<bool> {
-        self.toml().as_bool().ok_or_else(|| self.expected("true or false"))
+        self.toml()
+            .as_bool()
+            .ok_or_else(|| self.expected("true or false").with_kind(ScenarioErrorKind::ExpectedBoolean))
     }
 
     pub(super) fn only_true(self) -> Result<()> {
@@ -235,7 +263,7 @@ impl<'a> Value<'a> {
             for node in &nodes {
                 if !self.names.nodes.contains(node) {
                     let message = format!("{} names {node}, which is not one of the nodes", self.name);
-                    return Err(Error { at: Some(zone.tree.span().start), message });
+                    return Err(Error::new(Some(zone.tree.span().start), message));
                 }
                 if zones.iter().any(|other| other.contains(node)) {
                     return Err(zone.error(&format!("{node} is in two zones")));

@@ -8,6 +8,7 @@
 
 use core::time::Duration;
 use std::hash::Hash as _;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::client::{Completion, interpret};
@@ -17,7 +18,7 @@ use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::{CommandResult, Operation};
 use quorumscope_core::machine::session::{OneOff, SESSION_IDLE_LIMIT, SessionResponse};
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::record::{Body, DropReason, Verdict};
+use quorumscope_core::record::{Body, ClientOperation, DropReason, OperationResult, RequestError, Verdict};
 use quorumscope_core::types::{RecordId, RequestNumber, TimeDelta, WallTime};
 
 use super::{Drivers, Due, World, host};
@@ -67,7 +68,8 @@ impl Drivers {
         if operation.consistency != Some(ReadConsistency::Stale) {
             world.history.invoke(world.now, name.0, number, operation.operation.clone());
         }
-        let message = world.record_attempt(client, number, to, &operation.operation.to_string(), 1, cause);
+        let recorded = Arc::new(ClientOperation::new(operation.operation.clone(), operation.consistency));
+        let message = world.record_attempt(client, number, to, recorded, 1, cause);
         let call = self.calls.len();
         let one_off = if is_one_off { Some(self.plan_one_off(world, client, node, call)) } else { None };
         self.calls.push(Call {
@@ -198,7 +200,7 @@ impl Drivers {
                 let is_final =
                     if call.one_off.is_some() { error == ProposeError::Declined } else { error.is_rejection() };
                 let verdict = if is_final { Verdict::Failed } else { Verdict::Unknown };
-                (verdict, error.to_string(), None)
+                (verdict, OperationResult::Error(RequestError::Node(error.to_string())), None)
             }
         };
         call.is_rejected |= verdict == Verdict::Failed;

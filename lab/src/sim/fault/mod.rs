@@ -11,7 +11,7 @@ mod request;
 
 use std::hash::Hash;
 
-use quorumscope_core::record::{Body, Command, Direction, Endpoint};
+use quorumscope_core::record::{Body, Command, ConditionKind, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 
 use super::execute::tag;
@@ -123,7 +123,11 @@ impl<P: SimProtocol> World<P> {
                 self.admit(command);
                 let now = self.now;
                 self.set_clock(index, |clock| clock.skew(now, *by));
-                self.record_condition(Some(index), format!("clocks of {node} move forward by {} ms", millis(*by)));
+                self.record_condition(
+                    Some(index),
+                    ConditionKind::Skew,
+                    format!("clocks of {node} move forward by {} ms", millis(*by)),
+                );
             }
             Command::Jump { node, by, back } => self.jump(*node, *by, *back, command)?,
             Command::Drift { node, rate_ppm } => self.drift(*node, *rate_ppm, command)?,
@@ -132,19 +136,23 @@ impl<P: SimProtocol> World<P> {
                 check_rate("loss", *ppm)?;
                 self.admit(command);
                 self.links.conditions.drop_ppm = *ppm;
-                self.record_condition(None, format!("loss {} %", percent(*ppm)));
+                self.record_condition(None, ConditionKind::Loss, format!("loss {} %", percent(*ppm)));
             }
             Command::Duplication { ppm } => {
                 check_rate("duplication", *ppm)?;
                 self.admit(command);
                 self.links.conditions.duplicate_ppm = *ppm;
-                self.record_condition(None, format!("duplication {} %", percent(*ppm)));
+                self.record_condition(None, ConditionKind::Duplication, format!("duplication {} %", percent(*ppm)));
             }
             Command::Latency { between } => {
                 check_range("latency", *between).map_err(|error| CommandError::Value(error.to_string()))?;
                 self.admit(command);
                 self.links.set_latency(*between);
-                self.record_condition(None, format!("latency {} to {} ms", millis(between.0), millis(between.1)));
+                self.record_condition(
+                    None,
+                    ConditionKind::Latency,
+                    format!("latency {} to {} ms", millis(between.0), millis(between.1)),
+                );
             }
             Command::AnswerTwice(node) => self.respond_twice(*node, command)?,
             Command::LoseDisk(node) => self.lose_disk(*node, command)?,
@@ -174,7 +182,7 @@ impl<P: SimProtocol> World<P> {
         let index = self.known(node)?;
         self.admit(command);
         self.links.respond_twice.push(Endpoint::Node(node));
-        self.record_condition(Some(index), format!("{node} sends each response twice"));
+        self.record_condition(Some(index), ConditionKind::RespondTwice, format!("{node} sends each response twice"));
         Ok(())
     }
 
@@ -208,9 +216,9 @@ impl<P: SimProtocol> World<P> {
         Stamp { at: self.now, cause: None, node: None }
     }
 
-    fn record_condition(&mut self, node: Option<usize>, text: String) -> RecordId {
+    fn record_condition(&mut self, node: Option<usize>, kind: ConditionKind, text: String) -> RecordId {
         let stamp = node.map_or(self.external_stamp(), |node| self.stamp(node, None));
-        self.recorder.emit(stamp, || Body::ConditionChanged { text })
+        self.recorder.emit(stamp, || Body::ConditionChanged { kind, text })
     }
 }
 

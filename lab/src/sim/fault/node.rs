@@ -7,7 +7,7 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use quorumscope_core::protocol::Input;
-use quorumscope_core::record::{Body, Command, DropReason, NodeState, NodeStatus, StatusTracker};
+use quorumscope_core::record::{Body, Command, ConditionKind, DropReason, NodeState, NodeStatus, StatusTracker};
 use quorumscope_core::sim::{Clock, HUNG_LATENCY};
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::DiskImage;
@@ -123,7 +123,8 @@ impl<P: SimProtocol> World<P> {
         if let Some(executor) = self.executor_mut(index) {
             executor.act(|protocol, _| protocol.clock_skipped(skipped));
         }
-        let cause = self.record_condition(Some(index), format!("the timer of {node} fires now"));
+        let cause =
+            self.record_condition(Some(index), ConditionKind::Timeout, format!("the timer of {node} fires now"));
         self.nodes[index].armed = None;
         let first = self.recorder.emit(self.stamp(index, Some(cause)), || Body::DeadlineReached);
         self.step_node(index, first, Input::DeadlineReached);
@@ -156,7 +157,11 @@ impl<P: SimProtocol> World<P> {
         self.watch_clocks();
         self.start_pings();
         let way = if back { "back" } else { "ahead" };
-        self.record_condition(Some(index), format!("the wall clock of {node} jumps {way} by {} ms", millis(by)));
+        self.record_condition(
+            Some(index),
+            ConditionKind::Jump,
+            format!("the wall clock of {node} jumps {way} by {} ms", millis(by)),
+        );
         Ok(())
     }
 
@@ -169,7 +174,11 @@ impl<P: SimProtocol> World<P> {
         self.admit(command);
         let now = self.now;
         self.set_clock(index, |clock| clock.drift(now, rate_ppm));
-        self.record_condition(Some(index), format!("clocks of {node} run at {} % of true time", percent(rate_ppm)));
+        self.record_condition(
+            Some(index),
+            ConditionKind::Drift,
+            format!("clocks of {node} run at {} % of true time", percent(rate_ppm)),
+        );
         Ok(())
     }
 
@@ -191,6 +200,7 @@ impl<P: SimProtocol> World<P> {
         self.coverage.hung_disks += u64::from(hangs);
         self.record_condition(
             Some(index),
+            ConditionKind::DiskLatency,
             match hangs {
                 true => format!("the disk of {node} hangs"),
                 false => format!("disk of {node}: {} to {} ms", millis(latency.0), millis(latency.1)),
@@ -203,7 +213,7 @@ impl<P: SimProtocol> World<P> {
         let index = self.require(node, &[Liveness::Crashed], "only a crashed node can lose its disk")?;
         self.admit(command);
         self.coverage.lost_disks += 1;
-        let text = self.record_condition(Some(index), format!("the disk of {node} is lost"));
+        let text = self.record_condition(Some(index), ConditionKind::DiskLoss, format!("the disk of {node} is lost"));
         let stamp = self.stamp(index, Some(text));
         let node = &mut self.nodes[index];
         node.disk.image = Arc::new(DiskImage::empty());

@@ -9,7 +9,7 @@ use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::range_of;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{Input, ReadConsistency};
-use quorumscope_core::record::{Body, Command, Endpoint};
+use quorumscope_core::record::{Body, Command, ConditionKind, Endpoint};
 use quorumscope_core::replica::epoch::InvalidChange;
 use quorumscope_core::types::{ClientId, NodeId};
 
@@ -68,7 +68,11 @@ impl<P: SimProtocol> World<P> {
         self.known(to)?;
         let index = self.require(from, &[Liveness::Up], "only a running node can transfer leadership")?;
         self.admit(command);
-        let first = self.record_condition(Some(index), format!("{from} is asked to transfer leadership to {to}"));
+        let first = self.record_condition(
+            Some(index),
+            ConditionKind::Transfer,
+            format!("{from} is asked to transfer leadership to {to}"),
+        );
         self.step_node(index, first, Input::TransferLeadership { to });
         Ok(())
     }
@@ -89,7 +93,8 @@ impl<P: SimProtocol> World<P> {
             check_voters_only(change).map_err(CommandError::Value)?;
         }
         self.admit(command);
-        let request = self.record_condition(Some(index), text::membership_change(node, change));
+        let request =
+            self.record_condition(Some(index), ConditionKind::of_change(change), text::membership_change(node, change));
         self.watch_change(index, change);
         match epoch {
             Some(epoch) => self.change_voters(index, request, epoch, change.clone()),
@@ -120,7 +125,7 @@ impl<P: SimProtocol> World<P> {
         self.admit(command);
         let names: Vec<String> = edges.iter().map(ToString::to_string).collect();
         let text = format!("{node} is asked to subscribe edges {} to {}", names.join(", "), keys.join(", "));
-        let request = self.record_condition(Some(index), text);
+        let request = self.record_condition(Some(index), ConditionKind::Subscription, text);
         let ranges: Vec<u64> = keys.iter().map(|key| range_of(key)).collect();
         let edge = edges.iter().map(|edge| Edge::new(*edge, ranges.iter().copied())).collect();
         self.step_node(

@@ -100,12 +100,12 @@ impl HostLoop {
     fn run_client_actions(&mut self, cause: Option<RecordId>, actions: Vec<ClientAction<()>>) {
         for action in actions {
             match action {
-                ClientAction::Send { recipients, text, attempt, request } => {
+                ClientAction::Send { recipients, operation, attempt, request } => {
                     let number = request.number();
                     let bundle = self.sign_request(&request);
                     for to in recipients {
-                        let asked =
-                            Body::RequestSent { client: CLIENT, number, to, operation: text.to_string(), attempt };
+                        let operation = Arc::clone(&operation);
+                        let asked = Body::RequestSent { client: CLIENT, number, to, operation, attempt };
                         self.record_and_send(cause, asked, to, |host, id| match &bundle {
                             Some(bundle) => host.send_signed(to, id, Arc::clone(bundle)),
                             None => host.send_unsigned(to, id, request.clone()),

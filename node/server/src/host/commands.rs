@@ -11,7 +11,7 @@ use quorumscope_core::event::{ChangeRejection, TransferRejection};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{OperatorResponse, ReadConsistency};
-use quorumscope_core::record::{Body, Command, Direction, Endpoint};
+use quorumscope_core::record::{Body, Command, ConditionKind, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::{ErrorCode, Problem};
 
@@ -156,7 +156,7 @@ impl HostLoop {
             3_600_000.. => format!("the disk of {node} hangs"),
             millis => format!("the disk of {node} waits {millis} ms before each write"),
         };
-        self.record(Some(node), None, Body::ConditionChanged { text });
+        self.record(Some(node), None, Body::ConditionChanged { kind: ConditionKind::DiskLatency, text });
         Ok(())
     }
 

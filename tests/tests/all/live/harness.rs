@@ -254,7 +254,9 @@ impl Watcher {
         .await;
         self.until(&format!("{text} is done"), |view| {
             let mut operations = view.clients.values().flat_map(|client| &client.operations);
-            operations.any(|seen| seen.operation == text && matches!(seen.completion, Some((_, Verdict::Ok, _))))
+            operations.any(|seen| {
+                seen.operation.as_kv() == Some(&operation) && matches!(seen.completion, Some((_, Verdict::Ok, _)))
+            })
         })
         .await;
     }

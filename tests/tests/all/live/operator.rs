@@ -129,14 +129,18 @@ async fn reads_complete_without_log_entries() {
             .until(asked, |view| {
                 let mut operations = view.clients.values().flat_map(|client| &client.operations);
                 operations.any(|seen| {
-                    seen.operation == asked
-                        && matches!(&seen.completion, Some((_, Verdict::Ok, told)) if told.starts_with("1"))
+                    seen.operation.to_string() == asked
+                        && matches!(&seen.completion, Some((_, Verdict::Ok, told)) if told.to_string().starts_with("1"))
                 })
             })
             .await;
-        let told =
-            watcher.view.clients.values().flat_map(|client| &client.operations).find(|seen| seen.operation == asked);
-        let told = told.and_then(|seen| seen.completion.clone()).map(|(_, _, told)| told);
+        let told = watcher
+            .view
+            .clients
+            .values()
+            .flat_map(|client| &client.operations)
+            .find(|seen| seen.operation.to_string() == asked);
+        let told = told.and_then(|seen| seen.completion.clone()).map(|(_, _, told)| told.to_string());
         // A leader whose lease has briefly expired confirms its leadership with the others.
         assert!(
             told.as_deref() == Some(wanted) || consistency == ReadConsistency::Lease && told.as_deref() == Some("1"),

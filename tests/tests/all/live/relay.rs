@@ -1,7 +1,7 @@
 //! Tests that the relay rejects bad input and handles clients that do not read.
 
 use futures_util::SinkExt as _;
-use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record};
+use quorumscope_core::record::{AnyHard, Body, ConditionKind, NodeState, NodeStatus, Record};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Incarnation, MonoTime, NodeId, RecordId, Term, Time};
 use quorumscope_core::wire::{ClusterInfo, ErrorCode, Frame, MAX_REQUEST_BYTES, Records, Role, StoreKind, VERSION};
@@ -110,7 +110,12 @@ async fn slow_observer_resyncs_without_blocking_others() {
         for _ in 0..40 {
             let batch = (0..64).map(|_| {
                 sequence += 1;
-                record(N1, Some(N1), sequence, Body::ConditionChanged { text: text.clone() })
+                record(
+                    N1,
+                    Some(N1),
+                    sequence,
+                    Body::ConditionChanged { kind: ConditionKind::Notice, text: text.clone() },
+                )
             });
             node.send(&records(None, batch.collect())).await;
         }

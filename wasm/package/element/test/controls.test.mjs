@@ -89,7 +89,7 @@ test("an outcome reports a violation first, even if safety is not named", () => 
 });
 
 test("an outcome reports only each client's last request", () => {
-  const done = { operation: "get x", sent: 10, completed: 30, verdict: "ok", result: "old" };
+  const done = { operation: "get x", isRead: true, sent: 10, completed: 30, verdict: "ok", result: "old" };
   const requests = [
     { client: "c1", ...done },
     { client: "c1", sent: 40 },

@@ -88,7 +88,7 @@ pub(super) fn all(view: &View, layout: &Layout, routes: &Routes, details: Detail
         };
         flights.iter().filter(is_copy).all(|other| rank(other) <= rank(flight))
     };
-    let card = |flight| draw(flight, view, (layout, details), tags.tag(&flight.display), is_outermost(flight));
+    let card = |flight| draw(flight, view, (layout, details), tags.conflict_tag(&flight.display), is_outermost(flight));
     flights.iter().map(card).collect()
 }
 
@@ -100,7 +100,7 @@ fn draw(
     flight: &InFlight<'_>,
     view: &View,
     (layout, details): (&Layout, Details),
-    tag: Option<String>,
+    tag: Option<(String, char)>,
     is_named: bool,
 ) -> Card {
     let InFlight { key, message, lane, display, label } = flight;
@@ -145,12 +145,11 @@ fn draw(
     }
 
     // The letter of a tag tells two conflicting proposals apart.
-    let tag = tag.filter(|tag| tag.ends_with(char::is_uppercase));
-    let name = tag.as_ref().map_or_else(|| label.name.clone(), |tag| format!("{} {tag}", label.name));
+    let name = tag.as_ref().map_or_else(|| label.name.clone(), |(tag, _)| format!("{} {tag}", label.name));
     if label.values.is_empty() && !is_named && !is_crowded && !display.kind.is_response() {
         // The copies of conflicting votes keep their letter.
-        let letter = tag.as_ref().and_then(|tag| tag.get(tag.len() - 1..));
-        let (shapes, size) = pill(letter.unwrap_or_default(), display, colour, letters * 0.8);
+        let letter = tag.map(|(_, letter)| String::from(letter));
+        let (shapes, size) = pill(&letter.unwrap_or_default(), display, colour, letters * 0.8);
         return Card { key: *key, shapes, size, label: None, lane: *lane, colour, arrow, symbol: None };
     }
     let (mut shapes, size) =
@@ -164,7 +163,7 @@ fn draw(
         return Card { key: *key, label: extent(&shapes), shapes, size, lane: *lane, colour, arrow, symbol: None };
     }
     let mut card = symbol(display.kind, message::symbol(display, colour, Point::default(), scale), arrow);
-    card.shapes.extend(tag.map(message::tag));
+    card.shapes.extend(tag.map(|(tag, _)| message::tag(tag)));
     card
 }
 

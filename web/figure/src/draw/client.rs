@@ -67,12 +67,12 @@ pub(super) fn requests(
     for (id, at) in layout.clients() {
         let Some(operation) = view.clients.get(&id).and_then(ClientView::latest_request) else { continue };
         let mut status = view_model::request_status(operation);
-        if let Some(StaleRead { read, value, .. }) = stale
-            && read.client == id
-            && read.operation.number == operation.number
+        if let Some(stale) = stale
+            && stale.read.client == id
+            && stale.read.operation.number == operation.number
         {
             status.glyph = Some(Glyph::Minus);
-            status.state = format!("stale: {value}");
+            status.state = format!("stale: {}", stale.value_text());
         }
         let bubble = bubble(&status, bounds(id, at, layout, details), layout, floor);
         bubbles.extend(
@@ -86,7 +86,7 @@ fn bubble(status: &RequestStatus, client: Bounds, layout: &Layout, floor: &mut O
     let (size, letters) = (layout.space.size, (layout.space.font_size * 0.9).max(10.5));
     let (sign, state_colour) = match status.glyph {
         // A read can succeed and still return a stale value, so its result gets no check mark.
-        Some(Glyph::Plus) if status.state != "ok" => ("", FOREGROUND),
+        Some(Glyph::Plus) if status.is_read => ("", FOREGROUND),
         Some(Glyph::Plus) => ("✓ ", GOOD),
         Some(Glyph::Minus) => ("✕ ", BAD),
         Some(Glyph::Question) => ("? ", FOREGROUND),

@@ -96,9 +96,9 @@ fn add_message_names(flights: &[Flight], frame: &LanesLayout, shapes: &mut Vec<S
             continue;
         }
         // Only label a vote with its subject if votes conflict.
-        let tag = tags.tag(display).filter(|tag| tag.ends_with(char::is_uppercase));
+        let tag = tags.conflict_tag(display);
         let name = short_name(display);
-        let name = tag.map_or_else(|| name.into(), |tag| format!("{name} {tag}"));
+        let name = tag.map_or_else(|| name.into(), |(tag, _)| format!("{name} {tag}"));
         let (pill, (width, height)) = card::pill(&name, display, display.term.map_or(SOFT, colour), SMALL);
         let around =
             |share| Bounds::new(line.from.towards(line.to, share).moved(-width / 2.0, -height / 2.0), width, height);
@@ -123,7 +123,7 @@ fn short_name(display: &MessageDisplay) -> &str {
         "request"
     } else if display.kind == MessageKind::ClientAnswer {
         "response"
-    } else if display.kind.label() == "promise" && display.glyph == Some(Glyph::Minus) {
+    } else if display.kind == MessageKind::PROMISE && display.glyph == Some(Glyph::Minus) {
         "rejection"
     } else if display.kind.is_response() || !is_paper_name {
         display.kind.label()

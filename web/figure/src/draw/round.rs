@@ -181,8 +181,7 @@ impl Arrow {
             FlightEnd::Lost(..) => 0.58,
             FlightEnd::Arrived(_) | FlightEnd::InFlight(_) => short(4.0),
         };
-        let rival =
-            subjects.tag(&flight.display).is_some_and(|tag| tag.ends_with(|letter| ('B'..='Z').contains(&letter)));
+        let rival = subjects.letter(&flight.display).is_some_and(|letter| letter != 'A');
         let lost = matches!(flight.end, FlightEnd::Lost(..));
         Some(Self { from, to: from.towards(to, share), lost, rejects: rejects(flight), rival })
     }
@@ -270,7 +269,7 @@ pub fn filled(chart: &Chart, steps: &RoundLayout, time: Micros, pace: Pace) -> V
     shapes.push(travelling.shape().on(Layer::Moving));
     if let Some(column) = chart.columns.get(steps.current) {
         let font = font(FOREGROUND, 12.0).bold().anchor(Anchor::Start);
-        let name = column.title.split(':').next().unwrap_or_default();
+        let name = column.short_title.as_str();
         let told = has_rival.then(|| format!("{name} ({})", wording::TWO_BATCHES));
         let mut forms = told.into_iter().chain([column.title.clone()]);
         let title = forms.find(|form| font.width(form) <= steps.title).unwrap_or_else(|| name.into());

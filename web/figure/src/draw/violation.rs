@@ -80,7 +80,8 @@ pub(super) fn draw(
 
 /// Draws the write and the read to scale on one time axis, each from its request to its response.
 fn intervals(stale: &StaleRead<'_>, panel: Bounds, letters: f64) -> Vec<Shape> {
-    let StaleRead { write, read, key, value, .. } = stale;
+    let StaleRead { write, read, key, .. } = stale;
+    let value = stale.value_text();
     let size = (panel.to.x - panel.from.x, panel.to.y - panel.from.y);
     let length = (size.0 - letters * 3.0).min(letters * 36.0);
     let left = panel.center().moved(-length / 2.0, letters * 0.1);
@@ -94,7 +95,7 @@ fn intervals(stale: &StaleRead<'_>, panel: Bounds, letters: f64) -> Vec<Shape> {
         label(left.moved(length / 2.0, letters), "time", small),
     ];
     let name = |of: &Interval<'_>| view_model::client_name(of.client).map_or_else(|| of.client.to_string(), Into::into);
-    let change = if write.operation.operation.starts_with("delete ") {
+    let change = if stale.is_delete {
         format!("deleted {key}")
     } else {
         format!("wrote {}", view_model::request_status(write.operation).request)

@@ -5,7 +5,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::lanes::{Flight, FlightEnd};
 use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::presentation::snapshots::SnapshotContents;
-use quorumscope_lab::presentation::view_model::{self, Glyph, MessageKind, ShownValue, Tally, VoteColumn};
+use quorumscope_lab::presentation::view_model::{self, Cell, Glyph, MessageKind, ShownValue, Tally, VoteColumn};
 use quorumscope_lab::view::View;
 
 use crate::scene::geometry::FixedDecimal;
@@ -307,5 +307,5 @@ pub(super) fn accepted(value: &str) -> String {
 
 /// The label for a value that a node knows to be chosen.
 pub(super) fn chosen(value: &str) -> String {
-    format!("✓ chosen {}", value.trim_start_matches('✓'))
+    format!("✓ chosen {}", if value == Cell::COMPACTED { "" } else { value })
 }

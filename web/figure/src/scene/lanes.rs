@@ -222,7 +222,12 @@ mod tests {
     }
 
     fn flight(end: FlightEnd) -> Flight {
-        let content = Content::Request { number: RequestNumber(1), operation: "set x = 1".into() };
+        let content = Content::Request {
+            number: RequestNumber(1),
+            operation: std::sync::Arc::new(
+                quorumscope_core::machine::kv::Operation::Set { key: "x".into(), value: "1".into() }.into(),
+            ),
+        };
         Flight {
             key: (RecordId::default(), 0),
             from: Endpoint::Client(ClientId(1)),

@@ -198,7 +198,9 @@ mod tests {
             to: Endpoint::Node(NodeId(2)),
             content: Content::Request {
                 number: quorumscope_core::types::RequestNumber(1),
-                operation: "set x = 1".into(),
+                operation: std::sync::Arc::new(
+                    quorumscope_core::machine::kv::Operation::Set { key: "x".into(), value: "1".into() }.into(),
+                ),
             },
             departed: Time(departed),
             arrives: arrives.map(Time),

@@ -3,17 +3,16 @@
 //! The linearizability checker runs after a run and leaves no record. This module recognises the case that two
 //! intervals prove: a read returns a value that an acknowledged write had replaced before the read began.
 
-use quorumscope_core::record::Verdict;
+use quorumscope_core::machine::kv::{Action, Operation};
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::record::{OperationResult, Verdict};
 use quorumscope_core::types::{ClientId, Time};
-use quorumscope_lab::presentation::view_model::is_rejection;
 use quorumscope_lab::view::{OperationView, View};
 
 /// A longer history is not searched, because the view may have dropped its oldest writes.
 const MAX_OPERATIONS: usize = 1_000;
 /// The number of each client's latest operations that are examined. The search runs after every event.
 const RECENT: usize = 8;
-/// The result of reading a key that has no value.
-const ABSENT: &str = "nothing";
 
 /// A completed operation.
 #[derive(Clone, Copy, Debug)]
@@ -35,10 +34,20 @@ pub struct StaleRead<'a> {
     pub read: Interval<'a>,
     /// The key of both.
     pub key: &'a str,
-    /// The value that the read returned.
-    pub value: &'a str,
+    /// The value that the read returned, or `None` if it found no value.
+    pub value: Option<&'a str>,
+    /// Whether the write is a delete.
+    pub is_delete: bool,
     /// Whether the client chose a read mode that permits this.
     pub is_allowed: bool,
+}
+
+impl StaleRead<'_> {
+    /// The value that the read returned, for display.
+    #[must_use]
+    pub fn value_text(&self) -> &str {
+        self.value.unwrap_or(OperationResult::ABSENT)
+    }
 }
 
 /// Returns a recent stale read, preferably one that violates linearizability. An allowed one counts only until its
@@ -64,124 +73,166 @@ pub fn find(view: &View) -> Option<StaleRead<'_>> {
     allowed
 }
 
-fn examine<'a>(view: &'a View, client: ClientId, operation: &'a OperationView) -> Option<StaleRead<'a>> {
-    let ("get" | "read", key, mode) = parse(operation)? else { return None };
-    let (end, result) = success(operation)?;
-    let value = result.strip_suffix(" (stale)").or(result.strip_suffix(" (by lease)")).unwrap_or(result);
-    let value = value.split_once(" at revision ").map_or(value, |(value, _)| value);
-    // The latest time at which the key can have received `value`.
-    let mut written_by = (value == ABSENT).then_some(Time(0));
+fn examine<'a>(view: &'a View, client: ClientId, read: &'a OperationView) -> Option<StaleRead<'a>> {
+    let (Operation::Get { key } | Operation::Read { key }) = read.operation.as_kv()? else { return None };
+    let (read_end, OperationResult::Value { value, .. }) = success(read)? else { return None };
+    let value = value.as_deref();
+
+    // The latest time at which the key can have received `value`. At first it has no value.
+    let mut written_by = value.is_none().then_some(Time(0));
     let mut latest: Option<Interval<'_>> = None;
+    let mut is_delete = false;
     for (writer, history) in &view.clients {
-        for write in history.operations.iter().take_while(|write| write.invoked_at <= end) {
-            let Some((verb @ ("set" | "delete" | "renew"), written_key, rest)) = parse(write) else { continue };
-            if written_key != key {
+        for write in history.operations.iter().take_while(|write| write.invoked_at <= read_end) {
+            let Some(operation) = write.operation.as_kv() else { continue };
+            if operation.key() != key || write.operation.is_read() {
                 continue;
             }
             // The value may have expired.
-            if value == ABSENT && write.operation.contains(" for ") {
+            if value.is_none() && has_ttl(operation) {
                 return None;
             }
-            let written = rest.strip_prefix("= ").unwrap_or(ABSENT);
-            if written.strip_prefix(value).is_some_and(|clauses| clauses.is_empty() || clauses.starts_with(' ')) {
+            if is_renewal(operation) {
+                continue;
+            }
+            // A result replaces invalid UTF-8 in the same way.
+            if operation.value().map(String::from_utf8_lossy).as_deref() == value {
                 // A write without an acknowledgement can take effect at any time.
-                written_by = written_by.max(Some(success(write)?.0));
-            } else if let Some((end, _)) = success(write)
-                && verb != "renew"
-                && has_taken_effect(write)
-                && end <= operation.invoked_at
-                && (end < operation.invoked_at || *writer == client)
-                && latest.is_none_or(|latest| latest.operation.invoked_at < write.invoked_at)
-            {
+                let (end, _) = success(write)?;
+                written_by = written_by.max(Some(end));
+                continue;
+            }
+            let Some((end, result)) = success(write) else { continue };
+            let precedes_read = end < read.invoked_at || (end == read.invoked_at && *writer == client);
+            let is_latest = latest.is_none_or(|latest| latest.operation.invoked_at < write.invoked_at);
+            if precedes_read && is_latest && !result.is_rejection() {
                 latest = Some(Interval { client: *writer, operation: write, end });
+                is_delete = operation.value().is_none();
             }
         }
     }
+
     let write = latest?;
-    let read = Interval { client, operation, end };
-    let is_allowed = mode.ends_with("(stale)");
-    (written_by? < write.operation.invoked_at).then_some(StaleRead { write, read, key, value, is_allowed })
+    if written_by? >= write.operation.invoked_at {
+        return None;
+    }
+    let is_allowed = read.operation.consistency() == Some(ReadConsistency::Stale);
+    let read = Interval { client, operation: read, end: read_end };
+    Some(StaleRead { write, read, key, value, is_delete, is_allowed })
 }
 
-/// Splits a command, in the syntax of scenario files, into its verb, its key and the rest.
-fn parse(operation: &OperationView) -> Option<(&str, &str, &str)> {
-    let (verb, arguments) = operation.operation.split_once(' ')?;
-    let (key, rest) = arguments.split_once(' ').unwrap_or((arguments, ""));
-    // Anything else is the rest of a key that contains a space.
-    let is_whole_key = match verb {
-        "get" | "read" => ["", "(lease)", "(stale)", "(read index)"].contains(&rest),
-        "set" => rest.starts_with("= "),
-        _ => rest.is_empty() || ["if ", "unless ", "for "].iter().any(|start| rest.starts_with(start)),
-    };
-    is_whole_key.then_some((verb, key, rest))
-}
-
-/// The time and the text of a successful response.
-fn success(operation: &OperationView) -> Option<(Time, &str)> {
+/// The time and the result of a successful response.
+fn success(operation: &OperationView) -> Option<(Time, &OperationResult)> {
     let Some((at, Verdict::Ok, result)) = &operation.completion else { return None };
     Some((*at, result))
 }
 
-/// Whether a write is known to have changed its key. A conditional write then returns its revision.
-fn has_taken_effect(write: &OperationView) -> bool {
-    let is_conditional = write.operation.contains(" if ") || write.operation.contains(" unless ");
-    success(write)
-        .is_some_and(|(_, result)| !is_rejection(result) && (!is_conditional || result.starts_with("revision ")))
+fn has_ttl(operation: &Operation) -> bool {
+    match operation {
+        Operation::SetFor { .. } => true,
+        Operation::Update(update) => matches!(update.action, Action::Set { ttl: Some(_), .. } | Action::Renew { .. }),
+        Operation::Set { .. } | Operation::Delete { .. } | Operation::Get { .. } | Operation::Read { .. } => false,
+    }
+}
+
+fn is_renewal(operation: &Operation) -> bool {
+    matches!(operation, Operation::Update(update) if matches!(update.action, Action::Renew { .. }))
 }
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::types::{NodeId, RequestNumber};
+    use std::sync::Arc;
+
+    use quorumscope_core::machine::kv::WriteResult;
+    use quorumscope_core::types::{NodeId, RequestNumber, TimeDelta};
     use quorumscope_lab::view::ClientView;
 
     use super::*;
 
-    /// A command, the times of its invocation and response, and its result. An empty result means no response.
-    type Row = (&'static str, u64, u64, &'static str);
+    const WRITTEN: OperationResult = OperationResult::Written(WriteResult::Done { revision: 4, existed: true });
+    const UNMET: OperationResult = OperationResult::Written(WriteResult::Unmet { current: Some(2) });
 
-    fn is_stale(history: &[Row]) -> bool {
+    fn set(key: &str, value: &str) -> Operation {
+        Operation::Set { key: key.into(), value: value.into() }
+    }
+
+    fn get(key: &str) -> Operation {
+        Operation::Get { key: key.into() }
+    }
+
+    fn command(text: &str) -> Operation {
+        Operation::from_text(text).expect(text)
+    }
+
+    fn value(text: &str) -> OperationResult {
+        OperationResult::value(Some(text.into()))
+    }
+
+    fn absent() -> OperationResult {
+        OperationResult::value(None)
+    }
+
+    fn pending(operation: Operation, start: u64) -> OperationView {
+        OperationView {
+            number: RequestNumber(1),
+            operation: Arc::new(operation.into()),
+            invoked_at: Time(start),
+            attempts: 1,
+            to: NodeId(1),
+            replies: Vec::new(),
+            completion: None,
+            early: None,
+        }
+    }
+
+    fn done(operation: Operation, start: u64, end: u64, result: OperationResult) -> OperationView {
+        OperationView { completion: Some((Time(end), Verdict::Ok, result)), ..pending(operation, start) }
+    }
+
+    /// Each operation has its own client.
+    fn is_stale(history: &[&OperationView]) -> bool {
         let mut view = View::default();
-        for (id, (command, start, end, result)) in (1..).zip(history.iter().copied()) {
-            let operation = OperationView {
-                number: RequestNumber(1),
-                operation: command.into(),
-                invoked_at: Time(start),
-                attempts: 1,
-                to: NodeId(1),
-                replies: Vec::new(),
-                completion: (!result.is_empty()).then(|| (Time(end), Verdict::Ok, result.into())),
-                early: None,
-            };
-            view.clients.insert(ClientId(id), ClientView { operations: vec![operation] });
+        for (id, operation) in (1..).zip(history) {
+            view.clients.insert(ClientId(id), ClientView { operations: vec![(*operation).clone()] });
         }
         find(&view).is_some()
     }
 
     #[test]
     fn read_is_stale_only_if_no_order_explains_it() {
-        let old = ("set x = 1", 1, 3, "nothing");
-        let new = ("set x = 10", 4, 6, "1");
-        let read = ("get x (lease)", 7, 9, "1");
-        let absent = ("get x", 7, 9, "nothing");
-        assert!(is_stale(&[old, new, read]));
-        assert!(is_stale(&[old, absent]));
-        assert!(is_stale(&[old, ("delete x", 4, 6, "1"), ("read x", 7, 9, "1 at revision 2")]));
-        assert!(is_stale(&[old, ("set x = 2 if exists", 4, 6, "revision 4"), read]));
+        let old = done(set("x", "1"), 1, 3, absent());
+        let new = done(set("x", "10"), 4, 6, value("1"));
+        let read = done(get("x"), 7, 9, value("1"));
+        let read_absent = done(get("x"), 7, 9, absent());
+        let delete = Operation::Delete { key: "x".into() };
+        let item = OperationResult::Value { value: Some("1".into()), revision: Some(2), consistency: None };
+        assert!(is_stale(&[&old, &new, &read]));
+        assert!(is_stale(&[&old, &read_absent]));
+        assert!(is_stale(&[&old, &done(delete.clone(), 4, 6, value("1")), &done(command("read x"), 7, 9, item)]));
+        assert!(is_stale(&[&old, &done(command("set x = 2 if exists"), 4, 6, WRITTEN), &read]));
         for write in [
-            ("set x = 2", 4, 8, "1"),
-            ("set x = 2", 2, 6, "nothing"),
-            ("set x = 2", 4, 0, ""),
-            ("set y = 2", 4, 6, "nothing"),
-            ("set x (old) = 2", 4, 6, "nothing"),
-            ("set x y = 2", 4, 6, "nothing"),
-            ("set x = 2 if absent", 4, 6, "rejected: it exists"),
-            ("renew x for 5 ms", 4, 6, "revision 4"),
+            done(set("x", "2"), 4, 8, value("1")),
+            done(set("x", "2"), 2, 6, absent()),
+            pending(set("x", "2"), 4),
+            done(set("y", "2"), 4, 6, absent()),
+            done(set("x (old)", "2"), 4, 6, absent()),
+            done(set("x y", "2"), 4, 6, absent()),
+            done(command("set x = 2 if absent"), 4, 6, UNMET),
+            done(command("renew x for 5 ms"), 4, 6, WRITTEN),
         ] {
-            assert!(!is_stale(&[old, write, read]), "{write:?}");
+            assert!(!is_stale(&[&old, &write, &read]), "{write:?}");
         }
-        assert!(!is_stale(&[old, ("get x for Bob", 7, 9, "nothing")]));
-        assert!(!is_stale(&[old, new, ("set x = 1", 2, 0, ""), read]));
-        assert!(!is_stale(&[old, ("delete x", 8, 0, ""), absent]));
-        assert!(!is_stale(&[("set x = 1 for 1 ms", 1, 3, "nothing"), absent]));
+        assert!(!is_stale(&[&old, &done(get("x for Bob"), 7, 9, absent())]));
+        assert!(!is_stale(&[&old, &new, &pending(set("x", "1"), 2), &read]));
+        assert!(!is_stale(&[&old, &pending(delete, 8), &read_absent]));
+        let expiring = Operation::SetFor { key: "x".into(), value: "1".into(), ttl: TimeDelta::from_millis(1) };
+        assert!(!is_stale(&[&done(expiring, 1, 3, absent()), &read_absent]));
+    }
+
+    #[test]
+    fn absent_value_differs_from_its_text() {
+        let write = done(set("x", OperationResult::ABSENT), 1, 3, absent());
+        assert!(is_stale(&[&write, &done(get("x"), 7, 9, absent())]));
+        assert!(!is_stale(&[&write, &done(get("x"), 7, 9, value(OperationResult::ABSENT))]));
     }
 }

@@ -1,7 +1,7 @@
 //! The client that keeps a teaching cluster busy. It writes whenever the view has nothing else to show.
 
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::record::Command;
+use quorumscope_core::record::{ClientOperation, Command};
 
 /// The only key that the client writes. The request form starts with another one.
 const KEY: &str = "tick";
@@ -30,7 +30,7 @@ impl DemoClient {
     }
 }
 
-/// Whether `operation`, as a record spells it, is a write of this client.
-pub(super) fn is_own(operation: &str) -> bool {
-    operation.split(' ').take(2).eq(["set", KEY])
+/// Whether `operation` is a write of this client.
+pub(super) fn is_own(operation: &ClientOperation) -> bool {
+    matches!(operation.as_kv(), Some(Operation::Set { key, .. }) if key == KEY)
 }

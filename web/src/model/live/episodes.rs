@@ -3,17 +3,16 @@
 //! An episode is reported when it succeeds, so its duration is known before it is shown. Read `pacer` next.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use litemap::LiteMap;
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::record::{Body, NodeStatus, Record, Verdict};
+use quorumscope_core::record::{Body, ClientOperation, NodeStatus, Record, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta};
 use quorumscope_lab::presentation::milestone::Milestone;
 use quorumscope_lab::protocols::ProtocolName;
-
-use crate::words::live::OPENS_SESSION;
 
 /// The maximum number of tracked requests, and of tracked chunks. The oldest one is forgotten first.
 const MAX_TRACKED: usize = 1_024;
@@ -44,13 +43,13 @@ pub enum EpisodeKind {
     Snapshot(NodeId),
     /// From a client's first attempt until its result. If the client publishes no records, the operation is `None`, and
     /// the episode lasts from the request's arrival until the first response.
-    Request(Option<String>),
+    Request(Option<Arc<ClientOperation>>),
 }
 
 struct PendingRequest {
     id: (ClientId, RequestNumber),
     start: Time,
-    operation: Option<String>,
+    operation: Option<Arc<ClientOperation>>,
 }
 
 /// The episodes that have started and not ended.
@@ -93,8 +92,12 @@ impl Detector {
             Body::RequestSent { client, number, operation, attempt, .. } => {
                 self.last_attempt = Some(start);
                 self.last_client = Some(*client);
-                if *attempt <= 1 && operation != OPENS_SESSION {
-                    self.track(PendingRequest { id: (*client, *number), start, operation: Some(operation.clone()) });
+                if *attempt <= 1 && !operation.opens_session() {
+                    self.track(PendingRequest {
+                        id: (*client, *number),
+                        start,
+                        operation: Some(Arc::clone(operation)),
+                    });
                 }
                 return None;
             }

@@ -165,13 +165,18 @@ fn is_leader_change(kind: &EpisodeKind) -> bool {
     matches!(kind, EpisodeKind::LeaderChange(_))
 }
 
+fn is_write(kind: &EpisodeKind, key: &str, value: &str) -> bool {
+    let write = Operation::Set { key: key.into(), value: value.into() };
+    matches!(kind, EpisodeKind::Request(Some(operation)) if operation.as_kv() == Some(&write))
+}
+
 #[test]
 fn write_is_replayed_with_real_duration() {
     for protocol in PROTOCOLS {
         let mut live = Fixture::settled(protocol, DAEMONS);
         live.dispatch(Action::Act(write(1)));
         live.play(6_000);
-        let seen = live.expect_readable(|kind| *kind == EpisodeKind::Request(Some("set x = 1".into())));
+        let seen = live.expect_readable(|kind| is_write(kind, "x", "1"));
         assert!(seen.messages.len() >= 4, "{protocol}: {seen:?}");
         let operation = live.model.cursor.view.clients.values().find_map(|client| client.operations.last());
         let period = operation.and_then(|operation| Some((operation.invoked_at, operation.completion.as_ref()?.0)));
@@ -293,7 +298,7 @@ fn demo_client_writes_until_stopped() {
     for protocol in PROTOCOLS {
         let mut live = Fixture::settled(protocol, TEACHING);
         live.play(10_000);
-        live.expect_readable(|kind| *kind == EpisodeKind::Request(Some("set tick = 2".into())));
+        live.expect_readable(|kind| is_write(kind, "tick", "2"));
         assert!(!live.is_sampling(), "{protocol}");
         live.dispatch(Action::ToggleDemoClient);
         live.demo_writes = 0;

@@ -108,7 +108,7 @@ pub(super) fn of_responses(cursors: [&Cursor; 2], ledgers: &[Ledger; 2]) -> Opti
             let mut open = ledgers[side].open_at(at);
             match open.find(|open| open.client == request.client && open.plain() == request.plain()) {
                 Some(open) => words::waits(open.client, &open.operation),
-                None => words::not_sent(request.client, request.plain()),
+                None => words::not_sent(request.client, &request.plain()),
             }
         }
     });

@@ -3,17 +3,14 @@
 //! The ledger reads each record once and keeps running totals, so a seek does not recount.
 
 use std::collections::{BinaryHeap, VecDeque};
+use std::sync::Arc;
 
-use quorumscope_core::record::{Body, Verdict};
+use quorumscope_core::record::{Body, ClientOperation, OperationResult, Verdict};
 use quorumscope_core::types::{ClientId, RequestNumber, Time, TimeDelta};
 use quorumscope_core::wire::encode_message;
 use quorumscope_lab::presentation::timeline::Timeline;
 
 use super::Traffic;
-use crate::words::live::OPENS_SESSION;
-
-/// The suffixes that identify reads without a log entry.
-const READ_SUFFIXES: [&str; 3] = [" (read index)", " (lease)", " (stale)"];
 
 /// The totals of a run at one position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,7 +58,7 @@ impl Tally {
 pub(super) struct Request {
     pub(super) client: ClientId,
     number: RequestNumber,
-    pub(super) operation: String,
+    pub(super) operation: Arc<ClientOperation>,
     pub(super) sent_at: Time,
     position: u64,
 }
@@ -74,7 +71,7 @@ pub(super) struct Reply {
     pub(super) at: Time,
     pub(super) position: u64,
     pub(super) verdict: Verdict,
-    pub(super) result: String,
+    pub(super) result: OperationResult,
 }
 
 /// The running totals of one run.
@@ -91,9 +88,13 @@ pub(super) struct Ledger {
 }
 
 impl Request {
-    /// Returns the operation without its read consistency suffix, because the other protocol may not support that mode.
-    pub(super) fn plain(&self) -> &str {
-        READ_SUFFIXES.iter().find_map(|how| self.operation.strip_suffix(how)).unwrap_or(&self.operation)
+    /// Returns the operation without its read consistency, because the other protocol may not support that mode.
+    pub(super) fn plain(&self) -> ClientOperation {
+        ClientOperation::clone(&self.operation).with_consistency(None)
+    }
+
+    fn goes_through_log(&self) -> bool {
+        self.operation.consistency().is_none()
     }
 }
 
@@ -117,15 +118,15 @@ impl Ledger {
                 }
                 // A client may send the same attempt to several nodes.
                 Body::RequestSent { client, number, operation, attempt: 1, .. }
-                    if operation == OPENS_SESSION
+                    if operation.opens_session()
                         && self.sessions.last().is_none_or(|last| (last.1, last.2) != (*client, *number)) =>
                 {
                     self.sessions.push((position, *client, *number));
                 }
                 Body::RequestSent { client, number, operation, attempt: 1, .. }
-                    if operation != OPENS_SESSION && self.find(*client, *number).is_none() =>
+                    if !operation.opens_session() && self.find(*client, *number).is_none() =>
                 {
-                    let (client, number, operation) = (*client, *number, operation.clone());
+                    let (client, number, operation) = (*client, *number, Arc::clone(operation));
                     self.requests.push(Request { client, number, operation, sent_at: record.at, position });
                 }
                 Body::RequestCompleted { client, number, verdict, result } => {
@@ -167,7 +168,7 @@ impl Ledger {
         let replies = self.replies.iter().take_while(|reply| reply.position <= position);
         let times: BinaryHeap<u64> = replies
             .map(|reply| (reply, self.request_of(reply)))
-            .filter(|(reply, request)| reply.verdict == Verdict::Ok && request.plain() == request.operation)
+            .filter(|(reply, request)| reply.verdict == Verdict::Ok && request.goes_through_log())
             .map(|(reply, request)| (reply.at - request.sent_at).0)
             .collect();
         // A heap sort adds less to the download than the slice's methods.
@@ -175,7 +176,7 @@ impl Ledger {
         let latency = times.len().checked_sub(1).map(|last| TimeDelta(times[last / 2]));
         let requests = self.requests.iter().take_while(|request| request.position <= position);
         let sessions = self.sessions.partition_point(|(sent, ..)| *sent <= position);
-        let commands = (sessions + requests.filter(|request| request.plain() == request.operation).count()) as u64;
+        let commands = (sessions + requests.filter(|request| request.goes_through_log()).count()) as u64;
         Tally { messages, commands, bytes, committed: times.len() as u64, latency }
     }
 }

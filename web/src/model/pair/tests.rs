@@ -208,7 +208,7 @@ fn metrics_match_independent_runs() {
                 .collect();
             // The view tracks clients independently of the ledger. Only PBFT reads through the log.
             let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
-            let logged = operations.filter(|it| it.operation.starts_with("set") || it.operation == "get x");
+            let logged = operations.filter(|it| it.operation.as_kv().is_some() && it.operation.consistency().is_none());
             let mut times: Vec<TimeDelta> = logged
                 .filter_map(|it| {
                     it.completion.as_ref().filter(|told| told.1 == Verdict::Ok).map(|told| told.0 - it.invoked_at)
@@ -219,7 +219,7 @@ fn metrics_match_independent_runs() {
             let tally = pair(&page).tallies[side];
             let expected = Tally {
                 messages: tally.messages,
-                commands: operations.filter(|it| !it.operation.ends_with("(read index)")).count() as u64,
+                commands: operations.filter(|it| it.operation.consistency().is_none()).count() as u64,
                 bytes: sizes.iter().sum::<usize>() as u64,
                 committed: times.len() as u64,
                 latency: times.get(times.len().saturating_sub(1) / 2).copied(),

@@ -8,7 +8,7 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
-use quorumscope_core::record::{Body, Record, Verdict};
+use quorumscope_core::record::{Body, OperationResult, Record, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Time};
 
 use super::{Caption, CaptionKind, History};
@@ -92,10 +92,10 @@ fn write(entry: &Entry) -> Option<AnyCommand> {
 }
 
 /// The time and the result of the successful response to `request`.
-fn response(records: &[Record], request: RequestId) -> Option<(Time, &str)> {
+fn response(records: &[Record], request: RequestId) -> Option<(Time, &OperationResult)> {
     records.iter().find_map(|record| match &record.body {
         Body::RequestCompleted { client, number, verdict: Verdict::Ok, result } if (*client, *number) == request => {
-            Some((record.at, result.as_str()))
+            Some((record.at, result))
         }
         _ => None,
     })
@@ -140,12 +140,13 @@ fn lost_write(records: &[Record], commits: &[Commit], conflicts: &[[&Commit; 2]]
 /// the write.
 fn stale_read(records: &[Record], lost: &Entry, since: Time) -> Option<(Time, String)> {
     let AnyCommand::Kv(Operation::Set { key, value }) = write(lost)? else { return None };
-    // Records spell operations as scenario files do: the verb, then the key.
-    let (request, verb) = records.iter().filter(|record| record.at >= since).find_map(|record| {
+    let (request, operation) = records.iter().filter(|record| record.at >= since).find_map(|record| {
         let Body::RequestSent { client, number, operation, attempt: 1, .. } = &record.body else { return None };
-        let (verb, rest) = operation.split_once(' ')?;
-        (rest.split(' ').next() == Some(key.as_str())).then_some(((*client, *number), verb))
+        (operation.as_kv()?.key() == key).then_some(((*client, *number), operation))
     })?;
-    let (at, result) = response(records, request).filter(|(_, result)| verb == "get" && *result != value)?;
-    Some((at, words::reads(request.0, &key, result)))
+    let (at, OperationResult::Value { value: found, .. }) = response(records, request)? else { return None };
+    if !operation.is_read() || found.as_ref() == Some(&value) {
+        return None;
+    }
+    Some((at, words::reads(request.0, &key, found.as_deref())))
 }

@@ -29,6 +29,7 @@ pub enum Action {
     /// Stores a value under a new revision.
     Set {
         /// The new value, which may be arbitrary bytes.
+        #[serde(with = "quorumscope_base::readable")]
         value: Bytes,
         /// The time to live, or `None` if the value never expires.
         ttl: Option<TimeDelta>,

@@ -2,6 +2,7 @@
 //!
 //! This file only converts values; [`quorumscope_figure::Figure`] documents the methods. Times are in milliseconds.
 //! Errors are `Error` objects with a `code` (`scenario`, `option` or `command`) and, if known, a `line`.
+//! `unknownScenario` is true if no built-in scenario has the requested name.
 
 use js_sys::{Array, Object, Reflect};
 use quorumscope_core::types::{ClientId, NodeId, Time};
@@ -9,6 +10,7 @@ use quorumscope_figure::scene::{motion::Pace, ring};
 use quorumscope_figure::{Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
 use quorumscope_lab::presentation::state::state_of;
 use quorumscope_lab::presentation::view_model::RingStyle;
+use quorumscope_lab::scenario::ScenarioErrorKind;
 use quorumscope_lab::view::OperationView;
 use wasm_bindgen::prelude::*;
 
@@ -184,7 +186,10 @@ impl From<Thrown> for JsValue {
             Error::Option(_) => ("option", None),
             Error::Command(_) => ("command", None),
         };
-        with(js_sys::Error::new(&error.to_string()).into(), &[("code", code.into()), ("line", line.into())])
+        let is_unknown =
+            matches!(&error, Error::Scenario(error) if matches!(error.kind, ScenarioErrorKind::UnknownScenario));
+        let fields = [("code", code.into()), ("line", line.into()), ("unknownScenario", is_unknown.into())];
+        with(js_sys::Error::new(&error.to_string()).into(), &fields)
     }
 }
 
@@ -220,11 +225,12 @@ fn request(client: ClientId, operation: &OperationView) -> JsValue {
     let completion = operation.completion.as_ref();
     object(&[
         ("client", client.to_string().into()),
-        ("operation", operation.operation.as_str().into()),
+        ("operation", operation.operation.to_string().into()),
+        ("isRead", operation.operation.is_read().into()),
         ("sent", millis(operation.invoked_at).into()),
         ("completed", completion.map(|(at, ..)| millis(*at)).into()),
         ("verdict", completion.map(|(_, verdict, _)| <&str>::from(*verdict)).into()),
-        ("result", completion.map(|(.., result)| result.as_str()).into()),
+        ("result", completion.map(|(.., result)| result.to_string()).into()),
     ])
 }
 

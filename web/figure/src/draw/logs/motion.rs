@@ -124,9 +124,7 @@ fn folding(
     let card = |entry: &Arc<Entry>| {
         let column = column_of(sheet, entry.index)?;
         let value = NodeLog::new(view, node).value(entry.borrowed());
-        let is_kept =
-            |kept: &String| value.label.strip_suffix('…').map_or(*kept == value.label, |start| kept.starts_with(start));
-        if share > 0.5 && row.contents.as_ref().is_some_and(|state| !state.values.iter().any(is_kept)) {
+        if share > 0.5 && view.snapshots.has_value_of(node, entry) == Some(false) {
             return None;
         }
         let along = column as f64 / (row.compacted.0 as f64 - 1.0).max(1.0);
