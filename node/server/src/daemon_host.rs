@@ -4,12 +4,15 @@
 //! requests and injects faults through the REST API, and asks the daemons' supervisor to kill and start processes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::record::{Body, Command, Direction, DropReason, Endpoint, Record, Verdict};
+use quorumscope_core::record::{
+    Body, Command, ConditionKind, Direction, DropReason, Endpoint, OperationResult, Record, RequestError, Verdict,
+};
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 use quorumscope_core::wire::{Capability, ClusterInfo, ErrorCode, Frame, Problem, Records};
 use quorumscope_node::net::link::{LinkEvent, RelayAddress, RelayLink};
@@ -58,7 +61,7 @@ pub struct ProcessRequest {
 struct FinishedOperation {
     client: Client,
     number: RequestNumber,
-    result: Result<Option<String>, ClientError>,
+    result: Result<OperationResult, ClientError>,
 }
 
 /// The host of a relay room that shows daemons.
@@ -182,7 +185,7 @@ impl DaemonHost {
         if !self.cut.is_empty()
             && let Err(problem) = self.inject_cuts(node).await
         {
-            self.record(Some(node), None, Body::ConditionChanged { text: problem.text });
+            self.record(Some(node), None, Body::ConditionChanged { kind: ConditionKind::Notice, text: problem.text });
         }
     }
 
@@ -261,7 +264,7 @@ impl DaemonHost {
         self.last_request.0 += 1;
         let number = self.last_request;
         let request_sent =
-            Body::RequestSent { client: CLIENT, number, to, operation: operation.to_string(), attempt: 1 };
+            Body::RequestSent { client: CLIENT, number, to, operation: Arc::new(operation.clone().into()), attempt: 1 };
         let message = self.record(None, None, request_sent);
         if self.running_nodes.contains(&to) {
             self.record(Some(to), Some(message), Body::Delivered { message });
@@ -289,9 +292,11 @@ impl DaemonHost {
     fn on_finished(&mut self, FinishedOperation { client, number, result }: FinishedOperation) {
         self.idle_clients.push(client);
         let (verdict, result) = match result {
-            Ok(value) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into())),
-            Err(error @ ClientError::Unknown(_)) => (Verdict::Unknown, error.to_string()),
-            Err(error) => (Verdict::Failed, error.to_string()),
+            Ok(result) => (Verdict::Ok, result),
+            Err(error) => {
+                let verdict = if matches!(error, ClientError::Unknown(_)) { Verdict::Unknown } else { Verdict::Failed };
+                (verdict, OperationResult::Error(RequestError::Node(error.to_string())))
+            }
         };
         self.record(None, None, Body::RequestCompleted { client: CLIENT, number, verdict, result });
     }
@@ -326,12 +331,12 @@ impl DaemonHost {
     }
 }
 
-/// Executes an operation, and returns its result as text.
-async fn send(client: &mut Client, operation: Operation) -> Result<Option<String>, ClientError> {
+/// Executes an operation, and returns its result.
+async fn send(client: &mut Client, operation: Operation) -> Result<OperationResult, ClientError> {
     match operation {
-        Operation::Get { key } => client.get(&key, ReadConsistency::Index).await,
-        Operation::Set { key, value } => client.set(&key, &value, None).await.map(|_| Some("done".into())),
-        Operation::Delete { key } => client.delete(&key).await.map(|_| Some("done".into())),
+        Operation::Get { key } => client.get(&key, ReadConsistency::Index).await.map(OperationResult::value),
+        Operation::Set { key, value } => client.set(&key, &value, None).await.map(|_| OperationResult::Done),
+        Operation::Delete { key } => client.delete(&key).await.map(|_| OperationResult::Done),
         _ => Err(ClientError::Config(UNSUPPORTED.into())),
     }
 }

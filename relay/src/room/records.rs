@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use bytes::Bytes;
-use quorumscope_core::record::{Body, DropReason, Record, StreamStart};
+use quorumscope_core::record::{Body, ConditionKind, DropReason, Record, StreamStart};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_core::wire::{ClusterInfo, ErrorCode, Frame, Problem, RELAY, RecordBatch, Records, Role};
 
@@ -82,7 +82,7 @@ impl State {
             return;
         }
         let text = format!("{node} left the relay, and is shown as crashed until it returns");
-        self.append_relay_record(Some(node), Body::ConditionChanged { text });
+        self.append_relay_record(Some(node), Body::ConditionChanged { kind: ConditionKind::Notice, text });
         self.append_relay_record(Some(node), Body::Crashed { survived: None });
     }
 

@@ -165,9 +165,9 @@ impl Tab {
 /// The step that the live view shows: a request's first attempt, or its outcome.
 fn activity(action: &ClientAction<u64>) -> Option<(RequestNumber, Activity)> {
     match action {
-        ClientAction::Send { recipients, text, attempt: 1, request } => {
+        ClientAction::Send { recipients, operation, attempt: 1, request } => {
             let to = *recipients.first()?;
-            Some((request.number(), Activity::RequestSent { to, operation: String::from(&**text) }))
+            Some((request.number(), Activity::RequestSent { to, operation: Arc::clone(operation) }))
         }
         ClientAction::Send { .. } | ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => None,
         ClientAction::Complete(Completion { number, verdict, result, .. }) => {
