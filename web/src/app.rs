@@ -8,13 +8,12 @@ use web_sys::Element;
 use yew::prelude::*;
 
 use crate::js::{self, FrameTimes, SizeWatch};
-use crate::model::challenge::ChallengeAction;
+use crate::link::Target;
 use crate::model::editor::EditAction;
 use crate::model::editor::logs::LogEdit;
-use crate::model::lesson::LessonAction;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::stepper::Tab;
-use crate::model::{Action, Effect, Model, Notice};
+use crate::model::{Action, Effect, Model, Notice, Screen};
 use crate::parts::emits;
 use crate::parts::forms::{ChecksProps, ClientsProps, checks, clients};
 use crate::parts::glossary::Glossary;
@@ -27,7 +26,7 @@ use crate::scene::viewport::Viewport;
 use crate::shared::Shared;
 use crate::source::file::Trace;
 use crate::source::{Response, Source, live, worker};
-use crate::words::regions;
+use crate::words::{notice, regions};
 
 mod address;
 mod breaking;
@@ -42,6 +41,8 @@ mod panels;
 mod picture;
 mod shell;
 mod stepper;
+
+use address::{Address, BrowserHistory};
 
 /// The storage key of the learner's progress in each lesson.
 const PROGRESS: &str = "quorumscope.lessons";
@@ -78,7 +79,7 @@ pub struct App {
     ring_watch: Option<(Element, SizeWatch)>,
     /// The stage element that `watches` observes.
     watched_stage: Option<Element>,
-    address: address::Address,
+    address: Address<BrowserHistory>,
     /// Set if the page runs inside a `<quorum-scope>` element.
     embedding: Option<embed::Embedding>,
     /// The selector of the element to focus after the next render.
@@ -153,9 +154,9 @@ impl Component for App {
         let on = context.link().callback(Message::Action);
         let respond: Callback<Response> = on.reform(Action::Response);
         // Any site may frame an embedded page, so it must never reach live nodes.
-        let attached = if host.is_some() { None } else { live::Attachment::from_fragment(&js::fragment()) };
-        let source: Box<dyn Source> = match &attached {
-            Some(attachment) => Box::new(live::LiveSource::open(attachment.clone(), respond)),
+        let attached = if host.is_some() { None } else { live::Attachment::from_url() };
+        let source: Box<dyn Source> = match attached {
+            Some(attachment) => Box::new(live::LiveSource::open(attachment, respond)),
             None => worker::open(context.props(), respond),
         };
         let mut app = Self {
@@ -178,7 +179,7 @@ impl Component for App {
             watches: Vec::new(),
             ring_watch: None,
             watched_stage: None,
-            address: address::Address::default(),
+            address: Address::default(),
             embedding: host.cloned().map(embed::Embedding::new),
             pending_focus: None,
             staged: None,
@@ -192,13 +193,15 @@ impl Component for App {
             last_frame: None,
             last_notice: (None, 0),
         };
-        app.model.progress = js::load_local(PROGRESS).unwrap_or_default();
-        app.model.challenges.solved = js::load_local(challenge::SOLVED).unwrap_or_default();
+        app.model.preferences.progress = js::load_local(PROGRESS).unwrap_or_default();
+        app.model.preferences.solved = js::load_local(challenge::SOLVED).unwrap_or_default();
         app.frames.publish();
         if let Some(host) = host {
             app.open_embedded(context, host);
-        } else if attached.is_none() {
-            app.open_from_url(context);
+        } else {
+            let route = app.address.read(&app.model);
+            let effects = app.address.open(&mut app.model, route);
+            app.perform(context, effects);
         }
         app.start_notice_timer(context);
         app
@@ -216,91 +219,48 @@ impl Component for App {
             Message::Command(name, value) => self.run_command(context, &name, &value),
             Message::DismissNotice(number) => self.dismiss(context, number),
             Message::Address => self.on_url_change(context),
-            Message::WriteAddress => self.write_url_now(),
+            Message::WriteAddress => self.address.on_timer(&self.model),
             Message::File(file) => self.read_file(context, file),
-            Message::Read(turn, trace) => self.open_file(context, turn, trace),
+            Message::Read(id, trace) => self.open_file(context, id, trace),
             Message::RingSize(size) => self.ring_size = size,
             Message::StripSize(size) => self.strip_width = size.width,
-            Message::StageSize(size) => (self.stage_width, self.stage_height) = (size.width, size.height),
+            Message::StageSize(size) => {
+                self.stage_width = size.width;
+                self.stage_height = size.height;
+            }
             Message::WindowSize(size) => self.window = size,
-            Message::ReducedMotion(still) => self.model.pace = pace(still),
+            Message::ReducedMotion(still) => self.model.preferences.pace = pace(still),
             Message::Reseed(seed) => {
-                if let Some(scenario) = self.model.scenario.reseeded(seed) {
+                if let Some(scenario) = self.model.run().scenario.reseeded(seed) {
                     self.dispatch(context, Action::Open { scenario, at: None });
                 }
             }
         }
-        self.model.has_two =
-            if self.model.pair.is_some() { self.viewport().has_two_in_pair() } else { self.viewport().has_two() };
-        self.model.is_wide = !self.viewport().is_narrow();
+        self.model.preferences.has_two = if self.model.player().pair().is_some() {
+            self.viewport().has_two_in_pair()
+        } else {
+            self.viewport().has_two()
+        };
+        self.model.preferences.is_wide = !self.viewport().is_narrow();
         self.start_notice_timer(context);
         if self.embedding.is_some() {
             self.report_to_host();
-        } else {
-            self.sync_url(context);
+        } else if self.address.sync(&self.model) {
+            let link = context.link().clone();
+            js::after(address::WRITE_DELAY_MS, move || link.send_message(Message::WriteAddress));
         }
         self.tick(context);
         true
     }
 
     fn view(&self, _context: &Context<Self>) -> Html {
-        if self.model.is_outside() {
-            return self.connect_page();
-        }
-        if let Some(home) = &self.model.home {
-            return self.home_page(home);
-        }
-        let model = &self.model;
-        if model.challenges.screen.is_some() {
-            return self.challenge_screen();
-        }
-        if let Some(learning) = &model.learning {
-            return self.lesson_stage(learning);
-        }
-        let shown = model.shown_views();
-        let has_two = shown == Views::Both || shown.has_two() && model.has_two;
-        let views = match shown {
-            Views::Both | Views::Lanes if has_two => "both",
-            Views::Both | Views::Ring | Views::Lanes | Views::Round => "ring-only",
-            Views::Log => "log-only",
-            Views::Board => "board-only",
-        };
-        // While the screen is blanked, the content behind the overlay must not receive keys or focus.
-        let inert = model.blank;
-        let viewport = self.viewport();
-        let focus = self.focus.clone();
-        html! {
-            <div class={self.page_classes()} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
-                { self.top(true) }
-                <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-busy={(!model.has_arrived()).to_string()} aria-label={regions::STAGE}>
-                    if let Some(pair) = &model.pair { { self.pair_stage(pair) } } else {
-                        if shown.has_picture() {
-                            <div class="ring-box">
-                                <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
-                                { self.live_status() }
-                                { self.caption() }
-                                { self.tab_activity() }
-                            </div>
-                        }
-                        if let Some(draft) = &model.editor.logs {
-                            { log_editor::editor(draft, model.can_undo(), &self.on) }
-                        } else if has_two || !shown.has_picture() {
-                            { self.table_of(model, &self.on) }
-                            if model.has_editable_logs() { { log_editor::opener(&self.on) } }
-                        }
-                        if !shown.has_picture() { { self.docked_menu() }{ self.live_status() }{ self.notice() } }
-                    }
-                </main>
-                <div class="status" {inert}>{ guide::stages(model, &self.on) }{ self.rules_strip() }</div>
-                { self.side_panel() }
-                <footer class="time" {inert} aria-label={regions::TIMELINE}>
-                    { self.timeline() }
-                    if model.is_editing() { { self.step_lane() } }
-                </footer>
-                <p class="aloud" aria-live="polite" data-testid="narration">{ &model.narration }</p>
-                if model.blank { { self.blank() } }
-                <Glossary />
-            </div>
+        match &self.model.screen {
+            Screen::Home(home) => self.home_page(home),
+            Screen::Lesson(lesson) => self.lesson_stage(lesson),
+            Screen::Challenge(challenge) => self.challenge_screen(Some(challenge)),
+            Screen::ChallengeList(_) => self.challenge_screen(None),
+            Screen::Laboratory if self.model.run().has_failed_to_connect() => self.connect_page(),
+            Screen::Laboratory => self.laboratory_page(),
         }
     }
 
@@ -353,25 +313,29 @@ fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch>
 
 impl App {
     fn dispatch(&mut self, context: &Context<Self>, action: Action) {
-        self.leave_home_for(&action);
-        if matches!(
-            action,
-            Action::Open { .. }
-                | Action::Trace(_)
-                | Action::RunAgain
-                | Action::Challenge(ChallengeAction::Open(..))
-                | Action::Learn(LessonAction::Open(..) | LessonAction::Leave)
-        ) || pair::is_new_page(&action)
-        {
-            self.leave_in_history();
-        }
-        if matches!(action, Action::Learn(LessonAction::Open(..) | LessonAction::Resume)) {
-            self.leave_for_lesson();
+        if self.embedding.is_none() {
+            self.address.before_action(&self.model, &action);
         }
         if let Action::Edit(EditAction::Logs(LogEdit::Open)) = action {
             self.pending_focus = Some(".log-editor");
         }
-        for effect in self.model.update(action) {
+        let effects = self.model.update(action);
+        self.perform(context, effects);
+    }
+
+    /// Opens the link in the URL after a `hashchange` event.
+    fn on_url_change(&mut self, context: &Context<Self>) {
+        let route = self.address.read(&self.model);
+        if self.model.run().is_live() || matches!(route.target, Target::Live(_)) {
+            // A live cluster needs another source, and the page chooses its source only when it loads.
+            return js::reload();
+        }
+        let effects = self.address.open(&mut self.model, route);
+        self.perform(context, effects);
+    }
+
+    fn perform(&mut self, context: &Context<Self>, effects: Vec<Effect>) {
+        for effect in effects {
             match effect {
                 Effect::Send(request) => self.source.request(request),
                 Effect::ShowAnswer => {
@@ -381,21 +345,35 @@ impl App {
                 Effect::SaveProgress(progress) => js::store_local(PROGRESS, &progress),
                 Effect::SaveSolved(solved) => js::store_local(challenge::SOLVED, &solved),
                 Effect::Focus(selector) => self.pending_focus = Some(selector),
-                Effect::Break(number, chore) => self.run_search_task(number, chore),
+                Effect::Break(number, task) => self.run_search_task(number, task),
                 Effect::Save => self.save(),
                 Effect::Share { lecture } => self.share(context, lecture),
             }
         }
     }
 
+    /// Writes a link to the current moment to the URL and copies it to the clipboard.
+    fn share(&mut self, context: &Context<Self>, lecture: bool) {
+        // The dialog offers no link for a run without a scenario.
+        if !self.address.share(&self.model, lecture) {
+            return;
+        }
+        let link = context.link().clone();
+        js::copy(js::address(), move |copied| {
+            let text = if copied { notice::COPIED } else { notice::NOT_COPIED };
+            let notice = Notice { text: text.into(), bad: false, undo: false };
+            link.send_message(Message::Action(Action::Notice(Some(notice))));
+        });
+    }
+
     fn notify(&mut self, text: String, bad: bool) {
-        self.model.notice = Some(Notice { text, bad, undo: false });
+        self.model.player_mut().notice = Some(Notice { text, bad, undo: false });
     }
 
     /// Requests the next frame during playback, one at a time.
     fn tick(&mut self, context: &Context<Self>) {
         let is_hidden = self.embedding.as_ref().is_some_and(|embedding| embedding.host.is_hidden());
-        if !self.model.playing || is_hidden {
+        if !self.model.player().playback.playing || is_hidden {
             self.last_frame = None;
             return;
         }
@@ -408,26 +386,75 @@ impl App {
     }
 
     fn viewport(&self) -> Viewport {
-        Viewport::new(self.window, self.model.lecture)
+        Viewport::new(self.window, self.model.preferences.lecture)
+    }
+
+    fn laboratory_page(&self) -> Html {
+        let model = &self.model;
+        let shown = model.shown_views();
+        let has_two = shown == Views::Both || shown.has_two() && model.preferences.has_two;
+        let views = match shown {
+            Views::Both | Views::Lanes if has_two => "both",
+            Views::Both | Views::Ring | Views::Lanes | Views::Round => "ring-only",
+            Views::Log => "log-only",
+            Views::Board => "board-only",
+        };
+        // While the screen is blanked, the content behind the overlay must not receive keys or focus.
+        let inert = model.blank;
+        let viewport = self.viewport();
+        let focus = self.focus.clone();
+        html! {
+            <div class={self.page_classes()} style={model.preferences.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
+                { self.top(true) }
+                <main ref={self.stage.clone()} class={classes!("stage", views, model.player().computing().map(|_| "computing"))} {inert} aria-busy={(!model.run().has_arrived()).to_string()} aria-label={regions::STAGE}>
+                    if let Some(pair) = model.player().pair() { { self.pair_stage(pair) } } else {
+                        if shown.has_picture() {
+                            <div class="ring-box">
+                                <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model.run(), &self.on) }</div>
+                                { self.live_status() }
+                                { self.caption() }
+                                { self.tab_activity() }
+                            </div>
+                        }
+                        if let Some(draft) = &model.laboratory.editor.logs {
+                            { log_editor::editor(draft, model.player().can_undo(), &self.on) }
+                        } else if has_two || !shown.has_picture() {
+                            { self.table_of(model.run(), &self.on) }
+                            if model.laboratory.has_editable_logs() { { log_editor::opener(&self.on) } }
+                        }
+                        if !shown.has_picture() { { self.docked_menu() }{ self.live_status() }{ self.notice() } }
+                    }
+                </main>
+                <div class="status" {inert}>{ guide::stages(model, &self.on) }{ self.rules_strip() }</div>
+                { self.side_panel() }
+                <footer class="time" {inert} aria-label={regions::TIMELINE}>
+                    { self.timeline() }
+                    if model.laboratory.is_editing() { { self.step_lane() } }
+                </footer>
+                <p class="aloud" aria-live="polite" data-testid="narration">{ &model.player().narration }</p>
+                if model.blank { { self.blank() } }
+                <Glossary />
+            </div>
+        }
     }
 
     /// The classes by which the style sheets choose the Laboratory's layout.
     fn page_classes(&self) -> Classes {
         let model = &self.model;
         let viewport = self.viewport();
-        let fits_captions = if model.sheet.is_some() { !viewport.is_snug() } else { !viewport.is_narrow() };
+        let fits_captions = if model.player().sheet.is_some() { !viewport.is_snug() } else { !viewport.is_narrow() };
         let states = [
-            ("lecture", model.lecture),
-            ("playing", model.playing),
-            ("at-stage", model.current_stage().is_some()),
+            ("lecture", model.preferences.lecture),
+            ("playing", model.player().playback.playing),
+            ("at-stage", model.laboratory.current_stage().is_some()),
             ("projector", model.is_projector()),
-            ("following", model.follows_stream()),
-            ("paired", model.pair.is_some()),
-            ("with-panel", model.sheet.is_some()),
-            ("editing", model.is_editing()),
-            ("debugging", model.sheet == Some(Sheet::Events)),
+            ("following", model.player().follows_stream()),
+            ("paired", model.player().pair().is_some()),
+            ("with-panel", model.player().sheet.is_some()),
+            ("editing", model.laboratory.is_editing()),
+            ("debugging", model.player().sheet == Some(Sheet::Events)),
             ("counterexample", model.shows_counterexample()),
-            ("captions-beside", model.shows_counterexample() && fits_captions && !model.lecture),
+            ("captions-beside", model.shows_counterexample() && fits_captions && !model.preferences.lecture),
         ];
         let mut classes = classes!("app", viewport.names());
         for (name, applies) in states {
@@ -444,11 +471,14 @@ impl App {
     }
 
     fn timeline(&self) -> Html {
-        let (model, live) = (&self.model, !self.model.offers.past);
+        let player = self.model.player();
+        let run = player.run();
+        let stage_times = if self.model.is_laboratory() { self.model.laboratory.stage_times() } else { None };
+        let following = if run.is_live() && !run.is_disconnected() { Some(player.playback.following) } else { None };
         html! {
-            <TimelineBar second={self.second_lane()} marks={model.cursor.marks.clone()} hits={model.debugger.hits().or_else(|| model.stage_times())}
-                protocol={model.cursor.view.protocol_name()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()} zoomable=true
-                width={self.strip_width} playing={model.playing} following={(live && !model.disconnected).then_some(model.following)} speed={model.speed}
+            <TimelineBar second={self.second_lane()} marks={run.cursor.marks.clone()} hits={player.debugger.hits().or(stage_times)}
+                protocol={run.cursor.view.protocol_name()} time={run.cursor.time} position={run.cursor.position} shown={player.shown()} zoomable=true
+                width={self.strip_width} playing={player.playback.playing} {following} speed={player.playback.speed}
                 strip={self.strip.clone()} on={self.on.clone()} />
         }
     }
@@ -458,31 +488,41 @@ impl App {
     }
 
     fn inspector_props(&self) -> inspector::Props {
-        let Model { cursor, insight, selection, .. } = &self.model;
-        let view = cursor.view.clone();
+        let run = self.model.run();
         inspector::Props {
-            view,
-            insight: insight.clone(),
-            selection: *selection,
-            offers: self.model.offered(),
-            machine: self.model.scenario.machine(),
-            subscribed: self.model.subscribed.clone(),
+            view: run.cursor.view.clone(),
+            insight: run.insight.clone(),
+            selection: self.model.player().selection,
+            offers: run.offered(),
+            machine: run.scenario.machine(),
+            subscribed: run.subscribed.clone(),
             switches: self.switches(),
             on: self.on.clone(),
         }
     }
 
     fn clients(&self) -> Html {
-        let Model { cursor, selection, .. } = &self.model;
-        let (view, to) = (cursor.view.clone(), selection.and_then(Selection::node));
-        let (machine, pending, offers) = (self.model.scenario.machine(), self.model.pending(), self.model.offered());
-        part(ClientsProps { view, to, machine, pending, offers, on: self.on.clone() }, clients)
+        let run = self.model.run();
+        let props = ClientsProps {
+            view: run.cursor.view.clone(),
+            to: self.model.player().selection.and_then(Selection::node),
+            machine: run.scenario.machine(),
+            pending: run.pending(),
+            offers: run.offered(),
+            on: self.on.clone(),
+        };
+        part(props, clients)
     }
 
     fn checks(&self) -> Html {
-        let Model { cursor, expectations, .. } = &self.model;
-        let (view, expectations) = (cursor.view.clone(), expectations.clone());
-        let (verdicts, computing) = (self.model.verdicts(), self.model.computing().is_some());
-        part(ChecksProps { view, expectations, verdicts, computing, offers: self.model.offered() }, checks)
+        let run = self.model.run();
+        let props = ChecksProps {
+            view: run.cursor.view.clone(),
+            expectations: run.expectations.clone(),
+            verdicts: run.verdicts(),
+            computing: self.model.player().is_computing(),
+            offers: run.offered(),
+        };
+        part(props, checks)
     }
 }

@@ -17,11 +17,8 @@ use crate::model::selection::{Selection, Sheet, Tool, Views};
 use crate::model::speed::Speed;
 use crate::model::stepper::StepAction;
 use crate::model::zoom::{Gesture, ZoomAction};
-use crate::model::{Action, Model, Notice};
+use crate::model::{Action, Model, Notice, Screen};
 use crate::words::notice as words;
-
-/// The commands of an open challenge. In the list of challenges they must not reach the run behind it.
-const GAME_COMMANDS: [&str; 3] = ["lead-on", "undo", "number"];
 
 /// The application's response to a shell command.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,14 +46,12 @@ pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {
     if model.blank {
         return Some(Command::Do(Action::Blank(false)));
     }
-    if model.challenges.screen.is_some() && model.challenges.game().is_none() && GAME_COMMANDS.contains(&name) {
-        return None;
-    }
-    if let Some(action) = model.challenges.game().and_then(|_| in_challenge(name, value, model)) {
-        return Some(Command::Do(action));
-    }
-    let in_lesson = model.learning.as_ref().and_then(|learning| in_lesson(name, value, learning));
-    in_lesson.map(|learn| Command::Do(Action::Learn(learn))).or_else(|| resolve(name, value, model))
+    let own_action = match &model.screen {
+        Screen::Challenge(_) => in_challenge(name, value, model),
+        Screen::Lesson(lesson) => in_lesson(name, value, &lesson.state).map(Action::Learn),
+        Screen::Home(_) | Screen::ChallengeList(_) | Screen::Laboratory => None,
+    };
+    own_action.map(Command::Do).or_else(|| resolve(name, value, model))
 }
 
 /// Resolves the commands that have a different meaning in a challenge.
@@ -65,10 +60,12 @@ fn in_challenge(name: &str, value: &str, model: &Model) -> Option<Action> {
         "lead-on" => Some(Action::Challenge(ChallengeAction::Skip)),
         "undo" => Some(Action::Challenge(ChallengeAction::Undo)),
         "number" => Some(Action::Choose(NodeId(value.parse().ok()?))),
-        "escape" if model.sheet.is_some() => Some(Action::Sheet(None)),
-        "escape" if model.selection.is_some() => Some(Action::Select(None)),
-        "escape" if model.selected_nodes().is_empty() && model.notice.is_none() => Some(Action::Lecture(false)),
-        "escape" if model.selected_nodes().is_empty() => Some(Action::Notice(None)),
+        "escape" if model.player().sheet.is_some() => Some(Action::Sheet(None)),
+        "escape" if model.player().selection.is_some() => Some(Action::Select(None)),
+        "escape" if model.player().selected_nodes().is_empty() && model.player().notice.is_none() => {
+            Some(Action::Lecture(false))
+        }
+        "escape" if model.player().selected_nodes().is_empty() => Some(Action::Notice(None)),
         _ => None,
     }
 }
@@ -93,12 +90,12 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "lead-on" => Action::PlayToMark,
         "lead-back" | "previous-mark" => Action::PreviousMark,
         "blank" => Action::Blank(true),
-        "lecture" => Action::Lecture(!model.lecture),
+        "lecture" => Action::Lecture(!model.preferences.lecture),
         "inspector" => sheet(Sheet::Inspector, model),
-        "next" if model.debugger.list.is_some() => Action::Debug(DebugAction::Move(1)),
-        "previous" if model.debugger.list.is_some() => Action::Debug(DebugAction::Move(-1)),
-        "next" if model.sheet == Some(Sheet::Debugger) => Action::Step(StepAction::Next),
-        "previous" if model.sheet == Some(Sheet::Debugger) => Action::Step(StepAction::Previous),
+        "next" if model.player().debugger.list.is_some() => Action::Debug(DebugAction::Move(1)),
+        "previous" if model.player().debugger.list.is_some() => Action::Debug(DebugAction::Move(-1)),
+        "next" if model.player().sheet == Some(Sheet::Debugger) => Action::Step(StepAction::Next),
+        "previous" if model.player().sheet == Some(Sheet::Debugger) => Action::Step(StepAction::Previous),
         "next" | "previous" => sheet(Sheet::About, model),
         "play" => Action::TogglePlay,
         "next-mark" => Action::NextMark,
@@ -106,26 +103,30 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "step-back" => Action::StepBack,
         "start" => Action::Seek(0.0),
         "end" => Action::ToEnd,
-        "faster" => Action::Speed(model.speed.faster()),
-        "slower" => Action::Speed(model.speed.slower()),
+        "faster" => Action::Speed(model.player().playback.speed.faster()),
+        "slower" => Action::Speed(model.player().playback.speed.slower()),
         "speed" => Action::Speed(Speed::nth(value.parse().ok()?)?),
         "escape" => escape(model),
         "rules" => return Some(Command::Rules),
         "help" => return Some(Command::Help),
-        "confirm" if matches!(model.tool, Tool::Partition(_)) => Action::Split,
+        "confirm" if matches!(model.player().tool, Tool::Partition(_)) => Action::Split,
         "search" => return Some(Command::Focus(crate::parts::event_list::SEARCH_FIELD, Some(Sheet::Events))),
         "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
-        "views" => Action::Views(model.shown_views().next(model.board_kind().is_some(), model.has_both())),
+        "views" => Action::Views(
+            model
+                .shown_views()
+                .next(model.player().board_kind().is_some(), model.laboratory.has_both(&model.preferences)),
+        ),
         "phases" => Action::Views(model.shown_views().other_axis()),
-        "undo" if model.can_undo() => Action::Undo,
-        "redo" if model.can_redo() => Action::Redo,
+        "undo" if model.player().can_undo() => Action::Undo,
+        "redo" if model.player().can_redo() => Action::Redo,
         "copy-link" => return Some(Command::Link { lecture: false }),
         "copy-lecture-link" => return Some(Command::Link { lecture: true }),
         "scenario-typed" => Action::Edit(EditAction::Type(value.into())),
         "scenario-idle" => Action::Edit(EditAction::Idle),
         "save-trace" => Action::SaveTrace,
         "embed" => return Some(Command::Embed),
-        "partition" => match model.tool {
+        "partition" => match model.player().tool {
             Tool::Partition(_) => Action::Tool(Tool::Select),
             Tool::Select => Action::Tool(Tool::Partition(BTreeSet::new())),
         },
@@ -134,13 +135,15 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "pause-node" => on_selected(&["menu-pause", "menu-resume"], model)?,
         "time-out" => on_selected(&["menu-timeout"], model)?,
         "actions" => return Some(Command::Focus(crate::parts::menu::BUTTONS, None)),
-        "number" if model.lecture && model.tool == Tool::Select => Action::Views(view(value, model)?),
+        "number" if model.preferences.lecture && model.player().tool == Tool::Select => {
+            Action::Views(view(value, model)?)
+        }
         "number" => {
             let node = NodeId(value.parse().ok()?);
-            if !model.cursor.view.nodes.contains_key(&node) {
+            if !model.run().cursor.view.nodes.contains_key(&node) {
                 return None;
             }
-            match model.tool {
+            match model.player().tool {
                 Tool::Partition(_) => Action::Choose(node),
                 Tool::Select => Action::Select(Some(Selection::Node(node))),
             }
@@ -169,21 +172,21 @@ fn zoom(name: &str, value: &str) -> Option<ZoomAction> {
 /// Whether the source supports a command.
 fn is_offered(name: &str, model: &Model) -> bool {
     match name {
-        "crash" => model.offers.crash,
-        "pause-node" | "time-out" => model.offers.pause,
-        "partition" | "heal" => model.offers.network,
-        "propose" => model.offers.propose,
-        "rules" => model.offers.past && model.file.is_none(),
+        "crash" => model.run().offers().crash,
+        "pause-node" | "time-out" => model.run().offers().pause,
+        "partition" | "heal" => model.run().offers().network,
+        "propose" => model.run().offers().propose,
+        "rules" => !model.run().is_live() && model.run().file().is_none(),
         _ => true,
     }
 }
 
 /// Returns the reason why the source rejects commands. After a failed live connection, the notice already gives it.
 fn rejection(model: &Model) -> Option<&'static str> {
-    match model.file {
+    match model.run().file() {
         Some(_) => Some(words::ONLY_RECORDED),
-        None if model.is_outside() => None,
-        None if model.disconnected => Some(words::DISCONNECTED),
+        None if model.run().has_failed_to_connect() => None,
+        None if model.run().is_disconnected() => Some(words::DISCONNECTED),
         None => Some(words::NOT_OFFERED),
     }
 }
@@ -194,33 +197,33 @@ fn notice_action(text: &str) -> Action {
 
 /// Toggles a panel.
 fn sheet(sheet: Sheet, model: &Model) -> Action {
-    Action::Sheet((model.sheet != Some(sheet)).then_some(sheet))
+    Action::Sheet((model.player().sheet != Some(sheet)).then_some(sheet))
 }
 
 /// Returns the view for a digit key, in toolbar order.
 fn view(digit: &str, model: &Model) -> Option<Views> {
     match digit {
         "1" => Some(Views::Ring),
-        "2" => Some(Views::lanes(model.board_kind().is_some())),
+        "2" => Some(Views::lanes(model.player().board_kind().is_some())),
         "3" => Some(Views::Log),
-        "4" if model.board_kind().is_some() => Some(Views::Board),
+        "4" if model.player().board_kind().is_some() => Some(Views::Board),
         _ => None,
     }
 }
 
 /// Closes or clears the innermost open sheet, tool, notice or selection.
 fn escape(model: &Model) -> Action {
-    if model.sheet.is_some() && !model.is_wide {
+    if model.player().sheet.is_some() && !model.preferences.is_wide {
         Action::Sheet(None)
-    } else if model.tool != Tool::Select {
+    } else if model.player().tool != Tool::Select {
         Action::Tool(Tool::Select)
-    } else if model.notice.is_some() {
+    } else if model.player().notice.is_some() {
         Action::Notice(None)
-    } else if model.editor.logs.is_some() {
+    } else if model.is_laboratory() && model.laboratory.editor.logs.is_some() {
         Action::Edit(EditAction::Logs(LogEdit::Close))
-    } else if model.selection.is_none() && model.sheet.is_some() {
+    } else if model.player().selection.is_none() && model.player().sheet.is_some() {
         Action::Sheet(None)
-    } else if model.selection.is_some() || !model.lecture {
+    } else if model.player().selection.is_some() || !model.preferences.lecture {
         Action::Select(None)
     } else {
         Action::Lecture(false)
@@ -229,7 +232,7 @@ fn escape(model: &Model) -> Action {
 
 /// Returns the action in the selected node's menu that has one of these `ids`.
 fn on_selected(ids: &[&str], model: &Model) -> Option<Action> {
-    let Some(id) = model.selection.and_then(Selection::node) else {
+    let Some(id) = model.player().selection.and_then(Selection::node) else {
         return Some(notice_action(words::SELECT_FIRST));
     };
     let mut items = model.node_items(id, MenuPage::Main);
@@ -240,6 +243,7 @@ fn on_selected(ids: &[&str], model: &Model) -> Option<Action> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::Origin;
     use crate::scene::motion::Pace;
     use crate::source::Capabilities;
 
@@ -249,13 +253,15 @@ mod tests {
 
     #[test]
     fn unsupported_command_shows_reason() {
-        let (mut file, mut outside) = (model(Capabilities::RECORDED), model(Capabilities::LIVE));
-        (file.file, outside.disconnected) = (Some("run.qs-trace".into()), true);
-        let told = |text| Some(Command::Do(notice_action(text)));
+        let mut file = model(Capabilities::SIMULATION);
+        file.player_mut().run_mut().origin = Origin::Trace("run.qs-trace".into());
+        let mut outside = model(Capabilities::LIVE);
+        outside.player_mut().run_mut().origin = Origin::Disconnected;
+        let notice = |text| Some(Command::Do(notice_action(text)));
         for name in ["crash", "pause-node", "time-out", "partition", "heal", "propose", "rules"] {
             assert!(is_offered(name, &model(Capabilities::SIMULATION)), "{name}");
-            assert_eq!(command(name, "", &file), told(words::ONLY_RECORDED), "{name}");
-            assert_eq!(command(name, "", &model(Capabilities::LIVE)), told(words::NOT_OFFERED), "{name}");
+            assert_eq!(command(name, "", &file), notice(words::ONLY_RECORDED), "{name}");
+            assert_eq!(command(name, "", &model(Capabilities::LIVE)), notice(words::NOT_OFFERED), "{name}");
             assert_eq!(command(name, "", &outside), None, "{name}");
         }
     }
@@ -284,7 +290,7 @@ mod tests {
     #[test]
     fn number_keys_select_view_or_unblank_in_lecture() {
         let mut model = model(Capabilities::SIMULATION);
-        model.lecture = true;
+        model.preferences.lecture = true;
         assert_eq!(command("number", "3", &model), Some(Command::Do(Action::Views(Views::Log))));
         assert_eq!(command("number", "4", &model), None, "a run of Raft has no board");
         model.blank = true;
@@ -294,12 +300,12 @@ mod tests {
     #[test]
     fn escape_closes_innermost_layer_first() {
         let mut model = model(Capabilities::SIMULATION);
-        model.tool = Tool::Partition(BTreeSet::new());
-        model.sheet = Some(Sheet::Inspector);
+        model.player_mut().tool = Tool::Partition(BTreeSet::new());
+        model.player_mut().sheet = Some(Sheet::Inspector);
         assert_eq!(escape(&model), Action::Tool(Tool::Select));
-        model.is_wide = false;
+        model.preferences.is_wide = false;
         assert_eq!(escape(&model), Action::Sheet(None));
-        model.sheet = None;
+        model.player_mut().sheet = None;
         assert_eq!(escape(&model), Action::Tool(Tool::Select));
     }
 }

@@ -1,32 +1,92 @@
-//! Creates and opens share links.
+//! Converts between the URL's fragment and the page's state.
 //!
-//! The lab crate encodes and decodes links (`scenario::share`). This module builds a link from the model, and turns a
-//! link into a scenario, a cursor position and views. For a comparison, the link's scenario is the inspected run,
-//! `layout` holds the other scenario after its first line, and `branch` is the inspected side.
+//! [`parse`] turns a fragment into a [`Route`], and [`make`] turns the model into a fragment. A fragment has one target
+//! and any options, in any order and separated by `&`:
+//!
+//! | part | meaning |
+//! | --- | --- |
+//! | none, `protocol=NAME` | the first screen |
+//! | `laboratory`, `scenario=ID`, `without=RULE`, `v1.…` | the Laboratory, a built-in scenario, a share link |
+//! | `learn`, `learn=…`, `challenges`, `challenge=…` | the lessons and the challenges |
+//! | `live`, `live=ROOM` with `token=TOKEN` | a live cluster |
+//! | `lecture` | an option of every target |
+//! | `rule=NAME` | an option of a run, which opens the debugger at the rule's first hit |
+//!
+//! The lab crate encodes and decodes share links (`scenario::share`). For a comparison, the link's scenario is the
+//! inspected run, `layout` holds the other scenario after its first line, and `branch` is the inspected side.
 
-use quorumscope_lab::scenario::Scenario;
+use std::sync::Arc;
+
+use quorumscope_figure::challenges::{self, Challenge};
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::share::{self, ShareLink};
+use quorumscope_lab::scenario::{Scenario, unknown};
 
 use crate::document::Document;
-use crate::lessons;
-use crate::model::Model;
+use crate::lessons::{self, Lesson};
 use crate::model::cursor::{CursorPosition, instant};
+use crate::model::home::{Home, PROTOCOLS};
 use crate::model::pair::Side;
 use crate::model::selection::Views;
+use crate::model::{Model, Player, Screen};
 use crate::scenarios::{self, BuiltInScenario, papers};
 use crate::words::{self, notice};
 
-/// The suffix of the views' name in a link that opens in lecture mode.
-const LECTURE: &str = ", lecture";
+/// The suffix of the views' name in a share link that opens in lecture mode.
+const LECTURE_LAYOUT: &str = ", lecture";
 
-/// The end of a link that opens a lesson in lecture mode.
-pub const LESSON_LECTURE: &str = "&lecture";
+/// The meaning of a URL fragment.
+pub struct Route {
+    /// The content to show.
+    pub target: Target,
+    /// Whether it opens in lecture mode.
+    pub lecture: bool,
+}
 
-/// The URL fragment that opens the laboratory without naming a run.
-pub const LABORATORY: &str = "#laboratory";
+/// The content that a route leads to.
+pub enum Target {
+    /// The first screen.
+    Home {
+        /// The protocol, if the URL names one.
+        protocol: Option<ProtocolName>,
+        /// The cluster of an embedded page, which no URL can express.
+        template: Option<Document>,
+    },
+    /// The Laboratory. It continues the first screen's run, or its own, or opens the first scenario.
+    Laboratory,
+    /// The Laboratory as the user left it. Back and Forward lead here, when they reach the URL that it had then.
+    Return,
+    /// A run in the Laboratory.
+    Run(LinkContent),
+    /// The lesson at which the learner left off, or the list if a lesson is open.
+    Lessons,
+    /// A page of a lesson, from 0.
+    Lesson(Arc<Lesson>, usize),
+    /// The list of challenges.
+    Challenges,
+    /// A challenge after these moves.
+    Challenge(Arc<Challenge>, String),
+    /// A live cluster. Without credentials, it is the one that the tab remembers.
+    Live(Option<Credentials>),
+    /// An unknown fragment or an invalid link to a run, with the reason.
+    InvalidRun(String),
+    /// An invalid link to a lesson, with the reason.
+    InvalidLesson(String),
+    /// An invalid link to a challenge, with the reason.
+    InvalidChallenge(String),
+}
+
+/// The room and the token of a live cluster.
+#[derive(Default)]
+pub struct Credentials {
+    /// The name of the relay room.
+    pub room: String,
+    /// The token that authenticates the page as a controller. Empty if the URL has none.
+    pub token: String,
+}
 
 /// The content of an opened link.
-#[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(test, derive(Debug))]
 pub struct LinkContent {
     /// The scenario.
     pub scenario: Document,
@@ -34,13 +94,11 @@ pub struct LinkContent {
     pub cursor: Option<CursorPosition>,
     /// The views to show.
     pub views: Views,
-    /// Whether the link opens in lecture mode.
-    pub lecture: bool,
     /// The note attached to the link.
     pub note: String,
     /// The other run of a pair, and the side of `scenario`.
     pub pair: Option<(Document, Side)>,
-    /// The state of the debugger, as written by `Model::stepper_link`.
+    /// The state of the debugger, as written by `Player::stepper_link`.
     pub debugger: String,
     /// The rule at whose first hit the debugger opens.
     pub breakpoint: Option<String>,
@@ -56,7 +114,6 @@ impl LinkContent {
             scenario: Document::from(built.toml).prolonged(),
             cursor: None,
             views: papers::by_id(built.id).map_or(Views::Both, |run| Views::named(run.view)),
-            lecture: false,
             note: String::new(),
             pair: None,
             debugger: String::new(),
@@ -72,45 +129,121 @@ pub fn to_rule(id: &str, rule: &str) -> String {
     format!("{}&rule={rule}", to_scenario(id))
 }
 
-/// Opens the link in a fragment. `None` if there is none, and a one-sentence error if it is invalid.
+/// Parses a URL fragment, with or without its `#`.
 #[must_use]
-pub fn open(fragment: &str) -> Option<Result<LinkContent, String>> {
-    if let Some((run, rule)) = fragment.split_once("&rule=") {
-        return Some(open(run)?.map(|opened| LinkContent { breakpoint: Some(rule.into()), ..opened }));
+pub fn parse(fragment: &str) -> Route {
+    let mut lecture = false;
+    let mut rule = None;
+    let mut token = None;
+    let mut target = None;
+    let mut has_unknown_option = false;
+    for part in fragment.strip_prefix('#').unwrap_or(fragment).split('&') {
+        match part.split_once('=') {
+            None if part.is_empty() => {}
+            None if part == "lecture" => lecture = true,
+            Some(("rule", name)) => rule = Some(name),
+            Some(("token", value)) => token = Some(value),
+            Some(_) | None if target.is_some() => has_unknown_option = true,
+            Some(_) | None => target = Some(part),
+        }
     }
-    if fragment.len() < 2 {
-        return None;
+
+    let mut route = parse_target(target.unwrap_or_default());
+    route.lecture |= lecture;
+    if let Target::Live(Some(credentials)) = &mut route.target {
+        credentials.token = token.take().unwrap_or_default().into();
     }
-    if fragment == LABORATORY {
-        return Some(Ok(LinkContent::of(scenarios::first())));
+    if rule.is_some() && matches!(route.target, Target::Laboratory) {
+        route.target = Target::Run(LinkContent::of(scenarios::first()));
     }
-    if let Some(id) = fragment.strip_prefix("#scenario=") {
-        return Some(scenarios::by_id(id).map(LinkContent::of).ok_or_else(|| notice::UNKNOWN_ADDRESS.into()));
+    if let Target::Run(content) = &mut route.target {
+        content.breakpoint = rule.take().map(String::from);
     }
-    if let Some(name) = fragment.strip_prefix("#without=") {
-        return Some(without(name).ok_or_else(|| words::rules::unknown(name)));
+    // If the target is invalid too, its reason is the more useful one.
+    let is_invalid =
+        matches!(route.target, Target::InvalidRun(_) | Target::InvalidLesson(_) | Target::InvalidChallenge(_));
+    if !is_invalid && (has_unknown_option || rule.is_some() || token.is_some()) {
+        route.target = Target::InvalidRun(notice::UNKNOWN_OPTION.into());
     }
-    if !fragment.starts_with("#v") {
-        return Some(Err(notice::UNKNOWN_ADDRESS.into()));
-    }
-    Some(share::decode(fragment).map_err(|error| error.to_string()).and_then(read))
+    route
 }
 
-fn read(link: ShareLink) -> Result<LinkContent, String> {
-    let (layout, other) = link.layout.split_once('\n').map_or((&*link.layout, None), |(own, other)| (own, Some(other)));
-    let other = other.map(Scenario::from_toml).transpose().map_err(|error| words::pair::bad_link(&error.message))?;
-    let (layout, debugger) = layout.split_once(';').unwrap_or((layout, ""));
-    Ok(LinkContent {
+/// Parses the part of a fragment that is not an option.
+fn parse_target(part: &str) -> Route {
+    let fragment = format!("#{part}");
+    let mut lecture = false;
+    let target = match part.split_once('=') {
+        Some(("protocol", name)) => match home_protocol(name) {
+            Ok((protocol, _)) => Target::Home { protocol: Some(protocol), template: None },
+            Err(reason) => Target::InvalidRun(reason),
+        },
+        Some(("scenario", id)) => match scenarios::by_id(id) {
+            Some(built) => Target::Run(LinkContent::of(built)),
+            None => Target::InvalidRun(notice::UNKNOWN_ADDRESS.into()),
+        },
+        Some(("without", rule)) => match without(rule) {
+            Some(content) => Target::Run(content),
+            None => Target::InvalidRun(words::rules::unknown(rule)),
+        },
+        Some(("learn", lesson)) => match lessons::link::open(lesson) {
+            Ok((lesson, page)) => Target::Lesson(lesson, page),
+            Err(reason) => Target::InvalidLesson(reason),
+        },
+        Some(("challenge", _)) => match challenges::link::open(&fragment) {
+            Ok((challenge, moves)) => Target::Challenge(challenge, moves.into()),
+            Err(reason) => Target::InvalidChallenge(reason),
+        },
+        Some(("live", room)) => Target::Live(Some(Credentials { room: room.into(), token: String::new() })),
+        None if part.is_empty() => Target::Home { protocol: None, template: None },
+        None if part == "laboratory" => Target::Laboratory,
+        None if part == "learn" => Target::Lessons,
+        None if part == "challenges" => Target::Challenges,
+        None if part == "live" => Target::Live(None),
+        Some(_) | None if part.starts_with('v') => match read_share_link(&fragment) {
+            Ok((content, is_lecture)) => {
+                lecture = is_lecture;
+                Target::Run(content)
+            }
+            Err(reason) => Target::InvalidRun(reason),
+        },
+        Some(_) | None => Target::InvalidRun(notice::UNKNOWN_ADDRESS.into()),
+    };
+    Route { target, lecture }
+}
+
+/// Returns the first screen's protocol with this name, and its scenario.
+///
+/// # Errors
+/// One line that lists the valid names.
+pub fn home_protocol(name: &str) -> Result<(ProtocolName, &'static str), String> {
+    let found = PROTOCOLS.iter().find(|(protocol, _)| protocol.name() == name);
+    let names = || PROTOCOLS.iter().map(|(protocol, _)| protocol.name()).collect::<Vec<_>>();
+    found.copied().ok_or_else(|| unknown("protocol", name, names()))
+}
+
+/// Returns the run of a share link, and whether it opens in lecture mode.
+fn read_share_link(fragment: &str) -> Result<(LinkContent, bool), String> {
+    let link = share::decode(fragment).map_err(|error| error.to_string())?;
+    let mut layout = link.layout.as_str();
+    let mut pair = None;
+    if let Some((own, other)) = layout.split_once('\n') {
+        let other = Scenario::from_toml(other).map_err(|error| words::pair::bad_link(&error.message))?;
+        pair = Some((other.into(), if link.branch == 0 { Side::A } else { Side::B }));
+        layout = own;
+    }
+    let (views, debugger) = layout.split_once(';').unwrap_or((layout, ""));
+    let lecture = views.ends_with(LECTURE_LAYOUT);
+    let content = LinkContent {
         debugger: debugger.into(),
         breakpoint: None,
         other_engine: link.is_of_another_engine(),
         cursor: Some(CursorPosition { time: link.cursor.0 as f64, position: link.position }),
-        views: Views::named(layout.trim_end_matches(LECTURE)),
-        lecture: layout.ends_with(LECTURE),
-        pair: other.map(|other| (other.into(), if link.branch == 0 { Side::A } else { Side::B })),
+        views: Views::named(views.trim_end_matches(LECTURE_LAYOUT)),
+        pair,
         scenario: link.scenario.into(),
         note: link.note,
-    })
+    };
+    Ok((content, lecture))
 }
 
 /// The first built-in scenario of a rule's protocol, with that rule off.
@@ -126,31 +259,73 @@ pub fn to_scenario(id: &str) -> String {
     format!("#scenario={id}")
 }
 
-/// Builds a link to the current moment, optionally in lecture mode.
+/// Appends the lecture option to `fragment` if `lecture` is set.
+#[must_use]
+pub fn with_lecture(fragment: &str, lecture: bool) -> String {
+    format!("{fragment}{}", if lecture { "&lecture" } else { "" })
+}
+
+/// Returns the fragment that opens the shown screen, optionally in lecture mode. `None` for a run without a scenario.
 #[must_use]
 pub fn make(model: &Model, lecture: bool) -> Option<String> {
-    if let Some(link) = model.challenges.link() {
-        return Some(link.to_owned() + if lecture { LESSON_LECTURE } else { "" });
+    let fragment = match &model.screen {
+        Screen::Home(home) if home.protocol == Home::FIRST_PROTOCOL => "#".to_owned(),
+        Screen::Home(home) => format!("#protocol={}", home.protocol.name()),
+        Screen::Lesson(lesson) => lessons::link::make(&lesson.state.lesson, lesson.state.page),
+        Screen::Challenge(challenge) => String::clone(&challenge.game.link),
+        Screen::ChallengeList(_) => challenges::link::LIST.to_owned(),
+        Screen::Laboratory => match model.laboratory.short_link_id() {
+            Some(id) if !lecture => to_scenario(id),
+            Some(_) | None => return to_moment(&model.laboratory.player, lecture),
+        },
+    };
+    Some(with_lecture(&fragment, lecture))
+}
+
+/// Like [`make`], but the first screen's link has its current moment and the visitor's faults.
+#[must_use]
+pub fn share(model: &Model, lecture: bool) -> Option<String> {
+    match model.home() {
+        Some(home) => to_moment(&home.player, lecture),
+        None => make(model, lecture),
     }
-    if let Some(learning) = &model.learning {
-        return Some(lessons::link::make(&learning.lesson, learning.page) + if lecture { LESSON_LECTURE } else { "" });
+}
+
+/// Builds a share link to the current moment of `player`.
+fn to_moment(player: &Player, lecture: bool) -> Option<String> {
+    let run = player.run();
+    let mut layout = player.views.name().to_owned();
+    if lecture {
+        layout.push_str(LECTURE_LAYOUT);
     }
-    if !lecture && let Some(id) = model.short_link_id() {
-        return Some(to_scenario(id));
+    let debugger = player.stepper_link();
+    if !debugger.is_empty() {
+        layout.push(';');
+        layout.push_str(&debugger);
     }
-    let scenario = model.scenario.parsed()?.clone();
-    let other = model.pair.as_ref().map(|pair| format!("\n{}", pair.other.scenario.text())).unwrap_or_default();
-    let debugger = model.stepper_link();
-    let separator = if debugger.is_empty() { "" } else { ";" };
+    if let Some(pair) = player.pair() {
+        layout.push('\n');
+        layout.push_str(pair.other.scenario.text());
+    }
     let link = ShareLink {
-        scenario,
+        scenario: run.scenario.parsed()?.clone(),
         engine: share::ENGINE.into(),
-        cursor: instant(model.cursor.time),
-        position: Some(model.cursor.position),
-        note: model.note.clone(),
-        layout: format!("{}{}{separator}{debugger}{other}", model.views.name(), if lecture { LECTURE } else { "" }),
-        branch: model.pair.as_ref().map_or(0, |pair| pair.inspected as u32),
+        cursor: instant(run.cursor.time),
+        position: Some(run.cursor.position),
+        note: player.note.clone(),
+        layout,
+        branch: player.pair().map_or(0, |pair| pair.inspected as u32),
         digest: None,
     };
     Some(share::encode(&link))
+}
+
+/// Returns the run that a fragment opens, or the reason why it is invalid. Panics if it leads to another screen.
+#[cfg(test)]
+pub fn linked_run(fragment: &str) -> Result<LinkContent, String> {
+    match parse(fragment).target {
+        Target::Run(content) => Ok(content),
+        Target::InvalidRun(reason) => Err(reason),
+        _ => panic!("{fragment} is not a link to a run"),
+    }
 }

@@ -6,81 +6,71 @@
 //! The URL also tracks the page: edits immediately, and the cursor after a short delay. A reload therefore keeps the
 //! state, and Back returns to the previous run.
 
-use yew::prelude::*;
+use quorumscope_lab::protocols::ProtocolName;
 
-use super::{App, Message, challenge, learn};
 use crate::document::Document;
 use crate::js;
-use crate::link::{self, LinkContent};
+use crate::link::{self, Route, Target};
+use crate::model::challenge::ChallengeAction;
 use crate::model::cursor::CursorPosition;
+use crate::model::home::Home;
+use crate::model::lesson::LessonAction;
 use crate::model::pair::{PairAction, Side};
 use crate::model::selection::Views;
-use crate::model::{Action, Model, Notice};
-use crate::scenarios;
-use crate::source::live;
-use crate::words::notice;
+use crate::model::{Action, Effect, Model, Screen};
+
+#[cfg(test)]
+mod tests;
 
 /// The delay before the URL follows the cursor, in milliseconds. Browsers rate-limit history updates.
-const WRITE_DELAY_MS: i32 = 700;
+pub(super) const WRITE_DELAY_MS: i32 = 700;
+
+/// The session history of a tab. Native tests replace the browser's.
+pub(super) trait History {
+    /// The fragment of the current entry. It is empty if nothing follows the `#`.
+    fn fragment(&self) -> String;
+
+    /// Sets the fragment of the current entry, or of a new one.
+    fn set_fragment(&mut self, fragment: &str, is_new_entry: bool);
+}
+
+/// The history of the page's own tab.
+#[derive(Default)]
+pub(super) struct BrowserHistory;
+
+impl History for BrowserHistory {
+    fn fragment(&self) -> String {
+        js::fragment()
+    }
+
+    fn set_fragment(&mut self, fragment: &str, is_new_entry: bool) {
+        js::set_fragment(fragment, is_new_entry);
+    }
+}
 
 /// The state encoded in the URL, and any pending update.
 #[derive(Default)]
-pub(super) struct Address {
+pub(super) struct Address<H> {
+    history: H,
     written: Option<UrlState>,
     /// The fragment that the page last read or wrote.
     known: String,
-    /// The origin of the run that is being opened.
-    opening: Option<OpenedFrom>,
+    /// The update that is due once the requested run has opened.
+    opening: Option<Update>,
     /// If an update is scheduled, the URL's fragment at that time.
     scheduled_at: Option<String>,
-    /// The link to the run that the user left for a lesson.
-    left: Option<String>,
+    /// The fragment at which the user left the Laboratory.
+    laboratory: String,
     /// The last fragment written for a challenge.
     challenge: String,
-    /// The last shared fragment. The first screen keeps it in the URL only until its run moves on.
-    shared: Option<String>,
+    /// The first screen's protocol according to the URL. `None` if the URL is a share link.
+    protocol: Option<ProtocolName>,
 }
 
-impl Address {
-    fn read(&mut self) -> String {
-        self.known = js::fragment();
-        self.known.clone()
-    }
-
-    /// Sets the fragment, unless a followed link has changed it and its `hashchange` event has not arrived yet.
-    fn write(&mut self, fragment: &str, as_another: bool) {
-        if js::fragment() == self.known {
-            js::set_fragment(fragment, as_another);
-            self.read();
-        }
-    }
-
-    /// Whether the URL is out of date in more than the cursor position. An edit counts once its run has reached the
-    /// cursor.
-    fn lacks_edit(&self, model: &Model) -> bool {
-        let differs = |state: &UrlState| {
-            *state != UrlState { place: state.place, debugger: state.debugger.clone(), ..UrlState::of(model) }
-        };
-        model.has_arrived() && self.written.as_ref().is_some_and(differs)
-    }
-
-    /// Remembers the laboratory's run before a lesson replaces it.
-    fn leave(&mut self, model: &Model) {
-        if model.learning.is_none() && model.challenges.screen.is_none() {
-            self.left = link::make(model, false);
-        }
-    }
-
-    /// Returns the link to the previous run if `fragment` navigates back to the laboratory from a lesson, a
-    /// challenge or the first screen.
-    fn way_back(&self, fragment: &str, model: &Model, was_home: bool) -> Option<String> {
-        let is_away = was_home || model.learning.is_some() || model.challenges.screen.is_some();
-        if fragment == link::LABORATORY && is_away { self.left.clone() } else { None }
-    }
-}
-
-#[derive(Clone, PartialEq)]
+/// The state of a run or a lesson that the URL encodes.
+#[derive(PartialEq)]
 struct UrlState {
+    is_laboratory: bool,
     scenario: Document,
     place: CursorPosition,
     views: Views,
@@ -93,283 +83,196 @@ struct UrlState {
 
 impl UrlState {
     fn of(model: &Model) -> Self {
-        let Model { scenario, views, lecture, note, .. } = model;
-        let (scenario, note) = (scenario.clone(), note.clone());
-        let pair = model.pair.as_ref().map(|pair| (pair.other.scenario.clone(), pair.inspected));
+        let player = model.player();
         Self {
-            scenario,
-            place: model.cursor.place(),
-            views: *views,
-            lecture: *lecture,
-            note,
-            debugger: model.stepper_link(),
-            pair,
+            is_laboratory: model.is_laboratory(),
+            scenario: player.run().scenario.clone(),
+            place: player.run().cursor.place(),
+            views: player.views,
+            lecture: model.preferences.lecture,
+            note: player.note.clone(),
+            debugger: player.stepper_link(),
+            pair: player.pair().map(|pair| (pair.other.scenario.clone(), pair.inspected)),
         }
     }
 }
 
-/// How a run was opened.
+/// The change of the URL for a run that has opened.
 #[derive(Clone, Copy, PartialEq)]
-enum OpenedFrom {
-    /// From the URL, which therefore needs no update.
-    Address,
-    /// From within the page. The run gets its own entry in the browser history.
-    Page,
+enum Update {
+    /// None, because the run came from the URL.
+    Keep,
+    /// The run's link replaces a URL that only names its screen.
+    Replace,
+    /// The run was opened from within the page, and gets its own entry in the history.
+    Push,
 }
 
-impl App {
-    /// Opens the run or the lesson in the URL, or else the first screen.
-    pub(super) fn open_from_url(&mut self, context: &Context<Self>) {
-        let fragment = self.address.read();
-        if self.show_home(context, &fragment) {
-            return;
-        }
-        if challenge::is_addressed(&fragment) {
-            return self.show_challenge(context, &fragment);
-        }
-        match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
-            Some(Ok(opened)) => self.show(context, opened),
-            Some(Err(reason)) => {
-                self.show(context, LinkContent::of(scenarios::first()));
-                self.notify(notice::and(&reason, notice::FIRST_INSTEAD), true);
-            }
-            None => self.show_lesson(context, &fragment),
-        }
-    }
-
-    fn show_lesson(&mut self, context: &Context<Self>, fragment: &str) {
-        // The header's `#learn` link opens the list. Rewrite the URL so that the link works a second time.
-        let lists = fragment == "#learn";
-        self.address.opening = Some(OpenedFrom::Address);
-        self.open_lesson(context, fragment);
-        if lists {
-            (self.address.opening, self.address.written) = (None, None);
-        }
-    }
-
-    fn show_challenge(&mut self, context: &Context<Self>, fragment: &str) {
-        self.address.opening = Some(OpenedFrom::Address);
-        self.open_challenge(context, fragment);
-    }
-
-    /// Writes the open challenge and its moves to the URL if they have changed. The cursor is not part of that link.
-    fn sync_challenge_url(&mut self) {
-        let Some(fragment) = link::make(&self.model, self.model.lecture) else { return };
-        let opening = self.address.opening.take();
-        if opening.is_some() || fragment != self.address.challenge {
-            self.address.write(&fragment, opening == Some(OpenedFrom::Page));
-            self.address.challenge = fragment;
-        }
-    }
-
-    /// Opens the run in the URL after a `hashchange` event. Undo restores the previous run.
-    pub(super) fn on_url_change(&mut self, context: &Context<Self>) {
+impl<H: History> Address<H> {
+    /// Reads the URL, on load or after a `hashchange` event.
+    pub(super) fn read(&mut self, model: &Model) -> Route {
         // Back can restore the fragment at which an update was scheduled. The update would then overwrite that entry.
-        self.address.scheduled_at = None;
-        let mut fragment = self.address.read();
-        let live = !self.model.offers.past || live::Attachment::from_fragment(&fragment).is_some();
-        if live {
-            // A live cluster needs another source, and the page chooses its source only when it loads.
-            js::reload();
-            return;
+        self.scheduled_at = None;
+        self.remember_laboratory(model);
+        self.known = self.history.fragment();
+        let mut route = link::parse(&self.known);
+        // The link lacks the undo history and a trace file's records, which the Laboratory still has.
+        if matches!(route.target, Target::Run(_)) && !model.is_laboratory() && self.known == self.laboratory {
+            route.target = Target::Return;
         }
-        let was_home = self.model.leave_home();
-        // A run that the visitor has only watched must not replace one that they have worked on.
-        let keeps_earlier_run = was_home && !self.model.has_visitor_faults() && self.address.left.is_some();
-        if was_home && fragment == link::LABORATORY && !keeps_earlier_run {
-            return self.continue_in_laboratory();
-        }
-        self.model.playing &= !was_home;
-        if !keeps_earlier_run {
-            self.leave_for_lesson();
-        }
-        if challenge::is_addressed(&fragment) {
-            return self.show_challenge(context, &fragment);
-        }
-        if let Some(left) = self.address.way_back(&fragment, &self.model, was_home) {
-            self.address.write(&left, false);
-            fragment = left;
-        }
-        self.model.notice = None;
-        if self.show_home(context, &fragment) {
-            // The first screen has taken over the Laboratory's run, so there is no other one to return to.
-            if self.model.computing().is_none() {
-                self.address.left = None;
+        route
+    }
+
+    /// Shows a route that [`Self::read`] has returned.
+    pub(super) fn open(&mut self, model: &mut Model, route: Route) -> Vec<Effect> {
+        let has_run = model.home().is_some() || !model.laboratory.player.run().is_empty();
+        match route.target {
+            Target::Home { protocol, .. } => {
+                self.opening = None;
+                self.protocol = Some(protocol.unwrap_or(Home::FIRST_PROTOCOL));
             }
+            Target::Laboratory if has_run && !model.is_laboratory() => self.opening = Some(Update::Replace),
+            // The header's link must work a second time, to open the list.
+            Target::Return | Target::Lessons => self.opening = Some(Update::Replace),
+            _ => self.opening = Some(Update::Keep),
+        }
+        model.navigate(route)
+    }
+
+    /// Records the current state in the history if `action` opens something else, so that Back returns to it.
+    pub(super) fn before_action(&mut self, model: &Model, action: &Action) {
+        let is_new_page = matches!(
+            action,
+            Action::Open { .. }
+                | Action::Trace(_)
+                | Action::RunAgain
+                | Action::Challenge(ChallengeAction::Open(..))
+                | Action::Learn(LessonAction::Open(..) | LessonAction::Leave)
+                | Action::Pair(PairAction::Open(_) | PairAction::Keep(_))
+        );
+        if !is_new_page {
             return;
         }
-        match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
-            Some(Ok(opened)) => self.show(context, opened),
-            // No run has opened yet that could stay open.
-            Some(Err(_)) if self.model.scenario.is_empty() => self.open_from_url(context),
-            Some(Err(reason)) => self.notify(notice::and(&reason, notice::GOES_ON), true),
-            None => self.show_lesson(context, &fragment),
+        if self.opening.is_none() && has_moment(model) {
+            self.write_state(model, false);
+            self.opening = Some(Update::Push);
+        } else if matches!(model.screen, Screen::Home(_) | Screen::ChallengeList(_)) {
+            self.written = None;
+            self.opening = Some(Update::Push);
+        }
+        self.remember_laboratory(model);
+    }
+
+    fn remember_laboratory(&mut self, model: &Model) {
+        if model.is_laboratory() {
+            self.laboratory.clone_from(&self.known);
         }
     }
 
-    /// Gives the first screen's run, which stays open, its link.
-    fn continue_in_laboratory(&mut self) {
-        self.address.opening = None;
-        self.address.written = None;
-        if self.is_addressed() {
-            self.write_url(false);
+    /// Updates the URL after a change of the model. Returns true if the caller must call [`Self::on_timer`] after
+    /// [`WRITE_DELAY_MS`].
+    pub(super) fn sync(&mut self, model: &Model) -> bool {
+        match &model.screen {
+            Screen::Home(home) => self.sync_home(model, home),
+            Screen::Challenge(_) | Screen::ChallengeList(_) => self.sync_challenge(model),
+            Screen::Lesson(_) | Screen::Laboratory => return has_moment(model) && self.sync_moment(model),
+        }
+        false
+    }
+
+    /// Writes the first screen's protocol. A shared moment stays in the URL until the run moves on.
+    fn sync_home(&mut self, model: &Model, home: &Home) {
+        let is_at_shared_moment = self.protocol.is_none() && !home.player.playback.playing;
+        if !is_at_shared_moment && self.protocol != Some(home.protocol) {
+            self.protocol = Some(home.protocol);
+            self.write_link(model, false);
         }
     }
 
-    /// Writes a link to the current moment to the URL and copies it to the clipboard.
-    pub(super) fn share(&mut self, context: &Context<Self>, lecture: bool) {
-        // The dialog offers no link for a run without a scenario.
-        let Some(fragment) = link::make(&self.model, lecture) else { return };
-        self.address.write(&fragment, false);
-        self.address.written = Some(UrlState::of(&self.model));
-        self.address.shared = Some(fragment);
-        let link = context.link().clone();
-        js::copy(js::address(), move |copied| {
-            let text = if copied { notice::COPIED } else { notice::NOT_COPIED };
-            let notice = Notice { text: text.into(), bad: false, undo: false };
-            link.send_message(Message::Action(Action::Notice(Some(notice))));
-        });
-    }
-
-    /// Records the current state in the history before the page opens another run, so that Back returns to it.
-    pub(super) fn leave_in_history(&mut self) {
-        if self.address.opening.is_none() && self.is_addressed() {
-            self.write_url(false);
-            self.address.opening = Some(OpenedFrom::Page);
+    /// Writes the open challenge and its moves if they have changed. The cursor is not part of that link.
+    fn sync_challenge(&mut self, model: &Model) {
+        let Some(fragment) = link::make(model, model.preferences.lecture) else { return };
+        let opening = self.opening.take();
+        if opening.is_some() || fragment != self.challenge {
+            self.write(&fragment, opening == Some(Update::Push));
+            self.challenge = fragment;
+            self.written = None;
         }
     }
 
-    /// Remembers the open run, so that the header's link returns to it from a lesson or a challenge.
-    pub(super) fn leave_for_lesson(&mut self) {
-        if self.is_addressed() {
-            self.address.leave(&self.model);
-        }
-    }
-
-    /// Updates the URL now, or schedules an update.
-    pub(super) fn sync_url(&mut self, context: &Context<Self>) {
-        if self.model.challenges.screen.is_some() {
-            return self.sync_challenge_url();
-        }
-        if self.model.playing
-            && let Some(shared) = self.address.shared.take()
-            && self.model.home.is_some()
-            && shared == js::fragment()
-        {
-            self.address.write("#", false);
-        }
-        if !self.is_addressed() {
-            return;
-        }
-        match self.address.opening.take() {
-            Some(OpenedFrom::Address) => self.address.written = Some(UrlState::of(&self.model)),
-            Some(OpenedFrom::Page) => self.write_url(true),
-            None if self.address.lacks_edit(&self.model) => self.write_url(false),
-            None if self.address.scheduled_at.is_some()
-                || self.address.written.as_ref() == Some(&UrlState::of(&self.model)) => {}
+    /// Writes a new run or an edit now. Returns true if it has scheduled an update for a smaller change.
+    fn sync_moment(&mut self, model: &Model) -> bool {
+        match self.opening.take() {
+            Some(Update::Keep) => self.written = Some(UrlState::of(model)),
+            Some(Update::Replace) => {
+                self.written = None;
+                self.write_state(model, false);
+            }
+            Some(Update::Push) => self.write_state(model, true),
+            None if self.lacks_edit(model) => self.write_state(model, false),
+            None if self.scheduled_at.is_some() || self.written == Some(UrlState::of(model)) => {}
             None => {
-                self.address.scheduled_at = Some(js::fragment());
-                let link = context.link().clone();
-                js::after(WRITE_DELAY_MS, move || link.send_message(Message::WriteAddress));
+                self.scheduled_at = Some(self.history.fragment());
+                return true;
             }
         }
+        false
     }
 
-    /// Writes the current state to the URL if it has changed.
-    pub(super) fn write_url_now(&mut self) {
+    /// Whether the URL is out of date in more than the cursor position. An edit counts once its run has reached the
+    /// cursor.
+    fn lacks_edit(&self, model: &Model) -> bool {
+        let Some(written) = &self.written else { return false };
+        model.run().has_arrived()
+            && *written != UrlState { place: written.place, debugger: written.debugger.clone(), ..UrlState::of(model) }
+    }
+
+    /// Performs the update that [`Self::sync`] has scheduled.
+    pub(super) fn on_timer(&mut self, model: &Model) {
         // A followed link changes the fragment before its `hashchange` event arrives, and must not be overwritten.
-        let is_unchanged = self.address.scheduled_at.take() == Some(js::fragment());
-        if is_unchanged && self.is_addressed() && self.address.opening.is_none() {
-            self.write_url(false);
+        let is_unchanged = self.scheduled_at.take() == Some(self.history.fragment());
+        if is_unchanged && has_moment(model) && self.opening.is_none() {
+            self.write_state(model, false);
         }
     }
 
-    /// Whether the current run can be encoded in the URL.
-    fn is_addressed(&self) -> bool {
-        if self.model.is_embedded {
-            return false;
-        }
-        let is_open = self.model.computing().is_none() && self.model.pair.as_ref().is_none_or(|pair| pair.is_open());
-        self.model.home.is_none() && self.model.offers.past && is_open && !self.model.cursor.view.nodes.is_empty()
+    /// Writes a link to the current moment. Returns false for a run without a scenario, which has no link.
+    pub(super) fn share(&mut self, model: &Model, lecture: bool) -> bool {
+        let Some(fragment) = link::share(model, lecture) else { return false };
+        self.write(&fragment, false);
+        self.written = Some(UrlState::of(model));
+        self.protocol = None;
+        true
     }
 
-    fn write_url(&mut self, as_another: bool) {
-        let state = Some(UrlState::of(&self.model));
-        if self.address.written != state {
-            self.address.written = state;
-            // A trace without a scenario has no link, so the URL stays unchanged.
-            if let Some(fragment) = link::make(&self.model, self.model.lecture) {
-                self.address.write(&fragment, as_another);
-            }
+    /// Writes the state of a run or a lesson if it has changed.
+    fn write_state(&mut self, model: &Model, is_new_entry: bool) {
+        let state = Some(UrlState::of(model));
+        if self.written != state {
+            self.written = state;
+            self.write_link(model, is_new_entry);
         }
     }
 
-    pub(super) fn show(&mut self, context: &Context<Self>, opened: LinkContent) {
-        let LinkContent { scenario, cursor: place, views, lecture, note, pair, debugger, breakpoint, other_engine } =
-            opened;
-        self.address.opening = Some(OpenedFrom::Address);
-        let action = match place {
-            Some(place) => Action::Return { scenario, place },
-            None => Action::Open { scenario, at: None },
-        };
-        self.dispatch(context, action);
-        if let Some((other, side)) = pair {
-            self.dispatch(context, Action::Pair(PairAction::Beside(other, side)));
+    /// Writes the model's link. A trace without a scenario has none, so the URL stays unchanged.
+    fn write_link(&mut self, model: &Model, is_new_entry: bool) {
+        if let Some(fragment) = link::make(model, model.preferences.lecture) {
+            self.write(&fragment, is_new_entry);
         }
-        (self.model.views, self.model.note) = (views, note);
-        self.model.set_lecture_from_link(lecture);
-        self.model.open_stepper_link(&debugger);
-        if let Some(rule) = breakpoint {
-            self.model.open_at_rule(&rule);
-        }
-        if other_engine {
-            self.notify(notice::OTHER_ENGINE.into(), true);
+    }
+
+    /// Sets the fragment, unless a followed link has changed it and its `hashchange` event has not arrived yet.
+    fn write(&mut self, fragment: &str, is_new_entry: bool) {
+        if self.history.fragment() == self.known {
+            self.history.set_fragment(fragment, is_new_entry);
+            self.known = self.history.fragment();
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use quorumscope_core::record::Command;
-    use quorumscope_core::types::NodeId;
-
-    use super::*;
-    use crate::model::lesson::LessonAction;
-    use crate::model::tests::Page;
-
-    const CRASH: Action = Action::Act(Command::Crash(NodeId(1)));
-
-    #[test]
-    fn only_edits_update_url_immediately() {
-        let mut page = Page::open();
-        let mut address = Address { written: Some(UrlState::of(&page.model)), ..Address::default() };
-        page.run(Action::Seek(400_000.0));
-        assert!(!address.lacks_edit(&page.model));
-        for edit in [CRASH, Action::Undo, Action::Views(Views::Log)] {
-            page.run(edit.clone());
-            assert!(address.lacks_edit(&page.model), "{edit:?}");
-            address.written = Some(UrlState::of(&page.model));
-        }
-    }
-
-    #[test]
-    fn leaving_lesson_restores_previous_run() {
-        let (mut page, mut address) = (Page::open(), Address::default());
-        page.run(CRASH);
-        let left = (page.model.scenario.clone(), Some(page.model.cursor.place()));
-        address.leave(&page.model);
-        assert_eq!(
-            address.way_back(link::LABORATORY, &page.model, false),
-            None,
-            "Back to the first scenario opens that"
-        );
-        page.run(Action::Learn(LessonAction::Resume));
-        address.leave(&page.model);
-        assert_eq!(address.way_back("#learn", &page.model, false), None);
-        assert_eq!(Address::default().way_back(link::LABORATORY, &page.model, false), None);
-        let link = address.way_back(link::LABORATORY, &page.model, false).expect("a run was left");
-        let opened = link::open(&link).expect("a link").expect("it opens");
-        assert_eq!(opened.scenario, left.0);
-        assert_eq!(opened.cursor.map(|place| place.position), left.1.map(|place| place.position));
-    }
+/// Whether the page shows a moment of a run that the URL can encode.
+fn has_moment(model: &Model) -> bool {
+    let player = model.player();
+    let is_open = !player.is_computing() && player.pair().is_none_or(|pair| pair.is_open());
+    model.home().is_none() && !player.run().is_live() && is_open && !player.run().cursor.view.nodes.is_empty()
 }

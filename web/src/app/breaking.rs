@@ -15,7 +15,11 @@ use crate::words;
 impl App {
     /// Returns the props for the current run's rule switches.
     pub(super) fn switches(&self) -> Switches {
-        Switches { scenario: self.model.scenario.clone(), movable: self.model.has_switches(), on: self.on.clone() }
+        Switches {
+            scenario: self.model.run().scenario.clone(),
+            movable: self.model.run().has_switches(),
+            on: self.on.clone(),
+        }
     }
 
     /// Renders the toolbar button that opens the rule list.
@@ -28,23 +32,24 @@ impl App {
                 Callback::from(|_| js::dialog::open(rules::LIST)),
             )
         };
-        html! { if self.model.has_switches() { { part((), button) } } }
+        html! { if self.model.run().has_switches() { { part((), button) } } }
     }
 
     /// Renders the status bar below the stage and the rule list dialog.
     pub(super) fn rules_strip(&self) -> Html {
-        let (search, pin) = (self.model.active_search().cloned(), self.model.pin().cloned());
-        let reached = pin.as_ref().map_or(0, |pin| pin.captions_by(self.model.cursor.time));
+        let search = self.model.laboratory.active_search().cloned();
+        let pin = self.model.laboratory.pin().cloned();
+        let reached = pin.as_ref().map_or(0, |pin| pin.captions_by(self.model.run().cursor.time));
         let props = StripProps { switches: self.switches(), search, pin, reached };
         // In a comparison, the titles already show the differing rules and the violated properties.
-        let has_strip = self.model.pair.is_none() || props.search.is_some();
+        let has_strip = self.model.player().pair().is_none() || props.search.is_some();
         html! { <>if has_strip { { part(props, rules::strip) } }{ part(self.switches(), rules::list) }</> }
     }
 
     /// Starts a timer or a download for the search with this number.
-    pub(super) fn run_search_task(&self, number: u32, chore: SearchTask) {
+    pub(super) fn run_search_task(&self, number: u32, task: SearchTask) {
         let on = self.on.reform(Action::Break);
-        match chore {
+        match task {
             SearchTask::Wake(after_ms) => js::after(after_ms, move || on.emit(SearchAction::Elapsed(number, after_ms))),
             SearchTask::Fetch(address) => wasm_bindgen_futures::spawn_local(async move {
                 on.emit(SearchAction::Fetched(number, js::files::fetch(&address).await));

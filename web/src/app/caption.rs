@@ -33,29 +33,30 @@ impl App {
     /// The caption below the picture, with the note and the notice.
     pub(super) fn caption(&self) -> Html {
         let model = &self.model;
-        let choosing = matches!(model.tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
-        let instead = match model.computing() {
+        let choosing = matches!(model.player().tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
+        let instead = match model.player().computing() {
             Some(computing) => Some(words::computing(&computing)),
-            None if !choosing && let Some(age) = model.age() => Some(age),
+            None if !choosing && let Some(age) = model.laboratory.age() => Some(age),
             None if choosing => None,
-            None if let Some(caption) = model.step_caption() => Some(literal(&caption)),
-            None if model.is_projector() && model.follows_stream() => {
-                model.has_native_node().then(|| words::live::SCAN.into())
+            None if let Some(caption) = model.player().step_caption() => Some(literal(&caption)),
+            None if model.is_projector() && model.player().follows_stream() => {
+                model.laboratory.has_native_node().then(|| words::live::SCAN.into())
             }
             None => {
-                let silence = || model.is_fast_forwarding().then(|| hints::SILENCE.into());
+                let silence = || model.player().is_fast_forwarding().then(|| hints::SILENCE.into());
                 model
+                    .laboratory
                     .first_suggestion()
                     .map(Into::into)
-                    .or_else(|| model.sentence().map(|told| literal(&told)))
+                    .or_else(|| model.sentence().map(literal))
                     .or_else(silence)
             }
         };
         let props = HintProps {
-            view: model.cursor.view.clone(),
-            playing: model.playing,
+            view: model.run().cursor.view.clone(),
+            playing: model.player().playback.playing,
             choosing,
-            offers: model.offered(),
+            offers: model.run().offered(),
             instead,
         };
         html! { <div class="caption">{ self.docked_menu() }{ self.note() }{ part(props, hint_line) }{ self.notice() }</div> }
@@ -63,13 +64,13 @@ impl App {
 
     /// The speed of a live view, and the switch of its demo client.
     pub(super) fn live_status(&self) -> Html {
-        let Some(status) = self.model.live_status() else { return Html::default() };
+        let Some(status) = self.model.laboratory.live_status(&self.model.preferences) else { return Html::default() };
         part((status, self.on.clone()), live_status::live_status)
     }
 
     /// What the honest nodes have rejected and, on a projector, the students' requests.
     pub(super) fn tab_activity(&self) -> Html {
-        let view = &self.model.cursor.view;
+        let view = &self.model.run().cursor.view;
         html! {
             <>
                 if !view.tabs.rejections.is_empty() { { part(view.clone(), activity::rejections) } }
@@ -80,19 +81,19 @@ impl App {
 
     /// Renders the page that prompts for the link to a live cluster.
     pub(super) fn connect_page(&self) -> Html {
-        let problem = self.model.notice.as_ref().map(|notice| notice.text.clone()).unwrap_or_default();
+        let problem = self.model.player().notice.as_ref().map(|notice| notice.text.clone()).unwrap_or_default();
         html! { <div class={classes!("app", self.viewport().names())}>{ self.top(false) }<Door {problem} /></div> }
     }
 
     /// The note attached to a share link, until the user closes it.
     pub(super) fn note(&self) -> Html {
-        if self.model.note.is_empty() {
+        if self.model.player().note.is_empty() {
             return Html::default();
         }
         let close = emits(&self.on, Action::Note(String::new()));
         html! {
             <aside class="from-link" aria-label={share::FROM_LINK} data-testid="shared-note">
-                <span>{ &self.model.note }</span>
+                <span>{ &self.model.player().note }</span>
                 <button class="square small" data-testid="note-close" aria-label={inspect::CLOSE} onclick={close}>{ glyph(Icon::Close) }</button>
             </aside>
         }
@@ -100,13 +101,13 @@ impl App {
 
     /// The current notice.
     pub(super) fn notice(&self) -> Html {
-        let Some(notice) = &self.model.notice else { return Html::default() };
+        let Some(notice) = &self.model.player().notice else { return Html::default() };
         let send = |action: Action| emits(&self.on, action);
         html! {
             <div class={classes!("notice", notice.bad.then_some("bad"))} role="status" data-testid="notice">
                 <span>{ &notice.text }</span>
-                if notice.undo && self.model.can_undo() { <button onclick={send(Action::Undo)}>{ act::UNDO }</button> }
-                if notice.undo && self.model.before().is_some() {
+                if notice.undo && self.model.player().can_undo() { <button onclick={send(Action::Undo)}>{ act::UNDO }</button> }
+                if notice.undo && self.model.player().before().is_some() {
                     <button data-testid="compare-futures" onclick={send(Action::Pair(PairAction::Open(CompareWith::Before)))}>{ words::pair::BOTH_FUTURES }</button>
                 }
                 <button class="square small" data-testid="notice-close" aria-label={inspect::CLOSE} onclick={send(Action::Notice(None))}>{ glyph(Icon::Close) }</button>
@@ -116,8 +117,8 @@ impl App {
 
     /// Starts the timeout of a new notice.
     pub(super) fn start_notice_timer(&mut self, context: &Context<Self>) {
-        if self.last_notice.0 != self.model.notice {
-            self.last_notice = (self.model.notice.clone(), self.last_notice.1.wrapping_add(1));
+        if self.last_notice.0 != self.model.player().notice {
+            self.last_notice = (self.model.player().notice.clone(), self.last_notice.1.wrapping_add(1));
             if self.last_notice.0.is_some() {
                 dismiss_later(context, self.last_notice.1, NOTICE_MS);
             }
@@ -127,13 +128,13 @@ impl App {
     /// Dismisses notice `number` after its timeout if it is still shown and is neither hovered nor focused.
     pub(super) fn dismiss(&mut self, context: &Context<Self>, number: u32) {
         // If the connection to a live cluster failed, keep the notice, which gives the reason.
-        if self.last_notice.1 != number || self.model.is_outside() {
+        if self.last_notice.1 != number || self.model.run().has_failed_to_connect() {
             return;
         }
         if js::exists(IN_USE) {
             dismiss_later(context, number, RECHECK_MS);
         } else {
-            self.model.notice = None;
+            self.model.player_mut().notice = None;
         }
     }
 }

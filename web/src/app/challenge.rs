@@ -3,19 +3,18 @@
 use std::sync::Arc;
 
 use quorumscope_figure::Panel;
-use quorumscope_figure::challenges::{Challenge, link};
+use quorumscope_figure::challenges::Challenge;
 use yew::prelude::*;
 
 use super::App;
 use crate::js;
-use crate::link::LESSON_LECTURE;
-use crate::model::challenge::{ChallengeAction, Game};
+use crate::model::challenge::{ChallengeAction, ChallengeScreen};
 use crate::model::{Action, Notice};
 use crate::parts::challenge::{ListProps, PanelProps, list, panel};
 use crate::parts::emits;
 use crate::parts::glossary::Glossary;
 use crate::parts::part::part;
-use crate::words::{challenge as words, learn, notice, regions};
+use crate::words::{challenge as words, learn, regions};
 
 /// The storage key of the solved challenges.
 pub(super) const SOLVED: &str = "quorumscope.challenges";
@@ -28,47 +27,27 @@ pub(super) fn opening(name: &str, text: &str) -> Action {
     }
 }
 
-/// Whether a URL fragment refers to the challenges.
-pub(super) fn is_addressed(fragment: &str) -> bool {
-    fragment.trim_end_matches(LESSON_LECTURE) == link::LIST || fragment.starts_with(link::PREFIX)
-}
-
 impl App {
-    /// Opens the challenge in a URL fragment, or else the list.
-    pub(super) fn open_challenge(&mut self, context: &Context<Self>, fragment: &str) {
-        // The links between challenges must not end a lecture.
-        self.model.lecture |= fragment.ends_with(LESSON_LECTURE);
-        self.model.notice = None;
-        let action = match fragment.starts_with(link::PREFIX).then(|| link::open(fragment)) {
-            Some(Ok((challenge, moves))) => ChallengeAction::Open(challenge, moves.into()),
-            Some(Err(reason)) => {
-                self.notify(notice::and(&reason, words::CHOOSE), true);
-                ChallengeAction::List
-            }
-            None => ChallengeAction::List,
-        };
-        self.dispatch(context, Action::Challenge(action));
-    }
-
-    /// Renders the whole page while a challenge or the list is open.
-    pub(super) fn challenge_screen(&self) -> Html {
-        let (model, viewport) = (&self.model, self.viewport());
+    /// Renders the whole page for a challenge, or for the list without one.
+    pub(super) fn challenge_screen(&self, challenge: Option<&ChallengeScreen>) -> Html {
+        let model = &self.model;
+        let viewport = self.viewport();
         let class = classes!(
             "app",
             "learning",
             "challenges",
             viewport.names(),
-            model.lecture.then_some("lecture"),
-            model.playing.then_some("playing")
+            model.preferences.lecture.then_some("lecture"),
+            model.player().playback.playing.then_some("playing")
         );
-        let style = model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale));
+        let style = model.preferences.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale));
         html! {
             <div key="challenges" {class} {style} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
                 { self.top(false) }
-                if let Some(game) = model.challenges.game() { { self.game(game) } } else {
+                if let Some(challenge) = challenge { { self.game(challenge) } } else {
                     <main key="list" class="lessons" inert={model.blank} aria-label={words::CHALLENGES}>
                         { self.notice() }
-                        { part(ListProps { solved: model.challenges.solved.clone(), files: self.files.clone() }, list) }
+                        { part(ListProps { solved: model.preferences.solved.clone(), files: self.files.clone() }, list) }
                     </main>
                 }
                 { self.side_panel() }
@@ -81,37 +60,42 @@ impl App {
     /// Whether a challenge's logs are drawn next to their nodes, because a phone has no space for the table. A hard
     /// challenge needs the space for its messages on a projector too.
     pub(super) fn has_logs_at_nodes(&self) -> bool {
-        let Some(game) = self.model.challenges.game() else { return false };
+        let Some(game) = self.model.game() else { return false };
         if game.challenge.is_hard() {
             return game.challenge.show.below.is_some() && !self.viewport().is_roomy();
         }
         self.viewport().is_phone() && game.challenge.show.below == Some(Panel::Logs)
     }
 
-    fn game(&self, game: &Game) -> Html {
-        let (model, show) = (&self.model, &game.challenge.show);
-        let (finished, inert) = (model.finished_turns(), model.blank);
+    fn game(&self, screen: &ChallengeScreen) -> Html {
+        let model = &self.model;
+        let game = &screen.game;
+        let show = &game.challenge.show;
+        let finished = screen.finished_turns();
+        let inert = model.blank;
         let has_space = self.viewport().has_two() || !self.viewport().is_phone();
         let has_table = show.below.is_some() && has_space && !self.has_logs_at_nodes();
-        let props = PanelProps { game: game.clone(), finished, selected: model.selected_nodes(), on: self.on.clone() };
+        let props =
+            PanelProps { game: game.clone(), finished, selected: model.player().selected_nodes(), on: self.on.clone() };
         html! {
             <>
                 // The key resets the scroll position for each challenge.
-                <section key={model.run} class="slide" tabindex="-1" {inert} aria-label={words::PANEL}>{ part(props, panel) }</section>
-                <main key="stage" ref={self.stage.clone()} class="stage" {inert} aria-busy={(!model.has_arrived()).to_string()} aria-label={regions::STAGE}>
+                <section key={model.player().run_number} class="slide" tabindex="-1" {inert} aria-label={words::PANEL}>{ part(props, panel) }</section>
+                <main key="stage" ref={self.stage.clone()} class="stage" {inert} aria-busy={(!model.run().has_arrived()).to_string()} aria-label={regions::STAGE}>
                     <div class="ring-box">
-                        <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
-                        <div class="caption">{ self.turn_caption(game, finished) }{ self.notice() }</div>
+                        <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model.run(), &self.on) }</div>
+                        <div class="caption">{ self.turn_caption(screen, finished) }{ self.notice() }</div>
                     </div>
-                    if has_table { { self.lesson_table(show, self.viewport().table_size(show, &model.cursor.view, self.stage_width)) } }
+                    if has_table { { self.lesson_table(show, self.viewport().table_size(show, &model.run().cursor.view, self.stage_width)) } }
                 </main>
             </>
         }
     }
 
     /// Renders the latest move, its outcome, and the button that skips or replays it.
-    fn turn_caption(&self, game: &Game, finished: usize) -> Html {
-        if let Some(text) = self.model.step_caption() {
+    fn turn_caption(&self, screen: &ChallengeScreen, finished: usize) -> Html {
+        let game = &screen.game;
+        if let Some(text) = self.model.player().step_caption() {
             return html! { <p class="hint" data-testid="hint">{ text }</p> };
         }
         let moves = &game.attempt.moves;
@@ -134,7 +118,7 @@ impl App {
             <div class="turn">
                 <p class="hint" aria-live="polite" data-testid="hint">
                     <b>{ title }</b>{ " " }
-                    <span>{ self.model.turn_outcome().unwrap_or_default() }</span>
+                    <span>{ screen.turn_outcome().unwrap_or_default() }</span>
                 </p>
                 <button data-testid="skip" onclick={emits(&self.on, Action::Challenge(action))}>{ text }</button>
             </div>

@@ -14,13 +14,11 @@ use super::App;
 use crate::document::Document;
 use crate::js::embed::Host;
 use crate::lessons::{self, Lesson};
-use crate::link::LinkContent;
-use crate::model::Action;
-use crate::model::challenge::ChallengeAction;
+use crate::link::{self, LinkContent, Route, Target};
 use crate::model::cursor::CursorPosition;
-use crate::model::home::{HomeAction, PROTOCOLS};
-use crate::model::lesson::{LessonAction, LessonState, Phase};
+use crate::model::lesson::{LessonState, Phase};
 use crate::model::selection::Sheet;
+use crate::model::{Action, Screen};
 use crate::scenarios;
 use crate::words::stepper as words;
 
@@ -43,7 +41,7 @@ fn is_file(source: &str) -> bool {
 }
 
 /// Opens a built-in lesson as a custom one, which has no neighbours in the course and stores no progress.
-fn lesson(source: &str) -> Result<Action, String> {
+fn lesson(source: &str) -> Result<Target, String> {
     let (text, page) = if is_file(source) {
         (source.to_owned(), 0)
     } else {
@@ -51,26 +49,23 @@ fn lesson(source: &str) -> Result<Action, String> {
         (named.file.text.clone(), page)
     };
     let lesson = Lesson::read(&text).map_err(|error| error.to_string())?;
-    Ok(Action::Learn(LessonAction::Open(Arc::new(lesson), page)))
+    Ok(Target::Lesson(Arc::new(lesson), page))
 }
 
-fn challenge(source: &str) -> Result<Action, String> {
+fn challenge(source: &str) -> Result<Target, String> {
     let challenge = if is_file(source) {
         Arc::new(Challenge::read(source).map_err(|error| error.to_string())?)
     } else {
         let link = format!("{}{source}", challenges::link::PREFIX);
         challenges::link::open(&link)?.0
     };
-    Ok(Action::Challenge(ChallengeAction::Open(challenge, String::new())))
+    Ok(Target::Challenge(challenge, String::new()))
 }
 
 /// Returns the first screen's scenario with the host's `protocol`, `nodes` and `seed`.
 fn cluster(host: &Host) -> Result<Scenario, String> {
-    let protocol = host.option("protocol");
-    let Some((_, template)) = PROTOCOLS.iter().find(|(name, _)| name.name() == protocol) else {
-        return Err(unknown("protocol", &protocol, PROTOCOLS.iter().map(|(name, _)| name.name()).collect::<Vec<_>>()));
-    };
-    let mut text = (*template).to_owned();
+    let (_, template) = link::home_protocol(&host.option("protocol"))?;
+    let mut text = template.to_owned();
     for key in ["nodes", "seed"] {
         let value = host.option(key);
         if !value.is_empty() {
@@ -112,7 +107,7 @@ fn debugged_run(source: &str, host: &Host) -> Result<LinkContent, String> {
 impl App {
     /// Opens the host's content at its start, or reports why it cannot open.
     pub(super) fn open_embedded(&mut self, context: &Context<Self>, host: &Host) {
-        self.model.is_embedded = true;
+        self.model.preferences.is_embedded = true;
         match self.open_content(context, host) {
             Ok(()) => self.report_to_host(),
             Err(message) => host.fail(&message),
@@ -121,17 +116,17 @@ impl App {
 
     fn open_content(&mut self, context: &Context<Self>, host: &Host) -> Result<(), String> {
         let source = host.option("source");
-        match host.option("kind").as_str() {
-            "lesson" => self.dispatch(context, lesson(&source)?),
-            "challenge" => self.dispatch(context, challenge(&source)?),
-            "debugger" => {
-                self.show(context, debugged_run(&source, host)?);
-                self.model.sheet = Some(Sheet::Debugger);
-            }
-            _ => {
-                self.model.home_scenario = Some(cluster(host)?.into());
-                self.dispatch(context, Action::Home(HomeAction::Enter));
-            }
+        let kind = host.option("kind");
+        let target = match kind.as_str() {
+            "lesson" => lesson(&source)?,
+            "challenge" => challenge(&source)?,
+            "debugger" => Target::Run(debugged_run(&source, host)?),
+            _ => Target::Home { protocol: None, template: Some(cluster(host)?.into()) },
+        };
+        let effects = self.model.navigate(Route { target, lecture: false });
+        self.perform(context, effects);
+        if kind == "debugger" {
+            self.model.player_mut().sheet = Some(Sheet::Debugger);
         }
         Ok(())
     }
@@ -139,17 +134,17 @@ impl App {
     /// Responds to a method of the element with the cluster's state. The element executes `reset` by a reload.
     pub(super) fn call_from_host(&mut self, context: &Context<Self>, method: &str) {
         let Some(host) = &context.props().host else { return };
-        if matches!((method, self.model.playing), ("play", false) | ("pause", true)) {
+        if matches!((method, self.model.player().playback.playing), ("play", false) | ("pause", true)) {
             self.dispatch(context, Action::TogglePlay);
         }
         self.report_to_host();
-        host.respond(&cluster_json(&self.model.cursor.view));
+        host.respond(&cluster_json(&self.model.run().cursor.view));
     }
 
     /// Reports the answer that a lesson has just revealed, unless the reader only watched.
     pub(super) fn report_answer(&self) {
         if let Some(Embedding { host, .. }) = &self.embedding
-            && let Some(LessonState { lesson, page, chosen: Some(choice), phase, .. }) = &self.model.learning
+            && let Some(LessonState { lesson, page, chosen: Some(choice), phase, .. }) = self.model.lesson()
         {
             let is_correct = *phase == Phase::Answered(Some(*choice));
             host.answered(&lesson.file.name, page + 1, lesson.slides.len(), choice + 1, is_correct);
@@ -161,26 +156,29 @@ impl App {
         let Some(embedding) = &mut self.embedding else { return };
         let model = &self.model;
         let host = &embedding.host;
-        host.playback(model.playing, model.cursor.time / 1_000.0);
+        host.playback(model.player().playback.playing, model.run().cursor.time / 1_000.0);
         if !embedding.has_reported_ready {
-            if model.computing().is_none() && !model.cursor.view.nodes.is_empty() {
+            if model.player().computing().is_none() && !model.run().cursor.view.nodes.is_empty() {
                 embedding.has_reported_ready = true;
-                host.ready(&model.name(), &cluster_json(&model.cursor.view));
-            } else if let Some(notice) = &model.notice
+                host.ready(&model.name(), &cluster_json(&model.run().cursor.view));
+            } else if let Some(notice) = &model.player().notice
                 && notice.bad
             {
                 host.fail(&notice.text);
             }
         }
+        let Screen::Challenge(screen) = &model.screen else { return };
+        let game = &screen.game;
         // While `own` is set, the reader watches the file's solution.
-        let Some(game) = model.challenges.game().filter(|game| game.own.is_none()) else { return };
+        if game.own.is_some() {
+            return;
+        }
         let moves = &game.attempt.moves;
         if game.attempt.last().status != Status::Solved {
             embedding.has_reported_solution = false;
-        } else if !embedding.has_reported_solution && model.finished_turns() == moves.len() {
+        } else if !embedding.has_reported_solution && screen.finished_turns() == moves.len() {
             embedding.has_reported_solution = true;
-            let link = model.challenges.link().unwrap_or_default();
-            host.solved(&game.challenge.file.name, game.challenge.score(moves), link);
+            host.solved(&game.challenge.file.name, game.challenge.score(moves), &game.link);
         }
     }
 }

@@ -21,11 +21,12 @@ pub(super) type ReadId = (u32, u32);
 impl App {
     /// Reads a file that the user has supplied.
     pub(super) fn read_file(&mut self, context: &Context<Self>, file: File) {
-        if !self.model.offers.past {
+        if self.model.run().is_live() {
             return self.notify(notice::FILE_BESIDE_LIVE.into(), true);
         }
         if file.name().ends_with(".toml") {
-            let (on, is_learning) = (self.on.clone(), self.model.learning.is_some());
+            let on = self.on.clone();
+            let is_learning = self.model.lesson().is_some();
             return spawn_local(async move {
                 let action = match js::files::text(&file, MAX_BYTES).await {
                     Ok(text) => super::learn::opening(&file.name(), &text),
@@ -40,28 +41,31 @@ impl App {
             });
         }
         self.notify(notice::reading(&file.name()), false);
-        self.read_id = (self.read_id.0.wrapping_add(1), self.model.run);
-        let (link, turn) = (context.link().clone(), self.read_id);
+        self.read_id = (self.read_id.0.wrapping_add(1), self.model.player().run_number);
+        let link = context.link().clone();
+        let id = self.read_id;
         spawn_local(async move {
             let trace = match js::files::text(&file, MAX_BYTES).await {
                 Ok(text) => Trace::read(file.name(), &text).await,
                 Err(reason) => Err(notice::no_file(&file.name(), &reason)),
             };
-            link.send_message(Message::Read(turn, trace));
+            link.send_message(Message::Read(id, trace));
         });
     }
 
     /// Opens a trace that has been read, unless another file or run has been opened since.
-    pub(super) fn open_file(&mut self, context: &Context<Self>, turn: ReadId, trace: Result<Trace, String>) {
-        if turn == (self.read_id.0, self.model.run) {
+    pub(super) fn open_file(&mut self, context: &Context<Self>, id: ReadId, trace: Result<Trace, String>) {
+        if id == (self.read_id.0, self.model.player().run_number) {
             self.dispatch(context, trace.map_or_else(|reason| notice_action(reason, true), Action::Trace));
         }
     }
 
     /// Saves the run as a trace file.
     pub(super) fn save(&self) {
-        let (on, run, scenario) = (self.on.clone(), self.model.cursor.view.clone(), self.model.scenario.clone());
-        let records = self.model.cursor.records(MAX_RECORDS);
+        let on = self.on.clone();
+        let run = self.model.run().cursor.view.clone();
+        let scenario = self.model.run().scenario.clone();
+        let records = self.model.run().cursor.records(MAX_RECORDS);
         spawn_local(async move {
             let name = file::name(&run);
             on.emit(match file::text(&run, scenario.text(), &records).await {

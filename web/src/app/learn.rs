@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use quorumscope_figure::Panel;
-use quorumscope_figure::lessons::{File, Lesson, PageDisplay, Panels, link};
+use quorumscope_figure::lessons::{File, Lesson, PageDisplay, Panels};
 use quorumscope_lab::scenario::Scenario;
 use yew::prelude::*;
 
 use super::App;
 use crate::js;
-use crate::link::LESSON_LECTURE;
-use crate::model::lesson::{LessonAction, LessonState, Phase};
+use crate::model::lesson::{LessonAction, LessonScreen, Phase};
 use crate::model::selection::Views;
 use crate::model::{Action, Notice};
 use crate::parts::glossary::Glossary;
@@ -18,7 +17,7 @@ use crate::parts::learn::{ListProps, PageProps, list, page};
 use crate::parts::part::part;
 use crate::parts::{board, table};
 use crate::scene::layout::Size;
-use crate::words::{learn as words, notice, regions};
+use crate::words::{learn as words, regions};
 
 /// Returns the action that opens a TOML file, either as a lesson or as a plain scenario in the laboratory.
 pub(super) fn opening(name: &str, text: &str) -> Action {
@@ -37,36 +36,10 @@ pub(super) fn opening(name: &str, text: &str) -> Action {
     action.unwrap_or_else(|text| Action::Notice(Some(Notice { text, bad: true, undo: false })))
 }
 
-/// Whether a URL fragment refers to the lessons.
-pub(super) fn is_addressed(fragment: &str) -> bool {
-    fragment == "#learn" || fragment.starts_with(link::PREFIX)
-}
-
 impl App {
-    /// Opens the lesson in a URL fragment. If none is named, resumes the last lesson, or shows the list if a lesson is
-    /// already open.
-    pub(super) fn open_lesson(&mut self, context: &Context<Self>, fragment: &str) {
-        let named = fragment.strip_prefix(link::PREFIX);
-        let opened = named.map(|text| link::open(text.trim_end_matches(LESSON_LECTURE)));
-        if let Some(Ok((lesson, page))) = opened {
-            self.model.set_lecture_from_link(fragment.ends_with(LESSON_LECTURE));
-            return self.dispatch(context, Action::Learn(LessonAction::Open(lesson, page)));
-        }
-        let was_open = self.model.learning.is_some();
-        if !was_open {
-            self.dispatch(context, Action::Learn(LessonAction::Resume));
-        }
-        if opened.is_some() || (was_open && fragment == "#learn") {
-            self.dispatch(context, Action::Learn(LessonAction::List(true)));
-        }
-        if let Some(Err(reason)) = opened {
-            self.notify(notice::and(&reason, words::CHOOSE), true);
-        }
-    }
-
     /// Moves the focus into the list of lessons and back. Returns whether a lesson has just opened or closed.
     pub(super) fn restage(&mut self) -> bool {
-        let now = self.model.learning.as_ref().map_or((false, false), |learning| (true, learning.listing));
+        let now = self.model.lesson().map_or((false, false), |learning| (true, learning.listing));
         let before = self.staged.replace(now);
         match (before, now) {
             (Some((true, false)), (true, true)) if self.model.list.is_some() => self.pending_focus = Some("#scenario"),
@@ -79,62 +52,67 @@ impl App {
 
     /// Renders the logs or the board of a lesson page in a drawing of `size`.
     pub(super) fn lesson_table(&self, show: &PageDisplay, size: Size) -> Html {
-        let (model, view) = (&self.model, self.model.cursor.view.clone());
+        let model = &self.model;
+        let view = model.run().cursor.view.clone();
         // The stage has not been measured yet.
         if size.width < 1.0 || size.height < 1.0 {
             return Html::default();
         }
         if show.below == Some(Panel::Board) {
-            return part((view, size, model.compared()), board::fitted);
+            return part((view, size, model.player().compared()), board::fitted);
         }
-        let (time, pace, selection, on) = (model.cursor.time, model.pace, model.selection, self.on.clone());
-        let (width, height) = (size.width, Some(size.height));
-        html! { <table::LogTable {view} {time} {pace} {width} {height} {selection} compared={model.compared()} {on} /> }
+        html! {
+            <table::LogTable {view} time={model.run().cursor.time} pace={model.preferences.pace} width={size.width} height={Some(size.height)}
+                selection={model.player().selection} compared={model.player().compared()} on={self.on.clone()} />
+        }
     }
 
     /// Renders the whole page while a lesson is open.
-    pub(super) fn lesson_stage(&self, learning: &LessonState) -> Html {
-        let (model, room, show) = (&self.model, self.viewport(), &learning.slide().show);
+    pub(super) fn lesson_stage(&self, screen: &LessonScreen) -> Html {
+        let model = &self.model;
+        let viewport = self.viewport();
+        let learning = &screen.state;
+        let show = &learning.slide().show;
         let inert = model.blank || learning.listing;
         // The timeline would reveal the outcome, so it appears only after the answer. Small viewports omit it.
-        let has_bar = show.timeline && room.has_two() && !room.is_narrow();
+        let has_bar = show.timeline && viewport.has_two() && !viewport.is_narrow();
         let shows_bar = has_bar && matches!(learning.phase, Phase::Answered(_));
-        let panels = room.panels(show);
+        let panels = viewport.panels(show);
         let picture = match panels {
             Panels::Table => self.lesson_table(show, self.ring_size),
-            Panels::Picture | Panels::Both => self.picture_of(model, &self.on),
+            Panels::Picture | Panels::Both => self.picture_of(model.run(), &self.on),
         };
         let class = classes!(
             "app",
             "learning",
-            room.names(),
-            model.lecture.then_some("lecture"),
-            model.playing.then_some("playing"),
+            viewport.names(),
+            model.preferences.lecture.then_some("lecture"),
+            model.player().playback.playing.then_some("playing"),
             has_bar.then_some("timed"),
             (!matches!(learning.phase, Phase::Answered(_))).then_some("undecided")
         );
         html! {
-            <div key="learning" {class} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", room.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
+            <div key="learning" {class} style={model.preferences.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
                 { self.top(false) }
                 <section class="slide" tabindex="-1" {inert} aria-label={words::PANEL}>
-                    { part(PageProps { learning: learning.clone(), playing: model.playing, is_embedded: model.is_embedded, on: self.on.clone() }, page) }
+                    { part(PageProps { learning: learning.clone(), playing: model.player().playback.playing, is_embedded: model.preferences.is_embedded, on: self.on.clone() }, page) }
                 </section>
                 <main ref={self.stage.clone()} class="stage" {inert} aria-label={regions::STAGE}>
                     <div class="ring-box">
-                        <div class="picture" inert={model.views != Views::Ring} ref={self.ring.clone()}>{ picture }</div>
+                        <div class="picture" inert={model.player().views != Views::Ring} ref={self.ring.clone()}>{ picture }</div>
                         <div class="caption">
-                            <p class="hint" aria-live="polite" data-testid="hint">{ model.step_caption().as_deref().or(model.lesson_caption()).unwrap_or_default() }</p>
+                            <p class="hint" aria-live="polite" data-testid="hint">{ model.player().step_caption().as_deref().or(screen.caption()).unwrap_or_default() }</p>
                             if !learning.listing { { self.notice() } }
                         </div>
                     </div>
-                    if panels == Panels::Both { { self.lesson_table(show, room.table_size(show, &model.cursor.view, self.stage_width)) } }
+                    if panels == Panels::Both { { self.lesson_table(show, viewport.table_size(show, &model.run().cursor.view, self.stage_width)) } }
                 </main>
                 if !learning.listing { { self.side_panel() } }
                 <footer class={classes!("time", shows_bar.then_some("shown"))} {inert} aria-label={regions::TIMELINE}>{ self.timeline() }</footer>
                 if learning.listing {
                     <section class="lessons" inert={model.blank} aria-label={words::LESSONS}>
                         { self.notice() }
-                        { part(ListProps { open: learning.lesson.number, progress: model.progress.clone(), search: model.list.clone(), files: self.files.clone(), on: self.on.clone() }, list) }
+                        { part(ListProps { open: learning.lesson.number, progress: model.preferences.progress.clone(), search: model.list.clone(), files: self.files.clone(), on: self.on.clone() }, list) }
                     </section>
                 }
                 if model.blank { { self.blank() } }

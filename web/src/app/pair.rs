@@ -8,7 +8,7 @@ use yew::prelude::*;
 use super::{App, Message};
 use crate::model::pair::{Pair, PairAction, Side};
 use crate::model::selection::{Sheet, Views};
-use crate::model::{Action, Model};
+use crate::model::{Action, Run};
 use crate::parts::metrics;
 use crate::parts::pair::{self, AboutProps, DivergenceProps, MenuProps, TitleProps};
 use crate::parts::part::part;
@@ -26,28 +26,31 @@ pub(super) fn receivers(link: &Scope<App>) -> [Callback<Action>; 2] {
     })
 }
 
-/// Whether an action opens or leaves a pair, so that Back undoes it.
-pub(super) fn is_new_page(action: &Action) -> bool {
-    matches!(action, Action::Pair(PairAction::Open(_) | PairAction::Keep(_)))
-}
-
 impl App {
     /// Renders the "Compare" button and its menu, if the run can be replayed.
     pub(super) fn compare_button(&self) -> Html {
         let model = &self.model;
-        let Some(scenario) = model.scenario.parsed().filter(|_| model.offers.past) else { return Html::default() };
-        let why = if model.pair.is_some() { words::LEAVE_FIRST } else { words::NO_ACTION };
-        let (protocol, off) = (scenario.protocol, scenario.rules_off.clone());
+        // A live cluster has no scenario.
+        let Some(scenario) = model.run().scenario.parsed() else { return Html::default() };
+        let why = if model.player().pair().is_some() { words::LEAVE_FIRST } else { words::NO_ACTION };
+        let protocol = scenario.protocol;
+        let off = scenario.rules_off.clone();
         part(
-            MenuProps { protocol, off, no_before: model.before().is_none().then_some(why), on: self.on.clone() },
+            MenuProps {
+                protocol,
+                off,
+                no_before: model.player().before().is_none().then_some(why),
+                on: self.on.clone(),
+            },
             pair::menu,
         )
     }
 
     /// Renders both runs, with their first divergence and their metrics below.
     pub(super) fn pair_stage(&self, pair: &Pair) -> Html {
-        let runs = pair.inspected.order(&self.model, &pair.other);
-        let (by_answers, known) = (pair.by_responses(), runs[0].cursor.known.min(runs[1].cursor.known));
+        let runs = pair.inspected.order(self.model.run(), &pair.other);
+        let by_answers = pair.by_responses();
+        let known = runs[0].cursor.known.min(runs[1].cursor.known);
         let difference = pair.difference.clone().ok_or_else(|| {
             if pair.too_long {
                 words::TOO_LONG.into()
@@ -55,10 +58,11 @@ impl App {
                 words::no_difference(by_answers, pair.has_responses(), known)
             }
         });
-        let changes = words::changes(pair.setup.count(), by_answers, runs.iter().map(|run| run.skipped().len()).sum());
+        let changes = words::changes(pair.setup.count(), by_answers, runs.iter().map(|run| run.skipped.len()).sum());
         let on = self.on.clone();
         let list = Callback::from(move |_| {
-            [Action::Select(None), Action::Sheet(Some(Sheet::Inspector))].into_iter().for_each(|action| on.emit(action))
+            on.emit(Action::Select(None));
+            on.emit(Action::Sheet(Some(Sheet::Inspector)));
         });
         html! {
             <>
@@ -68,7 +72,7 @@ impl App {
                     { part(metrics::Props { tallies: pair.tallies, protocols: runs.map(|run| run.cursor.view.protocol_name()) }, metrics::metrics) }
                     <div class="caption">
                         { self.docked_menu() }{ self.note() }
-                        if let Some(computing) = self.model.computing() { <p class="rules-of-pair">{ all_words::computing(&computing) }</p> }
+                        if let Some(computing) = self.model.player().computing() { <p class="rules-of-pair">{ all_words::computing(&computing) }</p> }
                         else { <p class="rules-of-pair">{ words::ACTIONS }{ " " }<button class="moment" data-testid="changes" onclick={list}>{ changes }</button></p> }
                         { self.notice() }
                     </div>
@@ -77,8 +81,9 @@ impl App {
         }
     }
 
-    fn side(&self, pair: &Pair, side: Side, run: &Model) -> Html {
-        let (inspected, shown) = (side == pair.inspected, self.model.shown_views());
+    fn side(&self, pair: &Pair, side: Side, run: &Run) -> Html {
+        let inspected = side == pair.inspected;
+        let shown = self.model.shown_views();
         let on = &self.sides[side.index()];
         let broken = run.cursor.view.violations.iter().map(|violation| violation.property.clone()).collect();
         let title = TitleProps { side, setup: pair.setup.clone(), inspected, broken, on: self.on.clone() };
@@ -96,8 +101,11 @@ impl App {
 
     /// Renders the inspector section that describes the comparison.
     pub(super) fn about_pair(&self) -> Html {
-        let (Some(pair), Some(runs)) = (&self.model.pair, self.model.both()) else { return Html::default() };
-        let (skipped, whole) = (runs.map(|run| run.skipped().to_vec()), self.model.selection.is_none());
+        let (Some(pair), Some(runs)) = (self.model.player().pair(), self.model.player().both()) else {
+            return Html::default();
+        };
+        let skipped = runs.map(|run| run.skipped.clone());
+        let whole = self.model.player().selection.is_none();
         part(
             AboutProps { inspected: pair.inspected, setup: pair.setup.clone(), skipped, whole, on: self.on.clone() },
             pair::about,
@@ -106,7 +114,7 @@ impl App {
 
     /// The timeline's second lane.
     pub(super) fn second_lane(&self) -> Option<SecondRun> {
-        let Pair { other, inspected, difference, .. } = self.model.pair.as_deref()?;
+        let Pair { other, inspected, difference, .. } = self.model.player().pair()?;
         let difference = difference.as_ref().map(|difference| difference.at.0 as f64);
         Some(SecondRun {
             marks: other.cursor.marks.clone(),

@@ -29,13 +29,13 @@ impl App {
     /// Renders the side panel, if it is open.
     pub(super) fn side_panel(&self) -> Html {
         let model = &self.model;
-        let Some(panel) = model.sheet else { return Html::default() };
+        let Some(panel) = model.player().sheet else { return Html::default() };
         let (class, content) = match panel {
             Sheet::About => ("lesson", self.about()),
             Sheet::Debugger => ("stepping", self.stepper()),
             Sheet::Editor => ("lesson", self.editor()),
             Sheet::Events => {
-                ("inspect", model.debugger.list.as_ref().map(|list| self.debugger(list)).unwrap_or_default())
+                ("inspect", model.player().debugger.list.as_ref().map(|list| self.debugger(list)).unwrap_or_default())
             }
             Sheet::Inspector => ("inspect", self.selection_and_requests()),
         };
@@ -53,12 +53,12 @@ impl App {
         let model = &self.model;
         let props = lesson::Props {
             name: model.name(),
-            live: (!model.offers.past).then(|| model.live_suggestions()),
-            file: model.file.clone(),
+            live: (model.run().is_live()).then(|| model.laboratory.live_suggestions()),
+            file: model.run().file().map(String::from),
             files: self.files.clone(),
-            computing: model.computing(),
-            scenario: model.scenario.clone(),
-            steps: model.steps.clone(),
+            computing: model.player().computing(),
+            scenario: model.run().scenario.clone(),
+            steps: model.run().steps.clone(),
             reseed: self.reseed.clone(),
             on: self.on.clone(),
         };
@@ -66,7 +66,7 @@ impl App {
     }
 
     fn selection_and_requests(&self) -> Html {
-        let run = self.model.run;
+        let run = self.model.player().run_number;
         html! {
             <>
                 <div class="upper" key={format!("upper-{run}")}>{ self.about_pair() }{ self.inspector() }</div>
@@ -79,33 +79,34 @@ impl App {
     pub(super) fn editor(&self) -> Html {
         let model = &self.model;
         let props = editor::Props {
-            scenario: model.scenario.clone(),
-            text: model.editor_text(),
-            status: model.editor.status(),
-            set_aside: model.editor.set_aside().map(String::from),
+            scenario: model.run().scenario.clone(),
+            text: model.laboratory.editor_text(),
+            status: model.laboratory.editor.status(),
+            set_aside: model.laboratory.editor.set_aside().map(String::from),
             on: self.on.clone(),
         };
-        html! { <>if model.has_editable_logs() { { crate::parts::log_editor::opener(&self.on) } }{ part(props, editor::editor) }</> }
+        html! { <>if model.laboratory.has_editable_logs() { { crate::parts::log_editor::opener(&self.on) } }{ part(props, editor::editor) }</> }
     }
 
     /// Renders the scenario's steps on the scale of the timeline.
     pub(super) fn step_lane(&self) -> Html {
-        let (model, (from, to)) = (&self.model, self.model.shown());
+        let model = &self.model;
+        let (from, to) = model.player().shown();
         let ruler = Ruler::new(from, to, self.strip_width);
-        html! { <StepLane scenario={model.scenario.clone()} steps={model.steps.clone()} selected={model.editor.step} {ruler} on={self.on.clone()} /> }
+        html! { <StepLane scenario={model.run().scenario.clone()} steps={model.run().steps.clone()} selected={model.laboratory.editor.step} {ruler} on={self.on.clone()} /> }
     }
 
     /// Renders the node table, the event list and the explanation of the selection.
     pub(super) fn debugger(&self, list: &EventList) -> Html {
         let model = &self.model;
-        let selected = model.selection.and_then(Selection::node);
+        let selected = model.player().selection.and_then(Selection::node);
         html! {
             <div class="debugger">
-                { part(NodesProps { view: model.cursor.view.clone(), selected, on: self.on.clone() }, debugger::nodes) }
-                <Events filter={model.debugger.filter.clone()} has_messages={model.debugger.has_messages} list={list.view.clone()} playing={model.playing} on={self.on.clone()} />
+                { part(NodesProps { view: model.run().cursor.view.clone(), selected, on: self.on.clone() }, debugger::nodes) }
+                <Events filter={model.player().debugger.filter.clone()} has_messages={model.player().debugger.has_messages} list={list.view.clone()} playing={model.player().playback.playing} on={self.on.clone()} />
                 <div class="event-detail" data-testid="event-detail">
                     if let Some(title) = self.step_title() { <p class="title">{ title }</p>{ self.stepper() } }
-                    else if model.selection.is_some() { { self.inspector() } } else { <p class="quiet">{ words::debugger::SELECT }</p> }
+                    else if model.player().selection.is_some() { { self.inspector() } } else { <p class="quiet">{ words::debugger::SELECT }</p> }
                 </div>
             </div>
         }

@@ -1,4 +1,4 @@
-//! Connects the pictures and tables of a run to its model.
+//! Connects the pictures and tables of a run to the model.
 
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_figure::draw::logs;
@@ -8,7 +8,7 @@ use yew::prelude::*;
 
 use super::App;
 use crate::model::selection::Views;
-use crate::model::{Action, Model};
+use crate::model::{Action, Player, Run};
 use crate::parts::part::part;
 use crate::parts::stage::Stage;
 use crate::parts::{board, lanes, menu, table};
@@ -36,18 +36,20 @@ impl App {
         }
         let Some(show) = self.model.display() else {
             // A small picture needs all its space for the nodes.
-            let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
-            let is_cramped = self.model.lecture || self.viewport().is_narrow() && self.model.sheet.is_some();
+            let roomy = self.model.preferences.has_two
+                || self.model.player().pair().is_none() && self.model.shown_views() != Views::Both;
+            let is_cramped =
+                self.model.preferences.lecture || self.viewport().is_narrow() && self.model.player().sheet.is_some();
             // Logs would take the place of the promises and accepted values of single-decree Paxos.
-            let view = &self.model.cursor.view;
+            let view = &self.model.run().cursor.view;
             let has_notes = view.nodes.values().any(|node| !view.notes(node).is_empty());
             let fits_logs = self.model.shows_counterexample()
                 || (self.stage_height >= MIN_HEIGHT_FOR_LOGS && !is_cramped && !has_notes);
             return Details {
                 legend: roomy && !self.model.shows_counterexample(),
-                client_ids: self.model.sheet.is_some(),
+                client_ids: self.model.player().sheet.is_some(),
                 disks: roomy,
-                clients: !(self.model.lecture && self.model.pair.is_some()),
+                clients: !(self.model.preferences.lecture && self.model.player().pair().is_some()),
                 // Without the table, the logs are next to their nodes, as on the first screen.
                 entries: fits_logs && self.model.shown_views() == Views::Ring,
                 ..Details::default()
@@ -55,10 +57,11 @@ impl App {
         };
         let details = self.viewport().details(show);
         // A low phone cannot show a large ring, its clients and a challenge's moves at once.
-        let is_crowded =
-            self.viewport().is_phone() && !self.model.has_two && self.model.cursor.view.nodes.len() > ROOMY_SEATS;
+        let is_crowded = self.viewport().is_phone()
+            && !self.model.preferences.has_two
+            && self.model.run().cursor.view.nodes.len() > ROOMY_SEATS;
         // The clients' messages must be drawn, because the player can act on them.
-        let is_hard = self.model.challenges.game().is_some_and(|game| game.challenge.is_hard());
+        let is_hard = self.model.game().is_some_and(|game| game.challenge.is_hard());
         Details {
             clients: is_hard || (details.clients && !is_crowded),
             client_ids: is_hard,
@@ -68,26 +71,35 @@ impl App {
     }
 
     /// Renders a run's cluster picture or its sequence diagram (lanes).
-    pub(super) fn picture_of(&self, run: &Model, on: &Callback<Action>) -> Html {
+    pub(super) fn picture_of(&self, run: &Run, on: &Callback<Action>) -> Html {
         if self.model.shown_views().has_lanes() { self.lanes_of(run, on) } else { self.cluster_of(run, on) }
     }
 
-    fn cluster_of(&self, run: &Model, on: &Callback<Action>) -> Html {
-        let (Model { cursor, scenario, .. }, details) = (run, self.details());
+    /// The player whose selection and tool apply to `run`. `None` for the run of a pair that is not inspected.
+    fn controls_of(&self, run: &Run) -> Option<&Player> {
+        let player = self.model.player();
+        core::ptr::eq(run, player.run()).then_some(player)
+    }
+
+    fn cluster_of(&self, run: &Run, on: &Callback<Action>) -> Html {
+        let Run { cursor, scenario, .. } = run;
+        let details = self.details();
         let mut space = self.viewport().space(self.ring_size, details);
         if self.model.is_projector() && cursor.view.nodes.len() > ROOMY_SEATS {
             space.font_size = CROWDED_FONT_SIZE;
         }
-        let details = Details { stale_reads: run.offers.past && scenario.parsed().is_some(), ..details };
+        let details = Details { stale_reads: !run.is_live() && scenario.parsed().is_some(), ..details };
         // A challenge has the layout of a lesson, but its nodes can be selected.
-        let details = Details { controls: details.controls || self.model.challenges.game().is_some(), ..details };
-        let is_inspected = core::ptr::eq(run, &self.model);
-        let menu = if is_inspected { run.menu(!self.model.shows_selection()) } else { None };
+        let details = Details { controls: details.controls || self.model.game().is_some(), ..details };
+        let controls = self.controls_of(run);
+        let menu = if controls.is_some() { self.model.menu(!self.model.shows_selection()) } else { None };
+        let tool = controls.map(|player| player.tool.clone()).unwrap_or_default();
+        let history = controls.map_or((false, false), |player| (player.can_undo(), player.can_redo()));
         html! {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
                 {space} {details} {menu} weakened={scenario.parsed().is_some_and(is_weakened)}
-                time={cursor.time} linger={run.linger()} pace={run.pace} selection={run.drawn_selection()} compared={run.compared()} tool={run.tool.clone()}
-                offers={run.offered()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
+                time={cursor.time} linger={self.model.player().linger()} pace={self.model.preferences.pace} selection={controls.and_then(Player::drawn_selection)} compared={controls.and_then(Player::compared)} {tool}
+                offers={run.offered()} {history} on={on.clone()} />
         }
     }
 
@@ -98,46 +110,52 @@ impl App {
             return Html::default();
         }
         let Some(menu) = model.menu(!model.shows_selection()) else { return Html::default() };
-        part(menu::Props::new(menu, None, &model.cursor.view, &model.insight, &self.on), menu::menu)
+        part(menu::Props::new(menu, None, &model.run().cursor.view, &model.run().insight, &self.on), menu::menu)
     }
 
-    fn lanes_of(&self, model: &Model, on: &Callback<Action>) -> Html {
-        let (view, lanes) = (model.cursor.view.clone(), model.cursor.lanes.clone());
+    fn lanes_of(&self, run: &Run, on: &Callback<Action>) -> Html {
+        let cursor = &run.cursor;
+        let controls = self.controls_of(run);
         let props = lanes::Props {
-            view,
-            lanes,
-            chart: (self.model.shown_views() == Views::Round).then(|| model.cursor.chart.clone()),
-            pace: model.pace,
-            large: self.model.lecture,
-            window: model.cursor.window,
-            time: model.cursor.time,
+            view: cursor.view.clone(),
+            lanes: cursor.lanes.clone(),
+            chart: (self.model.shown_views() == Views::Round).then(|| cursor.chart.clone()),
+            pace: self.model.preferences.pace,
+            large: self.model.preferences.lecture,
+            window: cursor.window,
+            time: cursor.time,
             size: self.ring_size,
-            losing: !model.cursor.recent.losses.is_empty(),
-            selection: model.drawn_selection(),
-            compared: model.compared(),
+            losing: !cursor.recent.losses.is_empty(),
+            selection: controls.and_then(Player::drawn_selection),
+            compared: controls.and_then(Player::compared),
             on: on.clone(),
         };
         part(props, lanes::lanes)
     }
 
     /// Renders a run's board, or its logs if the log view is selected or the protocol has no board.
-    pub(super) fn table_of(&self, run: &Model, on: &Callback<Action>) -> Html {
-        let (view, shown, width) = (run.cursor.view.clone(), self.model.shown_views(), self.table_width());
-        let (selection, on) = (run.selection, on.clone());
+    pub(super) fn table_of(&self, run: &Run, on: &Callback<Action>) -> Html {
+        let view = run.cursor.view.clone();
+        let shown = self.model.shown_views();
+        let width = self.table_width();
+        let controls = self.controls_of(run);
+        let selection = controls.and_then(|player| player.selection);
+        let compared = controls.and_then(Player::compared);
+        let on = on.clone();
         if shown != Views::Log && view_model::board_kind(&view).is_some() {
-            let (alone, tall) = (shown == Views::Board, shown == Views::Board && self.viewport().has_two());
+            let alone = shown == Views::Board;
+            let tall = alone && self.viewport().has_two();
             // Two rows of grids do not fit in half the stage, so scale down a single row instead.
             let one_row = width_of_row(view.nodes.len()).min(width / SMALLEST);
-            let width = if self.model.pair.is_some() { width.max(one_row) } else { width };
-            part(board::Props { view, width, alone, tall, selection, compared: run.compared(), on }, board::board)
+            let width = if self.model.player().pair().is_some() { width.max(one_row) } else { width };
+            part(board::Props { view, width, alone, tall, selection, compared, on }, board::board)
         } else {
-            let is_alone = shown == Views::Log && self.model.pair.is_none();
+            let is_alone = shown == Views::Log && self.model.player().pair().is_none();
             // The cells grow to fill the stage, so enlarging them would only cost columns.
-            let width = if is_alone && !self.model.lecture { self.stage_width } else { width };
+            let width = if is_alone && !self.model.preferences.lecture { self.stage_width } else { width };
             let filling = (self.stage_height - STAGE_MARGIN) * width / self.stage_width;
             let height = is_alone.then(|| filling.max(logs::height(&view, width)));
-            let (time, pace) = (run.cursor.time, run.pace);
-            html! { <table::LogTable {view} {time} {pace} {width} {height} {selection} compared={run.compared()} {on} /> }
+            html! { <table::LogTable {view} time={run.cursor.time} pace={self.model.preferences.pace} {width} {height} {selection} {compared} {on} /> }
         }
     }
 
@@ -145,12 +163,13 @@ impl App {
     /// the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
-        let is_large = self.model.lecture && self.model.has_two || !self.model.shown_views().has_picture();
-        let is_large = is_large && self.model.pair.is_none();
-        if !is_large && self.model.pair.is_none() {
+        let is_large =
+            self.model.preferences.lecture && self.model.preferences.has_two || !self.model.shown_views().has_picture();
+        let is_large = is_large && self.model.player().pair().is_none();
+        if !is_large && self.model.player().pair().is_none() {
             return self.stage_width.min(MAX_TABLE_WIDTH);
         }
-        let across = if self.model.pair.is_some() && !self.viewport().is_phone() { 2.0 } else { 1.0 };
+        let across = if self.model.player().pair().is_some() && !self.viewport().is_phone() { 2.0 } else { 1.0 };
         self.stage_width / across / if is_large && !self.viewport().is_phone() { ENLARGED } else { 1.0 }
     }
 }

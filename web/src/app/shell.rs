@@ -11,7 +11,7 @@ use crate::js;
 use crate::keys::{self, Command};
 use crate::model::cursor::instant;
 use crate::model::selection::{Sheet, Views};
-use crate::model::{Action, Model};
+use crate::model::{Action, Model, Screen};
 use crate::parts::part::part;
 use crate::parts::{bar, extensions, help};
 use crate::words::regions;
@@ -20,24 +20,22 @@ impl App {
     /// Renders the header and, if `has_tools` is set, the toolbar. Lessons have no toolbar.
     pub(super) fn top(&self, has_tools: bool) -> Html {
         let model = &self.model;
-        let page = match (has_tools, model.offers.past) {
-            (false, true) if model.challenges.screen.is_some() => "challenges",
-            (false, true) => "learn",
-            (true, true) => "laboratory",
-            (_, false) => "live",
-        };
-        let keys = model.challenges.screen.as_ref().map(|_| "challenge");
-        // A link holds a scenario, so a run without one can only be saved.
-        let (link, offers) = match model.scenario.parsed() {
-            _ if model.challenges.game().is_some() => ("page", "embed"),
-            _ if keys.is_some() => ("page", ""),
-            _ if model.learning.is_some() => ("lesson", "embed"),
-            Some(_) => ("run", "save-trace embed"),
-            None => ("none", "save-trace"),
+        let (page, keys, link, offers) = match &model.screen {
+            Screen::Challenge(_) => ("challenges", Some("challenge"), "page", "embed"),
+            Screen::ChallengeList(_) => ("challenges", Some("challenge"), "page", ""),
+            Screen::Lesson(_) => ("learn", None, "lesson", "embed"),
+            Screen::Home(_) | Screen::Laboratory => {
+                let page = if model.run().is_live() { "live" } else { "laboratory" };
+                // A link holds a scenario, so a run without one can only be saved.
+                match model.run().scenario.parsed() {
+                    Some(_) => (page, None, "run", "save-trace embed"),
+                    None => (page, None, "none", "save-trace"),
+                }
+            }
         };
         html! {
             <div class="top" inert={model.blank}>
-                <shell-header {page} {keys} {link} {offers} note={model.note.clone()} lecture={model.lecture.to_string()} blank={model.blank.to_string()} />
+                <shell-header {page} {keys} {link} {offers} note={model.player().note.clone()} lecture={model.preferences.lecture.to_string()} blank={model.blank.to_string()} />
                 if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.run_title() }{ self.toolbox() }</section> }
                 else { { self.debugger_button() } }
                 if let Some(place) = &self.help { { create_portal(part((), |()| help::signs()), place.clone()) } }
@@ -47,13 +45,13 @@ impl App {
 
     fn run_title(&self) -> Html {
         let model = &self.model;
-        if model.is_embedded {
+        if model.preferences.is_embedded {
             return html! { <h1 class="run-name">{ model.name() }</h1> };
         }
         let props = bar::TitleProps {
             name: model.name(),
-            live: !model.offers.past,
-            gone: model.disconnected,
+            live: model.run().is_live(),
+            gone: model.run().is_disconnected(),
             list: model.list.clone(),
             on: self.on.clone(),
         };
@@ -63,21 +61,22 @@ impl App {
     /// Renders the tools in a row, or behind one button if space is short or a counterexample needs the attention.
     fn toolbox(&self) -> Html {
         let model = &self.model;
-        let is_menu = self.viewport().is_snug() || model.lecture || model.shows_counterexample();
+        let is_menu = self.viewport().is_snug() || model.preferences.lecture || model.shows_counterexample();
         let views = bar::ViewsProps {
             views: model.shown_views(),
-            has_two: model.has_both(),
-            board: model.board_kind(),
+            has_two: model.laboratory.has_both(&model.preferences),
+            board: model.player().board_kind(),
             on: self.on.clone(),
         };
         let panels = bar::PanelsProps {
-            open: model.sheet,
-            is_editable: model.is_editable() && !model.is_embedded,
-            has_debugger: model.paper().is_some(),
+            open: model.player().sheet,
+            is_editable: model.laboratory.is_editable() && !model.preferences.is_embedded,
+            has_debugger: model.player().paper().is_some(),
             on: self.on.clone(),
         };
         // A counterexample and a comparison state their violations themselves.
-        let has_alert = model.has_failed_check() && !model.shows_counterexample() && model.pair.is_none();
+        let has_alert =
+            model.laboratory.has_failed_check() && !model.shows_counterexample() && model.player().pair().is_none();
         html! {
             <>
                 if has_alert { { part(self.on.clone(), bar::failed_check) } }
@@ -100,8 +99,8 @@ impl App {
             return self.call_from_host(context, value);
         }
         // The first screen plays by itself, and would move on from the moment that the visitor wants to share.
-        if name == "share" && self.model.home.is_some() {
-            self.model.playing = false;
+        if name == "share" && self.model.home().is_some() {
+            self.model.player_mut().playback.playing = false;
         }
         match keys::command(name, value, &self.model) {
             Some(Command::Do(action)) => self.dispatch(context, action),
@@ -125,25 +124,30 @@ impl App {
 
 /// Opens the page with the embed code of the challenge, the lesson or the run that is on the screen.
 fn open_snippets(model: &Model) {
-    if let Some(game) = model.challenges.game() {
+    if let Some(game) = model.game() {
         let link = challenges::link::make(&game.challenge, &[]);
         return js::files::open_snippets(&[("challenge", link.trim_start_matches(challenges::link::PREFIX))]);
     }
-    if let Some(learning) = &model.learning {
+    if let Some(learning) = model.lesson() {
         let link = lessons::link::make(&learning.lesson, learning.page);
         return js::files::open_snippets(&[("lesson", link.trim_start_matches(lessons::link::PREFIX))]);
     }
-    let at_us = instant(model.cursor.time).0;
+    let at_us = instant(model.run().cursor.time).0;
     let at_ms = format!("{}.{:03}", at_us / 1000, at_us % 1000);
-    let scenario = ("scenario", model.scenario.text());
-    if model.sheet == Some(Sheet::Debugger) {
-        js::files::open_snippets(&[("debugger", &model.stepper_link()), ("start", &at_ms), scenario]);
+    let scenario = ("scenario", model.run().scenario.text());
+    if model.player().sheet == Some(Sheet::Debugger) {
+        js::files::open_snippets(&[("debugger", &model.player().stepper_link()), ("start", &at_ms), scenario]);
         return;
     }
     // The element shows the first screen's cluster by default, but only a figure can replay a visitor's faults.
-    let is_default = model.home.is_some() && !model.has_visitor_faults();
-    let protocol = if is_default { model.cursor.view.protocol_name().name() } else { "" };
-    js::files::open_snippets(&[("protocol", protocol), ("at", &at_ms), ("panels", panels(model.views)), scenario]);
+    let is_default = model.home().is_some_and(|home| !home.has_visitor_faults());
+    let protocol = if is_default { model.run().cursor.view.protocol_name().name() } else { "" };
+    js::files::open_snippets(&[
+        ("protocol", protocol),
+        ("at", &at_ms),
+        ("panels", panels(model.player().views)),
+        scenario,
+    ]);
 }
 
 /// Returns the panels of an embedded figure that best match the page's views.

@@ -16,36 +16,36 @@ use crate::words::{act, bar, inspect, stepper as words};
 impl App {
     /// The heading of the selected step.
     pub(super) fn step_title(&self) -> Option<String> {
-        self.model.stepper.step.as_ref().map(|step| words::title(step.node, &step.input.name))
+        self.model.player().stepper.step.as_ref().map(|step| words::title(step.node, &step.input.name))
     }
 
     /// Renders the debugger.
     pub(super) fn stepper(&self) -> Html {
         let model = &self.model;
-        let state = &model.stepper;
+        let state = &model.player().stepper;
         // The protocol is unknown until the run has opened.
-        if model.cursor.view.nodes.is_empty() {
+        if model.run().cursor.view.nodes.is_empty() {
             return Html::default();
         }
-        let switch = model.step_switch().map(|(_, is_on)| is_on);
-        let consequence = (switch == Some(false) && model.has_arrived()).then(|| {
-            let violation = model.first_violation();
-            let is_drawn = !model.cursor.view.violations.is_empty();
+        let switch = if model.is_laboratory() { model.laboratory.step_switch().map(|(_, is_on)| is_on) } else { None };
+        let consequence = (switch == Some(false) && model.run().has_arrived()).then(|| {
+            let violation = model.run().first_violation();
+            let is_drawn = !model.run().cursor.view.violations.is_empty();
             let destination = if is_drawn { None } else { violation.map(|(at, _)| at) };
-            (words::consequence(violation, instant(model.cursor.known)), destination)
+            (words::consequence(violation, instant(model.run().cursor.known)), destination)
         });
         let (status, offer) = self.step_status();
-        let context = match (&state.step, model.selection) {
+        let context = match (&state.step, model.player().selection) {
             (Some(_), _) => part(self.inspector_props(), inspector::causes),
             (None, Some(Selection::Message(..) | Selection::Record(_))) => self.inspector(),
             (None, _) => inspector::latest_steps(&self.inspector_props()),
         };
         let props = stepper::Props {
-            protocol: model.cursor.view.protocol_name(),
+            protocol: model.run().cursor.view.protocol_name(),
             step: state.step.clone(),
             tab: state.tab,
             row: state.row,
-            moment: model.step_moment(),
+            moment: model.player().step_moment(),
             is_same_node: state.is_same_node,
             switch,
             consequence,
@@ -60,32 +60,33 @@ impl App {
 
     fn step_status(&self) -> (&str, Option<(&'static str, StepAction)>) {
         let model = &self.model;
-        let state = &model.stepper;
-        if model.awaits_breakpoint() {
+        let state = &model.player().stepper;
+        if model.player().awaits_breakpoint() {
             return (words::SEARCHING, Some((act::CANCEL, StepAction::Cancel)));
         }
         if !state.status.is_empty() {
             let offer = state.earlier_hit.map(|id| (words::EARLIER_HIT, StepAction::Go(Selection::Record(id))));
             return (&state.status, offer);
         }
-        if model.insight.unsent == Some(UnsentReason::Disk) && state.step.is_some() {
+        if model.run().insight.unsent == Some(UnsentReason::Disk) && state.step.is_some() {
             return (inspect::WAITS, None);
         }
-        if state.step.as_ref().is_some_and(|step| model.cursor.position <= step.before) && model.step_moment().is_none()
+        if state.step.as_ref().is_some_and(|step| model.run().cursor.position <= step.before)
+            && model.player().step_moment().is_none()
         {
-            return (words::ahead(model.offers.messages && model.display().is_none()), None);
+            return (words::ahead(model.run().offers().messages && model.display().is_none()), None);
         }
-        (model.unhandled_message().unwrap_or_default(), None)
+        (model.player().unhandled_message().unwrap_or_default(), None)
     }
 
     /// Renders the button that opens the debugger in a lesson or a challenge, which have no toolbar.
     pub(super) fn debugger_button(&self) -> Html {
         let model = &self.model;
-        let is_listing = model.learning.as_ref().is_some_and(|learning| learning.listing);
-        if model.display().is_none() || model.paper().is_none() || is_listing {
+        let is_listing = model.lesson().is_some_and(|learning| learning.listing);
+        if model.display().is_none() || model.player().paper().is_none() || is_listing {
             return Html::default();
         }
-        let is_open = model.sheet.is_some();
+        let is_open = model.player().sheet.is_some();
         let toggle = Action::Sheet(if is_open { None } else { Some(Sheet::Debugger) });
         let button = stepper::button(&self.on, "open-debugger", bar::panel(Sheet::Debugger), Some(is_open), toggle);
         html! { <section class="lesson-tools" aria-label={bar::TOOLS}>{ button }</section> }
@@ -93,7 +94,7 @@ impl App {
 
     /// Scrolls to the selected rule if it has changed. Other renders leave the list where the user has scrolled it.
     pub(super) fn reveal_rule(&mut self) {
-        let state = &self.model.stepper;
+        let state = &self.model.player().stepper;
         let shown = (state.step.as_ref().map(|step| step.id), state.row, state.tab);
         if self.revealed_rule != shown {
             self.revealed_rule = shown;

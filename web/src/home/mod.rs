@@ -10,9 +10,9 @@ use quorumscope_lab::view::View;
 use yew::prelude::*;
 
 use crate::js;
+use crate::model::Action;
 use crate::model::home::{Fault, Home, HomeAction, PROTOCOLS};
 use crate::model::selection::{Selection, Tool};
-use crate::model::{Action, Model};
 use crate::parts::emits;
 use crate::parts::stage::Stage;
 use crate::scene::layout::{Size, Space};
@@ -50,10 +50,11 @@ pub fn receiver(on: Callback<Action>) -> Callback<Action> {
 }
 
 /// Renders the cluster.
-pub fn picture(model: &Model, home: &Home, size: Size, on: &Callback<Action>) -> Html {
+pub fn picture(home: &Home, pace: Pace, size: Size, on: &Callback<Action>) -> Html {
+    let run = home.player.run();
     html! {
-        <Stage key={home.view.protocol_name().name()} view={home.view.clone()} recent={home.recent.clone()} insight={model.insight.clone()} space={space(size)}
-            details={details(model.pace)} weakened=false time={model.cursor.time} linger={model.linger()} pace={model.pace}
+        <Stage key={home.view.protocol_name().name()} view={home.view.clone()} recent={home.recent.clone()} insight={run.insight.clone()} space={space(size)}
+            details={details(pace)} weakened=false time={run.cursor.time} linger={home.player.linger()} {pace}
             selection={None} tool={Tool::Select} offers={Capabilities::LIVE} history={(false, false)} on={on.clone()} />
     }
 }

@@ -30,8 +30,8 @@ const PICTURES: [Size; 3] =
 
 /// A page that shows the first screen with `PROTOCOLS[protocol]`.
 fn visit(protocol: usize) -> Page {
-    let mut page = Page::open();
-    page.run(Action::Home(HomeAction::Enter));
+    let mut page = Page::empty();
+    page.navigate("");
     if protocol > 0 {
         page.run(Action::Home(HomeAction::Start(PROTOCOLS[protocol].0)));
     }
@@ -40,7 +40,7 @@ fn visit(protocol: usize) -> Page {
 
 impl Page {
     fn home(&self) -> &Home {
-        self.model.home.as_ref().expect("the first screen is shown")
+        self.model.home().expect("the first screen is shown")
     }
 
     fn inject(&mut self, fault: Fault) {
@@ -146,7 +146,7 @@ fn moving_labels_are_rarely_covered() {
             for _ in 0..200 {
                 page.run(Action::Frame(100.0));
                 for count in &mut counts {
-                    count.add_frame(&page.home().view, page.model.cursor.time);
+                    count.add_frame(&page.home().view, page.model.run().cursor.time);
                 }
             }
             for count in counts {
@@ -201,16 +201,16 @@ fn old_run_is_replaced_with_its_faults() {
         };
         let mut page = visit(protocol);
         page.inject(fault);
-        assert_eq!(page.model.notice, None);
+        assert_eq!(page.model.player().notice, None);
         let injected = faults(&page.home().view);
         page.run(Action::Speed(Speed::REAL));
-        play_until(&mut page, |page| page.model.cursor.time >= MAX_AGE);
-        let records = page.model.cursor.marks.records;
+        play_until(&mut page, |page| page.model.run().cursor.time >= MAX_AGE);
+        let records = page.model.run().cursor.marks.records;
         assert!(page.home().committed > 50 && records < 100_000, "{} writes, {records} records", page.home().committed);
         page.run(Action::Frame(FRAME_MS));
-        assert!(page.model.cursor.marks.records < records / 5);
+        assert!(page.model.run().cursor.marks.records < records / 5);
         assert_eq!(faults(&page.home().view), injected);
-        assert_eq!(page.model.speed, Speed::REAL);
+        assert_eq!(page.model.player().playback.speed, Speed::REAL);
         play_until(&mut page, |page| page.home().committed > 3);
     }
 }
@@ -223,18 +223,18 @@ fn acknowledged(view: &View) -> u64 {
 #[test]
 fn rewinding_restores_score_and_narration() {
     let mut page = visit(0);
-    let time = page.model.cursor.time;
+    let time = page.model.run().cursor.time;
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().committed > 3);
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().narration().contains("stepped down"));
-    let reached = page.model.cursor.place();
+    let reached = page.model.run().cursor.place();
     page.run(Action::Seek(time - 1.0));
     assert!(page.home().view.cut.is_empty());
     assert_eq!(page.home().committed, 2);
     assert!(page.home().narration().contains("y=2 is committed"));
     page.run(Action::Seek(MAX_AGE));
-    assert_eq!(page.model.cursor.place(), reached);
+    assert_eq!(page.model.run().cursor.place(), reached);
 }
 
 #[test]
@@ -246,17 +246,20 @@ fn link_and_laboratory_continue_the_run() {
             page.inject(fault);
         }
         play_until(&mut page, |page| page.home().committed > 3);
-        assert_eq!(page.model.notice, None);
+        assert_eq!(page.model.player().notice, None);
         let view = page.home().view.clone();
-        let link = link::make(&page.model, false).expect("the run has a scenario");
-        let content = link::open(&link).expect("a link").expect("it opens");
+        let link = link::share(&page.model, false).expect("the run has a scenario");
         let mut shared = Page::open();
-        shared.run(Action::Return { scenario: content.scenario, place: content.cursor.expect("a moment") });
-        page.model.leave_home();
+        shared.navigate(&link);
+        page.navigate("#laboratory");
         for mut laboratory in [page, shared] {
-            assert!(*laboratory.model.cursor.view == *view && laboratory.model.is_editable(), "{}", view.name);
-            laboratory.run(Action::Seek(laboratory.model.cursor.time + 2_000_000.0));
-            assert!(acknowledged(&laboratory.model.cursor.view) > acknowledged(&view) + 1, "{}", view.name);
+            assert!(
+                *laboratory.model.run().cursor.view == *view && laboratory.model.laboratory.is_editable(),
+                "{}",
+                view.name
+            );
+            laboratory.run(Action::Seek(laboratory.model.run().cursor.time + 2_000_000.0));
+            assert!(acknowledged(&laboratory.model.run().cursor.view) > acknowledged(&view) + 1, "{}", view.name);
         }
     }
 }
@@ -265,11 +268,11 @@ fn link_and_laboratory_continue_the_run() {
 fn first_screen_resumes_only_its_own_run() {
     for (command, is_resumed) in [(Command::Crash(NodeId(2)), true), (Command::Pause(NodeId(2)), false)] {
         let mut page = visit(2);
-        page.model.leave_home();
+        page.navigate("#laboratory");
         page.run(Action::Act(command));
-        let scenario = page.model.scenario.clone();
-        page.run(Action::Home(HomeAction::Enter));
-        assert_eq!(page.model.scenario == scenario, is_resumed);
+        let scenario = page.model.run().scenario.clone();
+        page.navigate("");
+        assert_eq!(page.model.run().scenario == scenario, is_resumed);
         assert_eq!(page.home().view.is_bft(), is_resumed);
     }
 }
@@ -303,7 +306,7 @@ fn clients_take_turns_until_each_has_finished() {
     };
     let mut page = Page::open();
     page.run(Action::Open { scenario: toml("1").as_str().into(), at: Some(5_000_000.0) });
-    let writes = page.model.cursor.view.clients.values().flat_map(|client| &client.operations[1..]);
+    let writes = page.model.run().cursor.view.clients.values().flat_map(|client| &client.operations[1..]);
     let labels: Vec<_> = writes.map(|write| view_model::request_status(write).request).collect();
     assert_eq!(labels, ["x=1", "y=2", "y=3", "y=4"]);
     for operations in ["'endless'", "1, swaps = true"] {

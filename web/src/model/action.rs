@@ -3,7 +3,6 @@
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 
-use super::cursor::CursorPosition;
 use super::lesson::LessonAction;
 use super::menu::MenuPage;
 use super::selection::{Selection, Sheet, Tool, Views};
@@ -77,7 +76,7 @@ pub enum Action {
     Undo,
     /// Redo the last undone edit.
     Redo,
-    /// Open a scenario at the time `at`, or else at its key moment.
+    /// Open a scenario in the Laboratory at the time `at`, or else at its key moment.
     Open {
         /// The scenario.
         scenario: Document,
@@ -90,14 +89,7 @@ pub enum Action {
     RunAgain,
     /// Save the records as a file.
     SaveTrace,
-    /// Open a scenario at the exact moment that was left or shared.
-    Return {
-        /// The scenario.
-        scenario: Document,
-        /// The cursor's time and position.
-        place: CursorPosition,
-    },
-    /// Enter or use the first screen.
+    /// Use the first screen.
     Home(home::HomeAction),
     /// Run the scenario again with an extension of Raft on or off.
     Extension(extensions::Extension, bool),

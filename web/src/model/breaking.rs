@@ -9,9 +9,7 @@ use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::{Fact, When};
 
-use super::cursor::CursorPosition;
-use super::playing::SeekTarget;
-use super::{Effect, Model};
+use super::{Effect, Laboratory};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::source::Request;
@@ -60,7 +58,7 @@ pub enum SearchTask {
 
 /// The search and its last result.
 #[derive(Default)]
-pub struct State {
+pub struct SearchState {
     /// The sequence number of the latest search, used to discard stale responses.
     number: u32,
     search: Option<Search>,
@@ -69,6 +67,14 @@ pub struct State {
     pub(super) autoplay: bool,
     /// How much longer playback holds still at the current caption, in milliseconds.
     pub(super) hold_ms: f64,
+}
+
+impl SearchState {
+    /// Ends the search, and does not play its result.
+    pub(super) fn cancel(&mut self) {
+        self.search = None;
+        self.autoplay = false;
+    }
 }
 
 /// A search that is in progress or has ended without a counterexample.
@@ -152,13 +158,7 @@ pub fn witnessed(off: &[Rule]) -> Option<Rule> {
     with_witness.min_by_key(|rule| rule.kind() == RuleKind::Liveness)
 }
 
-impl Model {
-    /// Whether rules can be switched. A live cluster and a trace file have no switches.
-    #[must_use]
-    pub fn has_switches(&self) -> bool {
-        self.offers.past && self.file.is_none() && self.scenario.parsed().is_some()
-    }
-
+impl Laboratory {
     /// Returns the current search until it opens a run or is dismissed.
     #[must_use]
     pub fn active_search(&self) -> Option<&Search> {
@@ -168,26 +168,29 @@ impl Model {
     /// The violation of the open run, if a search has found that run.
     #[must_use]
     pub fn pin(&self) -> Option<&PinnedViolation> {
-        self.breaking.pin.as_ref().filter(|pin| self.file.is_none() && pin.scenario == self.scenario)
+        self.breaking
+            .pin
+            .as_ref()
+            .filter(|pin| self.player.run().file().is_none() && pin.scenario == self.player.run().scenario)
     }
 
     pub(super) fn on_search_action(&mut self, action: SearchAction) -> Vec<Effect> {
-        if !self.has_switches() {
+        if !self.player.run().has_switches() {
             return Vec::new();
         }
         match action {
-            SearchAction::Switch(rule, on) => return self.switch(rule, on),
+            SearchAction::Switch(rule, is_on) => return self.player.switch_rule(rule, is_on),
             SearchAction::Find => {
-                return self.on_search_action(match *self.scenario.off() {
+                return self.on_search_action(match *self.player.run().scenario.off() {
                     [rule] if WITH_SHORT_WITNESS.contains(&rule) => SearchAction::Witness(rule),
                     _ => SearchAction::Search,
                 });
             }
             SearchAction::Search => {
                 let number = self.begin_search();
-                let ask = Request::Hunt(number, SearchRequest::Begin(self.scenario.text().into()));
+                let request = Request::Search(number, SearchRequest::Begin(self.player.run().scenario.text().into()));
                 let wake = |after_ms| Effect::Break(number, SearchTask::Wake(after_ms));
-                return vec![Effect::Send(ask), wake(TRYING_MS), wake(SHRINKING_MS)];
+                return vec![Effect::Send(request), wake(TRYING_MS), wake(SHRINKING_MS)];
             }
             SearchAction::Witness(rule) => {
                 self.begin_search();
@@ -197,9 +200,9 @@ impl Model {
             SearchAction::Caption(index) => return self.go_to_caption(index),
             SearchAction::Replay => {
                 let Some(place) = self.pin().map(PinnedViolation::opening) else { return Vec::new() };
-                self.halt();
+                self.player.halt();
                 self.breaking.autoplay = true;
-                return self.seek(place.time);
+                return self.player.seek(place.time);
             }
             SearchAction::Elapsed(number, lasted_ms) => {
                 if let Some(search) = self.search_by_number(number) {
@@ -209,7 +212,7 @@ impl Model {
             SearchAction::Fetched(number, text) => {
                 let Some(search) = self.search_by_number(number) else { return Vec::new() };
                 if let (Phase::Witness(rule), Some(scenario)) = (search.phase, text) {
-                    return vec![Effect::Send(Request::Hunt(
+                    return vec![Effect::Send(Request::Search(
                         number,
                         SearchRequest::Witness { rule: rule.name().into(), scenario },
                     ))];
@@ -220,28 +223,11 @@ impl Model {
         Vec::new()
     }
 
-    fn switch(&mut self, rule: Rule, on: bool) -> Vec<Effect> {
-        self.scenario.with_rule(rule, on).map(|scenario| self.rerun(scenario)).unwrap_or_default()
-    }
-
-    /// Runs a variant of the scenario and returns to the same time. A comparison ends and keeps its inspected run.
-    pub(super) fn rerun(&mut self, scenario: Document) -> Vec<Effect> {
-        if self.computing().is_some() {
-            return Vec::new();
-        }
-        self.end_pair();
-        self.push_undo(self.now());
-        let place = CursorPosition { time: self.cursor.time, position: None };
-        (self.playing, self.notice, self.key) = (false, None, None);
-        // Update the scenario now, so that the switch moves immediately and a second toggle builds on the first.
-        self.scenario = scenario.clone();
-        self.load(scenario, self.cursor.known.max(place.time), SeekTarget::Place(place))
-    }
-
     fn begin_search(&mut self) -> u32 {
-        let off = self.scenario.off().to_vec();
-        self.playing = false;
-        self.breaking.search = Some(Search { off, runs: 0, phase: Phase::Trying, elapsed_ms: 0, run_number: self.run });
+        let off = self.player.run().scenario.off().to_vec();
+        self.player.playback.playing = false;
+        self.breaking.search =
+            Some(Search { off, runs: 0, phase: Phase::Trying, elapsed_ms: 0, run_number: self.player.run_number });
         self.breaking.number += 1;
         self.breaking.number
     }
@@ -290,8 +276,8 @@ impl Model {
                 return self.fetch_witness(rule);
             }
         };
-        let ask = if search.elapsed_ms < limit_ms { SearchRequest::More } else { SearchRequest::Finish };
-        vec![Effect::Send(Request::Hunt(number, ask))]
+        let request = if search.elapsed_ms < limit_ms { SearchRequest::More } else { SearchRequest::Finish };
+        vec![Effect::Send(Request::Search(number, request))]
     }
 
     fn fetch_witness(&mut self, rule: Option<Rule>) -> Vec<Effect> {
@@ -308,60 +294,68 @@ impl Model {
         let pin =
             PinnedViolation { scenario: Document::from(found.scenario.as_str()).prolonged(), found, blamed, origin };
         let effects = self.open(pin.scenario.clone(), Some(pin.opening()));
-        self.window = Some(pin.window());
-        (self.breaking.search, self.breaking.pin, self.breaking.autoplay) = (None, Some(pin), true);
+        self.player.zoom.window = Some(pin.window());
+        self.breaking.search = None;
+        self.breaking.pin = Some(pin);
+        self.breaking.autoplay = true;
         effects
     }
 
     /// Reconstructs the pin of a counterexample from a link or a file, once the cursor has reached the violation.
     fn expected_pin(&self) -> Option<PinnedViolation> {
-        let (blamed, [expect]) = (self.scenario.off(), &self.scenario.parsed()?.expect[..]) else { return None };
+        let [expect] = &self.player.run().scenario.parsed()?.expect[..] else { return None };
         let (When::At(at), [Fact::Violation(Some(property))]) = (&expect.when, &expect.facts[..]) else { return None };
-        let seen = self.cursor.view.violations.iter().find(|seen| seen.at == *at && seen.property == *property);
+        let seen =
+            self.player.run().cursor.view.violations.iter().find(|seen| seen.at == *at && seen.property == *property);
         // These two violations produce no trace record. Only the expectation reports them, without details.
         let is_unrecorded = [property::LINEARIZABILITY, property::LIVENESS].contains(&property.as_str());
         let (detail, node) = match seen {
             Some(seen) => (seen.detail.clone(), seen.node),
-            None if is_unrecorded && self.verdicts().first() == Some(&Some(true)) => (String::new(), None),
+            None if is_unrecorded && self.player.run().verdicts().first() == Some(&Some(true)) => (String::new(), None),
             None => return None,
         };
-        let (scenario, property) = (self.scenario.text().into(), property.clone());
+        let scenario = self.player.run().scenario.text().into();
+        let property = property.clone();
         let mut found = Counterexample { scenario, property, detail, node, at: *at, captions: Vec::new() };
-        found.captions.push(Caption::of_violation(&found, self.scenario.parsed()?.protocol));
+        found.captions.push(Caption::of_violation(&found, self.player.run().scenario.parsed()?.protocol));
         Some(PinnedViolation {
-            scenario: self.scenario.clone(),
+            scenario: self.player.run().scenario.clone(),
             found,
-            blamed: blamed.to_vec(),
+            blamed: self.player.run().scenario.off().to_vec(),
             origin: PinOrigin::Expected,
         })
     }
 
     /// Runs after an action moved the cursor from `before`. Cancels a search whose run is no longer open, starts a
     /// pinned run once it has opened, and follows its captions.
-    pub(super) fn follow_breaking(&mut self, before: Micros, is_frame: bool) -> Vec<Effect> {
-        let (run, off) = (self.run, self.scenario.off());
-        self.breaking.search.take_if(|search| search.run_number != run || search.off != off);
+    pub(super) fn follow_search(&mut self, before: Micros, is_frame: bool) -> Vec<Effect> {
+        if let Some(search) = &self.breaking.search
+            && (search.run_number != self.player.run_number || search.off != self.player.run().scenario.off())
+        {
+            self.breaking.search = None;
+        }
         let mut effects = Vec::new();
-        if self.goal.is_none()
-            && self.has_switches()
-            && self.pair.is_none()
+        if self.player.run().has_arrived()
+            && self.player.run().has_switches()
+            && self.player.pair().is_none()
             && self.pin().is_none()
             // Until an edit has been computed, the cursor shows the previous run.
             && !self.editor.is_ahead()
-            && self.awaited == 0
+            && self.player.run().awaited == 0
             && let Some(pin) = self.expected_pin()
         {
-            effects.push(Effect::Send(Request::Hunt(self.breaking.number, SearchRequest::Explain(pin.found.clone()))));
+            effects
+                .push(Effect::Send(Request::Search(self.breaking.number, SearchRequest::Explain(pin.found.clone()))));
             self.breaking.pin = Some(pin);
         }
-        if self.goal.is_none() && core::mem::take(&mut self.breaking.autoplay) {
-            self.playing |= self.pin().is_some();
+        if self.player.run().has_arrived() && core::mem::take(&mut self.breaking.autoplay) {
+            self.player.playback.playing |= self.pin().is_some();
             self.breaking.hold_ms = 0.0;
         }
         if is_frame {
             effects.extend(self.follow_captions(before));
         }
-        if !self.playing {
+        if !self.player.playback.playing {
             self.breaking.hold_ms = 0.0;
         }
         effects

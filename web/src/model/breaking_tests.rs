@@ -8,11 +8,11 @@ use quorumscope_lab::scenario::{ProtocolName, Run};
 
 use super::*;
 use crate::link;
-use crate::model::Action;
 use crate::model::editor::EditAction;
 use crate::model::editor::sliders::Setting;
 use crate::model::pair::{CompareWith, PairAction};
 use crate::model::tests::Page;
+use crate::model::{Action, Origin};
 use crate::source::captions::{CaptionKind, MAX_CAPTIONS};
 use crate::source::{Capabilities, Response};
 use crate::{sweep, words};
@@ -34,17 +34,17 @@ fn from_disk(address: &str) -> Option<String> {
 
 /// Opens the laboratory with a `#without=` link, as the documentation does.
 fn without(rule: Rule) -> Page {
-    let opened = link::open(&format!("#without={}", rule.name())).expect("a link").expect("it opens");
+    let opened = link::linked_run(&format!("#without={}", rule.name())).expect("it opens");
     let mut page = Page::open();
     page.run(Action::Open { scenario: opened.scenario, at: None });
-    assert_eq!(page.model.scenario.off(), [rule]);
+    assert_eq!(page.model.run().scenario.off(), [rule]);
     page
 }
 
 /// Applies an action and all its effects. Returns the search's status messages.
 fn run(page: &mut Page, action: SearchAction, world: World) -> Vec<String> {
     let (mut actions, mut timers) = (VecDeque::from([Action::Break(action)]), VecDeque::new());
-    let (mut slices, mut told) = (0, Vec::new());
+    let (mut slices, mut messages) = (0, Vec::new());
     while let Some(action) = actions.pop_front() {
         for effect in page.model.update(action) {
             match effect {
@@ -62,13 +62,13 @@ fn run(page: &mut Page, action: SearchAction, world: World) -> Vec<String> {
                 _ => {}
             }
         }
-        told.extend(page.model.active_search().map(words::rules::search));
+        messages.extend(page.model.laboratory.active_search().map(words::rules::search));
     }
-    told
+    messages
 }
 
 fn go_to_violation(page: &mut Page) {
-    let captions = &page.model.pin().expect("a pin").found.captions;
+    let captions = &page.model.laboratory.pin().expect("a pin").found.captions;
     let index = captions.iter().position(|caption| caption.kind == CaptionKind::Violation).expect("a violation");
     page.run(Action::Break(SearchAction::Caption(index)));
 }
@@ -76,10 +76,10 @@ fn go_to_violation(page: &mut Page) {
 /// Plays until the page pauses, for at most a minute. Returns the cursor's time after each frame of 100 ms.
 fn play_out(page: &mut Page) -> Vec<Micros> {
     let mut times = Vec::new();
-    while page.model.playing {
+    while page.model.player().playback.playing {
         assert!(times.len() < 600, "it still plays after a minute");
         page.run(Action::Frame(100.0));
-        times.push(page.model.cursor.time);
+        times.push(page.model.run().cursor.time);
     }
     times
 }
@@ -91,16 +91,24 @@ fn caption_times(pin: &PinnedViolation) -> Vec<Micros> {
 /// Checks that the page plays a pinned run and that the violation occurs at the pinned time.
 fn plays_its_pin(page: &mut Page, rule: Rule) -> PinnedViolation {
     let name = rule.name();
-    let pin = page.model.pin().unwrap_or_else(|| panic!("{name}: {:?}", page.model.active_search())).clone();
+    let pin = page
+        .model
+        .laboratory
+        .pin()
+        .unwrap_or_else(|| panic!("{name}: {:?}", page.model.laboratory.active_search()))
+        .clone();
     let at = pin.found.at.0 as f64;
-    assert!(page.model.playing && page.model.cursor.time < at, "{name} plays towards its violation");
-    assert!(page.model.scenario.off().contains(&rule), "{name}");
+    assert!(
+        page.model.player().playback.playing && page.model.run().cursor.time < at,
+        "{name} plays towards its violation"
+    );
+    assert!(page.model.run().scenario.off().contains(&rule), "{name}");
     assert!(rule.kind() == RuleKind::Liveness || pin.found.property != property::LIVENESS, "{name}");
     assert!(!words::rules::happens(&pin.found).contains("a simulator check"), "{name}: {pin:?}");
     assert!(pin.found.captions.len() <= MAX_CAPTIONS && caption_times(&pin).is_sorted(), "{name}: {pin:?}");
     go_to_violation(page);
-    assert_eq!(page.model.cursor.time, at, "{name}");
-    assert_eq!(page.model.verdicts(), [Some(true)], "{name}: {:?}", *page.model.expectations);
+    assert_eq!(page.model.run().cursor.time, at, "{name}");
+    assert_eq!(page.model.run().verdicts(), [Some(true)], "{name}: {:?}", *page.model.run().expectations);
     pin
 }
 
@@ -119,7 +127,7 @@ fn main_rules_show_small_counterexamples() {
             assert_eq!(pin.found.captions.iter().filter(|caption| caption.kind == kind).count(), 1, "{name}: {kind:?}");
         }
         page.run(Action::Break(SearchAction::Caption(pin.found.captions.len() - 1)));
-        let conflict = view_model::conflict(&page.model.cursor.view).expect(name);
+        let conflict = view_model::conflict(&page.model.run().cursor.view).expect(name);
         assert!(conflict.sides.len() > 1 && conflict.sides[0].label != conflict.sides[1].label, "{name}: {conflict:?}");
         let texts = String::from_iter(pin.found.captions.iter().map(|caption| caption.text.as_str()));
         assert!(texts.contains("x=1") && texts.contains("x=2"), "{name}: {texts}");
@@ -139,15 +147,15 @@ fn playback_holds_at_each_caption_and_pauses_at_last() {
     for rule in [Rule::OneVotePerTerm, Rule::ReadIndexConfirmsLeadership] {
         let mut page = without(rule);
         run(&mut page, SearchAction::Witness(rule), PATIENT);
-        let captions = caption_times(page.model.pin().expect("a run"));
-        assert!(page.model.cursor.time < captions[0]);
+        let captions = caption_times(page.model.laboratory.pin().expect("a run"));
+        assert!(page.model.run().cursor.time < captions[0]);
         let frames = play_out(&mut page);
         assert!(frames.is_sorted() && frames.last() == captions.last(), "{frames:?}");
         for at in captions.iter().filter(|at| Some(*at) != captions.last()) {
             assert!(frames.iter().filter(|time| *time == at).count() >= 20, "it holds at {at}");
         }
         page.run(Action::Break(SearchAction::Replay));
-        assert!(page.model.playing && page.model.cursor.time < captions[0]);
+        assert!(page.model.player().playback.playing && page.model.run().cursor.time < captions[0]);
     }
 }
 
@@ -169,9 +177,9 @@ fn every_witness_plays_with_its_violation_pinned() {
 fn search_finds_counterexample_or_reports_no_witness() {
     for rule in Rule::ALL.into_iter().step_by(if sweep::is_whole() { 1 } else { 59 }) {
         let mut page = without(rule);
-        let told = run(&mut page, SearchAction::Search, HURRIED);
-        if page.model.pin().is_none() && witness_address(rule).is_none() {
-            assert!(told.last().is_some_and(|told| told.contains("No witness exists")), "{told:?}");
+        let messages = run(&mut page, SearchAction::Search, HURRIED);
+        if page.model.laboratory.pin().is_none() && witness_address(rule).is_none() {
+            assert!(messages.last().is_some_and(|messages| messages.contains("No witness exists")), "{messages:?}");
             continue;
         }
         let pin = plays_its_pin(&mut page, rule);
@@ -183,24 +191,29 @@ fn search_finds_counterexample_or_reports_no_witness() {
 #[test]
 fn search_reports_progress_and_pauses_at_last_caption() {
     let mut page = without(Rule::UpToDateCheck);
-    let before = page.model.scenario.clone();
-    let told = run(&mut page, SearchAction::Search, World { slices: 2, ..PATIENT });
-    assert!(told[0].starts_with("Trying") && told.last().is_some_and(|last| last.contains("Shrinking")), "{told:?}");
-    let pin = page.model.pin().expect("a run").clone();
+    let before = page.model.run().scenario.clone();
+    let messages = run(&mut page, SearchAction::Search, World { slices: 2, ..PATIENT });
+    assert!(
+        messages[0].starts_with("Trying") && messages.last().is_some_and(|last| last.contains("Shrinking")),
+        "{messages:?}"
+    );
+    let pin = page.model.laboratory.pin().expect("a run").clone();
     assert!(matches!(pin.origin, PinOrigin::Search { from, .. } if pin.scenario.steps().len() < from), "{pin:?}");
     let detail = words::rules::detail(&pin.found, ProtocolName::Raft);
     assert!(detail.contains(" leads term ") && detail.contains(" in term "), "{detail}");
     assert!(pin.found.captions.iter().any(|caption| caption.text.contains(", although ")), "{pin:?}");
     assert_eq!(play_out(&mut page).last(), caption_times(&pin).last());
-    assert!(page.model.cursor.view.violations.iter().any(|found| found.property == property::LEADER_COMPLETENESS));
+    assert!(
+        page.model.run().cursor.view.violations.iter().any(|found| found.property == property::LEADER_COMPLETENESS)
+    );
 
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, true)));
-    assert!(page.model.pin().is_none() && page.model.cursor.view.violations.is_empty());
-    assert!(page.model.expectations.is_empty(), "it no longer expects the violation");
+    assert!(page.model.laboratory.pin().is_none() && page.model.run().cursor.view.violations.is_empty());
+    assert!(page.model.run().expectations.is_empty(), "it no longer expects the violation");
     page.run(Action::Undo);
-    assert_eq!(page.model.pin(), Some(&pin));
+    assert_eq!(page.model.laboratory.pin(), Some(&pin));
     page.run(Action::Undo);
-    assert_eq!(page.model.scenario, before);
+    assert_eq!(page.model.run().scenario, before);
 }
 
 /// Toggling a rule is an edit that keeps the cursor time and appears in share links.
@@ -210,7 +223,7 @@ fn edit_that_prevents_violation_removes_pin() {
     run(&mut page, SearchAction::Find, HURRIED);
     go_to_violation(&mut page);
     page.run(Action::Edit(EditAction::Slide(Setting::Latency, 200_000)));
-    assert!(page.model.cursor.view.violations.is_empty() && page.model.pin().is_none());
+    assert!(page.model.run().cursor.view.violations.is_empty() && page.model.laboratory.pin().is_none());
 }
 
 #[test]
@@ -221,13 +234,13 @@ fn rule_toggle_is_undoable_and_shareable() {
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, false)));
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, false)));
     page.run(Action::Break(SearchAction::Switch(Rule::PbftQuorum, false)));
-    assert_eq!(page.model.cursor.time, 400_000.0);
-    let link = link::open(&link::make(&page.model, false).expect("a link")).expect("a link").expect("it opens");
+    assert_eq!(page.model.run().cursor.time, 400_000.0);
+    let link = link::linked_run(&link::make(&page.model, false).expect("a link")).expect("it opens");
     assert_eq!(link.scenario.off(), [Rule::UpToDateCheck, Rule::MajorityQuorum]);
     page.run(Action::Undo);
-    assert_eq!(page.model.scenario.off(), [Rule::MajorityQuorum]);
+    assert_eq!(page.model.run().scenario.off(), [Rule::MajorityQuorum]);
     page.run(Action::Redo);
-    assert_eq!(page.model.scenario, link.scenario);
+    assert_eq!(page.model.run().scenario, link.scenario);
 }
 
 /// A witness can be compared with the run that has its rule enabled, and toggling a rule ends the comparison.
@@ -237,11 +250,11 @@ fn rule_toggle_ends_witness_comparison() {
     run(&mut page, SearchAction::Witness(Rule::UpToDateCheck), PATIENT);
     go_to_violation(&mut page);
     page.run(Action::Pair(PairAction::Open(CompareWith::Rule(Rule::UpToDateCheck))));
-    let broken = page.model.both().expect("a pair").map(|run| !run.cursor.view.violations.is_empty());
+    let broken = page.model.player().both().expect("a pair").map(|run| !run.cursor.view.violations.is_empty());
     assert_eq!(broken, [false, true]);
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, true)));
-    assert!(page.model.pair.is_none() && page.model.scenario.off().is_empty());
-    assert!(page.model.goal.is_none() && page.model.cursor.view.violations.is_empty());
+    assert!(page.model.player().pair().is_none() && page.model.run().scenario.off().is_empty());
+    assert!(page.model.run().goal.is_none() && page.model.run().cursor.view.violations.is_empty());
 }
 
 #[test]
@@ -252,22 +265,22 @@ fn search_stops_on_cancel_or_rule_change() {
         let mut page = without(Rule::VoteLease);
         page.model.update(Action::Break(SearchAction::Find));
         let slice =
-            Action::Response(Response::Hunted(1, SearchReply { runs: 3, from: 0, progress: SearchProgress::Trying }));
-        assert_eq!(page.model.update(slice.clone()), [Effect::Send(Request::Hunt(1, SearchRequest::More))]);
+            Action::Response(Response::Searched(1, SearchReply { runs: 3, from: 0, progress: SearchProgress::Trying }));
+        assert_eq!(page.model.update(slice.clone()), [Effect::Send(Request::Search(1, SearchRequest::More))]);
         page.run(end);
-        assert_eq!((page.model.update(slice), page.model.active_search()), (Vec::new(), None));
+        assert_eq!((page.model.update(slice), page.model.laboratory.active_search()), (Vec::new(), None));
     }
 }
 
 #[test]
 fn search_with_all_rules_reports_no_violation() {
     let mut page = Page::open();
-    let told = run(&mut page, SearchAction::Find, HURRIED);
+    let messages = run(&mut page, SearchAction::Find, HURRIED);
     assert!(
-        told.last().is_some_and(|last| last.contains("found no violation") && last.contains("prove nothing")),
-        "{told:?}"
+        messages.last().is_some_and(|last| last.contains("found no violation") && last.contains("prove nothing")),
+        "{messages:?}"
     );
-    assert!(page.model.pin().is_none());
+    assert!(page.model.laboratory.pin().is_none());
 }
 
 #[test]
@@ -275,18 +288,18 @@ fn failed_witness_fetch_keeps_current_run() {
     let fetches: [fn(&str) -> Option<String>; 2] = [|_| None, |_| Some("<!doctype html>".into())];
     for fetch in fetches {
         let mut page = without(Rule::LeaseFromSend);
-        let before = page.model.scenario.clone();
-        let told = run(&mut page, SearchAction::Witness(Rule::LeaseFromSend), World { fetch, ..HURRIED });
-        assert!(told.last().is_some_and(|last| last.contains("could not be loaded")), "{told:?}");
-        assert_eq!(page.model.scenario, before);
+        let before = page.model.run().scenario.clone();
+        let messages = run(&mut page, SearchAction::Witness(Rule::LeaseFromSend), World { fetch, ..HURRIED });
+        assert!(messages.last().is_some_and(|last| last.contains("could not be loaded")), "{messages:?}");
+        assert_eq!(page.model.run().scenario, before);
     }
 }
 
 #[test]
 fn live_and_recorded_runs_ignore_rule_switches() {
-    for (offers, file) in [(Capabilities::LIVE, None), (Capabilities::RECORDED, Some("run.qs-trace".to_owned()))] {
+    for origin in [Origin::Live(Capabilities::LIVE), Origin::Trace("run.qs-trace".into())] {
         let mut page = Page::open();
-        (page.model.offers, page.model.file) = (offers, file);
+        page.model.player_mut().run_mut().origin = origin;
         for action in [SearchAction::Switch(Rule::MajorityQuorum, false), SearchAction::Find] {
             assert_eq!(page.model.update(Action::Break(action)), []);
         }
@@ -295,11 +308,13 @@ fn live_and_recorded_runs_ignore_rule_switches() {
 
 #[test]
 fn rule_link_selects_protocol_and_rejects_unknown_rule() {
-    assert_eq!(without(Rule::PaxosPersistPromise).model.cursor.view.protocol_name(), ProtocolName::Paxos);
-    let rejected = link::open("#without=raft.nothing").expect("a link").expect_err("there is no such rule");
+    assert_eq!(without(Rule::PaxosPersistPromise).model.run().cursor.view.protocol_name(), ProtocolName::Paxos);
+    let rejected = link::linked_run("#without=raft.nothing").expect_err("there is no such rule");
     assert!(rejected.contains("Unknown rule “raft.nothing”"), "{rejected}");
-    for (reason, told) in [("no rule", "No rule. Go."), ("No rule.", "No rule. Go."), ("this one?", "This one? Go.")] {
-        assert_eq!(words::notice::and(reason, "Go."), told);
+    for (reason, expected) in
+        [("no rule", "No rule. Go."), ("No rule.", "No rule. Go."), ("this one?", "This one? Go.")]
+    {
+        assert_eq!(words::notice::and(reason, "Go."), expected);
     }
 }
 
@@ -307,18 +322,18 @@ fn rule_link_selects_protocol_and_rejects_unknown_rule() {
 fn shared_counterexample_pauses_at_violation() {
     let mut page = without(Rule::OneVotePerTerm);
     run(&mut page, SearchAction::Witness(Rule::OneVotePerTerm), PATIENT);
-    let found = page.model.pin().expect("a run").found.clone();
-    let link = link::open(&link::make(&page.model, false).expect("a link")).expect("a link").expect("it opens");
+    let found = page.model.laboratory.pin().expect("a run").found.clone();
+    let link = link::make(&page.model, false).expect("a link");
 
     let mut page = Page::open();
-    page.run(Action::Return { scenario: link.scenario, place: link.cursor.expect("a place") });
+    page.navigate(&link);
     page.run(Action::TogglePlay);
     for _ in 0..200 {
         page.run(Action::Frame(100.0));
     }
-    let pin = page.model.pin().expect("a pin");
+    let pin = page.model.laboratory.pin().expect("a pin");
     assert_eq!((pin.origin, &pin.found.detail, pin.found.node), (PinOrigin::Expected, &found.detail, found.node));
-    assert_eq!((page.model.playing, page.model.cursor.time), (false, found.at.0 as f64));
+    assert_eq!((page.model.player().playback.playing, page.model.run().cursor.time), (false, found.at.0 as f64));
     assert_eq!(pin.found.captions, found.captions);
 }
 
@@ -335,8 +350,8 @@ fn counterexamples_of_reads_show_the_stale_read() {
         let rule = Rule::named(name).expect(name);
         let mut page = without(rule);
         run(&mut page, SearchAction::Witness(rule), PATIENT);
-        page.seek(page.model.pin().expect(name).found.at.0 as f64);
-        quorumscope_figure::scene::stale_read::find(&page.model.cursor.view).is_none_or(|stale| stale.is_allowed)
+        page.seek(page.model.laboratory.pin().expect(name).found.at.0 as f64);
+        quorumscope_figure::scene::stale_read::find(&page.model.run().cursor.view).is_none_or(|stale| stale.is_allowed)
     };
     assert_eq!(Vec::from_iter(rules.into_iter().filter(is_missed)), [""; 0]);
 }
@@ -349,18 +364,23 @@ fn shared_counterexample_pins_unrecorded_violation() {
         let rule = Rule::named(name).expect("a rule");
         let mut page = without(rule);
         run(&mut page, SearchAction::Witness(rule), PATIENT);
-        let (scenario, at) = page.model.pin().map(|pin| (pin.scenario.clone(), pin.found.at)).expect("a run");
+        let (scenario, at) =
+            page.model.laboratory.pin().map(|pin| (pin.scenario.clone(), pin.found.at)).expect("a run");
 
         let mut page = Page::open();
-        page.run(Action::Return { scenario, place: CursorPosition { time: at.0 as f64 - 1_000.0, position: None } });
-        assert_eq!(page.model.pin(), None, "{name}");
+        page.run(Action::Open { scenario, at: Some(at.0 as f64 - 1_000.0) });
+        assert_eq!(page.model.laboratory.pin(), None, "{name}");
         page.run(Action::TogglePlay);
         for _ in 0..20 {
             page.run(Action::Frame(100.0));
         }
-        let found = &page.model.pin().expect(name).found;
+        let found = &page.model.laboratory.pin().expect(name).found;
         assert_eq!((found.property.as_str(), found.at), (broken, at));
         assert_eq!(words::rules::detail(found, ProtocolName::Raft), "");
-        assert_eq!((page.model.playing, page.model.cursor.time), (false, at.0 as f64), "{name}");
+        assert_eq!(
+            (page.model.player().playback.playing, page.model.run().cursor.time),
+            (false, at.0 as f64),
+            "{name}"
+        );
     }
 }

@@ -5,7 +5,7 @@
 
 use super::breaking::PinnedViolation;
 use super::cursor::CursorPosition;
-use super::{Effect, Model};
+use super::{Effect, Laboratory};
 use crate::scene::motion::Micros;
 
 /// A run opens this long before its first caption, in milliseconds of playback: about eight message delays.
@@ -42,23 +42,23 @@ impl PinnedViolation {
     }
 }
 
-impl Model {
+impl Laboratory {
     /// Pauses at the caption with this index.
     pub(super) fn go_to_caption(&mut self, index: usize) -> Vec<Effect> {
         let Some(at) = self.pin().and_then(|pin| pin.times().nth(index)) else { return Vec::new() };
         // Stopping now would abandon the run that is still being computed.
-        if self.computing().is_some() {
+        if self.player.is_computing() {
             return Vec::new();
         }
-        self.halt();
+        self.player.halt();
         self.breaking.autoplay = false;
-        self.seek(at)
+        self.player.seek(at)
     }
 
     /// Adjusts a frame of `elapsed_ms` that would move the cursor to `time`.
     pub(super) fn paced_by_captions(&mut self, time: Micros, elapsed_ms: f64) -> Micros {
-        let now = self.cursor.time;
-        let Some(pin) = self.pin().filter(|_| self.pair.is_none()) else { return time };
+        let now = self.player.run().cursor.time;
+        let (Some(pin), None) = (self.pin(), self.player.pair()) else { return time };
         let Some(next) = pin.times().find(|at| *at > now) else { return time };
         let previous = pin.times().rfind(|at| *at <= now).unwrap_or(pin.opening().time);
         if self.breaking.hold_ms > 0.0 {
@@ -66,10 +66,10 @@ impl Model {
             return now;
         }
         // A speed that the user has chosen is left alone.
-        if self.speed != self.scenario.speed() {
+        if self.player.playback.speed != self.player.run().scenario.speed() {
             return time.min(next);
         }
-        let approach = next - self.speed.span(APPROACH_MS);
+        let approach = next - self.player.playback.speed.span(APPROACH_MS);
         let in_transit = now + (approach - previous) * elapsed_ms / TRANSIT_MS;
         time.max(in_transit.min(approach)).min(next)
     }
@@ -78,7 +78,7 @@ impl Model {
     /// last.
     pub(super) fn follow_captions(&mut self, before: Micros) -> Vec<Effect> {
         let Some(pin) = self.pin() else { return Vec::new() };
-        let reached = pin.captions_by(self.cursor.time);
+        let reached = pin.captions_by(self.player.run().cursor.time);
         if reached == pin.captions_by(before) {
             return Vec::new();
         }

@@ -3,7 +3,6 @@
 use quorumscope_figure::challenges::by_id;
 
 use super::*;
-use crate::model::lesson::LessonAction;
 use crate::model::tests::Page;
 
 fn open(id: &str, moves: &str) -> Page {
@@ -17,7 +16,7 @@ fn send(page: &mut Page, action: ChallengeAction) {
 }
 
 fn game(page: &Page) -> &Game {
-    page.model.challenges.game().expect("a challenge is open")
+    page.model.game().expect("a challenge is open")
 }
 
 fn play(page: &mut Page, id: &str, nodes: &[u32]) {
@@ -25,7 +24,7 @@ fn play(page: &mut Page, id: &str, nodes: &[u32]) {
         page.run(Action::Choose(NodeId(*node)));
     }
     let kind = game(page).challenge.file.moves.iter().position(|kind| kind.id.text == id);
-    let nodes = page.model.selected_nodes();
+    let nodes = page.model.player().selected_nodes();
     send(page, ChallengeAction::Move(Move::new(kind.expect(id), nodes)));
 }
 
@@ -33,37 +32,40 @@ fn play_to_rest(page: &mut Page) {
     for _ in 0..1_000 {
         page.run(Action::Frame(50.0));
     }
-    assert!(!page.model.playing);
+    assert!(!page.model.player().playback.playing);
 }
 
 #[test]
 fn turn_plays_to_its_end_before_it_is_judged() {
     let mut page = open("two-leaders", "partition.n1");
     play(&mut page, "timeout", &[2]);
-    assert!(page.model.playing && page.model.selected_nodes().is_empty());
-    assert_eq!(page.model.finished_turns(), 1);
+    assert!(page.model.player().playback.playing && page.model.player().selected_nodes().is_empty());
+    assert_eq!(page.challenge().finished_turns(), 1);
     play_to_rest(&mut page);
-    assert_eq!(page.model.finished_turns(), 2);
-    assert_eq!(page.model.cursor.time, end_of(game(&page).attempt.last()));
-    assert_eq!(page.model.cursor.view.leader(), Some(NodeId(2)));
-    assert_eq!(page.model.challenges.solved, "two-leaders");
-    assert_eq!(page.model.challenges.link(), Some("#challenge=two-leaders/partition.n1/timeout.n2"));
+    assert_eq!(page.challenge().finished_turns(), 2);
+    assert_eq!(page.model.run().cursor.time, end_of(game(&page).attempt.last()));
+    assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(2)));
+    assert_eq!(page.model.preferences.solved, "two-leaders");
+    assert_eq!(
+        crate::link::make(&page.model, false).as_deref(),
+        Some("#challenge=two-leaders/partition.n1/timeout.n2")
+    );
 }
 
 #[test]
 fn undo_and_restart_restore_the_picture() {
     let mut page = open("two-leaders", "");
-    let start = page.model.cursor.view.clone();
+    let start = page.model.run().cursor.view.clone();
     play(&mut page, "partition", &[1]);
     send(&mut page, ChallengeAction::Skip);
-    let after_one = page.model.cursor.view.clone();
+    let after_one = page.model.run().cursor.view.clone();
     assert!(*after_one != *start);
     play(&mut page, "timeout", &[2]);
     send(&mut page, ChallengeAction::Undo);
-    assert!(*page.model.cursor.view == *after_one);
+    assert!(*page.model.run().cursor.view == *after_one);
     send(&mut page, ChallengeAction::Restart);
-    assert!(*page.model.cursor.view == *start);
-    assert!(game(&page).attempt.moves.is_empty() && !page.model.playing);
+    assert!(*page.model.run().cursor.view == *start);
+    assert!(game(&page).attempt.moves.is_empty() && !page.model.player().playback.playing);
 }
 
 #[test]
@@ -83,26 +85,26 @@ fn watching_is_not_solving() {
     let mut page = open("two-leaders", "timeout.n3");
     send(&mut page, ChallengeAction::Watch);
     play_to_rest(&mut page);
-    assert_eq!(game(&page).attempt.turns[page.model.finished_turns()].status, Status::Solved);
-    assert_eq!(page.model.challenges.solved, "");
-    assert_eq!(page.model.challenges.link(), Some("#challenge=two-leaders/timeout.n3"));
+    assert_eq!(game(&page).attempt.turns[page.challenge().finished_turns()].status, Status::Solved);
+    assert_eq!(page.model.preferences.solved, "");
+    assert_eq!(crate::link::make(&page.model, false).as_deref(), Some("#challenge=two-leaders/timeout.n3"));
     send(&mut page, ChallengeAction::Undo);
-    assert_eq!(page.model.cursor.view.leader(), Some(NodeId(3)));
+    assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(3)));
 }
 
 #[test]
 fn link_with_forbidden_move_opens_at_the_start() {
     let page = open("two-leaders", "restart.n1");
     assert!(game(&page).attempt.moves.is_empty());
-    assert!(page.model.notice.as_ref().is_some_and(|notice| notice.text.starts_with("Move 1 is rejected")));
+    assert!(page.model.player().notice.as_ref().is_some_and(|notice| notice.text.starts_with("Move 1 is rejected")));
 }
 
 #[test]
 fn another_run_closes_the_challenge() {
     let mut page = open("two-leaders", "");
-    page.run(Action::Learn(LessonAction::Resume));
-    assert!(page.model.challenges.screen.is_none());
-    assert_eq!(page.model.tool, Tool::Select);
+    page.navigate("#learn");
+    assert!(page.model.game().is_none());
+    assert_eq!(page.model.player().tool, Tool::Select);
 }
 
 /// Collects the moves in the menu that `action` opens, and in the menus that it leads to.
@@ -134,7 +136,7 @@ fn menus_have_exactly_the_offers() {
 #[test]
 fn failure_stays_until_the_next_move() {
     let mut page = open("late-append", "ann.n2/run/step/step");
-    assert_eq!(page.model.turn_outcome().as_deref(), Some("n2 rejected the request: it is not the leader."));
+    assert_eq!(page.challenge().turn_outcome().as_deref(), Some("n2 rejected the request: it is not the leader."));
     play(&mut page, "crash", &[3]);
-    assert_eq!(page.model.cursor.view.failures, []);
+    assert_eq!(page.model.run().cursor.view.failures, []);
 }

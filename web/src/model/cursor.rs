@@ -66,6 +66,14 @@ pub struct CursorPosition {
     pub position: Option<u64>,
 }
 
+impl CursorPosition {
+    /// The moment after all records up to `time`.
+    #[must_use]
+    pub fn at(time: Micros) -> Self {
+        Self { time, position: None }
+    }
+}
+
 /// The contents of the timeline.
 #[derive(Debug, Default)]
 pub struct Marks {
@@ -170,16 +178,16 @@ impl Cursor {
 
     fn refresh_marks(&mut self) {
         self.began = self.timeline.record(0).map_or(0.0, |record| record.at.0 as f64).min(self.known);
-        let is_told = |kind| {
+        let is_described = |kind| {
             matches!(kind, MarkKind::Switch | MarkKind::Return | MarkKind::Epoch | MarkKind::Lie)
                 || matches!(kind, MarkKind::SnapshotTaken | MarkKind::SnapshotSent | MarkKind::SnapshotInstalled)
         };
-        let told = self.timeline.marks().iter().filter(|mark| is_told(mark.kind));
-        let said = |mark: &Mark| {
+        let described = self.timeline.marks().iter().filter(|mark| is_described(mark.kind));
+        let describe = |mark: &Mark| {
             let record = self.timeline.record(mark.position.checked_sub(1)?)?;
             Some((mark.position, insight::line(&self.timeline, record)?.text))
         };
-        let words = told.filter_map(said).collect();
+        let words = described.filter_map(describe).collect();
         let leaderless = self.timeline.protocol() == ProtocolName::Paxos && self.first_winner_is_uncrowned();
         self.marks = Shared::new(Marks {
             words,
@@ -202,7 +210,8 @@ impl Cursor {
     pub fn layout_lanes(&mut self, window: (Micros, Micros)) {
         if self.window != window || self.laid != self.marks {
             self.lanes = Shared::new(self.timeline.lanes(instant(window.0), instant(window.1)));
-            (self.window, self.laid) = (window, self.marks.clone());
+            self.window = window;
+            self.laid = self.marks.clone();
         }
     }
 

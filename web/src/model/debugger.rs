@@ -11,7 +11,7 @@ use quorumscope_lab::view::{Liveness, NodeView, View};
 pub use super::event_list::EventList;
 use super::pair::Side;
 use super::selection::{Selection, Sheet};
-use super::{Effect, Model};
+use super::{Effect, Player};
 use crate::shared::Shared;
 
 /// An input from the debugging views.
@@ -52,7 +52,7 @@ impl Debugger {
     }
 }
 
-impl Model {
+impl Player {
     pub(super) fn debug(&mut self, action: DebugAction) -> Vec<Effect> {
         let debugger = &mut self.debugger;
         match action {
@@ -83,15 +83,16 @@ impl Model {
 
     /// Pauses right after a listed event, and selects it. For a message, that is the moment at which it leaves.
     fn go_to_event(&mut self, position: u64) -> Option<Vec<Effect>> {
-        let timeline = &self.cursor.timeline;
+        let timeline = &self.run().cursor.timeline;
         let position = position.checked_sub(timeline.dropped())?;
         let record = timeline.record(position)?;
         let departure = if matches!(record.body, Body::Sent { .. }) { timeline.departure(record.id, 0) } else { None };
+        let selection =
+            if departure.is_some() { Selection::Message(record.id, 0) } else { Selection::Record(record.id) };
         self.debugger.list.as_mut()?.reselect();
-        self.selection =
-            Some(if departure.is_some() { Selection::Message(record.id, 0) } else { Selection::Record(record.id) });
+        self.selection = Some(selection);
         self.halt();
-        self.cursor.go_to(self.cursor.after_event(departure.unwrap_or(position + 1)), self.linger());
+        self.go_to(self.run().cursor.after_event(departure.unwrap_or(position + 1)));
         Some(self.prefetch())
     }
 
@@ -102,8 +103,8 @@ impl Model {
         } else {
             self.debugger.list = None;
         }
+        let shown_run = (self.run_number, self.pair().map(|pair| pair.inspected));
         let Debugger { filter, has_messages, list: Some(list), run } = &mut self.debugger else { return };
-        let shown_run = (self.run, self.pair.as_ref().map(|pair| pair.inspected));
         if *run != shown_run {
             *run = shown_run;
             *list = EventList::default();
@@ -112,8 +113,9 @@ impl Model {
             Some(Selection::Record(id) | Selection::Message(id, _)) => Some(id),
             Some(Selection::Node(_) | Selection::Link(..) | Selection::Entry(..) | Selection::Client(_)) | None => None,
         };
-        list.index(&self.cursor.timeline, filter, *has_messages, !self.offers.past);
-        list.follow(&self.cursor.timeline, self.cursor.position, selected);
+        let run = self.runs.inspected_mut();
+        list.index(&run.cursor.timeline, filter, *has_messages, run.is_live());
+        list.follow(&run.cursor.timeline, run.cursor.position, selected);
     }
 }
 
@@ -205,10 +207,10 @@ mod tests {
     fn table_shows_leaders_progress_for_crashed_follower() {
         let mut page = Page::open();
         page.run(Action::Seek(900_000.0));
-        let leader = tracking_leader(&page.model.cursor.view, None);
+        let leader = tracking_leader(&page.model.run().cursor.view, None);
         let follower = (1..=2).map(NodeId).find(|node| Some(*node) != leader).expect("at most one leads");
         page.run(Action::Act(Command::Crash(follower)));
-        let view = &page.model.cursor.view;
+        let view = &page.model.run().cursor.view;
         let last = view.nodes[&follower].last_index().0;
         let cell = |column: &Column| column.value(view, follower, leader).unwrap_or_else(|| "-".into());
         let cells: Vec<String> = Column::of_table(view).iter().map(cell).collect();

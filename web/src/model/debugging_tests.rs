@@ -25,7 +25,7 @@ fn built_in(id: &str) -> Page {
 fn debug(page: &mut Page, action: DebugAction) -> ListView {
     page.run(Action::Sheet(Some(Sheet::Events)));
     page.run(Action::Debug(action));
-    page.model.debugger.list.as_ref().expect("the list is open").view.clone()
+    page.model.player().debugger.list.as_ref().expect("the list is open").view.clone()
 }
 
 #[test]
@@ -33,11 +33,11 @@ fn selected_event_is_explained_at_its_time() {
     let mut page = Page::open();
     let list = debug(&mut page, DebugAction::Filter("became leader".into()));
     let [elected] = &list.rows[..] else { panic!("{:?}", list.rows) };
-    assert_eq!((list.passed, page.model.cursor.view.leader()), (0, None));
-    assert_eq!(*page.model.debugger.hits().expect("one hit"), [elected.at]);
+    assert_eq!((list.passed, page.model.run().cursor.view.leader()), (0, None));
+    assert_eq!(*page.model.player().debugger.hits().expect("one hit"), [elected.at]);
     let after = debug(&mut page, DebugAction::Go(elected.position));
-    assert_eq!((after.passed, after.selected, page.model.cursor.time), (1, Some(0), elected.at.0 as f64));
-    assert_eq!(page.model.insight.why[0].at, Some(elected.at));
+    assert_eq!((after.passed, after.selected, page.model.run().cursor.time), (1, Some(0), elected.at.0 as f64));
+    assert_eq!(page.model.run().insight.why[0].at, Some(elected.at));
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn long_list_is_complete_and_survives_dropped_records() {
     assert_eq!((list.rows[0].at, list.rows.len(), list.passed), (Time(0), RENDERED_ROWS, list.total));
 
     let before = debug(&mut page, DebugAction::Scroll(list.total / 2));
-    page.model.cursor.drop_oldest(1_000, 0.0);
+    page.model.player_mut().run_mut().cursor.drop_oldest(1_000, 0.0);
     let after = debug(&mut page, DebugAction::Go(before.rows[0].position));
     assert!(after.is_truncated && !before.is_truncated);
     assert_eq!(*after.rows, *before.rows);
@@ -91,7 +91,7 @@ fn idle_client_lists_one_session_attempt() {
         let mut page =
             open(&format!("protocol = '{protocol}'\nnodes = 7\nprotocol-config.election_timeout = ['10s', '20s']"));
         page.run(Action::Sheet(Some(Sheet::Events)));
-        let list = &page.model.debugger.list.as_ref().expect("the list is open").view;
+        let list = &page.model.player().debugger.list.as_ref().expect("the list is open").view;
         assert_eq!(list.rows.iter().filter(|row| row.text.contains("c1")).count(), 1, "{:?}", list.rows);
     }
 }
@@ -99,23 +99,23 @@ fn idle_client_lists_one_session_attempt() {
 #[test]
 fn timeline_fits_duel_and_grows_with_cursor() {
     let mut page = built_in("paxos-duelling-proposers");
-    let fitted = page.model.shown();
-    let [first, .., last] = page.model.cursor.marks.marks[..] else { panic!("the duel has marks") };
+    let fitted = page.model.player().shown();
+    let [first, .., last] = page.model.run().cursor.marks.marks[..] else { panic!("the duel has marks") };
     assert!((last.at - first.at).0 as f64 > fitted.1 / 3.0 && (last.at.0 as f64) < fitted.1, "{fitted:?}");
     page.run(Action::Seek(fitted.1));
-    assert_eq!(page.model.shown(), fitted);
+    assert_eq!(page.model.player().shown(), fitted);
     page.run(Action::Seek(1_000_000.0));
     page.run(Action::Seek(0.0));
-    assert!(page.model.shown().1 >= 1_000_000.0);
+    assert!(page.model.player().shown().1 >= 1_000_000.0);
     page.run(Action::Zoom(ZoomAction::Fit));
-    assert_eq!(page.model.shown(), fitted);
+    assert_eq!(page.model.player().shown(), fitted);
 }
 
 #[test]
 fn zoom_keeps_time_under_pointer() {
     let mut page = built_in("leader-lost");
     page.run(Action::Views(Views::Lanes));
-    let windows = |page: &Page| [page.model.shown(), page.model.cursor.window];
+    let windows = |page: &Page| [page.model.player().shown(), page.model.run().cursor.window];
     let before = windows(&page);
     let gesture = Gesture::parse("100000 250000 0").expect("three numbers");
     page.run(Action::Zoom(ZoomAction::Timeline(gesture)));
@@ -133,8 +133,8 @@ fn extreme_gestures_stay_within_run() {
     let mut page = Page::open();
     for text in ["0 0 0", "1000000 0 -2000000000", "1000000 0 2000000000", "-5 9000000 0", "2000000000 0 0"] {
         page.run(Action::Zoom(ZoomAction::Timeline(Gesture::parse(text).expect("three numbers"))));
-        let (from, to) = page.model.shown();
-        assert!(0.0 <= from && from < to && to <= page.model.cursor.known, "{text}");
+        let (from, to) = page.model.player().shown();
+        assert!(0.0 <= from && from < to && to <= page.model.run().cursor.known, "{text}");
     }
 }
 

@@ -3,33 +3,117 @@
 //! Each edit becomes a step of the scenario, and the run continues from there. Undo and redo open the scenario as it
 //! was before or after the edit.
 
-use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::record::Command;
+use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
 
-use super::cursor::{CursorPosition, instant};
+use super::cursor::CursorPosition;
 use super::menu::MenuPage;
 use super::playing::{AHEAD, BEFORE_MS, SeekTarget};
-use super::selection::{Tool, Views};
-use super::{Effect, Model};
+use super::selection::{Selection, Tool};
+use super::stepper::Stepper;
+use super::{Effect, Origin, Player};
 use crate::document::Document;
 use crate::scenarios::{self, papers};
 use crate::scene::motion::Micros;
 use crate::source::file::Trace;
-use crate::source::{Capabilities, Request};
 
 /// The maximum undo depth. Each level stores a scenario.
 pub(super) const UNDO_LIMIT: usize = 200;
 
 /// The state of a run before an edit, enough to restore it.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone)]
 pub(super) struct UndoState {
     pub(super) scenario: Document,
     known: Micros,
     place: CursorPosition,
 }
 
-impl Model {
+/// The edits that can be undone and redone.
+#[derive(Default)]
+pub(super) struct UndoHistory {
+    undo: Vec<UndoState>,
+    redo: Vec<UndoState>,
+    /// The state before a command that the source has not confirmed yet.
+    pub(super) acting: Option<UndoState>,
+}
+
+impl UndoHistory {
+    /// Records the state before an edit.
+    pub(super) fn push(&mut self, before: UndoState) {
+        self.redo.clear();
+        self.undo.push(before);
+        if self.undo.len() > UNDO_LIMIT {
+            self.undo.remove(0);
+        }
+    }
+
+    /// Records the command in flight as an edit.
+    pub(super) fn confirm_command(&mut self) {
+        if let Some(before) = self.acting.take() {
+            self.push(before);
+        }
+    }
+
+    /// Returns the state before the last edit or after the last undone one, and records `now` for the way back.
+    fn step(&mut self, is_undo: bool, now: UndoState) -> Option<UndoState> {
+        let (from, to) = if is_undo { (&mut self.undo, &mut self.redo) } else { (&mut self.redo, &mut self.undo) };
+        let state = from.pop()?;
+        to.push(now);
+        Some(state)
+    }
+}
+
+impl Player {
+    /// Whether there is an edit to undo.
+    #[must_use]
+    pub fn can_undo(&self) -> bool {
+        self.pair().map_or(!self.history.undo.is_empty(), |pair| !pair.undo.is_empty())
+    }
+
+    /// Whether there is an edit to redo.
+    #[must_use]
+    pub fn can_redo(&self) -> bool {
+        self.pair().map_or(!self.history.redo.is_empty(), |pair| !pair.redo.is_empty())
+    }
+
+    /// The scenario before the last action, if that action changed the open run and did not replace it.
+    #[must_use]
+    pub fn before(&self) -> Option<&Document> {
+        let before = &self.history.undo.last()?.scenario;
+        let now = &self.run().scenario;
+        if self.pair().is_none() && before.name() == now.name() && before != now { Some(before) } else { None }
+    }
+
+    /// Returns the selected nodes, sorted.
+    #[must_use]
+    pub fn selected_nodes(&self) -> Vec<NodeId> {
+        match &self.tool {
+            Tool::Partition(nodes) => nodes.iter().copied().collect(),
+            Tool::Select => Vec::from_iter(self.selection.and_then(Selection::node)),
+        }
+    }
+
+    /// Sets the selection. Playback pauses for a message that can be acted on, which would otherwise arrive first.
+    pub(super) fn select(&mut self, selection: Option<Selection>) {
+        self.selection = selection;
+        self.menu_page = MenuPage::Main;
+        if let Some(Selection::Message(id, copy)) = selection
+            && self.run().offers().messages
+            && self.run().cursor.view.messages.get(&(id, copy)).is_some_and(|message| !message.held)
+        {
+            self.playback.playing = false;
+        }
+    }
+
+    /// Opens a page of the menu. Playback pauses for the list of messages, so that the list holds still.
+    pub(super) fn open_menu_page(&mut self, page: MenuPage) {
+        self.menu_page = page;
+        if page == MenuPage::Messages {
+            self.playback.playing = false;
+        }
+    }
+
     /// Sets the tool. If a partition starts with nodes already chosen, the button that confirms it gets the focus.
     pub(super) fn set_tool(&mut self, tool: Tool) -> Vec<Effect> {
         self.tool = tool;
@@ -51,7 +135,7 @@ impl Model {
     pub(super) fn split(&mut self) -> Vec<Effect> {
         let Tool::Partition(chosen) = core::mem::take(&mut self.tool) else { return Vec::new() };
         let (one, other): (Vec<NodeId>, Vec<NodeId>) =
-            self.cursor.view.nodes.keys().copied().partition(|node| chosen.contains(node));
+            self.run().cursor.view.nodes.keys().copied().partition(|node| chosen.contains(node));
         if one.is_empty() || other.is_empty() {
             return Vec::new();
         }
@@ -60,143 +144,157 @@ impl Model {
 
     pub(super) fn act(&mut self, command: Command) -> Vec<Effect> {
         // The stage still shows the previous run, which the command would not reach.
-        if self.computing().is_some() {
+        if self.is_computing() {
             return Vec::new();
         }
-        // A live cluster may need this command to reach its breakpoint.
-        if self.offers.past {
-            self.goal = None;
-        }
         self.menu_page = MenuPage::Main;
-        self.acting = Some(self.now());
-        if let Command::Propose { operation, .. } = &command
-            && let Some(operation) = AnyCommand::decode(operation)
-        {
-            self.pending.push((instant(self.cursor.time), operation.to_string()));
+        if self.pair().is_some() {
+            return self.act_on_both(command);
         }
-        if let Command::Crash(node) = command {
-            // A live cluster is ahead of the cursor.
-            let at = if self.offers.past { self.cursor.time } else { self.cursor.known };
-            self.crashed.push((instant(at), node));
-        }
-        if !self.offers.past {
-            self.on_live_command_sent();
-        }
-        self.last_command = Some(command.clone());
-        vec![Effect::Send(Request::Act { at: instant(self.cursor.time), command })]
+        self.history.acting = Some(self.now());
+        self.run_mut().act(command)
     }
 
     pub(super) fn now(&self) -> UndoState {
-        UndoState { scenario: self.scenario.clone(), known: self.cursor.known, place: self.cursor.place() }
+        let run = self.run();
+        UndoState { scenario: run.scenario.clone(), known: run.cursor.known, place: run.cursor.place() }
     }
 
     /// Undoes or redoes the last edit.
-    pub(super) fn undo_or_redo(&mut self, back: bool) -> Vec<Effect> {
-        let now = self.now();
-        let (from, to) = if back { (&mut self.undo, &mut self.redo) } else { (&mut self.redo, &mut self.undo) };
-        let Some(past) = from.pop() else { return Vec::new() };
-        to.push(now);
-        if past.scenario.name() == self.scenario.name() {
+    pub(super) fn undo_or_redo(&mut self, is_undo: bool) -> Vec<Effect> {
+        if self.pair().is_some() {
+            return self.undo_or_redo_both(is_undo);
+        }
+        let Some(state) = self.history.step(is_undo, self.now()) else { return Vec::new() };
+        if state.scenario.name() == self.run().scenario.name() {
             self.notice = None;
         } else {
-            self.leave(&past.scenario);
+            self.prepare_for(&state.scenario);
         }
-        self.load(past.scenario, past.known.max(past.place.time), SeekTarget::Place(past.place))
+        self.load(state.scenario, state.known.max(state.place.time), SeekTarget::Place(state.place))
+    }
+
+    /// Puts the edits of `earlier` before this player's own, so that undo leads back to its run.
+    pub(super) fn inherit_history(&mut self, earlier: &mut Self) {
+        let own = core::mem::replace(&mut self.history, core::mem::take(&mut earlier.history));
+        let first = own.undo.first().map_or(&self.run().scenario, |state| &state.scenario);
+        let replaced = &earlier.run().scenario;
+        if !replaced.is_empty() && replaced != first {
+            self.history.push(earlier.now());
+        }
+        for state in own.undo {
+            self.history.push(state);
+        }
+        self.history.acting = own.acting;
     }
 
     /// Shows a run from a file. It is read-only, and undo returns to the previous run.
     pub(super) fn show_trace(&mut self, trace: Trace) {
-        if !self.scenario.is_empty() {
-            self.push_undo(self.now());
+        if !self.run().scenario.is_empty() {
+            self.history.push(self.now());
         }
         let scenario = trace.scenario.as_str().into();
-        self.leave(&scenario);
-        (self.goal, self.opening, self.learning) = (None, None, None);
+        self.prepare_for(&scenario);
+        self.playback.opening = None;
         let end = trace.end();
-        self.reset_run(scenario);
-        self.file = Some(trace.file);
-        self.offers = Capabilities::RECORDED;
-        self.finished = true;
-        self.cursor.push(trace.records, end);
-        let begin = self.cursor.first_deadline().map_or(0.0, |deadline| deadline - self.speed.span(BEFORE_MS));
-        self.cursor.seek(begin, self.linger());
+        let lead = self.playback.speed.span(BEFORE_MS);
+        let run = self.run_mut();
+        run.reset(Origin::Trace(trace.file), scenario);
+        run.goal = None;
+        run.finished = true;
+        run.cursor.push(trace.records, end);
+        let begin = run.cursor.first_deadline().map_or(0.0, |deadline| deadline - lead);
+        self.seek_known(begin);
     }
 
     /// Resets the selection, the tool, the notices and all typed input before this scenario opens.
-    fn leave(&mut self, scenario: &Document) {
+    fn prepare_for(&mut self, scenario: &Document) {
         self.end_pair();
-        self.challenges.screen = None;
-        self.speed = scenario.speed();
+        self.run_mut().crashed.clear();
+        self.playback.speed = scenario.speed();
+        self.playback.playing = false;
+        self.playback.leg = None;
         self.selection = None;
         self.debugger.filter.clear();
-        self.stepper = super::stepper::Stepper::default();
+        self.stepper = Stepper::default();
         self.tool = Tool::Select;
-        self.playing = false;
-        self.crashed.clear();
         self.note.clear();
-        self.window = None;
-        self.zoom = super::zoom::Zoom::default();
+        self.zoom.reset(None);
         self.notice = None;
-        self.leg = None;
         self.narration.clear();
-        self.run += 1;
+        self.run_number += 1;
     }
 
-    /// Selects the conventional diagram for a built-in scenario's protocol, unless the user has chosen other views.
-    /// A paper's run always opens in the view of its figure.
-    pub(super) fn choose_views(&mut self, next: &Document) {
-        let usual = |document: &Document| {
-            if let Some(run) = papers::by_title(document.name()) {
-                return Views::named(run.view);
-            }
-            let is_built = scenarios::by_name(document.name()).is_some();
-            let by_phase = document.parsed().is_some_and(|scenario| scenario.protocol.presentation().by_phase);
-            if is_built && by_phase { Views::Round } else { Views::Both }
-        };
-        if self.views == usual(&self.scenario) || papers::by_title(next.name()).is_some() {
-            self.views = usual(next);
-        }
-    }
-
+    /// Starts a run at `at`, or else at its key moment. Undo returns to the previous run.
     pub(super) fn open(&mut self, scenario: Document, at: Option<CursorPosition>) -> Vec<Effect> {
         // Reopening the same scenario leaves nothing to undo.
-        if !self.scenario.is_empty() && scenario != self.scenario {
-            self.push_undo(self.now());
+        if !self.run().scenario.is_empty() && scenario != self.run().scenario {
+            self.history.push(self.now());
         }
-        self.learning = None;
         self.begin(scenario, at)
     }
 
-    /// Starts a run at `at`, or else at its key moment.
-    pub(super) fn begin(&mut self, scenario: Document, at: Option<CursorPosition>) -> Vec<Effect> {
-        self.leave(&scenario);
-        self.editor.logs = None;
+    /// Like [`Self::open`], but forgets the previous run and its edits.
+    pub(super) fn start(&mut self, scenario: Document, at: Option<CursorPosition>) -> Vec<Effect> {
+        self.history = UndoHistory::default();
+        self.begin(scenario, at)
+    }
+
+    fn begin(&mut self, scenario: Document, at: Option<CursorPosition>) -> Vec<Effect> {
+        self.prepare_for(&scenario);
         let name = scenario.name().to_owned();
-        let key = scenarios::by_name(&name).map(|built| built.at).filter(|key| *key > 0 && at.is_none());
-        let lead = if papers::by_title(&name).is_some() { 0.0 } else { self.speed.span(BEFORE_MS) };
-        self.key = key.map(|key| f64::from(key) * 1_000.0 - lead);
-        let at = at.or(self.key.map(|time| CursorPosition { time, position: None }));
+        self.playback.key = if at.is_some() { None } else { self.key_moment(&name) };
+        let at = at.or(self.playback.key.map(CursorPosition::at));
         let goal = at.map_or(SeekTarget::FirstDeadline, SeekTarget::Place);
         let time = at.unwrap_or_default().time;
-        self.opening = Some((name, time));
+        self.playback.opening = Some((name, time));
         self.load(scenario, time.max(AHEAD), goal)
     }
 
-    pub(super) fn load(&mut self, scenario: Document, until: Micros, goal: SeekTarget) -> Vec<Effect> {
-        self.goal = Some(goal);
-        self.requested_until = until;
-        self.awaited += 1;
-        // The response to a command in flight will be ignored as stale.
-        self.acting = None;
-        let choices = self.questions();
-        vec![Effect::Send(Request::Open { scenario: scenario.text().into(), until: instant(until), choices })]
+    /// The time at which the built-in scenario with this name opens, if it specifies one.
+    fn key_moment(&self, name: &str) -> Option<Micros> {
+        let at_ms = scenarios::by_name(name)?.at;
+        if at_ms == 0 {
+            return None;
+        }
+        let lead = if papers::by_title(name).is_some() { 0.0 } else { self.playback.speed.span(BEFORE_MS) };
+        Some(f64::from(at_ms) * 1_000.0 - lead)
     }
 
-    pub(super) fn push_undo(&mut self, past: UndoState) {
-        self.redo.clear();
-        self.undo.push(past);
-        if self.undo.len() > UNDO_LIMIT {
-            self.undo.remove(0);
+    pub(super) fn switch_rule(&mut self, rule: Rule, is_on: bool) -> Vec<Effect> {
+        if !self.run().has_switches() {
+            return Vec::new();
         }
+        let Some(scenario) = self.run().scenario.with_rule(rule, is_on) else { return Vec::new() };
+        self.rerun(scenario)
+    }
+
+    /// Runs a variant of the scenario and returns to the same time. A comparison ends and keeps its inspected run.
+    pub(super) fn rerun(&mut self, scenario: Document) -> Vec<Effect> {
+        if self.is_computing() {
+            return Vec::new();
+        }
+        self.end_pair();
+        self.history.push(self.now());
+        self.pause_for_edit();
+        let run = self.run_mut();
+        // Update the scenario now, so that the switch moves immediately and a second toggle builds on the first.
+        run.scenario = scenario.clone();
+        let time = run.cursor.time;
+        let until = run.cursor.known.max(time);
+        self.load(scenario, until, SeekTarget::Place(CursorPosition::at(time)))
+    }
+
+    /// Pauses, and removes the notice and the suggestion, which describe the run before an edit.
+    pub(super) fn pause_for_edit(&mut self) {
+        self.playback.playing = false;
+        self.playback.key = None;
+        self.notice = None;
+    }
+
+    pub(super) fn load(&mut self, scenario: Document, until: Micros, goal: SeekTarget) -> Vec<Effect> {
+        // The response to a command in flight will be ignored as stale.
+        self.history.acting = None;
+        self.run_mut().load(scenario, until, goal)
     }
 }

@@ -4,7 +4,7 @@ use quorumscope_lab::protocols::{ProtocolName, Settings};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::sim::NodeSetup;
 
-use super::{Effect, Model, Notice};
+use super::{Effect, Laboratory};
 use crate::words::editor as words;
 
 /// An optional extension of Raft.
@@ -42,12 +42,12 @@ impl Extension {
     }
 }
 
-impl Model {
+impl Laboratory {
     /// Reruns the scenario with `extension` on or off at every node. If that scenario is invalid, as with lease reads
     /// without CheckQuorum, a notice gives the reason.
     pub(super) fn switch_extension(&mut self, extension: Extension, is_on: bool) -> Vec<Effect> {
-        let Some(mut scenario) = self.scenario.parsed().cloned() else { return Vec::new() };
-        if !self.has_switches() {
+        let Some(mut scenario) = self.player.run().scenario.parsed().cloned() else { return Vec::new() };
+        if !self.player.run().has_switches() {
             return Vec::new();
         }
         extension.set(&mut scenario.settings, is_on);
@@ -55,9 +55,9 @@ impl Model {
             extension.set(settings, is_on);
         }
         match Scenario::from_toml(&scenario.to_toml()) {
-            Ok(scenario) => self.rerun(scenario.into()),
+            Ok(scenario) => self.player.rerun(scenario.into()),
             Err(error) => {
-                self.notice = Some(Notice { text: words::rejected(words::NOT_SET, &error), bad: true, undo: false });
+                self.player.report_error(words::rejected(words::NOT_SET, &error));
                 Vec::new()
             }
         }
@@ -90,20 +90,20 @@ mod tests {
     }
 
     fn nodes_using(page: &Page, extension: Extension) -> Option<usize> {
-        extension.nodes_using(page.model.scenario.parsed().expect("the scenario is valid"))
+        extension.nodes_using(page.model.run().scenario.parsed().expect("the scenario is valid"))
     }
 
     #[test]
     fn partitioned_follower_raises_term_only_without_pre_vote() {
-        let term = |page: &Page| page.model.cursor.view.nodes[&NodeId(1)].status.term.0;
+        let term = |page: &Page| page.model.run().cursor.view.nodes[&NodeId(1)].status.term.0;
         let mut page = isolating(NodeId(1));
         let raised = term(&page);
-        assert!(raised > 5 && page.model.scenario.text().contains("pre_vote = false"));
+        assert!(raised > 5 && page.model.run().scenario.text().contains("pre_vote = false"));
         page.run(Action::Extension(Extension::PreVote, true));
         assert_eq!(term(&page), 1);
-        assert!(!page.model.cursor.view.cut.is_empty());
+        assert!(!page.model.run().cursor.view.cut.is_empty());
         let link = link::make(&page.model, false).expect("the run has a scenario");
-        let shared = open(link::open(&link).expect("a link").expect("it opens").scenario.text());
+        let shared = open(link::linked_run(&link).expect("it opens").scenario.text());
         assert_eq!(nodes_using(&shared, Extension::PreVote), Some(5));
         assert_eq!(nodes_using(&shared, Extension::CheckQuorum), Some(0));
         page.run(Action::Undo);
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn partitioned_leader_steps_down_only_with_check_quorum() {
-        let role = |page: &Page| page.model.cursor.view.nodes[&NodeId(4)].status.role;
+        let role = |page: &Page| page.model.run().cursor.view.nodes[&NodeId(4)].status.role;
         let mut page = isolating(NodeId(4));
         assert_eq!(role(&page), Role::Leader);
         page.run(Action::Extension(Extension::CheckQuorum, true));
@@ -135,6 +135,6 @@ mod tests {
         let mut page = open("protocol = 'raft'\nnodes = 3\n[[client]]\noperations = 3\nreads = 'lease'");
         page.run(Action::Extension(Extension::CheckQuorum, false));
         assert_eq!(nodes_using(&page, Extension::CheckQuorum), Some(3));
-        assert!(page.model.notice.is_some_and(|notice| notice.text.contains("lease reads")));
+        assert!(page.model.player().notice.as_ref().is_some_and(|notice| notice.text.contains("lease reads")));
     }
 }

@@ -8,7 +8,7 @@ use quorumscope_lab::presentation::paper::PaperRuleKind;
 use super::cursor::instant;
 use super::selection::Views;
 use super::stepper::is_hit;
-use super::{Effect, Model};
+use super::{Effect, Laboratory};
 use crate::document::Document;
 use crate::scenarios::papers::{self, PaperRun, Stage};
 use crate::scene::motion::Micros;
@@ -39,21 +39,21 @@ impl Guide {
     }
 }
 
-impl Model {
+impl Laboratory {
     /// The paper's run that the laboratory shows alone, edited or not.
     #[must_use]
     pub fn paper_run(&self) -> Option<&'static PaperRun> {
-        if !self.is_editable() || self.home.is_some() || self.shows_counterexample() {
+        if !self.is_editable() || self.shows_counterexample() {
             return None;
         }
-        self.guide.as_ref().map(|guide| guide.run)
+        self.player.run().guide.as_ref().map(|guide| guide.run)
     }
 
     /// The stages of the open run. Empty unless it is an unedited run from a paper.
     #[must_use]
     pub fn stages(&self) -> &'static [Stage] {
-        match (self.paper_run(), &self.guide) {
-            (Some(run), Some(guide)) if guide.original == self.scenario => run.stages,
+        match (self.paper_run(), &self.player.run().guide) {
+            (Some(run), Some(guide)) if guide.original == self.player.run().scenario => run.stages,
             _ => &[],
         }
     }
@@ -64,15 +64,17 @@ impl Model {
         if self.stages().is_empty() {
             return None;
         }
-        self.guide.as_ref().map(|guide| guide.times.clone())
+        self.player.run().guide.as_ref().map(|guide| guide.times.clone())
     }
 
     /// The index of the stage at the cursor. Between stages there is none, because no caption describes the picture.
     #[must_use]
     pub fn current_stage(&self) -> Option<usize> {
-        let index = self.stages().iter().position(|stage| stage.time() == self.cursor.time)?;
+        let index = self.stages().iter().position(|stage| stage.time() == self.player.run().cursor.time)?;
         // Stepping can stop between two events of the stage's instant.
-        (self.cursor.position == self.cursor.timeline.position_at(instant(self.cursor.time))).then_some(index)
+        (self.player.run().cursor.position
+            == self.player.run().cursor.timeline.position_at(instant(self.player.run().cursor.time)))
+        .then_some(index)
     }
 
     /// The id of the paper's run, if the page shows exactly what that run's short link opens.
@@ -80,25 +82,26 @@ impl Model {
     pub fn short_link_id(&self) -> Option<&'static str> {
         let run = self.paper_run()?;
         let is_at_opening = run.stages.get(self.current_stage()?)?.at_ms == run.scenario.at;
-        let has_extras = !self.note.is_empty() || !self.stepper_link().is_empty();
-        (is_at_opening && self.views == Views::named(run.view) && !has_extras).then_some(run.scenario.id)
+        let has_extras = !self.player.note.is_empty() || !self.player.stepper_link().is_empty();
+        (is_at_opening && self.player.views == Views::named(run.view) && !has_extras).then_some(run.scenario.id)
     }
 
     pub(super) fn on_guide_action(&mut self, action: GuideAction) -> Vec<Effect> {
         let (GuideAction::Show(index) | GuideAction::Explain(index)) = action;
         let Some(stage) = self.stages().get(index) else { return Vec::new() };
         // Stopping now would abandon the run that is still being computed.
-        if self.computing().is_some() {
+        if self.player.is_computing() {
             return Vec::new();
         }
-        self.halt();
-        self.select(None);
-        let effects = self.seek(stage.time());
+        self.player.halt();
+        self.player.select(None);
+        let effects = self.player.seek(stage.time());
         if action == GuideAction::Explain(index)
             && let Some((rule, node)) = stage.rule
-            && let Some(position) = self.first_rejection(index).or_else(|| self.cursor.latest_step_with(rule, node))
+            && let Some(position) =
+                self.first_rejection(index).or_else(|| self.player.run().cursor.latest_step_with(rule, node))
         {
-            self.go_to_rule(position, rule);
+            self.player.go_to_rule(position, rule);
         }
         effects
     }
@@ -106,20 +109,20 @@ impl Model {
     /// The first step since the previous stage in which the rule of the stage with this index rejects something.
     fn first_rejection(&self, index: usize) -> Option<u64> {
         let (name, node) = self.stages().get(index)?.rule?;
-        let rule = self.paper()?.rule(name).filter(|rule| rule.kind == PaperRuleKind::Check)?;
+        let rule = self.player.paper()?.rule(name).filter(|rule| rule.kind == PaperRuleKind::Check)?;
         let previous = self.stages().get(index.checked_sub(1)?)?;
-        let timeline = &self.cursor.timeline;
-        let mut positions = timeline.position_at(instant(previous.time()))..self.cursor.position;
+        let timeline = &self.player.run().cursor.timeline;
+        let mut positions = timeline.position_at(instant(previous.time()))..self.player.run().cursor.position;
         positions
             .find(|position| timeline.record(*position).is_some_and(|record| is_hit(record, Some(rule), Some(node))))
     }
 
     /// Limits a frame that would move the cursor to `time`, and pauses if it reaches a stage.
     pub(super) fn pause_at_stage(&mut self, time: Micros) -> Micros {
-        let next = self.stages().iter().map(Stage::time).find(|at| *at > self.cursor.time);
+        let next = self.stages().iter().map(Stage::time).find(|at| *at > self.player.run().cursor.time);
         match next {
-            Some(next) if next <= time.min(self.cursor.known) => {
-                self.halt();
+            Some(next) if next <= time.min(self.player.run().cursor.known) => {
+                self.player.halt();
                 next
             }
             Some(_) | None => time,
@@ -138,10 +141,10 @@ mod tests {
     use crate::model::tests::Page;
 
     fn open(id: &str) -> Page {
-        let content = link::open(&format!("#scenario={id}")).expect("a link").expect(id);
+        let content = link::linked_run(&format!("#scenario={id}")).expect(id);
         let mut page = Page::open();
         page.run(Action::Open { scenario: content.scenario, at: None });
-        assert_eq!(page.model.views, content.views, "{id}");
+        assert_eq!(page.model.player().views, content.views, "{id}");
         page
     }
 
@@ -149,7 +152,7 @@ mod tests {
     fn runs_open_at_a_stage_with_a_short_link() {
         for run in &papers::PAPER_RUNS {
             let page = open(run.scenario.id);
-            assert_eq!(page.model.views.name(), run.view);
+            assert_eq!(page.model.player().views.name(), run.view);
             assert_eq!(link::make(&page.model, false), Some(format!("#scenario={}", run.scenario.id)));
         }
     }
@@ -161,14 +164,17 @@ mod tests {
             let mut previous = 0.0;
             for (index, stage) in run.stages.iter().enumerate() {
                 page.run(Action::Guide(GuideAction::Explain(index)));
-                let stepper = &page.model.stepper;
+                let stepper = &page.model.player().stepper;
                 let shown = stepper
                     .step
                     .as_ref()
                     .zip(stepper.row)
                     .map(|(step, row)| (step.rules[row].rule.name.as_str(), step.node));
                 assert_eq!(shown, stage.rule, "{stage:?}");
-                assert!(previous < page.model.cursor.time && page.model.cursor.time <= stage.time(), "{stage:?}");
+                assert!(
+                    previous < page.model.run().cursor.time && page.model.run().cursor.time <= stage.time(),
+                    "{stage:?}"
+                );
                 previous = stage.time();
             }
         }
@@ -183,7 +189,7 @@ mod tests {
             for _ in 0..1_000 {
                 page.run(Action::Frame(100.0));
             }
-            assert_eq!(page.model.current_stage(), Some(stage));
+            assert_eq!(page.model.laboratory.current_stage(), Some(stage));
         }
     }
 
@@ -192,9 +198,9 @@ mod tests {
         let mut page = open("raft-figure-7");
         page.run(Action::Act(Command::Timeout(NodeId(5))));
         page.seek(500_000.0);
-        assert!(page.model.stages().is_empty());
-        assert!(page.model.verdicts().contains(&Some(false)) && !page.model.has_failed_check());
+        assert!(page.model.laboratory.stages().is_empty());
+        assert!(page.model.run().verdicts().contains(&Some(false)) && !page.model.laboratory.has_failed_check());
         page.run(Action::Undo);
-        assert_eq!(page.model.current_stage(), Some(0));
+        assert_eq!(page.model.laboratory.current_stage(), Some(0));
     }
 }

@@ -116,7 +116,7 @@ pub fn about(
     let newest_first = || (position.saturating_sub(SEARCHED)..position).rev().filter_map(|at| timeline.record(at));
     let mut insight = Insight::default();
     let mut origin = None;
-    let told = |question, answer: explanation::ExplainedRecord| {
+    let why = |question, answer: explanation::ExplainedRecord| {
         let at = lookup(answer.record).map(|record| record.at);
         Explained { question, answer: answer.explanation, at }
     };
@@ -148,13 +148,14 @@ pub fn about(
             let role = explain_role(newest_first().chain(earlier), lookup, view, node);
             // A leader that replaced another one is already explained.
             if let Some(mut answer) = role.filter(|_| insight.why.is_empty() || view.leader() != Some(node)) {
-                let crashed =
-                    |(at, of): &(Time, NodeId)| lookup(answer.record).is_some_and(|told| crashed_by(told, *of, *at));
+                let crashed = |(at, of): &(Time, NodeId)| {
+                    lookup(answer.record).is_some_and(|record| crashed_by(record, *of, *at))
+                };
                 if by_hand.iter().any(crashed) {
                     answer.explanation.sentence = words::by_hand(node);
                 }
                 origin = Some(answer.record);
-                insight.why.push(told(words::role(view, node), answer));
+                insight.why.push(why(words::role(view, node), answer));
             }
             // The start of the epoch may be older than the search window, so find it through its mark.
             if let Some(record) = epochs.last() {
@@ -286,14 +287,14 @@ fn marked(timeline: &Timeline, position: u64, kind: MarkKind) -> impl Iterator<I
 
 /// Returns a node's current Byzantine behaviour. The latest command wins, and a node never becomes honest again.
 fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<AttackState> {
-    let mut told: Option<AttackState> = None;
+    let mut state: Option<AttackState> = None;
     for record in marked(timeline, position, MarkKind::Lie).filter(|record| record.node == Some(node)) {
         if let Body::BecameByzantine { attacks, against } = &record.body {
-            let since = told.as_ref().map_or(record.at, |before| before.since);
-            told = Some(AttackState { since, at: record.at, attacks: attacks.clone(), against: against.clone() });
+            let since = state.as_ref().map_or(record.at, |before| before.since);
+            state = Some(AttackState { since, at: record.at, attacks: attacks.clone(), against: against.clone() });
         }
     }
-    told
+    state
 }
 
 /// The latest events before a position.

@@ -14,10 +14,12 @@ use quorumscope_lab::scenario::Scenario;
 
 use super::cursor::CursorPosition;
 use super::selection::Views;
-use super::{Effect, Model};
+use super::stepper::StepAccess;
+use super::{Action, Effect, Player, Preferences};
+use crate::document::Document;
 use crate::lessons::{self, Lesson, Page, Slide};
 use crate::scene::motion::Micros;
-use crate::source::Expectation;
+use crate::source::{Expectation, Response};
 use crate::words::learn as words;
 use progress::PageResult;
 
@@ -26,6 +28,14 @@ const READING_MS: (f64, f64) = (700.0, 230.0);
 
 /// The minimum duration of a page when sizing the timeline window.
 const MIN_WINDOW: Micros = 40_000.0;
+
+/// The screen of a lesson.
+pub struct LessonScreen {
+    /// The player of the page's run.
+    pub player: Player,
+    /// The open page and the learner's prediction.
+    pub state: LessonState,
+}
 
 /// The learner's current position in a lesson.
 #[derive(Clone, Debug, PartialEq)]
@@ -61,8 +71,6 @@ pub enum Phase {
 pub enum LessonAction {
     /// Open a page of a lesson.
     Open(Arc<Lesson>, usize),
-    /// Open the page at which the learner left off.
-    Resume,
     /// Predict this choice.
     Predict(usize),
     /// Advance from the question to the run, then to the answer, then to the next page.
@@ -76,6 +84,15 @@ pub enum LessonAction {
 }
 
 impl LessonState {
+    fn new(lesson: Arc<Lesson>, page: usize) -> Self {
+        Self { lesson, page, chosen: None, phase: Phase::Asked, listing: false, met_at: Vec::new(), judged: -1.0 }
+    }
+
+    /// The scenario of the open page, named after the lesson and the page.
+    pub(super) fn scenario(&self) -> Document {
+        Scenario { name: words::run(&self.lesson.file.name, self.page + 1), ..self.slide().scenario.clone() }.into()
+    }
+
     /// Returns the text of the open page.
     #[must_use]
     pub fn words(&self) -> &Page {
@@ -117,139 +134,166 @@ fn first_unseen(progress: &str, lesson: &Lesson) -> Option<usize> {
     progress::results(progress, lesson).iter().position(|result| *result == PageResult::Unseen)
 }
 
-/// Returns the action that resumes a lesson, or restarts it if it is finished.
+/// Returns the page at which a lesson resumes. A finished lesson restarts.
 #[must_use]
-pub fn resume(progress: &str, lesson: Arc<Lesson>) -> LessonAction {
-    let page = first_unseen(progress, &lesson).unwrap_or(0);
-    LessonAction::Open(lesson, page)
+pub fn resume_page(progress: &str, lesson: &Lesson) -> usize {
+    first_unseen(progress, lesson).unwrap_or(0)
 }
 
-impl Model {
-    pub(super) fn learn(&mut self, action: LessonAction) -> Vec<Effect> {
-        match (action, &mut self.learning) {
-            (LessonAction::Open(lesson, page), _) => return self.open_page(lesson, page),
-            (LessonAction::Resume, _) => return self.resume(),
-            (_, None) => {}
-            (LessonAction::List(listing), Some(learning)) => {
-                learning.listing = listing;
-                self.playing &= !listing;
-            }
-            (LessonAction::Leave, Some(_)) => {
-                if self.views == Views::Ring {
-                    self.views = Views::Both;
-                }
-                return self.open(self.scenario.clone(), Some(self.cursor.place()));
-            }
-            (LessonAction::Forward | LessonAction::Back, Some(learning)) if learning.listing => {
-                learning.listing = false
-            }
-            (LessonAction::Predict(choice), Some(learning)) => {
-                if learning.phase == Phase::Asked && !learning.listing && choice < learning.words().choices.len() {
-                    (learning.chosen, learning.phase, self.playing) = (Some(choice), Phase::Running, true);
-                }
-            }
-            (LessonAction::Forward, Some(_)) => return self.forward(),
-            (LessonAction::Back, Some(_)) => return self.back(),
+/// Returns the most recent lesson if it is unfinished, or else the next unfinished one.
+pub(super) fn next_unfinished(progress: &str) -> Option<Arc<Lesson>> {
+    let last = progress.rsplit(' ').next().and_then(|word| word.split('=').next());
+    let from = lessons::BUILT_IN.iter().position(|built| Some(built.id) == last).unwrap_or(0);
+    (from..).map_while(lessons::nth).find(|lesson| first_unseen(progress, lesson).is_some())
+}
+
+impl LessonScreen {
+    /// Creates the screen for a page that exists. [`Self::start`] requests its run.
+    pub(super) fn new(player: Player, lesson: Arc<Lesson>, page: usize) -> Self {
+        Self { player, state: LessonState::new(lesson, page) }
+    }
+
+    /// The lesson's caption at the cursor. There is none until the page's run has opened.
+    #[must_use]
+    pub fn caption(&self) -> Option<&str> {
+        if self.player.is_computing() {
+            return None;
+        }
+        self.state.caption(self.player.run().cursor.time)
+    }
+
+    pub(super) fn reduce(&mut self, action: Action, preferences: &Preferences) -> Vec<Effect> {
+        match action {
+            Action::Learn(action) => return self.on_lesson_action(action, preferences),
+            Action::Frame(elapsed_ms) => return self.frame(elapsed_ms),
+            // A lesson has no menu for a message, so playback need not pause.
+            Action::Select(selection) => self.player.selection = selection,
+            Action::Response(Response::Choices(choices)) => self.on_choices(&choices),
+            action => return self.player.reduce(action),
         }
         Vec::new()
     }
 
-    /// Resumes the most recent lesson, or the next unfinished one. Shows the list if there is none.
-    fn resume(&mut self) -> Vec<Effect> {
-        let last = self.progress.rsplit(' ').next().and_then(|word| word.split('=').next());
-        let from = lessons::BUILT_IN.iter().position(|built| Some(built.id) == last).unwrap_or(0);
-        let mut later = (from..).map_while(lessons::nth);
-        let open = later.find(|lesson| first_unseen(&self.progress, lesson).is_some());
-        let listing = open.is_none();
-        let Some(lesson) = open.or_else(|| lessons::nth(0)) else { return Vec::new() };
-        let effects = self.learn(resume(&self.progress, lesson));
-        self.learn(LessonAction::List(listing));
-        effects
+    fn on_lesson_action(&mut self, action: LessonAction, preferences: &Preferences) -> Vec<Effect> {
+        match action {
+            LessonAction::List(listing) => self.show_list(listing),
+            LessonAction::Forward | LessonAction::Back if self.state.listing => self.state.listing = false,
+            LessonAction::Forward => return self.forward(preferences),
+            LessonAction::Back => return self.back(),
+            LessonAction::Predict(choice) => {
+                let state = &mut self.state;
+                if state.phase == Phase::Asked && !state.listing && choice < state.words().choices.len() {
+                    state.chosen = Some(choice);
+                    self.play();
+                }
+            }
+            // These may change the screen, so the model handles them.
+            LessonAction::Open(..) | LessonAction::Leave => {}
+        }
+        Vec::new()
     }
 
-    fn open_page(&mut self, lesson: Arc<Lesson>, page: usize) -> Vec<Effect> {
-        let Some(slide) = lesson.slides.get(page) else { return Vec::new() };
-        let scenario = Scenario { name: words::run(&lesson.file.name, page + 1), ..slide.scenario.clone() };
-        let start = CursorPosition { time: slide.start.0 as f64, position: None };
-        self.views = match slide.show.picture {
+    /// Shows or hides the list of lessons. Playback pauses behind it.
+    pub(super) fn show_list(&mut self, listing: bool) {
+        self.state.listing = listing;
+        if listing {
+            self.player.playback.playing = false;
+        }
+    }
+
+    pub(super) fn open_page(&mut self, lesson: Arc<Lesson>, page: usize) -> Vec<Effect> {
+        self.state = LessonState::new(lesson, page);
+        self.start()
+    }
+
+    /// Requests the run of the open page.
+    pub(super) fn start(&mut self) -> Vec<Effect> {
+        let slide = self.state.slide();
+        let player = &mut self.player;
+        player.views = match slide.show.picture {
             Panel::Lanes => Views::Lanes,
             Panel::Round => Views::Round,
             Panel::Cluster | Panel::Logs | Panel::Board | Panel::Timers => Views::Ring,
         };
-        self.sheet = None;
-        let (chosen, phase) = (None, Phase::Asked);
-        self.learning =
-            Some(LessonState { lesson, page, chosen, phase, listing: false, met_at: Vec::new(), judged: -1.0 });
-        self.begin(scenario.into(), Some(start))
+        player.sheet = None;
+        // The debugger would give away the answer.
+        player.step_access = StepAccess::None;
+        player.run_mut().choices.clone_from(&slide.choices);
+        player.start(self.state.scenario(), Some(CursorPosition::at(slide.start.0 as f64)))
     }
 
-    fn forward(&mut self) -> Vec<Effect> {
-        let Some(learning) = &mut self.learning else { return Vec::new() };
-        match learning.phase {
-            Phase::Asked => (learning.phase, self.playing) = (Phase::Running, true),
+    fn play(&mut self) {
+        self.state.phase = Phase::Running;
+        self.player.playback.playing = true;
+    }
+
+    fn forward(&mut self, preferences: &Preferences) -> Vec<Effect> {
+        let lesson = Arc::clone(&self.state.lesson);
+        let next_page = self.state.page + 1;
+        match self.state.phase {
+            Phase::Asked => self.play(),
             Phase::Running => {
-                let (_, end) = learning.outcome();
+                let (_, end) = self.state.outcome();
                 // While the run opens, the cursor still belongs to the previous page.
-                return if self.opening.is_some() { self.seek_on_arrival(end) } else { self.seek(end) };
-            }
-            Phase::Answered(_) => {
-                let next = (learning.page + 1 < learning.lesson.slides.len())
-                    .then(|| (Arc::clone(&learning.lesson), learning.page + 1));
-                return match next.or_else(|| Some((learning.following()?, 0))) {
-                    Some((lesson, page)) => self.open_page(lesson, page),
-                    None if self.is_embedded => {
-                        let lesson = Arc::clone(&learning.lesson);
-                        self.open_page(lesson, 0)
-                    }
-                    None => self.learn(LessonAction::List(true)),
+                return if self.player.is_computing() {
+                    self.player.seek_on_arrival(end)
+                } else {
+                    self.player.seek(end)
                 };
             }
+            Phase::Answered(_) if next_page < lesson.slides.len() => return self.open_page(lesson, next_page),
+            Phase::Answered(_) => match self.state.following() {
+                Some(following) => return self.open_page(following, 0),
+                None if preferences.is_embedded => return self.open_page(lesson, 0),
+                None => self.show_list(true),
+            },
         }
         Vec::new()
     }
 
     fn back(&mut self) -> Vec<Effect> {
-        let Some(LessonState { lesson, page, phase, .. }) = self.learning.clone() else { return Vec::new() };
-        let before = || lessons::nth(lesson.number?.checked_sub(1)?).map(|it| (it.slides.len() - 1, it));
-        let place = match phase {
-            Phase::Running | Phase::Answered(_) => Some((page, Arc::clone(&lesson))),
-            Phase::Asked => page.checked_sub(1).map(|page| (page, Arc::clone(&lesson))).or_else(before),
+        let lesson = Arc::clone(&self.state.lesson);
+        let page = self.state.page;
+        if self.state.phase != Phase::Asked {
+            return self.open_page(lesson, page);
+        }
+        if page > 0 {
+            return self.open_page(lesson, page - 1);
+        }
+        let Some(previous) = lesson.number.and_then(|number| lessons::nth(number.checked_sub(1)?)) else {
+            return Vec::new();
         };
-        place.map_or_else(Vec::new, |(page, lesson)| self.open_page(lesson, page))
-    }
-
-    /// The lesson's caption at the cursor. There is none until the page's run has opened.
-    #[must_use]
-    pub fn lesson_caption(&self) -> Option<&str> {
-        self.learning.as_ref().filter(|_| self.opening.is_none())?.caption(self.cursor.time)
-    }
-
-    /// The choices of the open question, as expectations for the source.
-    pub(super) fn questions(&self) -> String {
-        self.learning.as_ref().map(|learning| learning.slide().choices.clone()).unwrap_or_default()
+        let last_page = previous.slides.len() - 1;
+        self.open_page(previous, last_page)
     }
 
     /// Stores which choices have come true in the known run.
-    pub(super) fn judged(&mut self, choices: &[Expectation]) {
-        if let Some(learning) = &mut self.learning {
-            learning.met_at = choices.iter().map(|it| it.settled.filter(|_| it.held == Some(true))).collect();
-            learning.judged = self.cursor.known;
+    fn on_choices(&mut self, choices: &[Expectation]) {
+        let run = self.player.run();
+        // These are the choices of an earlier page.
+        if run.awaited > 0 {
+            return;
         }
+        let met_at = |choice: &Expectation| if choice.held == Some(true) { choice.settled } else { None };
+        self.state.met_at = choices.iter().map(met_at).collect();
+        self.state.judged = run.cursor.known;
     }
 
-    fn running(&self) -> Option<&LessonState> {
-        self.learning.as_ref().filter(|learning| learning.phase == Phase::Running)
-    }
-
-    /// Whether the page is in `Phase::Running`.
-    pub(super) fn awaits_answer(&self) -> bool {
-        self.running().is_some()
+    fn frame(&mut self, elapsed_ms: f64) -> Vec<Effect> {
+        let Some(frame_ms) = self.player.begin_frame(elapsed_ms) else { return Vec::new() };
+        let awaits_answer = self.state.phase == Phase::Running;
+        let mut time = self.player.time_after(frame_ms, awaits_answer);
+        if awaits_answer {
+            time = self.paced(time, frame_ms);
+        }
+        self.player.end_frame(time)
     }
 
     /// Limits a frame's step to `time`: the run stops at the page's end, and leaves time to read each caption.
-    pub(super) fn paced(&self, time: Micros, elapsed_ms: f64) -> Micros {
-        let (Some(learning), now) = (self.running(), self.cursor.time) else { return time };
-        let (captions, passed) = (&learning.slide().captions, learning.captions_by(now));
+    fn paced(&self, time: Micros, elapsed_ms: f64) -> Micros {
+        let now = self.player.run().cursor.time;
+        let captions = &self.state.slide().captions;
+        let passed = self.state.captions_by(now);
         let limit = match (passed.checked_sub(1).and_then(|shown| captions.get(shown)), captions.get(passed)) {
             (Some((from, text)), Some((to, _))) => {
                 let reading_ms = READING_MS.0 + READING_MS.1 * text.split(' ').count() as f64;
@@ -258,37 +302,44 @@ impl Model {
             (None, Some((to, _))) => to.0 as f64,
             (_, None) => time,
         };
-        time.min(limit).min(learning.outcome().1.max(now))
+        let (_, end) = self.state.outcome();
+        time.min(limit).min(end.max(now))
     }
 
-    /// Reveals the answer once the cursor has reached the page's end.
-    pub(super) fn reveal(&mut self) -> Vec<Effect> {
-        let Some(learning) = self.running().filter(|_| self.opening.is_none()) else { return Vec::new() };
-        let (answer, end) = learning.outcome();
-        let end = if self.finished { end.min(self.cursor.known) } else { end };
-        if self.cursor.time < end || (answer.is_none() && learning.judged <= end && !self.finished) {
+    /// Reveals the answer once the cursor has reached the page's end, and records the result in `progress`.
+    pub(super) fn reveal(&mut self, progress: &mut String) -> Vec<Effect> {
+        let Self { player, state } = self;
+        if state.phase != Phase::Running || player.is_computing() {
             return Vec::new();
         }
-        let (mut effects, start) = (vec![Effect::ShowAnswer], learning.slide().start.0 as f64);
-        let result = match learning.chosen {
+        let run = player.run();
+        let (answer, end) = state.outcome();
+        let end = if run.finished { end.min(run.cursor.known) } else { end };
+        let now = run.cursor.time;
+        let is_undecided = answer.is_none() && state.judged <= end && !run.finished;
+        if now < end || is_undecided {
+            return Vec::new();
+        }
+
+        let mut effects = vec![Effect::ShowAnswer];
+        let result = match state.chosen {
             None => PageResult::Watched,
             chosen if chosen == answer => PageResult::Correct,
             Some(_) => PageResult::Wrong,
         };
-        if let Some(progress) = progress::record(&self.progress, &learning.lesson, learning.page, result) {
-            effects.push(Effect::SaveProgress(progress.clone()));
-            self.progress = progress;
+        if let Some(updated) = progress::record(progress, &state.lesson, state.page, result) {
+            effects.push(Effect::SaveProgress(updated.clone()));
+            *progress = updated;
         }
         // The timeline shows this page, and a little of what follows.
-        self.zoom = super::zoom::Zoom::default();
-        self.window = Some((end - start).max(MIN_WINDOW) * 1.8);
-        self.halt();
-        if self.cursor.time > end {
-            self.cursor.seek(end, self.linger());
+        let start = state.slide().start.0 as f64;
+        player.zoom.reset(Some((end - start).max(MIN_WINDOW) * 1.8));
+        player.halt();
+        if now > end {
+            player.seek_known(end);
         }
-        if let Some(learning) = &mut self.learning {
-            learning.phase = Phase::Answered(answer);
-        }
+        player.step_access = StepAccess::All;
+        state.phase = Phase::Answered(answer);
         effects
     }
 }

@@ -1,5 +1,6 @@
 //! Checks that the stage follows a lesson, and that playback has a pace that people can follow.
 
+use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::timeline::MarkKind;
 
 use super::lesson::LessonAction;
@@ -7,7 +8,7 @@ use super::lesson::Phase;
 use super::tests::Page;
 use super::*;
 use crate::document::Document;
-use crate::{lessons, link, scenarios};
+use crate::{lessons, link, scenarios, words};
 
 /// The frame duration at about 60 Hz.
 const FRAME_MS: f64 = 16.0;
@@ -15,7 +16,7 @@ const FRAME_MS: f64 = 16.0;
 /// Plays until the page pauses by itself. Returns the viewing time in milliseconds.
 fn watch(page: &mut Page) -> f64 {
     let mut watched = 0.0;
-    while page.model.playing {
+    while page.model.player().playback.playing {
         page.run(Action::Frame(FRAME_MS));
         watched += FRAME_MS;
         assert!(watched < 120_000.0, "it never ends: {}", page.model.name());
@@ -34,13 +35,13 @@ fn open(id: &str, number: usize) -> Page {
 }
 
 fn place(page: &Page) -> (&'static str, usize, Phase) {
-    let learning = page.model.learning.as_ref().expect("a lesson is open");
+    let learning = page.model.lesson().expect("a lesson is open");
     (learning.lesson.id().unwrap_or_default(), learning.page, learning.phase)
 }
 
 /// The progress that the list shows for a lesson.
 fn listed(page: &Page, lesson: &lessons::Lesson) -> String {
-    words::learn::progress(&lesson::progress::results(&page.model.progress, lesson))
+    words::learn::progress(&lesson::progress::results(&page.model.preferences.progress, lesson))
 }
 
 #[test]
@@ -69,24 +70,31 @@ fn list_counts_only_seen_pages_and_correct_predictions() {
 #[test]
 fn forward_key_completes_all_lessons() {
     let mut page = Page::open();
-    learn(&mut page, LessonAction::Resume);
+    page.navigate("#learn");
     for lesson in lessons::all() {
         for (number, checked) in lesson.check().enumerate() {
             let id = lesson.id().expect("it is built in");
             assert_eq!(place(&page), (id, number, Phase::Asked));
             learn(&mut page, LessonAction::Forward);
-            assert!(page.model.playing || lesson.slides[number].start == checked.end, "{id} {number}");
-            if page.model.playing {
+            assert!(
+                page.model.player().playback.playing || lesson.slides[number].start == checked.end,
+                "{id} {number}"
+            );
+            if page.model.player().playback.playing {
                 learn(&mut page, LessonAction::Forward);
             }
             assert_eq!(place(&page), (id, number, Phase::Answered(checked.answer)));
-            assert_eq!((page.model.cursor.time, page.model.playing), (checked.end.0 as f64, false), "{id} {number}");
+            assert_eq!(
+                (page.model.run().cursor.time, page.model.player().playback.playing),
+                (checked.end.0 as f64, false),
+                "{id} {number}"
+            );
             learn(&mut page, LessonAction::Forward);
         }
         let pages = lesson.slides.len();
         assert_eq!(listed(&page, &lesson), format!("{pages} of {pages} pages watched"));
     }
-    assert!(page.model.learning.as_ref().is_some_and(|learning| learning.listing));
+    assert!(page.model.lesson().is_some_and(|learning| learning.listing));
 }
 
 #[test]
@@ -94,28 +102,28 @@ fn first_election_completes_with_readable_captions() {
     let mut page = open("first-election", 0);
     learn(&mut page, LessonAction::Predict(0));
     let mut captions = Vec::new();
-    while page.model.playing {
+    while page.model.player().playback.playing {
         page.run(Action::Frame(FRAME_MS));
-        captions.extend(page.model.lesson_caption().map(str::to_owned));
+        captions.extend(page.lesson().caption().map(str::to_owned));
     }
     let shown: Vec<_> = captions.chunk_by(|one, other| one == other).collect();
     assert!(shown.len() > 1 && shown.iter().rev().skip(1).all(|frames| frames.len() as f64 * FRAME_MS > 1_800.0));
     assert_eq!(place(&page).2, Phase::Answered(Some(3)));
-    assert_eq!(page.model.cursor.view.leader(), Some(NodeId(4)));
+    assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(4)));
 }
 
 #[test]
 fn back_returns_to_question_then_previous_page() {
     let mut page = open("log-replication", 0);
-    let start = page.model.cursor.time;
+    let start = page.model.run().cursor.time;
     learn(&mut page, LessonAction::Predict(7));
     assert_eq!(place(&page).2, Phase::Asked, "there is no such choice");
     learn(&mut page, LessonAction::Predict(0));
     learn(&mut page, LessonAction::Predict(1));
     watch(&mut page);
-    assert_eq!(page.model.learning.as_ref().and_then(|learning| learning.chosen), Some(0), "a prediction stands");
+    assert_eq!(page.model.lesson().and_then(|learning| learning.chosen), Some(0), "a prediction stands");
     learn(&mut page, LessonAction::Back);
-    assert_eq!((place(&page), page.model.cursor.time), (("log-replication", 0, Phase::Asked), start));
+    assert_eq!((place(&page), page.model.run().cursor.time), (("log-replication", 0, Phase::Asked), start));
     learn(&mut page, LessonAction::Back);
     assert_eq!(place(&page), ("first-election", 3, Phase::Asked));
 }
@@ -130,8 +138,8 @@ fn resume_opens_next_unanswered_page() {
         ("gone=1 =", "why-agree", 0),
     ] {
         let mut page = Page::open();
-        page.model.progress = progress.into();
-        learn(&mut page, LessonAction::Resume);
+        page.model.preferences.progress = progress.into();
+        page.navigate("#learn");
         assert_eq!(place(&page), (id, number, Phase::Asked), "{progress}");
     }
 }
@@ -147,7 +155,7 @@ fn skip_takes_effect_although_the_run_is_still_opening() {
         for _ in 0..3 {
             effects.extend(page.model.update(Action::Learn(LessonAction::Forward)));
             effects.extend(page.model.update(Action::Frame(FRAME_MS)));
-            assert_eq!(page.model.lesson_caption(), None, "the cursor is still in the previous run");
+            assert_eq!(page.lesson().caption(), None, "the cursor is still in the previous run");
         }
         let mut responses = Vec::new();
         for effect in effects {
@@ -160,7 +168,7 @@ fn skip_takes_effect_although_the_run_is_still_opening() {
         let mut watched = open("pbft-normal-case", number);
         learn(&mut watched, LessonAction::Forward);
         watch(&mut watched);
-        assert_eq!((place(&page), page.model.cursor.time), (place(&watched), watched.model.cursor.time));
+        assert_eq!((place(&page), page.model.run().cursor.time), (place(&watched), watched.model.run().cursor.time));
     }
 }
 
@@ -170,10 +178,10 @@ fn leaving_lesson_keeps_cursor_and_drops_question() {
     assert_eq!(link::make(&page.model, true).as_deref(), Some("#learn=cut-off-leader/4&lecture"));
     learn(&mut page, LessonAction::Forward);
     watch(&mut page);
-    let moment = page.model.cursor.place();
+    let moment = page.model.run().cursor.place();
     learn(&mut page, LessonAction::Leave);
-    assert_eq!((&page.model.learning, page.model.cursor.place()), (&None, moment));
-    assert!(page.model.scenario.text().contains("majority-quorum") && page.model.expectations.is_empty());
+    assert_eq!((page.model.lesson(), page.model.run().cursor.place()), (None, moment));
+    assert!(page.model.run().scenario.text().contains("majority-quorum") && page.model.run().expectations.is_empty());
 }
 
 #[test]
@@ -185,7 +193,7 @@ fn unanswered_question_ends_at_last_deadline() {
     learn(&mut page, LessonAction::Open(lessons::Lesson::read(text).expect("it is a lesson").into(), 0));
     learn(&mut page, LessonAction::Predict(0));
     learn(&mut page, LessonAction::Forward);
-    assert_eq!((place(&page).2, page.model.cursor.time), (Phase::Answered(None), 9e6));
+    assert_eq!((place(&page).2, page.model.run().cursor.time), (Phase::Answered(None), 9e6));
 }
 
 #[test]
@@ -193,11 +201,11 @@ fn election_playback_takes_about_four_seconds() {
     for id in ["first-election", "leader-lost", "log-replication", "check-quorum", "wide-area"] {
         let mut page = Page::open();
         page.run(Action::Open { scenario: scenarios::by_id(id).expect("it is there").toml.into(), at: Some(0.0) });
-        let deadline = page.model.cursor.first_deadline().expect("a timer ends");
+        let deadline = page.model.run().cursor.first_deadline().expect("a timer ends");
         page.run(Action::Seek(deadline - 1_000.0));
         page.run(Action::TogglePlay);
         let mut watched = 0.0;
-        while page.model.cursor.view.leader().is_none() {
+        while page.model.run().cursor.view.leader().is_none() {
             page.run(Action::Frame(FRAME_MS));
             watched += FRAME_MS;
         }
@@ -214,20 +222,20 @@ fn playback_fast_forwards_only_idle_periods() {
     page.run(Action::TogglePlay);
     let (mut quick, mut watched) = (0.0, 0.0);
     let leaders = |page: &Page| {
-        let marks = page.model.cursor.marks.marks.iter().filter(|mark| mark.kind == MarkKind::Leader);
-        marks.filter(|mark| mark.at.0 as f64 <= page.model.cursor.time).count()
+        let marks = page.model.run().cursor.marks.marks.iter().filter(|mark| mark.kind == MarkKind::Leader);
+        marks.filter(|mark| mark.at.0 as f64 <= page.model.run().cursor.time).count()
     };
     while leaders(&page) < 2 {
-        let before = page.model.cursor.time;
+        let before = page.model.run().cursor.time;
         page.run(Action::Frame(FRAME_MS));
         watched += FRAME_MS;
-        let passed = page.model.cursor.time - before;
-        if page.model.is_fast_forwarding() {
+        let passed = page.model.run().cursor.time - before;
+        if page.model.player().is_fast_forwarding() {
             quick += passed;
-            let lines = page.model.cursor.latest.at.0 as f64;
+            let lines = page.model.run().cursor.latest.at.0 as f64;
             assert!(lines <= before, "nothing happens while time hurries: {before}");
         } else {
-            assert!(passed <= page.model.speed.span(FRAME_MS) * 1.01);
+            assert!(passed <= page.model.player().playback.speed.span(FRAME_MS) * 1.01);
         }
     }
     assert!(quick > 50_000.0, "{quick} µs");
@@ -241,7 +249,7 @@ fn playback_keeps_normal_speed_after_last_event() {
     page.run(Action::TogglePlay);
     for _ in 0..500 {
         page.run(Action::Frame(FRAME_MS));
-        assert!(!page.model.is_fast_forwarding());
+        assert!(!page.model.player().is_fast_forwarding());
     }
 }
 
@@ -250,11 +258,15 @@ fn scenarios_open_at_key_moment_with_hint() {
     for built in scenarios::embeddable().filter(|built| built.at > 0).step_by(crate::sweep::stride()) {
         let mut page = Page::open();
         page.run(Action::Open { scenario: Document::from(built.toml).prolonged(), at: None });
-        let before = f64::from(built.at) * 1_000.0 - page.model.cursor.time;
-        assert!(before > 0.0 && before <= page.model.speed.span(1_000.0), "{}: {before} µs", built.title);
-        assert_eq!(page.model.first_suggestion(), Some(built.tries[0]));
+        let before = f64::from(built.at) * 1_000.0 - page.model.run().cursor.time;
+        assert!(
+            before > 0.0 && before <= page.model.player().playback.speed.span(1_000.0),
+            "{}: {before} µs",
+            built.title
+        );
+        assert_eq!(page.model.laboratory.first_suggestion(), Some(built.tries[0]));
         page.run(Action::StepForward);
-        assert_eq!(page.model.first_suggestion(), None, "{}", built.title);
+        assert_eq!(page.model.laboratory.first_suggestion(), None, "{}", built.title);
     }
 }
 

@@ -12,8 +12,8 @@ use quorumscope_lab::sim::HUNG_LATENCY;
 use quorumscope_lab::view::{Liveness, MessageView, NodeView};
 
 use super::challenge::{ChallengeAction, Game};
-use super::selection::{Selection, Tool, Views};
-use super::{Action, Model};
+use super::selection::{Selection, Tool};
+use super::{Action, Model, Screen};
 use crate::scene::ring::{groups, is_cut};
 use crate::words::act;
 
@@ -27,9 +27,10 @@ const SLOW_DISK: TimeDelta = TimeDelta::from_millis(100);
 const NORMAL_DISK: (TimeDelta, TimeDelta) = (TimeDelta(500), TimeDelta(2_000));
 
 /// A page of a node's menu. Links and messages have only `Main`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MenuPage {
     /// The common actions.
+    #[default]
     Main,
     /// The rare actions.
     More,
@@ -75,20 +76,24 @@ impl Model {
     /// Returns the menu of the selection, if it has any action. `has_details` adds an item that opens the inspector.
     #[must_use]
     pub fn menu(&self, has_details: bool) -> Option<Menu> {
-        if let Some(game) = self.challenges.game() {
-            return if game.challenge.is_hard() { self.hard_menu(game) } else { self.challenge_menu(game) };
+        if let Screen::Challenge(screen) = &self.screen {
+            return if screen.game.challenge.is_hard() {
+                self.hard_menu(screen)
+            } else {
+                self.challenge_menu(&screen.game)
+            };
         }
-        if self.learning.is_some() || self.tool != Tool::Select {
+        if !self.is_laboratory() || self.player().tool != Tool::Select {
             return None;
         }
-        let subject = self.selection?;
-        let page = if matches!(subject, Selection::Node(_)) { self.menu_page } else { MenuPage::Main };
+        let subject = self.player().selection?;
+        let page = if matches!(subject, Selection::Node(_)) { self.player().menu_page } else { MenuPage::Main };
         let mut items = match subject {
             Selection::Node(node) => self.node_items(node, page),
             Selection::Link(from, to) => self.link_items(from, to),
-            Selection::Message(id, copy) => match self.cursor.view.messages.get(&(id, copy)) {
+            Selection::Message(id, copy) => match self.run().cursor.view.messages.get(&(id, copy)) {
                 // A menu that follows a moving message could not be used.
-                Some(message) if self.playing && !message.held => return None,
+                Some(message) if self.player().playback.playing && !message.held => return None,
                 Some(message) => self.message_items(id, copy, message),
                 None => Vec::new(),
             },
@@ -100,37 +105,10 @@ impl Model {
         (!items.is_empty()).then_some(Menu { subject, page, items })
     }
 
-    /// Whether the stage shows the cluster picture.
-    #[must_use]
-    pub fn shows_cluster(&self) -> bool {
-        matches!(self.shown_views(), Views::Both | Views::Ring)
-    }
-
-    /// Sets the selection. Playback pauses for a message that can be acted on, which would otherwise arrive first.
-    pub(super) fn select(&mut self, selection: Option<Selection>) {
-        self.selection = selection;
-        self.menu_page = MenuPage::Main;
-        if let Some(Selection::Message(id, copy)) = selection
-            && self.offers.messages
-            && self.learning.is_none()
-            && self.cursor.view.messages.get(&(id, copy)).is_some_and(|message| !message.held)
-        {
-            self.playing = false;
-        }
-    }
-
-    /// Opens a page of the menu. Playback pauses for the list of messages, so that the list holds still.
-    pub(super) fn open_menu_page(&mut self, page: MenuPage) {
-        self.menu_page = page;
-        if page == MenuPage::Messages {
-            self.playing = false;
-        }
-    }
-
     /// Returns one page of a node's menu. Empty if the node does not exist at the cursor.
     #[must_use]
     pub fn node_items(&self, id: NodeId, page: MenuPage) -> Vec<MenuItem> {
-        let view = &self.cursor.view;
+        let view = &self.run().cursor.view;
         let Some(node) = view.nodes.get(&id) else { return Vec::new() };
         let mut items = vec![item("menu-back", act::BACK, Action::Menu(MenuPage::Main))];
         match page {
@@ -156,8 +134,8 @@ impl Model {
     }
 
     fn common_items(&self, id: NodeId, node: &NodeView) -> Vec<MenuItem> {
-        let view = &self.cursor.view;
-        let offers = self.offered().for_node(view, id);
+        let view = &self.run().cursor.view;
+        let offers = self.run().offered().for_node(view, id);
         let mut items = Vec::new();
         if offers.crash {
             items.push(match node.liveness {
@@ -189,8 +167,8 @@ impl Model {
     }
 
     fn rare_items(&self, id: NodeId, node: &NodeView) -> Vec<MenuItem> {
-        let view = &self.cursor.view;
-        let offers = self.offered().for_node(view, id);
+        let view = &self.run().cursor.view;
+        let offers = self.run().offered().for_node(view, id);
         let mut items = vec![item("menu-messages", act::MESSAGES, Action::Menu(MenuPage::Messages))];
         if offers.network && view.nodes.len() > 1 {
             items.push(item("menu-links", act::LINKS, Action::Menu(MenuPage::Links)));
@@ -237,12 +215,12 @@ impl Model {
 
     /// Offers both directions, which lie too close together for a finger to choose between them.
     fn link_items(&self, from: NodeId, to: NodeId) -> Vec<MenuItem> {
-        if !self.offers.network {
+        if !self.run().offers().network {
             return Vec::new();
         }
         let toggle = |from, to| {
             let direction = Direction { from: Endpoint::Node(from), to: Endpoint::Node(to) };
-            if is_cut(&self.cursor.view, from, to) {
+            if is_cut(&self.run().cursor.view, from, to) {
                 command("menu-heal-link", &act::on_link(act::HEAL, from, to), Command::HealLink(direction))
             } else {
                 command("menu-cut", &act::on_link(act::CUT, from, to), Command::Cut(direction))
@@ -252,10 +230,11 @@ impl Model {
     }
 
     fn message_items(&self, id: RecordId, copy: u32, message: &MessageView) -> Vec<MenuItem> {
-        if !self.offers.messages {
+        if !self.run().offers().messages {
             return Vec::new();
         }
-        if let Some((_, first)) = self.cursor.view.resolve_copy(id, super::cursor::instant(self.cursor.time))
+        if let Some((_, first)) =
+            self.run().cursor.view.resolve_copy(id, super::cursor::instant(self.run().cursor.time))
             && first != copy
         {
             return vec![item("menu-first-copy", act::FIRST_COPY, Action::Select(Some(Selection::Message(id, first))))];
@@ -265,7 +244,9 @@ impl Model {
             items.push(command("menu-hold", act::HOLD, Command::Hold(id)));
         }
         let can_receive = match message.to {
-            Endpoint::Node(to) => self.cursor.view.nodes.get(&to).is_some_and(|node| node.liveness == Liveness::Up),
+            Endpoint::Node(to) => {
+                self.run().cursor.view.nodes.get(&to).is_some_and(|node| node.liveness == Liveness::Up)
+            }
             Endpoint::Client(_) => true,
         };
         if can_receive {
@@ -276,7 +257,7 @@ impl Model {
     }
 
     fn challenge_menu(&self, game: &Game) -> Option<Menu> {
-        let nodes = self.selected_nodes();
+        let nodes = self.player().selected_nodes();
         let subject = Selection::Node(*nodes.first()?);
         let mut items = Vec::new();
         for kind in 0..game.challenge.file.moves.len() {

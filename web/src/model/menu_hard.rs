@@ -4,6 +4,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_figure::challenges::{Control, MessageName, Move, MoveKind};
 
 use super::{Action, ChallengeAction, Game, Menu, MenuItem, MenuPage, Model, Selection, item};
+use crate::model::challenge::ChallengeScreen;
 use crate::words::{act, challenge as words};
 
 /// The further pages of a node's menu: page, item id and label.
@@ -14,12 +15,13 @@ const PAGES: [(MenuPage, &str, &str); 3] = [
 ];
 
 impl Model {
-    pub(super) fn hard_menu(&self, game: &Game) -> Option<Menu> {
-        let subject = self.selection?;
-        if !self.has_arrived() || self.finished_turns() < game.attempt.moves.len() {
+    pub(super) fn hard_menu(&self, screen: &ChallengeScreen) -> Option<Menu> {
+        let game = &screen.game;
+        let subject = self.player().selection?;
+        if !self.run().has_arrived() || screen.finished_turns() < game.attempt.moves.len() {
             return None;
         }
-        let page = self.menu_page;
+        let page = self.player().menu_page;
         let items = match subject {
             Selection::Node(node) => self.hard_node_items(game, node, page),
             Selection::Link(from, to) => self.offered_moves(game, &|next, kind| {
@@ -27,7 +29,7 @@ impl Model {
                     && next.nodes == [from.min(to), from.max(to)]
             }),
             Selection::Message(id, copy) => {
-                let name = MessageName::of(&self.cursor.view, (id, copy))?;
+                let name = MessageName::of(&self.run().cursor.view, (id, copy))?;
                 self.offered_moves(game, &|next, _| next.message == Some(name))
             }
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
@@ -58,7 +60,7 @@ impl Model {
         for next in &game.attempt.offers {
             if is_wanted(next, &game.challenge.file.moves[next.kind]) {
                 let action = Action::Challenge(ChallengeAction::Move(next.clone()));
-                items.push(item("menu-move", &game.challenge.label_in(next, &self.cursor.view), action));
+                items.push(item("menu-move", &game.challenge.label_in(next, &self.run().cursor.view), action));
             }
         }
         items

@@ -3,6 +3,7 @@
 use quorumscope_figure::challenges::by_id;
 
 use super::*;
+use crate::model::Origin;
 use crate::model::tests::Page;
 use crate::scene::motion::{Pace, progress};
 use crate::source::Capabilities;
@@ -19,7 +20,9 @@ fn open(protocol: &str) -> (Page, (RecordId, u32)) {
         page.seek(f64::from(time_ms) * 1_000.0);
         let is_between_nodes =
             |message: &MessageView| matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
-        if let Some((&key, _)) = page.model.cursor.view.messages.iter().find(|(_, message)| is_between_nodes(message)) {
+        if let Some((&key, _)) =
+            page.model.run().cursor.view.messages.iter().find(|(_, message)| is_between_nodes(message))
+        {
             return (page, key);
         }
     }
@@ -52,9 +55,9 @@ fn simulator_accepts_every_offered_command() {
         offered.retain(|item| matches!(item.action, Action::Act(_)));
         assert!(offered.len() >= 13, "{protocol}: {offered:?}");
         for item in offered {
-            let before = page.model.scenario.clone();
+            let before = page.model.run().scenario.clone();
             page.run(item.action);
-            assert_ne!(page.model.scenario, before, "{protocol}, {}: {:?}", item.id, page.model.notice);
+            assert_ne!(page.model.run().scenario, before, "{protocol}, {}: {:?}", item.id, page.model.player().notice);
             page.run(Action::Undo);
         }
     }
@@ -66,27 +69,27 @@ fn held_message_stays_parked_until_released() {
     for protocol in PROTOCOLS {
         let (mut page, key) = open(protocol);
         let parked = |page: &Page| {
-            let message = page.model.cursor.view.messages.get(&key)?;
-            message.held.then(|| progress(message, page.model.cursor.time, Pace::Smooth))
+            let message = page.model.run().cursor.view.messages.get(&key)?;
+            message.held.then(|| progress(message, page.model.run().cursor.time, Pace::Smooth))
         };
         let select = Action::Select(Some(Selection::Message(key.0, key.1)));
         page.run(Action::TogglePlay);
         page.run(select.clone());
         press(&mut page, "menu-hold");
         let position = parked(&page).expect(protocol);
-        let later = page.model.cursor.time + 80_000.0;
+        let later = page.model.run().cursor.time + 80_000.0;
         page.seek(0.0);
         assert_eq!(parked(&page), None, "{protocol}");
         page.seek(later);
         assert_eq!(parked(&page), Some(position), "{protocol}");
 
-        page.run(Action::Open { scenario: page.model.scenario.text().into(), at: Some(later) });
+        page.run(Action::Open { scenario: page.model.run().scenario.text().into(), at: Some(later) });
         page.run(select);
         for release in ["menu-deliver", "menu-drop"] {
             assert_eq!(parked(&page), Some(position), "{protocol}");
             assert_eq!(ids(&page), ["menu-drop", "menu-deliver", "menu-duplicate"]);
             press(&mut page, release);
-            assert!(!page.model.cursor.view.messages.contains_key(&key), "{protocol}, {release}");
+            assert!(!page.model.run().cursor.view.messages.contains_key(&key), "{protocol}, {release}");
             page.run(Action::Undo);
         }
     }
@@ -95,7 +98,7 @@ fn held_message_stays_parked_until_released() {
 #[test]
 fn paused_receiver_is_offered_no_delivery() {
     let (mut page, key) = open("raft");
-    let Endpoint::Node(receiver) = page.model.cursor.view.messages[&key].to else { panic!("not a node") };
+    let Endpoint::Node(receiver) = page.model.run().cursor.view.messages[&key].to else { panic!("not a node") };
     page.run(Action::Act(Command::Pause(receiver)));
     page.run(Action::Select(Some(Selection::Message(key.0, key.1))));
     assert_eq!(ids(&page), ["menu-drop", "menu-hold", "menu-duplicate"]);
@@ -106,13 +109,15 @@ fn menu_is_limited_to_source_capabilities() {
     let (mut page, (id, copy)) = open("pbft");
     page.run(Action::Act(Command::Pause(NODE)));
     let daemons = Capabilities { crash: true, ..Capabilities::LIVE };
-    for (offers, of_node) in [(Capabilities::RECORDED, &["menu-messages"][..]), (daemons, &["menu-crash", "menu-more"])]
-    {
-        page.model.offers = offers;
-        page.model.select(Some(Selection::Node(NODE)));
+    for (origin, of_node) in [
+        (Origin::Trace("run.qs-trace".into()), &["menu-messages"][..]),
+        (Origin::Live(daemons), &["menu-crash", "menu-more"]),
+    ] {
+        page.model.player_mut().run_mut().origin = origin;
+        page.model.player_mut().select(Some(Selection::Node(NODE)));
         assert_eq!(ids(&page), of_node);
         for selection in [Selection::Link(NODE, NodeId(3)), Selection::Message(id, copy)] {
-            page.model.select(Some(selection));
+            page.model.player_mut().select(Some(selection));
             assert_eq!(page.model.menu(false), None);
         }
     }
@@ -129,7 +134,7 @@ fn challenge_menu_has_only_permitted_moves() {
     page.run(Action::Choose(NodeId(3)));
     assert!(!has_timeout(&page), "a timeout takes one node");
     press(&mut page, "menu-move");
-    assert_eq!(page.model.challenges.game().expect("open").attempt.moves[0].nodes, [NODE, NodeId(3)]);
+    assert_eq!(page.model.game().expect("open").attempt.moves[0].nodes, [NODE, NodeId(3)]);
 }
 
 #[test]
@@ -141,9 +146,9 @@ fn drop_removes_only_the_selected_copy() {
         }
         page.run(Action::Act(Command::Duplicate(id)));
         let copies = |page: &Page| {
-            Vec::from_iter(page.model.cursor.view.messages.keys().filter(|key| key.0 == id).map(|key| key.1))
+            Vec::from_iter(page.model.run().cursor.view.messages.keys().filter(|key| key.0 == id).map(|key| key.1))
         };
-        let view = &page.model.cursor.view;
+        let view = &page.model.run().cursor.view;
         let (_, first) = view.resolve_copy(id, view.at).expect("it is in flight");
         let later = copies(&page).into_iter().find(|copy| *copy != first).expect("two copies");
         page.run(Action::Select(Some(Selection::Message(id, later))));

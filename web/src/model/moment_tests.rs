@@ -3,17 +3,18 @@
 use std::collections::VecDeque;
 
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record};
+use quorumscope_core::record::{AnyHard, Body, Command, NodeState, NodeStatus, Record};
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::types::{Incarnation, NodeId, Term};
 use quorumscope_lab::presentation::lanes::Flight;
 use quorumscope_lab::presentation::timeline::MarkKind;
 use quorumscope_lab::scenario::Scenario;
 
+use super::selection::{Selection, Views};
 use super::tests::{Page, opened};
 use super::*;
-use crate::scenarios;
 use crate::source::Response;
+use crate::{scenarios, words};
 
 /// A page whose source responds only on demand.
 struct ManualPage {
@@ -49,14 +50,14 @@ fn requested_run_stays_hidden_until_computed() {
     let mut slow = ManualPage::open(built.toml, 1_100_000.0);
     assert_eq!(slow.page.model.name(), scenarios::first().title, "another run is still seen");
     let mut heard = 0;
-    while slow.page.model.cursor.view.name != built.title {
-        let computing = slow.page.model.computing().expect("it is not seen yet");
+    while slow.page.model.run().cursor.view.name != built.title {
+        let computing = slow.page.model.player().computing().expect("it is not seen yet");
         assert_eq!((computing.name.as_str(), computing.until), (built.title, 1_100_000.0));
         assert!(slow.deliver_one(), "it never came");
         heard += 1;
     }
     assert!(heard > 4, "it took more than one answer");
-    assert_eq!((slow.page.model.computing(), slow.page.model.cursor.time), (None, 1_100_000.0));
+    assert_eq!((slow.page.model.player().computing(), slow.page.model.run().cursor.time), (None, 1_100_000.0));
 }
 
 #[test]
@@ -66,8 +67,8 @@ fn later_of_two_requested_runs_is_shown() {
     slow.request(toml("lossy"), 700_000.0);
     while slow.deliver_one() {}
     let model = &slow.page.model;
-    assert_eq!((model.cursor.view.name.as_str(), model.cursor.time), ("Lossy network", 700_000.0));
-    assert_eq!(model.computing(), None);
+    assert_eq!((model.run().cursor.view.name.as_str(), model.run().cursor.time), ("Lossy network", 700_000.0));
+    assert_eq!(model.player().computing(), None);
 }
 
 #[test]
@@ -79,14 +80,14 @@ fn commands_are_ignored_while_computing() {
 #[test]
 fn undo_to_another_run_resets_ui_state() {
     let mut page = opened("wide-area", 6_000_000.0);
-    let speed = page.model.speed;
+    let speed = page.model.player().playback.speed;
     page.run(Action::Select(Some(Selection::Node(NodeId(5)))));
     page.run(Action::Debug(debugger::DebugAction::Filter("n5".into())));
     page.run(Action::Note("Who is far away?".into()));
     page.run(Action::Undo);
-    let Model { selection, debugger, note, .. } = &page.model;
+    let Player { selection, debugger, note, .. } = page.model.player();
     assert!(selection.is_none() && debugger.filter.is_empty() && note.is_empty());
-    assert_ne!(page.model.speed, speed, "each network has a speed that suits it");
+    assert_ne!(page.model.player().playback.speed, speed, "each network has a speed that suits it");
 }
 
 #[test]
@@ -95,7 +96,7 @@ fn opening_past_the_end_clamps_cursor() {
     let end = Scenario::from_toml(toml).expect("it is a scenario").until.0 as f64;
     let mut page = Page::open();
     page.run(Action::Open { scenario: toml.into(), at: Some(end + 1_000_000.0) });
-    assert_eq!((page.model.computing(), page.model.cursor.time), (None, end));
+    assert_eq!((page.model.player().computing(), page.model.run().cursor.time), (None, end));
 }
 
 #[test]
@@ -106,6 +107,7 @@ fn expectation_verdict_appears_once_settled() {
         page.seek(4_500_000.0);
         let settled: Vec<(usize, f64, Option<bool>)> = page
             .model
+            .run()
             .expectations
             .iter()
             .enumerate()
@@ -114,11 +116,11 @@ fn expectation_verdict_appears_once_settled() {
         seen.0 += settled.len();
         for (place, at, held) in settled {
             page.run(Action::Seek(at));
-            assert_eq!(page.model.verdicts()[place], held, "{}", built.id);
+            assert_eq!(page.model.run().verdicts()[place], held, "{}", built.id);
             seen.1 += usize::from(held == Some(true));
             page.run(Action::Seek(at - 1.0));
             if at > 0.0 {
-                assert_eq!(page.model.verdicts()[place], None, "{}: no verdict before {at}", built.id);
+                assert_eq!(page.model.run().verdicts()[place], None, "{}: no verdict before {at}", built.id);
                 seen.2 += 1;
             }
         }
@@ -130,47 +132,55 @@ fn expectation_verdict_appears_once_settled() {
 fn future_message_is_unsent_and_unexplained() {
     let mut page = opened("pbft-silent-primary", 20_000.0);
     page.run(Action::Views(Views::Lanes));
-    let flights = page.model.cursor.lanes.flights.clone();
-    let waits =
-        |flight: &&Flight| page.model.cursor.view.nodes.values().any(|node| node.waiting.contains_key(&flight.key.0));
+    let flights = page.model.run().cursor.lanes.flights.clone();
+    let waits = |flight: &&Flight| {
+        page.model.run().cursor.view.nodes.values().any(|node| node.waiting.contains_key(&flight.key.0))
+    };
     let written = flights.iter().find(waits).expect("one waits for its sender's disk").key;
     let later = flights.last().filter(|flight| flight.departed.0 > 20_000).expect("one leaves later");
     page.run(Action::Select(Some(Selection::Message(written.0, written.1))));
-    assert_eq!(page.model.insight.unsent, Some(insight::UnsentReason::Disk));
+    assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Disk));
     page.run(Action::Select(Some(Selection::Message(later.key.0, later.key.1))));
-    assert_eq!(page.model.insight.unsent, Some(insight::UnsentReason::Until(later.departed)));
-    assert!(page.model.insight.why.is_empty() && page.model.insight.chain.is_empty());
+    assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Until(later.departed)));
+    assert!(page.model.run().insight.why.is_empty() && page.model.run().insight.chain.is_empty());
     page.run(Action::Seek(later.departed.0 as f64));
-    assert_eq!(page.model.insight.unsent, None);
-    assert!(page.model.cursor.view.messages.contains_key(&later.key));
+    assert_eq!(page.model.run().insight.unsent, None);
+    assert!(page.model.run().cursor.view.messages.contains_key(&later.key));
     page.run(Action::Seek(1_000_000.0));
-    assert!(page.model.insight.unsent.is_none() && !page.model.cursor.view.messages.contains_key(&later.key));
+    assert!(
+        page.model.run().insight.unsent.is_none() && !page.model.run().cursor.view.messages.contains_key(&later.key)
+    );
 }
 
 #[test]
 fn reopening_same_scenario_adds_no_undo_entry() {
     let mut page = Page::open();
     page.run(Action::Open { scenario: crate::link::LinkContent::of(scenarios::first()).scenario, at: None });
-    assert!(!page.model.can_undo());
+    assert!(!page.model.player().can_undo());
     page.run(Action::Act(Command::Crash(NodeId(1))));
     page.run(Action::Open { scenario: crate::link::LinkContent::of(scenarios::first()).scenario, at: None });
-    assert!(page.model.can_undo());
+    assert!(page.model.player().can_undo());
     page.run(Action::Undo);
-    assert!(page.model.scenario.text().contains("crash"), "what was done by hand is back");
+    assert!(page.model.run().scenario.text().contains("crash"), "what was done by hand is back");
 }
 
 #[test]
 fn hybrid_fallback_hint_is_not_view_change() {
     let mut page = opened("hybrid-under-attack", 2_200_000.0);
-    let mut said = Vec::new();
-    while page.model.cursor.time < 2_330_000.0 {
-        if page.model.cursor.view.leader().is_none() {
-            said.push(hint::next(&page.model.cursor.view, false, page.model.offered(), words::hints::Device::Keyboard));
+    let mut hints = Vec::new();
+    while page.model.run().cursor.time < 2_330_000.0 {
+        if page.model.run().cursor.view.leader().is_none() {
+            hints.push(hint::next(
+                &page.model.run().cursor.view,
+                false,
+                page.model.run().offered(),
+                words::hints::Device::Keyboard,
+            ));
         }
         page.run(Action::StepForward);
     }
-    assert!(!said.is_empty(), "it happens");
-    assert!(said.iter().all(|line| line.starts_with("Two-round mode has ended and PBFT has not begun")), "{said:?}");
+    assert!(!hints.is_empty(), "it happens");
+    assert!(hints.iter().all(|line| line.starts_with("Two-round mode has ended and PBFT has not begun")), "{hints:?}");
 }
 
 #[test]
@@ -178,18 +188,19 @@ fn byzantine_fault_has_distinct_timeline_mark() {
     let mut page = opened("hybrid-under-attack", 1_400_000.0);
     page.seek(1_600_000.0);
     let kind = |page: &Page| {
-        let marks = page.model.cursor.marks.marks.iter().filter(|mark| mark.at.0 == 1_500_000);
+        let marks = page.model.run().cursor.marks.marks.iter().filter(|mark| mark.at.0 == 1_500_000);
         marks.map(|mark| mark.kind).collect::<Vec<_>>()
     };
     assert!(kind(&page).contains(&MarkKind::Lie), "{:?}", kind(&page));
     page.run(Action::Act(Command::Pause(NodeId(3))));
-    let marks = &page.model.cursor.marks.marks;
+    let marks = &page.model.run().cursor.marks.marks;
     assert!(marks.iter().any(|mark| mark.node == Some(NodeId(3)) && mark.kind == MarkKind::Fault), "{marks:?}");
 }
 
 #[test]
 fn truncated_export_keeps_newest_records_after_gap() {
-    let mut cursor = opened("leader-lost", 500_000.0).model.cursor;
+    let mut page = opened("leader-lost", 500_000.0);
+    let cursor = &mut page.model.player_mut().run_mut().cursor;
     let all = cursor.records(u64::MAX);
     assert_eq!(cursor.records(10), all, "without a state to begin with a file has to be whole");
     let state = NodeState {
@@ -203,12 +214,12 @@ fn truncated_export_keeps_newest_records_after_gap() {
         new_disk: false,
     };
     let last = all.last().expect("something has happened").clone();
-    let told = Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..last.clone() };
-    cursor.push(vec![told.clone(), last.clone()], last.at);
+    let full_state = Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..last.clone() };
+    cursor.push(vec![full_state.clone(), last.clone()], last.at);
     let kept = cursor.records(10);
     assert!(matches!(&kept[0].body, Body::Began(began) if began.nodes.len() == 5), "{kept:?}");
     assert_eq!(kept[1].body, Body::Gap { missing: Some(all.len() as u64) });
-    assert_eq!(kept[2..], [told, last]);
+    assert_eq!(kept[2..], [full_state, last]);
 }
 
 /// PBFT opens in the round view unless the user has chosen other views.
@@ -217,11 +228,11 @@ fn pbft_defaults_to_round_view() {
     let mut model = Model::new(Capabilities::SIMULATION, Pace::Smooth);
     let mut after = |chosen: Option<Views>, id: &str| {
         let built = scenarios::all().find(|built| built.id == id).expect(id);
-        model.views = chosen.unwrap_or(model.views);
+        model.player_mut().views = chosen.unwrap_or(model.player().views);
         model.update(Action::Open { scenario: built.toml.into(), at: None });
         // Simulate the source's `Opened` response.
-        model.scenario = built.toml.into();
-        model.views
+        model.player_mut().run_mut().scenario = built.toml.into();
+        model.player().views
     };
     assert_eq!(after(None, "pbft-normal-case"), Views::Round);
     assert_eq!(after(None, "leader-lost"), Views::Both);
@@ -237,7 +248,7 @@ fn played(id: &str) -> Page {
 #[test]
 fn single_decree_paxos_timeline_is_leaderless() {
     for (id, leaderless) in [("paxos-single-decree", true), ("paxos-stable-leader", false)] {
-        let marks = played(id).model.cursor.marks.clone();
+        let marks = played(id).model.run().cursor.marks.clone();
         assert!(marks.marks.iter().any(|mark| mark.kind == MarkKind::Leader), "{id}");
         assert_eq!(marks.leaderless, leaderless, "{id}");
     }
@@ -247,7 +258,7 @@ fn single_decree_paxos_timeline_is_leaderless() {
 fn lecture_mode_keeps_hotstuff_chain_visible() {
     for (id, shown) in [("hotstuff-chain", Views::Both), ("paxos-single-decree", Views::Ring)] {
         let mut model = played(id).model;
-        model.has_two = false;
+        model.preferences.has_two = false;
         assert_eq!(model.shown_views(), Views::Ring, "{id}");
         model.update(Action::Lecture(true));
         assert_eq!(model.shown_views(), shown, "{id}");

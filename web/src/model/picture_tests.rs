@@ -18,7 +18,7 @@ use crate::{scenarios, sweep};
 fn challenge(id: &str, moves: &str) -> Page {
     let mut page = Page::open();
     page.run(Action::Challenge(ChallengeAction::Open(challenges::by_id(id).expect(id), moves.into())));
-    assert!(page.model.notice.is_none(), "{id}/{moves}");
+    assert!(page.model.player().notice.is_none(), "{id}/{moves}");
     page
 }
 
@@ -70,7 +70,7 @@ fn failed_move_names_its_reason() {
         ("correct-quorum", "ann.n2", "n2 cannot respond: too few votes for seat=Ann."),
         ("view-change", "cut.n4/ann.n4", "n4 got no quorum: only 1 of 4 votes."),
     ] {
-        let outcome = challenge(id, moves).model.turn_outcome().unwrap_or_default();
+        let outcome = challenge(id, moves).challenge().turn_outcome().unwrap_or_default();
         assert!(outcome.contains(reason), "{id}/{moves}: {outcome}");
     }
 }
@@ -80,10 +80,11 @@ fn every_wrong_attempt_leaves_an_explanation() {
     for built in challenges::all() {
         for moves in &built.wrong {
             let link = challenges::link::make(&built, moves);
-            let Page { model, .. } = challenge(built.id().expect("an id"), link.split_once('/').expect("moves").1);
-            assert!(model.turn_outcome().is_some(), "{link}");
-            let drawn = contents(&picture(&model.cursor.view, built.show.details));
-            assert!(model.cursor.view.failures.iter().all(|failure| drawn.contains(&failure.reason)), "{link}");
+            let page = challenge(built.id().expect("an id"), link.split_once('/').expect("moves").1);
+            assert!(page.challenge().turn_outcome().is_some(), "{link}");
+            let model = &page.model;
+            let drawn = contents(&picture(&model.run().cursor.view, built.show.details));
+            assert!(model.run().cursor.view.failures.iter().all(|failure| drawn.contains(&failure.reason)), "{link}");
             assert!(!drawn.contains("Stale read"), "{link}");
         }
     }
@@ -92,7 +93,7 @@ fn every_wrong_attempt_leaves_an_explanation() {
 #[test]
 fn missing_entry_is_highlighted_until_the_next_move() {
     for (moves, count) in [("timeout.n5", 2), ("timeout.n5/partition.n4", 0), ("timeout.n2", 0)] {
-        let view = challenge("elect-n5", moves).model.cursor.view;
+        let view = challenge("elect-n5", moves).model.run().cursor.view.clone();
         let tails = picture(&view, Details { entries: true, ..Details::default() });
         for shapes in [tails, logs::draw(&view, Size::default(), None, None)] {
             assert_eq!(contents(&shapes).matches("decisive-entry").count(), count, "{moves}");
@@ -110,14 +111,14 @@ fn rejections_are_explained_outside_challenges() {
         let slide = &lesson.slides[number - 1];
         let mut page = Page::open();
         page.run(Action::Open { scenario: slide.scenario.clone().into(), at: Some(slide.until.0 as f64) });
-        let text = failures::sentences(&page.model.cursor.view.failures);
+        let text = failures::sentences(&page.model.run().cursor.view.failures);
         assert!(text.ends_with(reason), "{id}: {text}");
     }
 }
 
 #[test]
 fn stale_read_shows_two_intervals() {
-    let view = challenge("stale-read", "partition.n1/timeout.n2/write.n2/read.n1").model.cursor.view;
+    let view = challenge("stale-read", "partition.n1/timeout.n2/write.n2/read.n1").model.run().cursor.view.clone();
     let drawn = contents(&picture(&view, Details::default()));
     for text in ["violation-banner", "linearizability is violated", "Ann wrote x=new", "then Bob read x=old"] {
         assert!(drawn.contains(text), "{text}: {drawn}");
@@ -148,7 +149,7 @@ fn hints_name_no_shape_of_a_single_view() {
     for id in scenarios::all().map(|built| built.id).step_by(sweep::stride()).chain(["paxos-duelling-proposers"]) {
         let mut page = Page::open();
         page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: None });
-        let cursor = &mut page.model.cursor;
+        let cursor = &mut page.model.player_mut().run_mut().cursor;
         for mark in &cursor.marks.clone().marks {
             cursor.go_to(cursor.after_event(mark.position), 0.0);
             for playing in [false, true] {

@@ -1,15 +1,14 @@
 //! Playback and cursor movement.
 //!
 //! Frames move the cursor during playback; steps and jumps move it manually. Playback fast-forwards through periods
-//! without listed events and slows down before the next one. If records are missing, the model requests them and
+//! without listed events and slows down before the next one. If records are missing, the player requests them and
 //! remembers the cursor's destination until they arrive.
 
-use super::cursor::{CursorPosition, instant};
+use super::cursor::CursorPosition;
 use super::selection::Views;
 use super::speed::Speed;
-use super::{Effect, Model};
+use super::{Effect, Player};
 use crate::scene::motion::Micros;
-use crate::source::Request;
 
 /// The duration that is simulated initially, and ahead of the cursor.
 pub(super) const AHEAD: Micros = 1_500_000.0;
@@ -20,7 +19,11 @@ pub(super) const LEAD_MS: f64 = 4_000.0;
 /// The minimum lead of the simulation over the cursor, so that the end of an idle period is known in advance.
 const FORESIGHT: Micros = 600_000.0;
 /// The cap on a frame's duration. A longer gap means that the tab slept, and time must not jump.
-const LONGEST_FRAME_MS: f64 = 100.0;
+pub(super) const LONGEST_FRAME_MS: f64 = 100.0;
+/// How long a past event stays visible, in milliseconds of real time.
+const LINGER_MS: f64 = 1_400.0;
+/// The limit of that duration in the run's time.
+const MAX_LINGER: Micros = 400_000.0;
 
 /// The cursor's destination once the records have arrived.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -39,219 +42,311 @@ pub(super) enum SeekTarget {
     Breakpoint(super::stepper::Breakpoint),
 }
 
-impl Model {
-    pub(super) fn frame(&mut self, elapsed_ms: f64) -> Vec<Effect> {
-        // While a run opens, the cursor and `finished` may still belong to the previous one.
-        if !self.playing || (self.opening.is_some() && self.goal.is_some()) {
-            return Vec::new();
-        }
-        let elapsed = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
-        self.silent_ms += elapsed;
-        if self.home.is_some() {
-            return self.home_frame(elapsed);
-        }
-        if self.following {
-            return self.follow_stream(elapsed_ms);
-        }
-        let step = self.speed.span(elapsed);
-        let silence = self.idle_until();
-        self.fast_forwarding = silence.is_some();
-        let quick = self.speed.fast_span(elapsed);
-        let time =
-            self.paced(silence.map_or(self.cursor.time + step, |end| (self.cursor.time + quick).min(end)), elapsed);
-        let time = self.paced_by_captions(time, elapsed);
-        let time = self.pause_at_stage(time);
-        self.cursor.advance(self.within_pair(time), self.linger());
-        self.end_leg();
-        if self.finished && self.cursor.time >= self.cursor.known {
-            self.playing = false;
-        }
-        self.prefetch()
-    }
+/// The state of playback.
+pub struct Playback {
+    /// Whether playback is running.
+    pub playing: bool,
+    /// The playback speed.
+    pub speed: Speed,
+    /// Whether the cursor follows a live stream.
+    pub following: bool,
+    /// The position at which a play-to-next-mark segment started.
+    pub(super) leg: Option<u64>,
+    /// The name of a requested run that is not shown yet, and the time at which it will open.
+    pub(super) opening: Option<(String, Micros)>,
+    /// The key moment at which the run opened. `None` if a link or an action specified the time.
+    pub(super) key: Option<Micros>,
+    /// Whether the last frame was in an idle period.
+    fast_forwarding: bool,
+    /// The milliseconds of playback since the last announcement for screen readers.
+    pub(super) silent_ms: f64,
+}
 
-    /// Returns the end of the idle period (no listed events) around the cursor, or `None` to play at normal speed.
-    fn idle_until(&mut self) -> Option<Micros> {
-        if self.speed.span(1.0) >= Speed::REAL.span(1.0) {
-            return None;
+impl Default for Playback {
+    fn default() -> Self {
+        Self {
+            playing: false,
+            speed: Speed::NORMAL,
+            following: false,
+            leg: None,
+            opening: None,
+            key: None,
+            fast_forwarding: false,
+            silent_ms: 0.0,
         }
-        let told = self.cursor.latest.at.0 as f64;
-        let next = self.cursor.next_line();
-        let (told, next) = self.silent_in_both((told, next));
-        // After the last step there may be no further event to fast-forward to.
-        let last_step = self.scenario.steps().last().map_or(0.0, |step| step.at.0 as f64);
-        if next >= self.cursor.known && self.cursor.known > last_step && !self.awaits_answer() {
-            return None;
-        }
-        self.speed.idle_until(self.cursor.time, (told, next), self.fast_forwarding)
+    }
+}
+
+impl Player {
+    /// How long a past event stays visible, in microseconds of the run.
+    #[must_use]
+    pub fn linger(&self) -> Micros {
+        self.playback.speed.span(LINGER_MS).min(MAX_LINGER)
     }
 
     /// Whether playback is fast-forwarding through an idle period.
     #[must_use]
     pub fn is_fast_forwarding(&self) -> bool {
-        self.playing && self.fast_forwarding
+        self.playback.playing && self.playback.fast_forwarding
+    }
+
+    /// Whether the page shows the present of a live cluster.
+    #[must_use]
+    pub fn follows_stream(&self) -> bool {
+        self.playback.following && self.playback.playing
+    }
+
+    /// The cursor's place, or the place to which it will move once the records have arrived.
+    pub(super) fn destination(&self) -> CursorPosition {
+        if let Some(SeekTarget::Place(place)) = self.run().goal { place } else { self.run().cursor.place() }
+    }
+
+    /// Returns the duration of a frame in milliseconds, or `None` if the frame must not move the cursor.
+    pub(super) fn begin_frame(&mut self, elapsed_ms: f64) -> Option<f64> {
+        // While a run opens, the cursor and `finished` may still belong to the previous one.
+        if !self.playback.playing || (self.is_computing() && !self.run().has_arrived()) {
+            return None;
+        }
+        let frame_ms = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
+        self.playback.silent_ms += frame_ms;
+        Some(frame_ms)
+    }
+
+    /// Returns the time that playback reaches after `frame_ms`. If `awaits_answer` is set, it also fast-forwards
+    /// after the last event.
+    pub(super) fn time_after(&mut self, frame_ms: f64, awaits_answer: bool) -> Micros {
+        let now = self.run().cursor.time;
+        let speed = self.playback.speed;
+        let idle_end = self.idle_until(awaits_answer);
+        self.playback.fast_forwarding = idle_end.is_some();
+        match idle_end {
+            Some(end) => (now + speed.fast_span(frame_ms)).min(end),
+            None => now + speed.span(frame_ms),
+        }
+    }
+
+    /// Advances the cursor to `time`, and pauses at the end of a segment or of the run.
+    pub(super) fn end_frame(&mut self, time: Micros) -> Vec<Effect> {
+        self.advance(self.within_pair(time));
+        self.end_leg();
+        let run = self.run();
+        if run.finished && run.cursor.time >= run.cursor.known {
+            self.playback.playing = false;
+        }
+        self.prefetch()
+    }
+
+    /// Returns the end of the idle period (no listed events) around the cursor, or `None` to play at normal speed.
+    fn idle_until(&mut self, awaits_answer: bool) -> Option<Micros> {
+        let speed = self.playback.speed;
+        if speed.span(1.0) >= Speed::REAL.span(1.0) {
+            return None;
+        }
+        let (previous, next) = self.surrounding_events();
+        let run = self.run();
+        // After the last step there may be no further event to fast-forward to.
+        let last_step = run.scenario.steps().last().map_or(0.0, |step| step.at.0 as f64);
+        if next >= run.cursor.known && run.cursor.known > last_step && !awaits_answer {
+            return None;
+        }
+        speed.idle_until(run.cursor.time, (previous, next), self.playback.fast_forwarding)
     }
 
     /// Requests more of the run if the cursor nears the end of the known records.
     pub(super) fn prefetch(&mut self) -> Vec<Effect> {
-        let ahead = AHEAD.min(self.speed.span(4_000.0)).max(FORESIGHT);
-        if !self.offers.past || self.cursor.time + ahead <= self.requested_until || self.finished {
+        let ahead = AHEAD.min(self.playback.speed.span(4_000.0)).max(FORESIGHT);
+        let run = self.run_mut();
+        if run.is_live() || run.cursor.time + ahead <= run.requested_until || run.finished {
             return Vec::new();
         }
-        self.requested_until = self.cursor.time + ahead * 2.0;
-        vec![Effect::Send(Request::Until(instant(self.requested_until)))]
+        run.request_until(run.cursor.time + ahead * 2.0)
     }
 
     /// The round view shows a whole round, so it needs records beyond the cursor even while paused.
     pub(super) fn prefetch_round(&mut self) -> Vec<Effect> {
-        if self.views == Views::Round && self.opening.is_none() { self.prefetch() } else { Vec::new() }
+        if self.views == Views::Round && !self.is_computing() { self.prefetch() } else { Vec::new() }
     }
 
     pub(super) fn halt(&mut self) {
-        self.playing = false;
-        self.following = false;
-        self.goal = None;
-        self.opening = None;
-        self.leg = None;
+        self.playback.playing = false;
+        self.playback.following = false;
+        self.playback.opening = None;
+        self.playback.leg = None;
+        self.run_mut().goal = None;
+    }
+
+    /// Moves the cursor to a time within the known records.
+    pub(super) fn seek_known(&mut self, time: Micros) {
+        let linger = self.linger();
+        self.run_mut().cursor.seek(time, linger);
+    }
+
+    /// Moves the cursor to a later time within the known records.
+    pub(super) fn advance(&mut self, time: Micros) {
+        let linger = self.linger();
+        self.run_mut().cursor.advance(time, linger);
+    }
+
+    /// Moves the cursor to `position`, and to the time of the record before it.
+    pub(super) fn go_to(&mut self, position: u64) {
+        let linger = self.linger();
+        self.run_mut().cursor.go_to(position, linger);
     }
 
     /// Seeks to a time, and requests more of the run if necessary.
     pub(super) fn seek(&mut self, time: Micros) -> Vec<Effect> {
-        let time = self.home.as_ref().map_or(time, |home| home.limit(time));
-        self.following = false;
-        self.leg = None;
-        self.cursor.seek(time, self.linger());
-        if time <= self.cursor.known || !self.offers.past || self.finished {
+        self.playback.following = false;
+        self.playback.leg = None;
+        self.seek_known(time);
+        if time <= self.run().cursor.known || !self.can_extend() {
             return self.prefetch();
         }
         self.seek_on_arrival(time)
     }
 
-    /// Requests the run up to a time, and seeks there when its records arrive.
-    pub(super) fn seek_on_arrival(&mut self, time: Micros) -> Vec<Effect> {
-        self.goal = Some(SeekTarget::Place(CursorPosition { time, position: None }));
-        self.requested_until = time + AHEAD;
-        vec![Effect::Send(Request::Until(instant(self.requested_until)))]
+    /// Whether the source can compute more records on request.
+    fn can_extend(&self) -> bool {
+        !self.run().is_live() && !self.run().finished
     }
 
-    /// Follows a live cluster, or seeks to the end of the requested records, some of which may still be in flight.
+    /// Requests the run up to a time, and seeks there when its records arrive.
+    pub(super) fn seek_on_arrival(&mut self, time: Micros) -> Vec<Effect> {
+        let run = self.run_mut();
+        run.goal = Some(SeekTarget::Place(CursorPosition::at(time)));
+        run.request_until(time + AHEAD)
+    }
+
+    /// Requests the records after the known ones, and moves to `goal` when they arrive.
+    fn extend_to(&mut self, goal: SeekTarget) -> Vec<Effect> {
+        let run = self.run_mut();
+        run.goal = Some(goal);
+        run.request_until(run.cursor.known + AHEAD)
+    }
+
+    /// Seeks to the end of the requested records, some of which may still be in flight.
     pub(super) fn seek_to_end(&mut self) {
-        self.following = !self.offers.past;
-        self.playing |= self.following;
-        let time = self.requested_until.floor();
-        if self.following {
-            // The notice may refer to the past moment that the user was viewing.
-            self.notice = None;
-            self.cancel_replays();
-        } else if self.file.is_none() && (self.awaited > 0 || (!self.finished && self.cursor.known < time)) {
-            self.goal = Some(SeekTarget::Place(CursorPosition { time, position: None }));
+        let run = self.run_mut();
+        let time = run.requested_until.floor();
+        let known = run.cursor.known;
+        if run.file().is_none() && (run.awaited > 0 || (!run.finished && known < time)) {
+            run.goal = Some(SeekTarget::Place(CursorPosition::at(time)));
         }
-        self.cursor.seek(self.cursor.known, self.linger());
+        self.seek_known(known);
     }
 
     /// Plays to the next mark and pauses, or jumps there if already doing so. Skips all but the end of a long idle
     /// period. This is the presenter's "next" action.
     pub(super) fn play_to_mark(&mut self) -> Vec<Effect> {
-        if !self.offers.past || (self.playing && self.leg.is_some()) {
+        if self.run().is_live() || (self.playback.playing && self.playback.leg.is_some()) {
             return self.jump(true);
         }
-        let lead = self.speed.span(LEAD_MS);
-        let next = self.cursor.marks.marks.iter().find(|mark| mark.position > self.cursor.position);
-        if let Some(at) = next.map(|mark| mark.at.0 as f64).filter(|at| at - self.cursor.time > lead) {
-            self.cursor.seek(at - lead, self.linger());
+        let lead = self.playback.speed.span(LEAD_MS);
+        let cursor = &self.run().cursor;
+        if let Some(next) = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)
+            && next.at.0 as f64 - cursor.time > lead
+        {
+            self.seek_known(next.at.0 as f64 - lead);
         }
-        self.leg = Some(self.cursor.position);
-        self.playing = true;
+        self.playback.leg = Some(self.run().cursor.position);
+        self.playback.playing = true;
         self.prefetch()
     }
 
     /// Pauses if play-to-next-mark has reached its mark.
     fn end_leg(&mut self) {
-        let target = self.leg.and_then(|begun| self.mark_after(begun));
-        if let Some(target) = target.filter(|target| self.cursor.position >= *target) {
+        if let Some(start) = self.playback.leg
+            && let Some(target) = self.mark_after(start)
+            && self.run().cursor.position >= target
+        {
             self.halt();
-            self.cursor.go_to(target, self.linger());
+            self.go_to(target);
         }
     }
 
     pub(super) fn step_forward(&mut self) -> Vec<Effect> {
         self.halt();
         let mut effects = self.prefetch();
-        if !self.cursor.step_forward(self.linger()) && self.offers.past && !self.finished {
-            self.goal = Some(SeekTarget::Step);
-            self.requested_until = self.cursor.known + AHEAD;
-            effects.push(Effect::Send(Request::Until(instant(self.requested_until))));
+        let linger = self.linger();
+        let has_moved = self.run_mut().cursor.step_forward(linger);
+        if !has_moved && self.can_extend() {
+            effects.extend(self.extend_to(SeekTarget::Step));
         }
         effects
     }
 
+    pub(super) fn step_back(&mut self) {
+        self.halt();
+        let linger = self.linger();
+        self.run_mut().cursor.step_back(linger);
+    }
+
     pub(super) fn jump(&mut self, forward: bool) -> Vec<Effect> {
         self.halt();
-        let target = if forward { self.mark_after(self.cursor.position) } else { self.mark_before() };
+        let target = if forward { self.mark_after(self.run().cursor.position) } else { self.mark_before() };
         match target {
-            Some(target) => self.cursor.go_to(target, self.linger()),
-            None if forward && self.offers.past && !self.finished => {
-                self.goal = Some(SeekTarget::Mark);
-                self.requested_until = self.cursor.known + AHEAD;
-                return vec![Effect::Send(Request::Until(instant(self.requested_until)))];
-            }
-            None if forward => self.cursor.seek(self.cursor.known, self.linger()),
-            None => self.cursor.seek(0.0, self.linger()),
+            Some(target) => self.go_to(target),
+            None if forward && self.can_extend() => return self.extend_to(SeekTarget::Mark),
+            None if forward => self.seek_known(self.run().cursor.known),
+            None => self.seek_known(0.0),
         }
         self.prefetch()
     }
 
     /// The position right after the next mark's event. There the list of events and the picture agree.
     fn mark_after(&self, position: u64) -> Option<u64> {
-        let mut targets = self.cursor.marks.marks.iter().map(|mark| mark.position);
-        targets.find(|target| *target > position).map(|target| self.cursor.after_event(target))
+        let cursor = &self.run().cursor;
+        let next = cursor.marks.marks.iter().find(|mark| mark.position > position)?;
+        Some(cursor.after_event(next.position))
     }
 
     /// The position right after the last mark's event that ends before the cursor.
     fn mark_before(&self) -> Option<u64> {
-        let position = self.cursor.position;
-        let before = self.cursor.marks.marks.iter().rev().map(|mark| mark.position).filter(|at| *at < position);
-        before.map(|target| self.cursor.after_event(target)).find(|target| *target < position)
+        let cursor = &self.run().cursor;
+        let before = cursor.marks.marks.iter().rev().filter(|mark| mark.position < cursor.position);
+        before.map(|mark| cursor.after_event(mark.position)).find(|target| *target < cursor.position)
     }
 
     /// Moves the cursor to its goal once the records have arrived.
     pub(super) fn arrive(&mut self) -> Vec<Effect> {
-        match self.goal {
-            Some(SeekTarget::Place(place)) if self.cursor.known >= place.time => {
-                self.goal = None;
-                self.opening = None;
-                self.cursor.go_back_to(place, self.linger());
-                return self.prefetch_round();
+        let linger = self.linger();
+        let run = self.runs.inspected_mut();
+        match run.goal {
+            Some(SeekTarget::Place(_)) => {
+                if run.arrive_at_place(linger) {
+                    self.playback.opening = None;
+                    return self.prefetch_round();
+                }
             }
             Some(SeekTarget::FirstDeadline) => {
-                self.opening = None;
-                if let Some(deadline) = self.cursor.first_deadline() {
-                    self.goal = None;
-                    self.cursor.seek(deadline - self.speed.span(BEFORE_MS), self.linger());
-                    self.key = Some(self.cursor.time);
+                self.playback.opening = None;
+                if let Some(deadline) = run.cursor.first_deadline() {
+                    run.goal = None;
+                    run.cursor.seek(deadline - self.playback.speed.span(BEFORE_MS), linger);
+                    self.playback.key = Some(run.cursor.time);
                 } else {
-                    self.cursor.seek(0.0, self.linger());
+                    run.cursor.seek(0.0, linger);
                 }
             }
             Some(SeekTarget::Operation(ordinal)) => {
-                if let Some(time) = self.cursor.operation_sent(ordinal) {
-                    self.goal = None;
-                    self.opening = None;
-                    self.cursor.seek(time, self.linger());
+                if let Some(time) = run.cursor.operation_sent(ordinal) {
+                    run.goal = None;
+                    self.playback.opening = None;
+                    run.cursor.seek(time, linger);
                 }
             }
             Some(SeekTarget::Step) => {
-                if self.cursor.step_forward(self.linger()) {
-                    self.goal = None;
+                if run.cursor.step_forward(linger) {
+                    run.goal = None;
                 }
             }
             Some(SeekTarget::Mark) => {
-                self.goal = None;
-                match self.mark_after(self.cursor.position) {
-                    Some(target) => self.cursor.go_to(target, self.linger()),
-                    None => self.cursor.seek(self.cursor.known, self.linger()),
+                run.goal = None;
+                match self.mark_after(self.run().cursor.position) {
+                    Some(target) => self.go_to(target),
+                    None => self.seek_known(self.run().cursor.known),
                 }
             }
-            Some(SeekTarget::Place(_) | SeekTarget::Breakpoint(_)) | None => {}
+            Some(SeekTarget::Breakpoint(_)) | None => {}
         }
         Vec::new()
     }

@@ -6,13 +6,15 @@ use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::record::{Body, Record, Role};
-use quorumscope_core::types::{MonoTime, RecordId};
+use quorumscope_core::record::{Body, Command, Record, Role};
+use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::view::Liveness;
 
 use super::playing::BEFORE_MS;
+use super::selection::{Selection, Tool};
 use super::*;
+use crate::document::Document;
 use crate::scenarios;
 use crate::source::simulation::Engine;
 use crate::source::{Request, Response};
@@ -24,60 +26,89 @@ pub(crate) struct Page {
 }
 
 impl Page {
+    /// A page that has not opened anything yet.
+    pub(crate) fn empty() -> Self {
+        Self { model: Model::new(Capabilities::SIMULATION, Pace::Smooth), engine: Engine::default() }
+    }
+
     pub(crate) fn open() -> Self {
-        let mut page = Self { model: Model::new(Capabilities::SIMULATION, Pace::Smooth), engine: Engine::default() };
+        let mut page = Self::empty();
         page.run(Action::Open { scenario: Document::from(scenarios::first().toml).prolonged(), at: None });
         page
     }
 
     pub(crate) fn run(&mut self, action: Action) {
+        let effects = self.model.update(action);
+        self.perform(effects);
+    }
+
+    /// Follows a link.
+    pub(crate) fn navigate(&mut self, fragment: &str) {
+        let effects = self.model.navigate(crate::link::parse(fragment));
+        self.perform(effects);
+    }
+
+    /// Sends the requests among `effects`, and applies the responses until there are no more.
+    pub(crate) fn perform(&mut self, mut effects: Vec<Effect>) {
         // Responses arrive in FIFO order, as they do from a worker.
-        let mut actions = VecDeque::from([action]);
-        while let Some(action) = actions.pop_front() {
-            for effect in self.model.update(action) {
+        let mut responses = VecDeque::new();
+        loop {
+            for effect in effects {
                 if let Effect::Send(request) = effect {
-                    self.engine.handle(request, &mut |response| actions.push_back(Action::Response(response)));
+                    self.engine.handle(request, &mut |response| responses.push_back(response));
                 }
             }
+            let Some(response) = responses.pop_front() else { return };
+            effects = self.model.update(Action::Response(response));
         }
+    }
+
+    pub(crate) fn lesson(&self) -> &LessonScreen {
+        let Screen::Lesson(lesson) = &self.model.screen else { panic!("no lesson is shown") };
+        lesson
+    }
+
+    pub(crate) fn challenge(&self) -> &ChallengeScreen {
+        let Screen::Challenge(challenge) = &self.model.screen else { panic!("no challenge is shown") };
+        challenge
     }
 
     /// Seeks to a time that may lie beyond the known records.
     pub(super) fn seek(&mut self, time: Micros) {
-        while self.model.cursor.known < time && !self.model.finished {
-            self.run(Action::Seek(self.model.cursor.known));
+        while self.model.run().cursor.known < time && !self.model.run().finished {
+            self.run(Action::Seek(self.model.run().cursor.known));
         }
         self.run(Action::Seek(time));
     }
 
     fn liveness(&self, node: u32) -> Liveness {
-        self.model.cursor.view.nodes[&NodeId(node)].liveness
+        self.model.run().cursor.view.nodes[&NodeId(node)].liveness
     }
 
     fn mark_times(&self) -> Vec<u64> {
-        self.model.cursor.marks.marks.iter().map(|mark| mark.at.0).collect()
+        self.model.run().cursor.marks.marks.iter().map(|mark| mark.at.0).collect()
     }
 }
 
 #[test]
 fn first_visit_pauses_before_first_timeout() {
     let page = Page::open();
-    let deadline = page.model.cursor.first_deadline().expect("a timer ends in the first second and a half");
-    assert!((deadline - page.model.cursor.time - page.model.speed.span(BEFORE_MS)).abs() < 1.0);
-    assert!(!page.model.playing);
-    assert_eq!(page.model.cursor.view.nodes.len(), 5);
+    let deadline = page.model.run().cursor.first_deadline().expect("a timer ends in the first second and a half");
+    assert!((deadline - page.model.run().cursor.time - page.model.player().playback.speed.span(BEFORE_MS)).abs() < 1.0);
+    assert!(!page.model.player().playback.playing);
+    assert_eq!(page.model.run().cursor.view.nodes.len(), 5);
 }
 
 #[test]
 fn step_back_reverses_step_forward() {
     let mut page = Page::open();
     page.run(Action::StepForward);
-    let (position, view) = (page.model.cursor.position, page.model.cursor.view.clone());
+    let (position, view) = (page.model.run().cursor.position, page.model.run().cursor.view.clone());
     page.run(Action::StepForward);
-    assert!(page.model.cursor.position > position);
+    assert!(page.model.run().cursor.position > position);
     page.run(Action::StepBack);
-    assert_eq!(page.model.cursor.position, position);
-    assert!(*page.model.cursor.view == *view);
+    assert_eq!(page.model.run().cursor.position, position);
+    assert!(*page.model.run().cursor.view == *view);
 }
 
 #[test]
@@ -88,7 +119,9 @@ fn past_edit_replaces_future_and_is_undoable() {
     page.run(Action::Act(Command::Crash(NodeId(1))));
     assert_eq!(page.liveness(1), Liveness::Crashed);
     assert_ne!(page.mark_times(), before);
-    assert!(page.model.notice.as_ref().is_some_and(|notice| notice.undo) || before.iter().all(|at| *at <= 300_000));
+    assert!(
+        page.model.player().notice.as_ref().is_some_and(|notice| notice.undo) || before.iter().all(|at| *at <= 300_000)
+    );
     page.run(Action::Undo);
     assert_eq!(page.liveness(1), Liveness::Up);
     assert_eq!(page.mark_times()[..before.len()], before);
@@ -110,11 +143,11 @@ fn later_edit_keeps_earlier_edits() {
 #[test]
 fn rejected_command_only_shows_notice() {
     let mut page = Page::open();
-    let records = page.model.cursor.marks.records;
+    let records = page.model.run().cursor.marks.records;
     page.run(Action::Act(Command::Restart(NodeId(1))));
-    assert_eq!(page.model.cursor.marks.records, records);
-    assert!(page.model.notice.as_ref().is_some_and(|notice| notice.bad));
-    assert!(!page.model.can_undo());
+    assert_eq!(page.model.run().cursor.marks.records, records);
+    assert!(page.model.player().notice.as_ref().is_some_and(|notice| notice.bad));
+    assert!(!page.model.player().can_undo());
 }
 
 #[test]
@@ -125,19 +158,19 @@ fn jump_moves_to_adjacent_mark() {
     page.run(Action::NextMark);
     page.run(Action::NextMark);
     page.run(Action::PreviousMark);
-    assert_eq!(page.model.cursor.time, marks[0] as f64);
+    assert_eq!(page.model.run().cursor.time, marks[0] as f64);
 }
 
 #[test]
 fn jump_past_known_records_extends_run() {
     let mut page = opened("members", 100_000.0);
     for _ in 0..20 {
-        let before = (page.model.cursor.position, page.model.cursor.time);
+        let before = (page.model.run().cursor.position, page.model.run().cursor.time);
         page.run(Action::NextMark);
-        let after = (page.model.cursor.position, page.model.cursor.time);
+        let after = (page.model.run().cursor.position, page.model.run().cursor.time);
         assert!(after.0 > before.0 && after.1 >= before.1, "{before:?}, {after:?}");
     }
-    assert!(page.model.cursor.time > 2_000_000.0);
+    assert!(page.model.run().cursor.time > 2_000_000.0);
 }
 
 #[test]
@@ -147,9 +180,9 @@ fn partition_tool_splits_and_heals() {
     page.run(Action::Choose(NodeId(1)));
     page.run(Action::Choose(NodeId(2)));
     page.run(Action::Split);
-    assert_eq!(crate::scene::ring::groups(&page.model.cursor.view).len(), 2);
+    assert_eq!(crate::scene::ring::groups(&page.model.run().cursor.view).len(), 2);
     page.run(Action::Act(Command::Heal));
-    assert_eq!(crate::scene::ring::groups(&page.model.cursor.view).len(), 1);
+    assert_eq!(crate::scene::ring::groups(&page.model.run().cursor.view).len(), 1);
 }
 
 #[test]
@@ -157,8 +190,8 @@ fn built_in_scenarios_open_with_their_titles() {
     for built in scenarios::all().step_by(crate::sweep::stride()) {
         let mut page = Page::open();
         page.run(Action::Open { scenario: built.toml.into(), at: Some(1_500_000.0) });
-        assert_eq!(page.model.cursor.view.name, built.title);
-        assert_eq!(page.model.notice, None, "{}", built.id);
+        assert_eq!(page.model.run().cursor.view.name, built.title);
+        assert_eq!(page.model.player().notice, None, "{}", built.id);
     }
 }
 
@@ -175,18 +208,18 @@ fn built_in_scenarios_survive_reseeding_and_crashes() {
                 let until = scenario.until.0 as f64;
                 let mut page = Page::open();
                 page.run(Action::Open { scenario: scenario.into(), at: crash });
-                let view = page.model.cursor.view.clone();
+                let view = page.model.run().cursor.view.clone();
                 let leader = view.nodes.iter().find(|(_, node)| node.status.role == Role::Leader).map(|(id, _)| *id);
                 if let (Some(_), Some(leader)) = (crash, leader) {
                     page.run(Action::Act(Command::Crash(leader)));
                 }
-                page.run(Action::Seek(page.model.cursor.known));
-                while !page.model.finished {
-                    page.run(Action::Seek(page.model.cursor.known));
+                page.run(Action::Seek(page.model.run().cursor.known));
+                while !page.model.run().finished {
+                    page.run(Action::Seek(page.model.run().cursor.known));
                 }
-                let bad = page.model.notice.as_ref().filter(|notice| notice.bad);
+                let bad = page.model.player().notice.as_ref().filter(|notice| notice.bad);
                 assert_eq!(bad, None, "{} with seed {seed}, a crash at {crash:?}", built.id);
-                assert!(page.model.cursor.known >= until, "{} with seed {seed}", built.id);
+                assert!(page.model.run().cursor.known >= until, "{} with seed {seed}", built.id);
             }
         }
     }
@@ -199,14 +232,14 @@ fn skipped_step_is_reported_when_passed() {
         scenario: scenarios::by_id("leader-lost").expect("it is there").toml.into(),
         at: Some(410_000.0),
     });
-    let view = page.model.cursor.view.clone();
+    let view = page.model.run().cursor.view.clone();
     let leader = view.nodes.iter().find(|(_, node)| node.status.role == Role::Leader).map(|(id, _)| *id);
     page.run(Action::Act(Command::Crash(leader.expect("somebody leads"))));
     page.run(Action::Notice(None));
     page.run(Action::Seek(415_000.0));
-    assert_eq!(page.model.notice, None);
+    assert_eq!(page.model.player().notice, None);
     page.run(Action::Seek(425_000.0));
-    let notice = page.model.notice.clone().expect("the step was passed");
+    let notice = page.model.player().notice.clone().expect("the step was passed");
     assert!(
         notice.text.contains("420") && notice.text.contains("no running node is leader") && !notice.bad,
         "{notice:?}"
@@ -219,9 +252,9 @@ fn operation_is_pending_until_session_opens() {
     page.run(Action::Open { scenario: "protocol = 'raft'\nnodes = 3".into(), at: Some(0.0) });
     let operation = Operation::Set { key: "x".into(), value: "1".into() };
     page.run(Action::Act(Command::Propose { to: None, operation: operation.encode() }));
-    assert_eq!(page.model.pending(), [operation.to_string()]);
+    assert_eq!(page.model.run().pending(), [operation.to_string()]);
     page.run(Action::Seek(1_400_000.0));
-    assert_eq!(page.model.pending(), Vec::<String>::new(), "the client has sent it");
+    assert_eq!(page.model.run().pending(), Vec::<String>::new(), "the client has sent it");
 }
 
 /// A live cluster whose first record is at 50 s.
@@ -246,9 +279,9 @@ fn live() -> Model {
 #[test]
 fn live_timeline_starts_at_first_record() {
     let mut model = live();
-    assert_eq!(model.shown(), (50_000_000.0, 53_000_000.0));
+    assert_eq!(model.player().shown(), (50_000_000.0, 53_000_000.0));
     model.update(Action::Seek(0.0));
-    assert_eq!((model.cursor.time, model.cursor.position), (50_000_000.0, 1));
+    assert_eq!((model.run().cursor.time, model.run().cursor.position), (50_000_000.0, 1));
 }
 
 #[test]
@@ -257,17 +290,21 @@ fn live_command_while_rewound_shows_notice() {
     model.update(Action::Seek(51_000_000.0));
     model.update(Action::Act(Command::Crash(NodeId(2))));
     model.update(Action::Response(Response::Acted { at: Time(53_000_000), scenario: String::new() }));
-    let notice = model.notice.clone().expect("it was done");
+    let notice = model.player().notice.clone().expect("it was done");
     assert!(notice.text.contains("n2 was crashed now") && notice.text.contains("51.000 s"), "{notice:?}");
     model.update(Action::ToEnd);
-    assert_eq!((model.following, model.notice), (true, None), "the past is not looked at any more");
+    assert_eq!(
+        (model.player().playback.following, model.player().notice.clone()),
+        (true, None),
+        "the past is not looked at any more"
+    );
 }
 
 #[test]
 fn disconnect_resets_live_capabilities() {
     let mut model = live();
     model.update(Action::Response(Response::Detached { reason: "gone".into() }));
-    assert_eq!((model.disconnected, model.offers), (true, Capabilities::LIVE));
+    assert_eq!((model.run().is_disconnected(), model.run().offers()), (true, Capabilities::LIVE));
 }
 
 pub(super) fn opened(id: &str, at: Micros) -> Page {
@@ -280,19 +317,19 @@ pub(super) fn opened(id: &str, at: Micros) -> Page {
 #[test]
 fn workflow_command_is_pending_until_sent() {
     let mut page = opened("workflow", 100_000.0);
-    assert_eq!(page.model.scenario.machine(), MachineKind::Workflow);
+    assert_eq!(page.model.run().scenario.machine(), MachineKind::Workflow);
     let command = AnyCommand::read(MachineKind::Workflow, "update case c1 v9 open").expect("a command");
     page.run(Action::Act(Command::Propose { to: None, operation: command.encode() }));
-    assert_eq!(page.model.pending(), ["update case c1 v9 open"]);
+    assert_eq!(page.model.run().pending(), ["update case c1 v9 open"]);
     page.seek(1_990_000.0);
-    assert!(page.model.pending().is_empty());
+    assert!(page.model.run().pending().is_empty());
 }
 
 #[test]
 fn selected_node_state_follows_cursor() {
     let mut page = opened("ttl", 1_500_000.0);
     let names = |page: &Page| {
-        let state = page.model.insight.state.as_ref().expect("it can be told");
+        let state = page.model.run().insight.state.as_ref().expect("the state is known");
         state.1.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>()
     };
     page.run(Action::Select(Some(Selection::Node(NodeId(1)))));
@@ -306,14 +343,14 @@ fn selected_node_state_follows_cursor() {
 #[test]
 fn manual_membership_change_is_undoable() {
     let mut page = opened("members", 900_000.0);
-    let leader = page.model.cursor.view.leader().expect("somebody leads");
+    let leader = page.model.run().cursor.view.leader().expect("somebody leads");
     let change = MembershipChange { observe: vec![NodeId(5)], ..MembershipChange::default() };
     page.run(Action::Act(Command::Reconfigure { node: leader, change }));
     page.run(Action::Seek(990_000.0));
-    assert_eq!(page.model.cursor.view.members().observers, [NodeId(5)]);
+    assert_eq!(page.model.run().cursor.view.members().observers, [NodeId(5)]);
     page.run(Action::Undo);
     page.run(Action::Seek(990_000.0));
-    assert!(page.model.cursor.view.members().observers.is_empty());
+    assert!(page.model.run().cursor.view.members().observers.is_empty());
 }
 
 #[test]
@@ -323,28 +360,31 @@ fn manual_edge_subscription_is_undoable() {
         scenario: scenarios::by_id("members").expect("it is there").toml.into(),
         at: Some(900_000.0),
     });
-    let leader = page.model.cursor.view.leader().expect("somebody leads");
-    assert!(page.model.subscribed.is_empty());
+    let leader = page.model.run().cursor.view.leader().expect("somebody leads");
+    assert!(page.model.run().subscribed.is_empty());
     let keys = vec!["cart/1".to_owned(), "user".to_owned()];
     page.run(Action::Act(Command::Subscribe { node: leader, edges: vec![NodeId(4)], keys }));
     page.run(Action::Seek(980_000.0));
-    assert!(page.model.cursor.view.members().edge(NodeId(4)).is_some());
-    assert_eq!(*page.model.subscribed, ["cart", "user"]);
+    assert!(page.model.run().cursor.view.members().edge(NodeId(4)).is_some());
+    assert_eq!(*page.model.run().subscribed, ["cart", "user"]);
     page.run(Action::Undo);
-    assert!(page.model.subscribed.is_empty());
+    assert!(page.model.run().subscribed.is_empty());
 }
 
 #[test]
 fn pbft_has_own_capabilities_and_checks() {
     let page = opened("pbft-silent-primary", 600_000.0);
-    let offered = page.model.offered();
+    let offered = page.model.run().offered();
     assert!(offered.crash && offered.propose);
     assert!(!(offered.reads || offered.transfer || offered.snapshot));
     assert!(offered.members, "voters change by epochs");
-    let checked = page.model.cursor.view.checked_properties();
+    let checked = page.model.run().cursor.view.checked_properties();
     assert!(checked.contains(&"Agreement") && !checked.contains(&"Election safety"), "{checked:?}");
     let raft = opened("leader-lost", 600_000.0);
-    assert!(raft.model.offered().reads && raft.model.cursor.view.checked_properties().contains(&"Election safety"));
+    assert!(
+        raft.model.run().offered().reads
+            && raft.model.run().cursor.view.checked_properties().contains(&"Election safety")
+    );
 }
 
 /// The jump lands after the event, so the node's state matches the event's description.
@@ -354,23 +394,23 @@ fn hybrid_board_matches_event_at_marks() {
     use quorumscope_lab::presentation::view_model::{Board, board};
     let mut page = opened("hybrid-members", 20_000_000.0);
     page.seek(20_000_000.0);
-    let marks = page.model.cursor.marks.marks.clone();
-    let told = |page: &Page, node: NodeId| {
-        let Some(Board::Grids(grids)) = board(&page.model.cursor.view, 8) else { panic!("the hybrid has grids") };
+    let marks = page.model.run().cursor.marks.marks.clone();
+    let description = |page: &Page, node: NodeId| {
+        let Some(Board::Grids(grids)) = board(&page.model.run().cursor.view, 8) else { panic!("the hybrid has grids") };
         grids.into_iter().find(|grid| grid.node == node).expect("a grid each").description
     };
     let mut seen = std::collections::BTreeMap::new();
     page.run(Action::Seek(0.0));
-    while page.model.cursor.time < 20_000_000.0 {
-        let before = page.model.cursor.position;
+    while page.model.run().cursor.time < 20_000_000.0 {
+        let before = page.model.run().cursor.position;
         page.run(Action::NextMark);
-        let position = page.model.cursor.position;
+        let position = page.model.run().cursor.position;
         assert!(position > before);
         for mark in marks.iter().filter(|mark| mark.position > before && mark.position <= position) {
-            let Some(node) = mark.node.filter(|node| !page.model.cursor.view.nodes[node].is_byzantine) else {
+            let Some(node) = mark.node.filter(|node| !page.model.run().cursor.view.nodes[node].is_byzantine) else {
                 continue;
             };
-            let words = told(&page, node);
+            let words = description(&page, node);
             match mark.kind {
                 MarkKind::Switch => assert!(words.starts_with("PBFT:"), "{words}"),
                 MarkKind::Return => assert!(!words.contains("PBFT") && !words.contains("stopped"), "{words}"),
@@ -381,12 +421,12 @@ fn hybrid_board_matches_event_at_marks() {
         }
     }
     assert_eq!(seen.len(), 3, "{seen:?}");
-    let (position, time) = (page.model.cursor.position, page.model.cursor.time);
+    let (position, time) = (page.model.run().cursor.position, page.model.run().cursor.time);
     page.run(Action::PreviousMark);
-    assert!(page.model.cursor.position < position && page.model.cursor.time <= time, "it goes on back");
+    assert!(page.model.run().cursor.position < position && page.model.run().cursor.time <= time, "it goes on back");
     let switch = marks.iter().find(|mark| mark.kind == MarkKind::Switch).expect("there is one");
-    page.model.cursor.go_to(switch.position, 0.0);
-    let early = told(&page, switch.node.expect("a node has switched"));
+    page.model.player_mut().run_mut().cursor.go_to(switch.position, 0.0);
+    let early = description(&page, switch.node.expect("a node has switched"));
     assert!(early.starts_with("switching"), "the note stands before the status in its event: {early}");
 }
 
@@ -405,6 +445,6 @@ fn end_key_waits_for_records_in_flight() {
         for action in [open()].into_iter().chain(actions) {
             model.update(action);
         }
-        assert_eq!(model.cursor.time, until.0 as f64, "End after {delivered} responses");
+        assert_eq!(model.run().cursor.time, until.0 as f64, "End after {delivered} responses");
     }
 }

@@ -3,10 +3,14 @@
 //! The timeline fits the run's activity: it leaves out the idle time after the last mark or step until the cursor goes
 //! there. A window that the user has zoomed or panned stays in place until the cursor moves outside it.
 
-use super::Model;
+use super::cursor::Cursor;
+use super::selection::Sheet;
+use super::{Player, Run};
 use crate::scene::lanes;
 use crate::scene::motion::Micros;
 
+/// The lanes' initial time span: one PBFT request, from the client and back, in the default network.
+const INITIAL_SPAN: Micros = 120_000.0;
 /// The shortest window of the timeline.
 const MIN_WINDOW: Micros = 1_000.0;
 /// A shorter span of the lanes would show a single message, and a longer one would blur all messages.
@@ -67,8 +71,11 @@ pub enum ZoomAction {
 }
 
 /// The state of both windows.
-#[derive(Clone, Copy, Default)]
 pub(super) struct Zoom {
+    /// The duration that the timeline shows around the cursor. `None` fits the run's activity.
+    pub(super) window: Option<Micros>,
+    /// The visible duration of the lanes (the sequence diagram).
+    pub(super) span: Micros,
     /// The start of the timeline's window, if the user has placed it.
     timeline_start: Option<Micros>,
     /// The start of the lanes' window, if the user has placed it.
@@ -77,16 +84,37 @@ pub(super) struct Zoom {
     fitted: Option<Micros>,
 }
 
-impl Model {
+impl Default for Zoom {
+    fn default() -> Self {
+        Self { window: None, span: INITIAL_SPAN, timeline_start: None, lanes_start: None, fitted: None }
+    }
+}
+
+impl Zoom {
+    /// Returns both windows to the cursor, and sets the duration of the timeline's. The lanes keep theirs.
+    pub(super) fn reset(&mut self, window: Option<Micros>) {
+        *self = Self { window, span: self.span, ..Self::default() };
+    }
+
+    /// The part of a run that the lanes show.
+    pub(super) fn lanes_window(&self, cursor: &Cursor) -> (Micros, Micros) {
+        match self.lanes_start {
+            Some(from) => (from, from + self.span),
+            None => lanes::window(cursor.time, self.span, cursor.began),
+        }
+    }
+}
+
+impl Player {
     /// The part of the run that the timeline shows.
     #[must_use]
     pub fn shown(&self) -> (Micros, Micros) {
         let (began, end) = self.known_range();
-        let Some(window) = self.window else {
+        let Some(window) = self.zoom.window else {
             let last_hit = self.debugger.hits().and_then(|hits| hits.last().copied()).map_or(0.0, |at| at.0 as f64);
             return (began, self.zoom.fitted.map_or(end, |fitted| (began + fitted).max(last_hit).min(end)));
         };
-        let from = self.zoom.timeline_start.unwrap_or(self.cursor.time - window * 0.6);
+        let from = self.zoom.timeline_start.unwrap_or(self.run().cursor.time - window * 0.6);
         if from + window >= end {
             return ((end - window).max(began), end);
         }
@@ -94,17 +122,18 @@ impl Model {
         (from, (from + window).min(end))
     }
 
-    /// The part of the run that the lanes show.
-    pub(super) fn lanes_window(&self) -> (Micros, Micros) {
-        match self.zoom.lanes_start {
-            Some(from) => (from, from + self.span),
-            None => lanes::window(self.cursor.time, self.span, self.cursor.began),
-        }
-    }
-
     fn known_range(&self) -> (Micros, Micros) {
-        let began = self.cursor.began;
-        (began, self.cursor.known.max(self.cursor.time).max(self.editor_horizon()).max(began + MIN_WINDOW))
+        let run = self.run();
+        let Cursor { began, known, time, .. } = run.cursor;
+        let mut end = known.max(time).max(began + MIN_WINDOW);
+        // While an edited run is being computed again, the timeline keeps its scale.
+        if self.sheet == Some(Sheet::Editor)
+            && !run.finished
+            && let Some(scenario) = run.scenario.parsed()
+        {
+            end = end.max(run.requested_until.min(scenario.until.0 as f64));
+        }
+        (began, end)
     }
 
     pub(super) fn on_zoom(&mut self, action: ZoomAction) {
@@ -116,18 +145,21 @@ impl Model {
                 if duration >= end - began {
                     return self.on_zoom(ZoomAction::WholeRun);
                 }
-                let start = gesture.start((from, to), duration, self.cursor.time);
+                let start = gesture.start((from, to), duration, self.run().cursor.time);
                 self.zoom.timeline_start = Some(start.min(end - duration));
-                self.window = Some(duration);
+                self.zoom.window = Some(duration);
             }
             ZoomAction::Lanes(gesture) => {
-                let span = (self.span * gesture.factor).clamp(MIN_SPAN, MAX_SPAN);
-                let start = gesture.start(self.lanes_window(), span, self.cursor.time).min(end - span / 2.0).max(began);
+                let span = (self.zoom.span * gesture.factor).clamp(MIN_SPAN, MAX_SPAN);
+                let start = gesture
+                    .start(self.zoom.lanes_window(&self.run().cursor), span, self.run().cursor.time)
+                    .min(end - span / 2.0)
+                    .max(began);
                 self.zoom.lanes_start = gesture.anchor.is_some().then_some(start);
-                self.span = span;
+                self.zoom.span = span;
             }
             ZoomAction::Fit | ZoomAction::WholeRun => {
-                self.window = None;
+                self.zoom.window = None;
                 self.zoom.timeline_start = None;
                 self.zoom.fitted = (action == ZoomAction::WholeRun).then_some(Micros::INFINITY);
             }
@@ -137,10 +169,10 @@ impl Model {
     /// Fits the timeline to new activity, and brings the cursor into view if it has moved from the time `before`.
     pub(super) fn follow_zoom(&mut self, before: Micros) {
         // A live cluster has no idle future, and while a run opens the records may belong to the previous one.
-        if self.offers.past && self.opening.is_none() && self.awaited == 0 {
+        if !self.run().is_live() && !self.is_computing() && self.run().awaited == 0 {
             self.fit_activity();
         }
-        let time = self.cursor.time;
+        let time = self.run().cursor.time;
         if time == before {
             return;
         }
@@ -148,22 +180,23 @@ impl Model {
         if self.zoom.timeline_start.is_some() && !(from..=to).contains(&time) {
             self.zoom.timeline_start = Some(time - (to - from) / 2.0);
         }
-        let (from, to) = self.lanes_window();
+        let (from, to) = self.zoom.lanes_window(&self.run().cursor);
         if !(from..=to).contains(&time) {
             self.zoom.lanes_start = None;
         }
     }
 
     fn fit_activity(&mut self) {
-        let last_mark = |run: &Self| run.cursor.marks.marks.last().map(|mark| mark.at);
-        let Some(marked) = last_mark(self).max(self.pair.as_ref().and_then(|pair| last_mark(&pair.other))) else {
-            self.zoom.fitted.take_if(|fitted| self.cursor.began + *fitted < self.cursor.time);
+        let run = self.run();
+        let elapsed = run.cursor.time - run.cursor.began;
+        let last_mark = |run: &Run| run.cursor.marks.marks.last().map(|mark| mark.at);
+        let Some(marked) = last_mark(run).max(self.pair().and_then(|pair| last_mark(&pair.other))) else {
+            self.zoom.fitted.take_if(|fitted| *fitted < elapsed);
             return;
         };
-        let last = self.steps.iter().filter_map(|step| step.at).fold(marked, Ord::max);
-        let activity = (last.0 as f64 - self.cursor.began) * FIT_MARGIN;
+        let last = run.steps.iter().filter_map(|step| step.at).fold(marked, Ord::max);
+        let activity = (last.0 as f64 - run.cursor.began) * FIT_MARGIN;
         let fitted = self.zoom.fitted.unwrap_or(MIN_FIT).max(activity.ceil());
-        let elapsed = self.cursor.time - self.cursor.began;
-        self.zoom.fitted = Some(if elapsed > fitted { (2.0 * elapsed).ceil() } else { fitted });
+        self.zoom.fitted = Some(if elapsed > fitted { (elapsed * 2.0).ceil() } else { fitted });
     }
 }

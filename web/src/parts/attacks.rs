@@ -32,12 +32,12 @@ pub fn attacks(id: NodeId, lies: Option<&AttackState>, view: &View, on: &Callbac
     let trick = |(name, words): (&'static str, &'static str)| {
         let together: Vec<NodeId> = others.iter().copied().chain([id]).collect();
         let active = lies.is_some_and(|lies| lies.attacks.iter().any(|active| active == name));
-        let told = format!("trick-{name}");
+        let description_id = format!("trick-{name}");
         let victims = view_model::victims(view, name, &[id]);
         html! {
             // The key includes the node, so that the targets checked for one node do not carry over to another.
-            <li key={format!("{id}-{name}")}><button onclick={lie(vec![id], name)} data-testid={format!("lie-{name}")} aria-pressed={active.to_string()} aria-describedby={told.clone()}>{ name }</button><span id={told.clone()}>{ words }</span>
-                if !others.is_empty() { <button class="together" onclick={lie(together, name)} data-testid={format!("together-{name}")} aria-label={act::together_in(name, &others)} aria-describedby={told}>{ act::together(&others) }</button> }
+            <li key={format!("{id}-{name}")}><button onclick={lie(vec![id], name)} data-testid={format!("lie-{name}")} aria-pressed={active.to_string()} aria-describedby={description_id.clone()}>{ name }</button><span id={description_id.clone()}>{ words }</span>
+                if !others.is_empty() { <button class="together" onclick={lie(together, name)} data-testid={format!("together-{name}")} aria-label={act::together_in(name, &others)} aria-describedby={description_id}>{ act::together(&others) }</button> }
                 if !victims.is_empty() { <span class="victims" role="group" aria-label={act::against(name)} data-victims={name}>{ act::AGAINST }{ for victims.iter().map(victim) }</span> }
             </li>
         }

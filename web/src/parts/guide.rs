@@ -12,12 +12,12 @@ use crate::words::guide as words;
 
 /// Renders the stages and the current caption, if the open run is from a paper.
 pub fn stages(model: &Model, on: &Callback<Action>) -> Html {
-    let Some(run) = model.paper_run() else { return Html::default() };
-    let stages = model.stages();
-    let current = model.current_stage();
+    let Some(run) = model.laboratory.paper_run() else { return Html::default() };
+    let stages = model.laboratory.stages();
+    let current = model.laboratory.current_stage();
     let button = |(index, stage): (usize, &'static Stage)| {
         html! {
-            <button class={classes!((stage.time() <= model.cursor.time).then_some("past"))} aria-current={(current == Some(index)).then_some("step")}
+            <button class={classes!((stage.time() <= model.run().cursor.time).then_some("past"))} aria-current={(current == Some(index)).then_some("step")}
                 onclick={emits(on, Action::Guide(GuideAction::Show(index)))}>{ stage.label }</button>
         }
     };
@@ -27,13 +27,15 @@ pub fn stages(model: &Model, on: &Callback<Action>) -> Html {
         None if stages.is_empty() => words::EDITED.into(),
         // The picture has its own caption.
         None if model.shown_views().has_picture() => String::new(),
-        None => model.step_caption().or_else(|| model.cursor.latest.headline.clone()).unwrap_or_default(),
+        None => {
+            model.player().step_caption().or_else(|| model.run().cursor.latest.headline.clone()).unwrap_or_default()
+        }
     };
     html! {
         <section class="guide" aria-label={words::STAGES} data-testid="guide">
             <div class="stages">{ for stages.iter().enumerate().map(button) }</div>
             <small>{ run.sections }{ " · " }{ run.key }</small>
-            <p aria-live={if model.playing { "off" } else { "polite" }} data-testid="stage-caption">{ caption }</p>
+            <p aria-live={if model.player().playback.playing { "off" } else { "polite" }} data-testid="stage-caption">{ caption }</p>
             if let Some(index) = current.filter(|index| stages[*index].rule.is_some()) {
                 <button class="primary" data-testid="explain-stage" onclick={emits(on, Action::Guide(GuideAction::Explain(index)))}>{ words::EXPLAIN }</button>
             }

@@ -140,7 +140,8 @@ pub fn list(props: &ListProps) -> Html {
     let card = |lesson: Arc<Lesson>| {
         let results = progress::results(&props.progress, &lesson);
         let is_done = results.iter().all(|result| *result == PageResult::Correct);
-        let open = emits(&props.on, Action::Learn(lesson::resume(&props.progress, Arc::clone(&lesson))));
+        let page = lesson::resume_page(&props.progress, &lesson);
+        let open = emits(&props.on, Action::Learn(LessonAction::Open(Arc::clone(&lesson), page)));
         html! {
             <li><button aria-current={(lesson.number == props.open).then_some("true")} data-testid={lesson.id().map(|id| format!("lesson-{id}"))} onclick={open}>
                 <i>{ lesson.number.unwrap_or_default() }</i><b>{ &lesson.file.name }</b><span>{ &lesson.file.about }</span>

@@ -4,15 +4,15 @@ use yew::prelude::*;
 
 use super::emits;
 use crate::model::Action;
-use crate::model::live::{LiveStatus, Playback};
+use crate::model::live::{LiveStatus, Pacing};
 use crate::words::live as words;
 
 /// Renders the line.
 pub fn live_status((status, on): &(LiveStatus, Callback<Action>)) -> Html {
     let (speed, episode) = match &status.playback {
-        Some(Playback::SlowMotion(episode)) => (words::SLOW_MOTION, Some(words::episode(episode, status.protocol))),
-        Some(Playback::CatchingUp) => (words::CATCHING_UP, None),
-        Some(Playback::RealTime) => (words::REAL_TIME, None),
+        Some(Pacing::SlowMotion(episode)) => (words::SLOW_MOTION, Some(words::episode(episode, status.protocol))),
+        Some(Pacing::CatchingUp) => (words::CATCHING_UP, None),
+        Some(Pacing::RealTime) => (words::REAL_TIME, None),
         None => (words::RECORDING, None),
     };
     html! {

@@ -349,7 +349,7 @@ fn weight(mark: &Mark) -> u8 {
 }
 
 fn mark_of(mark: &Mark, x: f64, Marks { words, leaderless, .. }: &Marks) -> Html {
-    let told = words.iter().find(|(position, _)| *position == mark.position).map(|(_, text)| text.clone());
+    let description = words.iter().find(|(position, _)| *position == mark.position).map(|(_, text)| text.clone());
     let (class, path) = match mark.kind {
         MarkKind::Election => ("election", "M0-5.500 5.500 4.500H-5.500Z"),
         MarkKind::Leader if *leaderless => ("leader", "M0-5.500 5.500 0 0 5.500-5.500 0Z"),
@@ -376,7 +376,7 @@ fn mark_of(mark: &Mark, x: f64, Marks { words, leaderless, .. }: &Marks) -> Html
         MarkKind::Violation => ("violation", "M0-6.500 6.500 5H-6.500ZM0-2.500v3.500M0 3v.3"),
     };
     html! {
-        <g class={classes!("mark", class)} data-testid={format!("mark-{class}")} key={format!("{}-{}", mark.at.0, mark.position)} transform={format!("translate({x:.1} 15)")}>if let Some(told) = told { <title>{ told }</title> }<path d={path} /></g>
+        <g class={classes!("mark", class)} data-testid={format!("mark-{class}")} key={format!("{}-{}", mark.at.0, mark.position)} transform={format!("translate({x:.1} 15)")}>if let Some(description) = description { <title>{ description }</title> }<path d={path} /></g>
     }
 }
 

@@ -20,6 +20,7 @@ use yew::Callback;
 use super::backlog::{Backlog, Delivery};
 use super::{Capabilities, Request, Response, Source};
 use crate::js;
+use crate::link::{self, Credentials, Target};
 use crate::words::{live as words, notice};
 
 /// The relay's WebSocket path for browsers.
@@ -45,9 +46,10 @@ pub struct Attachment {
 impl Attachment {
     /// Reads `#live=ROOM&token=TOKEN`, or `#live` for what this tab remembers. The relay is the page's own host.
     #[must_use]
-    pub fn from_fragment(fragment: &str) -> Option<Self> {
-        let remembered = || js::tab::load_session(STORAGE_KEY).and_then(|fragment| read(&fragment)).unwrap_or_default();
-        let (room, token) = if fragment == FRAGMENT { remembered() } else { read(fragment)? };
+    pub fn from_url() -> Option<Self> {
+        let Target::Live(credentials) = link::parse(&js::fragment()).target else { return None };
+        let remembered = || read(&js::tab::load_session(STORAGE_KEY)?);
+        let Credentials { room, token } = credentials.or_else(remembered).unwrap_or_default();
         let (host, encrypted) = js::host()?;
         let scheme = if encrypted { "wss" } else { "ws" };
         Some(Self { url: format!("{scheme}://{host}{PATH}"), room, token })
@@ -63,25 +65,16 @@ impl Attachment {
     }
 }
 
-fn read(fragment: &str) -> Option<(String, String)> {
-    let mut room = None;
-    let mut token = String::new();
-    for part in fragment.strip_prefix('#')?.split('&') {
-        match part.split_once('=') {
-            Some(("live", value)) => room = Some(value.to_owned()),
-            Some(("token", value)) => token = value.to_owned(),
-            Some(_) | None => {}
-        }
-    }
-    Some((room?, token))
+fn read(fragment: &str) -> Option<Credentials> {
+    if let Target::Live(credentials) = link::parse(fragment).target { credentials } else { None }
 }
 
 /// The link to a live cluster in a pasted text, which may be the whole line that `serve` prints.
 #[must_use]
 pub fn pasted(text: &str) -> Option<&str> {
     let link = text.split_whitespace().find(|word| word.starts_with("http://") || word.starts_with("https://"))?;
-    let (_, token) = read(link.get(link.find('#')?..)?)?;
-    (!token.is_empty()).then_some(link)
+    let credentials = read(link.get(link.find('#')?..)?)?;
+    (!credentials.token.is_empty()).then_some(link)
 }
 
 /// The number of every background command. The user's commands count from 1.
@@ -194,8 +187,9 @@ fn receive(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<State>>, respond:
         Frame::Welcome(_) => {
             state.borrow_mut().is_admitted = true;
             let fragment = js::fragment();
-            if read(&fragment).is_some() && js::tab::store_session(STORAGE_KEY, &fragment) {
-                js::set_fragment(FRAGMENT, false);
+            let route = link::parse(&fragment);
+            if matches!(route.target, Target::Live(Some(_))) && js::tab::store_session(STORAGE_KEY, &fragment) {
+                js::set_fragment(&link::with_lecture(FRAGMENT, route.lecture), false);
             }
         }
         // These are not meant for a controller, so ignore them.
@@ -261,7 +255,7 @@ impl Source for LiveSource {
                 }
             }
             // A live cluster cannot be replayed or run ahead.
-            Request::Open { .. } | Request::Until(_) | Request::Hunt(..) | Request::Second { .. } => {}
+            Request::Open { .. } | Request::Until(_) | Request::Search(..) | Request::Second { .. } => {}
         }
     }
 
@@ -288,6 +282,8 @@ mod tests {
 
     #[test]
     fn fragment_parses_room_and_token() {
+        let read = |fragment| read(fragment).map(|Credentials { room, token }| (room, token));
+        assert_eq!(read("#lecture&token=abc&live=main"), Some(("main".into(), "abc".into())));
         assert_eq!(read("#live=main&token=abc"), Some(("main".into(), "abc".into())));
         assert_eq!(read("#live=main"), Some(("main".into(), String::new())));
         assert_eq!(read("#v1.abc"), None);
@@ -305,9 +301,9 @@ mod tests {
 
     #[test]
     fn connection_error_distinguishes_missing_token() {
-        let told = |(room, token)| Attachment { url: String::new(), room, token }.unconnected();
-        assert_eq!(read("#live=x&token=").map(told), Some(words::NO_TOKEN));
-        assert_eq!(read("#live=x&token=y").map(told), Some(words::NO_RESPONSE));
-        assert_eq!(told((String::new(), String::new())), "");
+        let error = |Credentials { room, token }| Attachment { url: String::new(), room, token }.unconnected();
+        assert_eq!(read("#live=x&token=").map(error), Some(words::NO_TOKEN));
+        assert_eq!(read("#live=x&token=y").map(error), Some(words::NO_RESPONSE));
+        assert_eq!(error(Credentials::default()), "");
     }
 }

@@ -49,7 +49,7 @@ pub enum Request {
         command: Command,
     },
     /// Work on the search with this number.
-    Hunt(u32, targeted_search::SearchRequest),
+    Search(u32, targeted_search::SearchRequest),
     /// Execute a command of the demo client on a live cluster, without a response.
     Background(Command),
 }
@@ -122,7 +122,7 @@ pub enum Response {
         offers: Capabilities,
     },
     /// The state of the search with this number.
-    Hunted(u32, targeted_search::SearchReply),
+    Searched(u32, targeted_search::SearchReply),
     /// More records of a live cluster.
     Streamed {
         /// The new records, in order.

@@ -52,7 +52,7 @@ impl Engine {
                 });
                 self.open(read.and_then(|scenario| Run::new(&scenario)), until, out);
             }
-            Request::Hunt(number, ask) => out(Response::Hunted(number, self.searcher.handle(ask))),
+            Request::Search(number, ask) => out(Response::Searched(number, self.searcher.handle(ask))),
             Request::Second { request: None, .. } => self.second = None,
             Request::Second { pair, request: Some(request) } => {
                 let mut out = |answer| out(Response::Second { pair, response: Box::new(answer) });

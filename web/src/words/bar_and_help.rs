@@ -144,6 +144,9 @@ pub mod notice {
     pub const NOT_OFFERED: &str = "This cluster does not accept that command from the page.";
     /// The URL fragment is not recognized.
     pub const UNKNOWN_ADDRESS: &str = "the URL does not refer to a known run";
+    /// A link has a part that does not apply to its target.
+    pub const UNKNOWN_OPTION: &str =
+        "the URL has an unknown option: any link takes &lecture, and a run also &rule=NAME";
     /// Appended to an invalid-link error on page load.
     pub const FIRST_INSTEAD: &str = "Another run is open instead.";
     /// Appended to an invalid-link error while a run is open.

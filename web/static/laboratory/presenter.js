@@ -446,7 +446,7 @@ function onMessage(message) {
     }, REJECTION_MS);
   } else if (message.tabs) {
     // A new round is a new cluster: reload.
-    if (room && room.round !== message.round && location.hash.startsWith("#live")) return location.reload();
+    if (room && room.round !== message.round && /[#&]live\b/.test(location.hash)) return location.reload();
     if (!room && message.seats !== null) openClass();
     room = message;
     if (room.seats !== null) present();

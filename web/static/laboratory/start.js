@@ -56,7 +56,7 @@ function openPresenter() {
     stored = sessionStorage.getItem("quorumscope.live");
   } catch {}
   const token = [location.hash, stored]
-    .map((fragment) => /^#live=.*&token=([^&]+)/.exec(/** @type {string} */ (fragment))?.[1])
+    .map((fragment) => /^(?=.*[#&]live=).*[#&]token=([^&]+)/.exec(/** @type {string} */ (fragment))?.[1])
     .find(Boolean);
   // If presenter.js fails to load, the page still works.
   if (token && window === top)
@@ -101,7 +101,7 @@ export async function startApp(compiled, host) {
 function embeddedUrl() {
   // tab.html controls its own frame of the presenter's lesson.
   if (window === top || frameElement?.hasAttribute("data-follows")) return undefined;
-  const content = /^#(learn=[\w~/-]+|challenge=[\w~-]+)/.exec(location.hash)?.[1];
+  const content = /[#&](learn=[\w~/-]+|challenge=[\w~-]+)/.exec(location.hash)?.[1];
   return content && `embed.html#${content.replace(/^learn/, "lesson")}`;
 }
 

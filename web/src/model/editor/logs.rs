@@ -13,7 +13,7 @@ use quorumscope_lab::view::{NodeView, View};
 
 use crate::document::Document;
 use crate::model::selection::{Sheet, Views};
-use crate::model::{Model, Notice};
+use crate::model::{Laboratory, Preferences};
 use crate::scene::motion::Micros;
 use crate::words::log_editor as words;
 
@@ -164,16 +164,17 @@ fn rows(view: &View) -> Option<Vec<LogRow>> {
     Some(rows)
 }
 
-impl Model {
+impl Laboratory {
     /// Whether the run's protocol can start from given logs, and the user may edit it.
     #[must_use]
     pub fn has_editable_logs(&self) -> bool {
-        self.is_editable() && self.scenario.parsed().is_some_and(|scenario| scenario.protocol == ProtocolName::Raft)
+        self.is_editable()
+            && self.player.run().scenario.parsed().is_some_and(|scenario| scenario.protocol == ProtocolName::Raft)
     }
 
-    pub(super) fn edit_logs(&mut self, edit: LogEdit) {
+    pub(super) fn edit_logs(&mut self, edit: LogEdit, preferences: &Preferences) {
         match edit {
-            LogEdit::Open => self.open_log_editor(),
+            LogEdit::Open => self.open_log_editor(preferences),
             LogEdit::Close => self.editor.logs = None,
             LogEdit::Type(node, field, text) => self.edit_row(node, &|row| row.set(field, &text)),
             LogEdit::Leave(node) => {
@@ -193,41 +194,47 @@ impl Model {
     }
 
     /// Reads the draft again after a change from elsewhere, such as an undo. Closes it once the run moves on.
-    pub(super) fn follow_logs(&mut self) {
+    pub(super) fn follow_logs(&mut self, preferences: &Preferences) {
         let Some(draft) = &self.editor.logs else { return };
-        let is_settled = self.awaited == 0 && self.has_arrived() && !self.editor.is_ahead();
-        if self.playing || !self.has_editable_logs() || !self.shows_logs() {
+        let is_settled = self.player.run().awaited == 0 && self.player.run().has_arrived() && !self.editor.is_ahead();
+        if self.player.playback.playing || !self.has_editable_logs() || !self.shows_logs(preferences) {
             self.editor.logs = None;
-        } else if is_settled && draft.base != self.scenario {
+        } else if is_settled && draft.base != self.player.run().scenario {
             self.read_logs();
-        } else if is_settled && draft.time != self.cursor.time {
+        } else if is_settled && draft.time != self.player.run().cursor.time {
             self.editor.logs = None;
         }
     }
 
-    fn shows_logs(&self) -> bool {
-        self.shown_views() == Views::Log || (self.shown_views().has_two() && self.has_two)
+    fn shows_logs(&self, preferences: &Preferences) -> bool {
+        let views = self.shown_views(preferences);
+        views == Views::Log || (views.has_two() && preferences.has_two)
     }
 
-    fn open_log_editor(&mut self) {
-        if self.computing().is_some() {
+    fn open_log_editor(&mut self, preferences: &Preferences) {
+        if self.player.is_computing() {
             return;
         }
-        self.playing = false;
+        self.player.playback.playing = false;
         self.read_logs();
-        if !self.is_wide || self.sheet == Some(Sheet::Editor) {
-            self.sheet = None;
+        if !preferences.is_wide || self.player.sheet == Some(Sheet::Editor) {
+            self.player.sheet = None;
         }
         if self.editor.logs.is_none() {
-            self.notice = Some(Notice { text: words::not_editable(MAX_ENTRIES), bad: true, undo: false });
-        } else if !self.has_two || !self.is_wide || !self.shows_logs() {
-            self.views = Views::Log;
+            self.player.report_error(words::not_editable(MAX_ENTRIES));
+        } else if !preferences.has_two || !preferences.is_wide || !self.shows_logs(preferences) {
+            self.player.views = Views::Log;
         }
     }
 
     fn read_logs(&mut self) {
-        let draft = |rows| LogDraft { rows, error: None, base: self.scenario.clone(), time: self.cursor.time };
-        self.editor.logs = rows(&self.cursor.view).map(draft);
+        let draft = |rows| LogDraft {
+            rows,
+            error: None,
+            base: self.player.run().scenario.clone(),
+            time: self.player.run().cursor.time,
+        };
+        self.editor.logs = rows(&self.player.run().cursor.view).map(draft);
     }
 
     fn log_row(&mut self, node: NodeId) -> Option<&mut LogRow> {
@@ -237,14 +244,14 @@ impl Model {
     fn edit_row(&mut self, node: NodeId, edit: &dyn Fn(&mut LogRow)) {
         let Some(row) = self.log_row(node) else { return };
         edit(row);
-        let Some(base) = self.scenario.parsed() else { return };
+        let Some(base) = self.player.run().scenario.parsed() else { return };
         let Some(mut draft) = self.editor.logs.take() else { return };
         match draft.scenario(base) {
             Ok(scenario) => {
                 self.change(Document::from(scenario).prolonged(), true);
-                self.cursor.seek(0.0, self.linger());
-                self.selection = None;
-                draft = LogDraft { error: None, base: self.scenario.clone(), time: 0.0, ..draft };
+                self.player.seek_known(0.0);
+                self.player.selection = None;
+                draft = LogDraft { error: None, base: self.player.run().scenario.clone(), time: 0.0, ..draft };
             }
             Err(error) => draft.error = Some(error),
         }
@@ -277,26 +284,26 @@ mod tests {
     }
 
     fn draft(page: &Page) -> &LogDraft {
-        page.model.editor.logs.as_ref().expect("the editor is open")
+        page.model.laboratory.editor.logs.as_ref().expect("the editor is open")
     }
 
     fn log(page: &Page, node: u32) -> Vec<u64> {
-        page.model.cursor.view.nodes[&NodeId(node)].log.iter().map(|entry| entry.term.0).collect()
+        page.model.run().cursor.view.nodes[&NodeId(node)].log.iter().map(|entry| entry.term.0).collect()
     }
 
     /// In Figure 8 (c), n5 has crashed in term 3, and the others are in terms 3 and 4.
     #[test]
     fn edit_restarts_from_the_shown_state() {
         let mut page = editing("raft-figure-8d");
-        let before = (page.model.scenario.clone(), page.model.cursor.time);
+        let before = (page.model.run().scenario.clone(), page.model.run().cursor.time);
         edit(&mut page, LogEdit::Append(NodeId(5)));
         assert_eq!(draft(&page).error, None);
         assert_eq!((log(&page, 1), log(&page, 5)), (vec![1, 2, 4], vec![1, 3, 3]));
-        let status = &page.model.cursor.view.nodes[&NodeId(5)].status;
+        let status = &page.model.run().cursor.view.nodes[&NodeId(5)].status;
         assert_eq!((status.term, status.voted_for), (Term(3), Some(NodeId(5))));
-        assert!(page.model.scenario.steps().is_empty());
+        assert!(page.model.run().scenario.steps().is_empty());
         page.run(Action::Undo);
-        assert_eq!((page.model.scenario.clone(), page.model.cursor.time), before);
+        assert_eq!((page.model.run().scenario.clone(), page.model.run().cursor.time), before);
         assert_eq!(draft(&page).rows[4].entries, ["1", "3"]);
     }
 
@@ -308,15 +315,15 @@ mod tests {
         edit(&mut page, LogEdit::Remove(NodeId(2)));
         enter(&mut page, 2, LogField::Term, "9");
         assert_eq!(log(&page, 2), [1, 2]);
-        assert_eq!(page.model.cursor.view.nodes[&NodeId(2)].status.term, Term(9));
+        assert_eq!(page.model.run().cursor.view.nodes[&NodeId(2)].status.term, Term(9));
         page.run(Action::TogglePlay);
-        assert!(page.model.editor.logs.is_none());
+        assert!(page.model.laboratory.editor.logs.is_none());
     }
 
     #[test]
     fn impossible_draft_is_explained_and_kept() {
         let mut page = editing("raft-figure-7");
-        let before = page.model.scenario.clone();
+        let before = page.model.run().scenario.clone();
         for (field, text, reason) in [
             (LogField::Term, "2", "cannot be in term 2"),
             (LogField::Entry(0), "3", "terms must not decrease"),
@@ -331,7 +338,7 @@ mod tests {
                 "{:?}",
                 draft(&page).error
             );
-            assert_eq!(page.model.scenario, before);
+            assert_eq!(page.model.run().scenario, before);
         }
     }
 
@@ -339,7 +346,7 @@ mod tests {
     fn snapshots_and_configurations_are_not_editable() {
         for id in ["raft-figure-11", "raft-figure-12"] {
             let page = editing(id);
-            assert!(page.model.editor.logs.is_none() && page.model.notice.is_some(), "{id}");
+            assert!(page.model.laboratory.editor.logs.is_none() && page.model.player().notice.is_some(), "{id}");
         }
     }
 }

@@ -9,14 +9,13 @@ use std::rc::Rc;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{Scenario, ScenarioError};
 
-use super::cursor::{CursorPosition, instant};
+use super::cursor::CursorPosition;
 use super::playing::SeekTarget;
 use super::selection::Selection;
 use super::selection::Sheet;
-use super::{Action, Effect, Model, Notice};
+use super::{Action, Effect, Laboratory, Notice, Preferences};
 use crate::document::Document;
 use crate::scene::motion::Micros;
-use crate::source::Request;
 use crate::words::editor as words;
 
 pub mod logs;
@@ -119,32 +118,29 @@ impl Editor {
     }
 }
 
-impl Model {
+impl Laboratory {
     /// Whether the run has a scenario that the user may edit.
     #[must_use]
     pub fn is_editable(&self) -> bool {
-        self.has_switches() && self.pair.is_none() && self.display().is_none()
+        self.player.run().has_switches() && self.player.pair().is_none()
     }
 
     /// Whether the editor is shown.
     #[must_use]
     pub fn is_editing(&self) -> bool {
-        self.sheet == Some(Sheet::Editor) && self.is_editable()
+        self.player.sheet == Some(Sheet::Editor) && self.is_editable()
     }
 
     /// The text in the editor.
     #[must_use]
     pub fn editor_text(&self) -> Rc<str> {
-        self.editor.draft.as_ref().map_or_else(|| self.scenario.shared_text(), |draft| Rc::clone(&draft.text))
+        self.editor
+            .draft
+            .as_ref()
+            .map_or_else(|| self.player.run().scenario.shared_text(), |draft| Rc::clone(&draft.text))
     }
 
-    /// The time up to which the timeline extends while the run is being computed again, so that its scale stays put.
-    pub(super) fn editor_horizon(&self) -> Micros {
-        let until = self.scenario.parsed().filter(|_| self.is_editing() && !self.finished).map(|it| it.until);
-        until.map_or(0.0, |until| self.requested_until.min(until.0 as f64))
-    }
-
-    pub(super) fn edit(&mut self, action: EditAction) {
+    pub(super) fn edit(&mut self, action: EditAction, preferences: &Preferences) {
         match action {
             _ if !self.is_editable() => {}
             EditAction::Type(text) => self.set_text(text),
@@ -160,22 +156,23 @@ impl Model {
                 }
             }
             EditAction::Slide(setting, value) => self.slide(setting, value),
-            EditAction::Logs(edit) => self.edit_logs(edit),
+            EditAction::Logs(edit) => self.edit_logs(edit, preferences),
             EditAction::Release => self.editor.drag = None,
             EditAction::SelectStep(index) => self.editor.step = Some(index),
             EditAction::MoveStep(index, to) => {
                 self.editor.step = Some(index);
-                if let Some((changed, place)) = self.scenario.parsed().and_then(|it| steps::moved(it, index, to))
+                if let Some((changed, place)) =
+                    self.player.run().scenario.parsed().and_then(|it| steps::moved(it, index, to))
                     && self.try_change(&changed, words::NOT_MOVED, true)
                 {
                     self.editor.step = Some(place);
                 }
             }
             EditAction::DeleteStep(index) => {
-                if let Some(changed) = self.scenario.parsed().and_then(|it| steps::deleted(it, index))
+                if let Some(changed) = self.player.run().scenario.parsed().and_then(|it| steps::deleted(it, index))
                     && self.try_change(&changed, words::NOT_DELETED, true)
                 {
-                    self.notice = Some(Notice { text: words::DELETED.into(), bad: false, undo: true });
+                    self.player.notice = Some(Notice { text: words::DELETED.into(), bad: false, undo: true });
                 }
             }
         }
@@ -183,51 +180,74 @@ impl Model {
 
     /// Completes the pending edits before another input from the user builds on the scenario.
     pub(super) fn before_action(&mut self, action: &Action) -> Vec<Effect> {
-        if matches!(action, Action::Frame(_) | Action::Response(_) | Action::Edit(EditAction::Type(_))) {
-            return Vec::new();
+        match action {
+            Action::Frame(_) | Action::Response(_) | Action::Edit(EditAction::Type(_)) => {}
+            Action::Edit(EditAction::Idle) => self.apply_typed_text(),
+            Action::Edit(_) => {
+                self.editor.step = None;
+                self.apply_typed_text();
+            }
+            _ => return self.finish_edits(),
         }
-        if !matches!(action, Action::Edit(EditAction::Idle)) {
-            self.editor.step = None;
-        }
-        if self.editor.draft.as_ref().is_some_and(|draft| draft.is_dirty) && self.is_editable() {
-            self.apply_text();
-            self.editor.drag = None;
-        }
-        if matches!(action, Action::Edit(_)) {
-            return Vec::new();
-        }
+        Vec::new()
+    }
+
+    /// Applies the typed text, ends a drag, and sends the result to the source.
+    pub(super) fn finish_edits(&mut self) -> Vec<Effect> {
+        self.editor.step = None;
+        self.apply_typed_text();
         self.editor.drag = None;
         self.send_edit()
     }
 
+    fn apply_typed_text(&mut self) {
+        if self.editor.draft.as_ref().is_some_and(|draft| draft.is_dirty) && self.is_editable() {
+            self.apply_text();
+            self.editor.drag = None;
+        }
+    }
+
     /// Keeps the source and the text in step with the scenario.
-    pub(super) fn after_action(&mut self) -> Vec<Effect> {
+    pub(super) fn after_action(&mut self, preferences: &Preferences) -> Vec<Effect> {
         // The source has just confirmed an older edit.
-        if let Some(newer) = self.editor.unsent.clone().filter(|newer| *newer != self.scenario) {
-            self.store_scenario(newer);
+        if let Some(newer) = self.editor.unsent.clone().filter(|newer| *newer != self.player.run().scenario) {
+            self.player.run_mut().store_scenario(newer);
         }
         self.follow_scenario();
-        self.follow_logs();
-        if self.awaited > 0 || matches!(self.goal, Some(SeekTarget::Place(_))) {
+        self.follow_logs(preferences);
+        if self.player.run().awaited > 0 || matches!(self.player.run().goal, Some(SeekTarget::Place(_))) {
             return Vec::new();
         }
         if self.editor.is_ahead() {
             return self.send_edit();
         }
-        if !self.is_editing() || self.finished || self.last_step_horizon() <= self.requested_until {
+        if !self.is_editing()
+            || self.player.run().finished
+            || self.last_step_horizon() <= self.player.run().requested_until
+        {
             return Vec::new();
         }
-        self.requested_until = self.last_step_horizon();
-        vec![Effect::Send(Request::Until(instant(self.requested_until)))]
+        let horizon = self.last_step_horizon();
+        self.player.run_mut().request_until(horizon)
     }
 
     fn last_step_horizon(&self) -> Micros {
-        self.scenario.steps().last().map_or(0.0, |step| step.at.0 as f64 + BEYOND_LAST_STEP).min(MAX_HORIZON)
+        self.player
+            .run()
+            .scenario
+            .steps()
+            .last()
+            .map_or(0.0, |step| step.at.0 as f64 + BEYOND_LAST_STEP)
+            .min(MAX_HORIZON)
     }
 
     fn set_text(&mut self, text: Rc<str>) {
-        self.editor.draft =
-            Some(Draft { text, base: self.scenario.clone(), status: self.editor.status(), is_dirty: true });
+        self.editor.draft = Some(Draft {
+            text,
+            base: self.player.run().scenario.clone(),
+            status: self.editor.status(),
+            is_dirty: true,
+        });
     }
 
     fn apply_text(&mut self) {
@@ -242,17 +262,17 @@ impl Model {
             }
             Err(error) => TextStatus::Invalid(error),
         };
-        self.editor.draft = Some(Draft { base: self.scenario.clone(), is_dirty: false, ..draft });
+        self.editor.draft = Some(Draft { base: self.player.run().scenario.clone(), is_dirty: false, ..draft });
     }
 
     fn slide(&mut self, setting: Setting, value: u64) {
         let drag = self.editor.drag.take().filter(|(dragged, _)| *dragged == setting);
         // Starting from the same scenario for a whole drag keeps rounding errors from adding up.
-        let origin = drag.as_ref().map_or(&self.scenario, |(_, origin)| origin).clone();
+        let origin = drag.as_ref().map_or(&self.player.run().scenario, |(_, origin)| origin).clone();
         if let Some(changed) = origin.parsed().map(|scenario| setting.applied(scenario, value)) {
             self.try_change(&changed, words::NOT_SET, drag.is_none());
         }
-        if drag.is_some() || origin != self.scenario {
+        if drag.is_some() || origin != self.player.run().scenario {
             self.editor.drag = Some((setting, origin));
         }
     }
@@ -262,7 +282,7 @@ impl Model {
         match Scenario::from_toml(&changed.to_toml()) {
             Ok(scenario) => self.change(scenario.into(), is_undo_step),
             Err(error) => {
-                self.notice = Some(Notice { text: words::rejected(failure, &error), bad: true, undo: false });
+                self.player.report_error(words::rejected(failure, &error));
                 false
             }
         }
@@ -270,17 +290,17 @@ impl Model {
 
     /// Replaces the scenario. Returns false, and changes nothing, while another scenario is being opened.
     fn change(&mut self, scenario: Document, is_undo_step: bool) -> bool {
-        if self.computing().is_some() {
+        if self.player.is_computing() {
             return false;
         }
-        if scenario != self.scenario {
+        if scenario != self.player.run().scenario {
             if is_undo_step {
-                self.push_undo(self.now());
+                self.player.history.push(self.player.now());
             }
-            (self.playing, self.notice, self.key) = (false, None, None);
+            self.player.pause_for_edit();
             // Messages and records have other ids in the new run.
-            self.selection.take_if(|selected| matches!(selected, Selection::Message(..) | Selection::Record(_)));
-            self.store_scenario(scenario.clone());
+            self.player.selection.take_if(|selected| matches!(selected, Selection::Message(..) | Selection::Record(_)));
+            self.player.run_mut().store_scenario(scenario.clone());
             self.editor.unsent = Some(scenario);
         }
         true
@@ -289,24 +309,26 @@ impl Model {
     /// Asks the source to compute the edited scenario, with the cursor at the same time.
     fn send_edit(&mut self) -> Vec<Effect> {
         let Some(scenario) = self.editor.unsent.take() else { return Vec::new() };
-        let place = CursorPosition { time: self.cursor.time, position: None };
-        let until = self.requested_until.max(self.last_step_horizon()).max(place.time.ceil());
-        self.load(scenario, until, SeekTarget::Place(place))
+        let place = CursorPosition::at(self.player.run().cursor.time);
+        let until = self.player.run().requested_until.max(self.last_step_horizon()).max(place.time.ceil());
+        self.player.load(scenario, until, SeekTarget::Place(place))
     }
 
     /// Carries a change of the scenario that did not come from the text over into the text.
     fn follow_scenario(&mut self) {
-        let Some(draft) = self.editor.draft.as_mut().filter(|draft| draft.base != self.scenario) else { return };
-        if draft.base.name() != self.scenario.name() {
+        let Some(draft) = self.editor.draft.as_mut().filter(|draft| draft.base != self.player.run().scenario) else {
+            return;
+        };
+        if draft.base.name() != self.player.run().scenario.name() {
             return self.set_draft_aside();
         }
         let was_applied = draft.status == TextStatus::Applied && !draft.is_dirty;
         let prefer = if was_applied { Prefer::Change } else { Prefer::Text };
         let typed = Rc::clone(&draft.text);
-        draft.text = merge(&draft.text, draft.base.text(), self.scenario.text(), prefer).into();
-        draft.base = self.scenario.clone();
+        draft.text = merge(&draft.text, draft.base.text(), self.player.run().scenario.text(), prefer).into();
+        draft.base = self.player.run().scenario.clone();
         draft.status = match Scenario::from_toml(&draft.text) {
-            Ok(merged) if merged.to_toml() == self.scenario.text() => TextStatus::Applied,
+            Ok(merged) if merged.to_toml() == self.player.run().scenario.text() => TextStatus::Applied,
             Ok(_) => TextStatus::Unapplied,
             Err(error) => TextStatus::Invalid(error),
         };

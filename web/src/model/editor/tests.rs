@@ -10,6 +10,7 @@ use super::*;
 use crate::link;
 use crate::model::tests::Page;
 use crate::scenarios;
+use crate::source::Request;
 
 const SCENARIO: &str = r#"name = "Edited"
 protocol = "raft"
@@ -45,18 +46,18 @@ impl Page {
     }
 
     fn replace_text(&mut self, from: &str, to: &str) {
-        let text = self.model.editor_text();
+        let text = self.model.laboratory.editor_text();
         assert!(text.contains(from), "{text}");
         self.edit(EditAction::Type(text.replacen(from, to, 1).into()));
     }
 
     fn crashed_nodes(&self) -> Vec<NodeId> {
-        let nodes = self.model.cursor.view.nodes.iter();
+        let nodes = self.model.run().cursor.view.nodes.iter();
         nodes.filter(|(_, node)| node.liveness == Liveness::Crashed).map(|(id, _)| *id).collect()
     }
 
     fn edited(&self) -> &Scenario {
-        self.model.scenario.parsed().expect("the open scenario is valid")
+        self.model.run().scenario.parsed().expect("the open scenario is valid")
     }
 }
 
@@ -65,21 +66,21 @@ fn valid_text_reruns_at_cursor_and_is_undoable() {
     let mut page = Page::editing();
     page.replace_text("nodes = 3", "nodes = 4 # one more");
     page.edit(EditAction::Idle);
-    assert_eq!((page.model.cursor.view.nodes.len(), page.model.cursor.time), (4, CURSOR));
+    assert_eq!((page.model.run().cursor.view.nodes.len(), page.model.run().cursor.time), (4, CURSOR));
     page.run(Action::Undo);
-    assert_eq!(page.model.cursor.view.nodes.len(), 3);
-    assert!(page.model.editor_text().contains("nodes = 3 # one more"));
+    assert_eq!(page.model.run().cursor.view.nodes.len(), 3);
+    assert!(page.model.laboratory.editor_text().contains("nodes = 3 # one more"));
 }
 
 /// The text has an error while a slider moves, a node is paused and the editor closes. Fixing it keeps all edits.
 #[test]
 fn invalid_text_keeps_run_and_all_edits() {
     let mut page = Page::editing();
-    let (before, records) = (page.model.scenario.clone(), page.model.cursor.marks.clone());
+    let (before, records) = (page.model.run().scenario.clone(), page.model.run().cursor.marks.clone());
     page.replace_text("nodes = 3", "nodes = four");
     page.run(Action::Sheet(None));
-    assert!(matches!(page.model.editor.status(), TextStatus::Invalid(ScenarioError { line: Some(3), .. })));
-    assert!(page.model.scenario == before && page.model.cursor.marks == records);
+    assert!(matches!(page.model.laboratory.editor.status(), TextStatus::Invalid(ScenarioError { line: Some(3), .. })));
+    assert!(page.model.run().scenario == before && page.model.run().cursor.marks == records);
 
     page.edit(EditAction::Slide(Setting::Loss, 10_000));
     let running = (1..=3).map(NodeId).find(|node| !page.crashed_nodes().contains(node)).expect("only one has crashed");
@@ -87,7 +88,7 @@ fn invalid_text_keeps_run_and_all_edits() {
     page.run(Action::Sheet(Some(Sheet::Editor)));
     page.replace_text("four", "4");
     page.edit(EditAction::Idle);
-    assert_eq!(page.model.editor.status(), TextStatus::Applied);
+    assert_eq!(page.model.laboratory.editor.status(), TextStatus::Applied);
     let Scenario { nodes, network, steps, .. } = page.edited();
     assert_eq!((nodes.len(), network.drop_ppm, steps.len()), (4, 10_000, 4));
 }
@@ -96,14 +97,14 @@ fn invalid_text_keeps_run_and_all_edits() {
 fn opening_other_scenario_sets_invalid_text_aside() {
     let mut page = Page::editing();
     page.replace_text("nodes = 3", "nodes = four");
-    let typed = page.model.editor_text();
+    let typed = page.model.laboratory.editor_text();
     page.run(Action::Open { scenario: scenarios::first().toml.into(), at: None });
     assert_eq!(
-        (&*page.model.editor_text(), page.model.editor.set_aside()),
-        (page.model.scenario.text(), Some("Edited"))
+        (&*page.model.laboratory.editor_text(), page.model.laboratory.editor.set_aside()),
+        (page.model.run().scenario.text(), Some("Edited"))
     );
     page.edit(EditAction::Restore);
-    assert_eq!((page.model.editor_text(), page.model.editor.set_aside()), (typed, None));
+    assert_eq!((page.model.laboratory.editor_text(), page.model.laboratory.editor.set_aside()), (typed, None));
 }
 
 #[test]
@@ -112,23 +113,23 @@ fn text_that_slider_cannot_merge_into_can_be_restored() {
     page.edit(EditAction::Type(typed.into()));
     page.edit(EditAction::Slide(Setting::Loss, 100_000));
     page.edit(EditAction::Restore);
-    assert_eq!(&*page.model.editor_text(), typed);
+    assert_eq!(&*page.model.laboratory.editor_text(), typed);
 }
 
 #[test]
 fn slider_drag_is_one_undo_step_and_reaches_link() {
     let mut page = Page::editing();
-    let before = page.model.scenario.clone();
+    let before = page.model.run().scenario.clone();
     for latency in [8_000, 10_000] {
         page.edit(EditAction::Slide(Setting::Latency, latency));
     }
     page.edit(EditAction::Release);
-    assert!(page.model.scenario.text().contains(r#"latency = ["10ms", "30ms"]"#));
-    assert_eq!(page.model.cursor.time, CURSOR);
+    assert!(page.model.run().scenario.text().contains(r#"latency = ["10ms", "30ms"]"#));
+    assert_eq!(page.model.run().cursor.time, CURSOR);
     let link = link::make(&page.model, false).expect("the run has a scenario");
-    assert_eq!(link::open(&link).expect("it is a link").expect("it is valid").scenario, page.model.scenario);
+    assert_eq!(link::linked_run(&link).expect("it is valid").scenario, page.model.run().scenario);
     page.run(Action::Undo);
-    assert_eq!(page.model.scenario, before);
+    assert_eq!(page.model.run().scenario, before);
 }
 
 /// While the source computes one stop of a drag, only the newest of the later stops waits for it.
@@ -178,24 +179,26 @@ fn moved_step_takes_waiting_step_along() {
     assert_eq!(page.crashed_nodes().len(), 1);
     page.edit(EditAction::MoveStep(1, Time(800_000)));
     let times: Vec<u64> = page.edited().steps.iter().map(|step| step.at.0).collect();
-    assert_eq!((times, page.model.editor.step), (vec![500_000, 800_000, 800_000], Some(1)));
-    assert_eq!((page.crashed_nodes(), page.model.cursor.time), (vec![], CURSOR));
+    assert_eq!((times, page.model.laboratory.editor.step), (vec![500_000, 800_000, 800_000], Some(1)));
+    assert_eq!((page.crashed_nodes(), page.model.run().cursor.time), (vec![], CURSOR));
 }
 
 #[test]
 fn step_cannot_move_before_its_binding() {
     let mut page = Page::editing();
-    let before = page.model.scenario.clone();
+    let before = page.model.run().scenario.clone();
     page.edit(EditAction::MoveStep(1, Time(100_000)));
-    assert_eq!(page.model.scenario, before);
-    assert!(page.model.notice.as_ref().is_some_and(|notice| notice.bad && notice.text.contains("not bound yet")));
+    assert_eq!(page.model.run().scenario, before);
+    assert!(
+        page.model.player().notice.as_ref().is_some_and(|notice| notice.bad && notice.text.contains("not bound yet"))
+    );
 }
 
 #[test]
 fn deleting_step_keeps_binding_that_is_in_use() {
     let mut page = Page::editing();
     page.edit(EditAction::DeleteStep(0));
-    assert!(page.model.cursor.view.cut.is_empty() && page.crashed_nodes().len() == 1);
+    assert!(page.model.run().cursor.view.cut.is_empty() && page.crashed_nodes().len() == 1);
     page.edit(EditAction::DeleteStep(1));
     assert_eq!((page.edited().steps.len(), page.crashed_nodes()), (2, vec![]));
 }
@@ -205,11 +208,11 @@ fn steps_and_expectations_name_nodes() {
     let page = Page::editing();
     let [old] = page.crashed_nodes()[..] else { panic!("the old leader has crashed") };
     let rest: Vec<String> = (1..=3).map(NodeId).filter(|node| *node != old).map(|node| node.to_string()).collect();
-    let sentences: Vec<&str> = page.model.steps.iter().map(|step| step.sentence.as_str()).collect();
+    let sentences: Vec<&str> = page.model.run().steps.iter().map(|step| step.sentence.as_str()).collect();
     let partition = format!("Partition {old} from {}.", rest.join(", "));
     assert_eq!(sentences, [partition.as_str(), &format!("Crash {old}."), "When one node leads: heal the network."]);
-    assert!(page.model.steps[2].at.is_some_and(|at| at > Time(600_000)), "{:?}", page.model.steps);
-    assert_eq!(page.model.expectations[0].text, format!("At 550 ms: the role of {old} is leader."));
+    assert!(page.model.run().steps[2].at.is_some_and(|at| at > Time(600_000)), "{:?}", page.model.run().steps);
+    assert_eq!(page.model.run().expectations[0].text, format!("At 550 ms: the role of {old} is leader."));
 }
 
 #[test]

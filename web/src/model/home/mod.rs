@@ -1,4 +1,4 @@
-//! The first screen's way of playing the model's run.
+//! The first screen.
 //!
 //! The run is an ordinary scenario, and the visitor's faults are its steps, so links, undo and the Laboratory need
 //! nothing special. The first screen adds its own pacing and `narration`. It replaces the run at [`MAX_AGE`], so that
@@ -14,11 +14,11 @@ use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
 use quorumscope_lab::view::{Liveness, MessageView, View};
 
-use super::cursor::Recent;
+use super::cursor::{CursorPosition, Recent};
 use super::playing::SeekTarget;
-use super::selection::Views;
 use super::speed::Speed;
-use super::{Effect, Model, Notice};
+use super::stepper::StepAccess;
+use super::{Action, Effect, Notice, Player, Run};
 use crate::document::Document;
 use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
@@ -49,8 +49,6 @@ const TIMELINE_STEP: Micros = 250_000.0;
 /// An input from the first screen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HomeAction {
-    /// Show the first screen, with the open run if that came from there.
-    Enter,
     /// Start a new run of one of [`PROTOCOLS`].
     Start(ProtocolName),
     /// Inject or repair a fault at the cursor.
@@ -58,8 +56,13 @@ pub enum HomeAction {
 }
 
 /// The state of the first screen.
-#[derive(Default)]
 pub struct Home {
+    /// The player of the run.
+    pub player: Player,
+    /// The protocol of the run, or of the run that is being computed.
+    pub protocol: ProtocolName,
+    /// The scenario that replaces those of [`PROTOCOLS`] in an embedded page.
+    template: Option<Document>,
     /// The view at the cursor. It has no nodes until the first run has opened.
     pub view: Shared<View>,
     /// The recent lost messages and the latest committed write.
@@ -78,6 +81,28 @@ pub struct Home {
 }
 
 impl Home {
+    /// The protocol that a URL without one shows.
+    pub const FIRST_PROTOCOL: ProtocolName = ProtocolName::Raft;
+
+    /// Creates the screen without a run. It plays unless the visitor prefers reduced motion.
+    pub(super) fn new(mut player: Player, template: Option<Document>, pace: Pace) -> Self {
+        player.playback.playing = pace == Pace::Smooth;
+        player.step_access = StepAccess::None;
+        Self {
+            player,
+            protocol: Self::FIRST_PROTOCOL,
+            template,
+            view: Shared::default(),
+            recent: Shared::default(),
+            committed: 0,
+            reached: 0.0,
+            time: 0.0,
+            announcements: Announcements::default(),
+            is_busy: false,
+            inherited: Vec::new(),
+        }
+    }
+
     /// Describes what the cluster is doing at the cursor.
     pub fn narration(&self) -> String {
         narration::describe(&self.view, &self.announcements)
@@ -88,141 +113,167 @@ impl Home {
         (0.0, ((self.reached / TIMELINE_STEP).floor() + 1.0) * TIMELINE_STEP)
     }
 
-    /// Limits a seek to the part of the run that the visitor has seen. Otherwise the timeline would keep growing under
-    /// a pointer at its end.
-    pub(super) fn limit(&self, time: Micros) -> Micros {
-        time.min(self.reached)
-    }
-}
-
-impl Model {
-    pub(super) fn on_home_action(&mut self, action: HomeAction) -> Vec<Effect> {
-        match action {
-            HomeAction::Enter => {
-                self.home = Some(Home::default());
-                self.playing = self.pace == Pace::Smooth;
-                self.selection = None;
-                self.views = Views::Both;
-                if self.has_home_run() { Vec::new() } else { self.start_home_run(ProtocolName::Raft, Vec::new()) }
-            }
-            HomeAction::Start(protocol) => self.start_home_run(protocol, Vec::new()),
-            HomeAction::Inject(fault) => self.inject(fault.commands(&self.cursor.view)),
-        }
-    }
-
-    /// Leaves the first screen, and returns whether it was shown. Its run stays open.
-    pub fn leave_home(&mut self) -> bool {
-        self.home.take().is_some()
-    }
-
-    /// Whether the first screen's run has more steps than it began with.
+    /// Whether the run has more steps than it began with.
     pub fn has_visitor_faults(&self) -> bool {
-        self.scenario.parsed().is_some_and(|run| run.steps.len() > scenario_of(run.protocol).steps().len())
+        let scenario = self.player.run().scenario.parsed();
+        scenario.is_some_and(|run| run.steps.len() > scenario_of(run.protocol).steps().len())
     }
 
-    /// Whether the open run is one of [`PROTOCOLS`] with only such faults as the narration can describe.
-    fn has_home_run(&self) -> bool {
-        let Some(scenario) = self.scenario.parsed() else { return false };
-        let is_fault = |step: &Step| {
-            matches!(
-                step.command,
-                Some(
-                    StepCommand::Crash(_)
-                        | StepCommand::Restart(_)
-                        | StepCommand::Timeout(_)
-                        | StepCommand::Partition(_)
-                        | StepCommand::Heal
-                        | StepCommand::Byzantine { .. }
-                )
-            )
-        };
-        let setup = |scenario: &Scenario| Scenario { steps: Vec::new(), ..scenario.clone() }.to_toml();
-        self.is_editable()
-            && self.has_arrived()
-            && self.challenges.screen.is_none()
-            && scenario.steps.iter().all(is_fault)
-            && scenario_of(scenario.protocol).parsed().map(setup) == Some(setup(scenario))
-    }
-
-    fn start_home_run(&mut self, protocol: ProtocolName, inherited: Vec<Command>) -> Vec<Effect> {
-        let Some(home) = self.home.take() else { return Vec::new() };
-        let was_playing = self.playing;
-        let speed = self.speed;
-        let scenario = self.home_scenario.clone().unwrap_or_else(|| scenario_of(protocol));
-        let effects = self.open(scenario, None);
-        self.goal = Some(SeekTarget::Operation(OPENING_WRITE));
-        self.playing = was_playing;
-        if !home.view.nodes.is_empty() {
-            self.speed = speed;
+    /// Whether the Laboratory continues this screen's run instead of its `own`. A run that the visitor has only watched
+    /// must not replace one that they have worked on.
+    pub(super) fn replaces(&self, own: &Run) -> bool {
+        if own.is_empty() {
+            return true;
         }
-        // The old picture stays until the new run has opened.
-        self.home = Some(Home { view: home.view, committed: home.committed, inherited, ..Home::default() });
+        !self.player.is_computing() && (self.has_visitor_faults() || self.player.run().scenario == own.scenario)
+    }
+
+    /// Plays a copy of the run that the suspended `laboratory` holds, if that came from here and fits `protocol`.
+    /// Otherwise starts a new run.
+    pub(super) fn open(&mut self, protocol: Option<ProtocolName>, laboratory: &Player) -> Vec<Effect> {
+        let run = laboratory.run();
+        if let Some(SeekTarget::Place(place)) = run.goal
+            && let Some(scenario) = run.scenario.parsed()
+            && laboratory.pair().is_none()
+            && protocol.is_none_or(|protocol| protocol == scenario.protocol)
+            && is_home_run(scenario)
+        {
+            self.protocol = scenario.protocol;
+            let effects = self.load(run.scenario.clone(), Some(place));
+            self.player.playback.speed = laboratory.playback.speed;
+            return effects;
+        }
+        self.start(protocol.unwrap_or(Self::FIRST_PROTOCOL), Vec::new())
+    }
+
+    /// Starts a run of `protocol`, unless the screen already shows one.
+    pub(super) fn switch_to(&mut self, protocol: ProtocolName) -> Vec<Effect> {
+        if protocol == self.protocol { Vec::new() } else { self.start(protocol, Vec::new()) }
+    }
+
+    pub(super) fn reduce(&mut self, action: Action) -> Vec<Effect> {
+        match action {
+            Action::Home(HomeAction::Start(protocol)) => self.start(protocol, Vec::new()),
+            Action::Home(HomeAction::Inject(fault)) => self.inject(fault.commands(&self.player.run().cursor.view)),
+            Action::Frame(elapsed_ms) => self.frame(elapsed_ms),
+            // A step would cancel the seek to the start of a new run.
+            Action::StepForward | Action::StepBack if self.player.is_computing() => Vec::new(),
+            // Without this limit, the timeline would keep growing under a pointer at its end.
+            Action::Seek(time) => self.player.seek(time.min(self.reached)),
+            action => self.player.reduce(action),
+        }
+    }
+
+    /// Starts a new run, which receives the faults in `inherited` once it has opened.
+    fn start(&mut self, protocol: ProtocolName, inherited: Vec<Command>) -> Vec<Effect> {
+        let speed = self.player.playback.speed;
+        let scenario = self.template.clone().unwrap_or_else(|| scenario_of(protocol));
+        let effects = self.load(scenario, None);
+        self.player.run_mut().goal = Some(SeekTarget::Operation(OPENING_WRITE));
+        if !self.view.nodes.is_empty() {
+            self.player.playback.speed = speed;
+        }
+        // The old picture and its score stay until the new run has opened.
+        self.protocol = protocol;
+        self.recent = Shared::default();
+        self.reached = 0.0;
+        self.time = 0.0;
+        self.announcements = Announcements::default();
+        self.inherited = inherited;
+        effects
+    }
+
+    /// Requests a run without pausing.
+    fn load(&mut self, scenario: Document, place: Option<CursorPosition>) -> Vec<Effect> {
+        let was_playing = self.player.playback.playing;
+        let effects = self.player.start(scenario, place);
+        self.player.playback.playing = was_playing;
         effects
     }
 
     fn inject(&mut self, commands: Vec<Command>) -> Vec<Effect> {
-        let Some(home) = &mut self.home else { return Vec::new() };
-        if commands.is_empty() || self.opening.is_some() {
+        if commands.is_empty() || self.player.is_computing() {
             return Vec::new();
         }
-        home.announcements = Announcements::of(&commands);
-        home.reached = self.cursor.time;
-        self.playing = true;
+        self.announcements = Announcements::of(&commands);
+        self.reached = self.player.run().cursor.time;
+        self.player.playback.playing = true;
         let mut effects = Vec::new();
         for command in commands {
-            effects.extend(self.act(command));
+            effects.extend(self.player.act(command));
         }
         effects
     }
 
     /// Plays `elapsed_ms` milliseconds of real time.
-    pub(super) fn home_frame(&mut self, elapsed_ms: f64) -> Vec<Effect> {
-        let linger = self.linger();
-        let Some(home) = &mut self.home else { return Vec::new() };
+    fn frame(&mut self, elapsed_ms: f64) -> Vec<Effect> {
+        let Some(frame_ms) = self.player.begin_frame(elapsed_ms) else { return Vec::new() };
+        let run = self.player.run();
         // The records after a command's time are about to be replaced.
-        if self.acting.is_some() || self.goal.is_some() {
+        if self.player.history.acting.is_some() || !run.has_arrived() {
             return Vec::new();
         }
-        if self.cursor.time >= MAX_AGE {
-            let effects = self.start_home_run(self.cursor.view.protocol_name(), faults::reproduce(&self.cursor.view));
-            self.notice = Some(Notice { text: words::RENEWED.into(), bad: false, undo: false });
+        if run.cursor.time >= MAX_AGE {
+            let effects = self.start(self.protocol, faults::reproduce(&run.cursor.view));
+            self.player.notice = Some(Notice { text: words::RENEWED.into(), bad: false, undo: false });
             return effects;
         }
-        let slow = self.speed.span(elapsed_ms);
-        let fast = (slow * IDLE_SPEEDUP).min(Speed::REAL.span(elapsed_ms)).max(slow);
-        self.cursor.advance(self.cursor.time + if home.is_busy { slow } else { fast }, linger);
-        home.time = self.cursor.time;
-        home.announcements.advance(elapsed_ms);
-        if home.view != self.cursor.view {
-            home.announcements.observe(&home.view, &self.cursor.view);
+        let slow = self.player.playback.speed.span(frame_ms);
+        let fast = (slow * IDLE_SPEEDUP).min(Speed::REAL.span(frame_ms)).max(slow);
+        self.player.advance(run.cursor.time + if self.is_busy { slow } else { fast });
+        let cursor = &self.player.run().cursor;
+        self.time = cursor.time;
+        self.announcements.advance(frame_ms);
+        if self.view != cursor.view {
+            self.announcements.observe(&self.view, &cursor.view);
         }
-        self.prefetch()
+        self.player.prefetch()
     }
 
-    /// Brings the first screen up to date with the cursor after an action.
-    pub(super) fn follow_home(&mut self) -> Vec<Effect> {
-        let linger = self.linger();
-        let Some(home) = &mut self.home else { return Vec::new() };
-        if self.opening.is_some() || self.goal.is_some() || self.awaited > 0 {
+    /// Brings the picture and the score up to date with the cursor after an action.
+    pub(super) fn follow_cursor(&mut self) -> Vec<Effect> {
+        let run = self.player.run();
+        if self.player.is_computing() || !run.has_arrived() || run.awaited > 0 {
             return Vec::new();
         }
+        let cursor = &run.cursor;
         // A command rounds the time down to a whole microsecond, which is not a seek.
-        let has_jumped = (home.time - self.cursor.time).abs() >= 1.0;
+        let has_jumped = (self.time - cursor.time).abs() >= 1.0;
         if has_jumped {
-            home.announcements = Announcements::default();
+            self.announcements = Announcements::default();
         }
-        home.time = self.cursor.time;
-        home.reached = home.reached.max(home.time);
-        if home.view != self.cursor.view {
-            let writes = self.cursor.committed_requests();
-            home.view = self.cursor.view.clone();
-            home.is_busy = has_news(&home.view);
-            home.committed = writes.len() as u64;
-            home.recent = Shared::new(self.cursor.recent_where(linger, &|index| writes.last() == Some(&index)));
+        self.time = cursor.time;
+        self.reached = self.reached.max(self.time);
+        if self.view != cursor.view {
+            let writes = cursor.committed_requests();
+            self.view = cursor.view.clone();
+            self.is_busy = has_news(&self.view);
+            self.committed = writes.len() as u64;
+            self.recent =
+                Shared::new(cursor.recent_where(self.player.linger(), &|index| writes.last() == Some(&index)));
         }
-        let inherited = core::mem::take(&mut home.inherited);
+        let inherited = core::mem::take(&mut self.inherited);
         self.inject(inherited)
     }
+}
+
+/// Whether `scenario` is one of [`PROTOCOLS`] with only such faults as the narration can describe.
+fn is_home_run(scenario: &Scenario) -> bool {
+    let is_fault = |step: &Step| {
+        matches!(
+            step.command,
+            Some(
+                StepCommand::Crash(_)
+                    | StepCommand::Restart(_)
+                    | StepCommand::Timeout(_)
+                    | StepCommand::Partition(_)
+                    | StepCommand::Heal
+                    | StepCommand::Byzantine { .. }
+            )
+        )
+    };
+    let setup = |scenario: &Scenario| Scenario { steps: Vec::new(), ..scenario.clone() }.to_toml();
+    scenario.steps.iter().all(is_fault) && scenario_of(scenario.protocol).parsed().map(setup) == Some(setup(scenario))
 }
 
 /// The scenario of `protocol`, which is empty if the first screen does not offer it.

@@ -1,4 +1,4 @@
-//! The parts of the model that concern a live cluster: pacing, suggestions, the projector of a class, and lost records.
+//! The parts of the Laboratory that concern a live cluster: pacing, suggestions, the projector of a class, and lost records.
 //!
 //! Real nodes elect a leader within one frame. `episodes` finds such periods in the stream, `pacer` decides which of
 //! them to replay, and `time_map` spreads a replay over its messages. Only the cursor is slowed, never a node.
@@ -10,7 +10,7 @@ use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::protocols::ProtocolName;
 
 use super::cursor::instant;
-use super::{Effect, Model, Notice};
+use super::{Effect, Laboratory, Notice, Preferences};
 use crate::scene::motion::Micros;
 use crate::source::Request;
 use crate::words::{live as words, notice};
@@ -24,7 +24,7 @@ mod pacing_tests;
 mod time_map;
 
 pub use episodes::{Episode, EpisodeKind};
-pub use pacer::Playback;
+pub use pacer::Pacing;
 
 /// The maximum number of records to scan for the end of a gap. The relay retains no more history than this.
 const SEARCHED: u64 = 32_768;
@@ -50,7 +50,7 @@ pub(super) struct LiveState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LiveStatus {
     /// The speed of the view. `None` if the user has paused or rewound it.
-    pub playback: Option<Playback>,
+    pub playback: Option<Pacing>,
     /// Whether requests arrive too fast to replay them all.
     pub is_sampling: bool,
     /// Whether the demo client is switched on. `None` if the cluster has none.
@@ -59,25 +59,36 @@ pub struct LiveStatus {
     pub protocol: ProtocolName,
 }
 
-impl Model {
+impl Laboratory {
     /// The status of the view, if it paces a live cluster.
     #[must_use]
-    pub fn live_status(&self) -> Option<LiveStatus> {
-        if self.offers.past || self.disconnected || self.is_paced_by_presenter() {
+    pub fn live_status(&self, preferences: &Preferences) -> Option<LiveStatus> {
+        if !self.player.run().is_live()
+            || self.player.run().is_disconnected()
+            || self.is_paced_by_presenter(preferences)
+        {
             return None;
         }
         Some(LiveStatus {
-            playback: self.follows_stream().then(|| self.live.pacer.playback()),
-            is_sampling: self.follows_stream() && self.live.pacer.is_sampling(),
-            demo_client: self.has_demo_client().then_some(!self.live.demo_client.is_stopped),
-            protocol: self.cursor.view.protocol_name(),
+            playback: self.player.follows_stream().then(|| self.live.pacer.playback()),
+            is_sampling: self.player.follows_stream() && self.live.pacer.is_sampling(),
+            demo_client: self.has_demo_client(preferences).then_some(!self.live.demo_client.is_stopped),
+            protocol: self.player.run().cursor.view.protocol_name(),
         })
     }
 
     /// Appends the next records of the stream.
-    pub(super) fn on_live_records(&mut self, mut records: Vec<Record>, known: Time, wire_bytes: usize) {
-        let is_paced = self.following && !self.is_paced_by_presenter();
-        let Self { cursor, live, .. } = self;
+    pub(super) fn on_live_records(
+        &mut self,
+        mut records: Vec<Record>,
+        known: Time,
+        wire_bytes: usize,
+        preferences: &Preferences,
+    ) {
+        let is_paced = self.player.playback.following && !self.is_paced_by_presenter(preferences);
+        let linger = self.player.linger();
+        let cursor = &mut self.player.run_mut().cursor;
+        let live = &mut self.live;
         live.history.push(&mut records, wire_bytes);
         let count = records.len() as u64;
         cursor.push(records, known.max(live.history.latest()));
@@ -93,35 +104,46 @@ impl Model {
         }
         let evicted = live.history.evict();
         if evicted > 0 {
-            self.cursor.drop_oldest(evicted, self.linger());
+            cursor.drop_oldest(evicted, linger);
         }
     }
 
     /// Moves the cursor along the stream by one frame.
-    pub(super) fn follow_stream(&mut self, elapsed_ms: f64) -> Vec<Effect> {
+    pub(super) fn follow_stream(&mut self, elapsed_ms: f64, preferences: &Preferences) -> Vec<Effect> {
         let frame_ms = elapsed_ms.clamp(0.0, pacer::LONGEST_FRAME_MS);
-        let time = if self.is_paced_by_presenter() {
+        let time = if self.is_paced_by_presenter(preferences) {
             self.cancel_replays();
             self.extrapolate(frame_ms);
-            (self.cursor.known - CLASS_DELAY).max(self.cursor.time + frame_ms * 1_000.0 * 0.25)
+            (self.player.run().cursor.known - CLASS_DELAY)
+                .max(self.player.run().cursor.time + frame_ms * 1_000.0 * 0.25)
         } else {
-            let cursor = &self.cursor;
+            let cursor = &self.player.run().cursor;
             self.live.pacer.advance(&cursor.timeline, cursor.time.max(cursor.began), cursor.known, elapsed_ms)
         };
-        self.cursor.advance(time, self.linger());
+        self.player.advance(time);
         if let Some((_, confirmation)) = self.live.confirmation.take_if(|(at, _)| *at <= instant(time)) {
-            self.notice.take_if(|notice| *notice == confirmation);
+            self.player.notice.take_if(|notice| *notice == confirmation);
         }
 
-        let is_waiting = self.live.detector.has_waiting_client(instant(self.cursor.known));
-        let is_idle = self.has_demo_client() && self.live.pacer.is_idle() && !is_waiting;
+        let is_waiting = self.live.detector.has_waiting_client(instant(self.player.run().cursor.known));
+        let is_idle = self.has_demo_client(preferences) && self.live.pacer.is_idle() && !is_waiting;
         let Some(write) = self.live.demo_client.poll(is_idle, frame_ms) else { return Vec::new() };
         // The user's operations have ended. They would look unsent again once these writes displace them from the view.
-        self.pending.clear();
+        self.player.run_mut().pending.clear();
         vec![Effect::Send(Request::Background(write))]
     }
 
-    pub(super) fn cancel_replays(&mut self) {
+    /// Follows the stream again from its newest record.
+    pub(super) fn return_to_present(&mut self) {
+        self.player.playback.following = true;
+        self.player.playback.playing = true;
+        // The notice may refer to the past moment that the user was viewing.
+        self.player.notice = None;
+        self.cancel_replays();
+        self.player.seek_known(self.player.run().cursor.known);
+    }
+
+    fn cancel_replays(&mut self) {
         self.live.pacer = pacer::Pacer::default();
     }
 
@@ -136,66 +158,56 @@ impl Model {
 
     /// Confirms the user's command with a notice, unless the view is about to show it.
     pub(super) fn on_live_command_applied(&mut self, at: Time) {
-        self.acting = None;
-        let Some(command) = self.last_command.take() else { return };
-        if !self.following {
-            self.notice = Some(Notice { text: notice::done_now(&command, self.cursor.time), bad: false, undo: false });
-        } else if matches!(self.live.pacer.playback(), Playback::SlowMotion(_)) {
+        self.player.history.acting = None;
+        let Some((_, command)) = self.player.run_mut().last_command.take() else { return };
+        if !self.player.playback.following {
+            self.player.notice = Some(Notice {
+                text: notice::done_now(&command, self.player.run().cursor.time),
+                bad: false,
+                undo: false,
+            });
+        } else if matches!(self.live.pacer.playback(), Pacing::SlowMotion(_)) {
             let confirmation = Notice { text: notice::done_during_replay(&command), bad: false, undo: false };
-            self.notice = Some(confirmation.clone());
+            self.player.notice = Some(confirmation.clone());
             self.live.confirmation = Some((at, confirmation));
         }
     }
 
     /// Whether the page writes on its own. It does not in a class, which starts with one node, or in a cluster whose
     /// tabs have their own clients.
-    fn has_demo_client(&self) -> bool {
-        let view = &self.cursor.view;
-        self.offers.demo_writes && !self.has_class && view.nodes.len() > 1 && view.tabs.roster.tabs.is_empty()
+    fn has_demo_client(&self, preferences: &Preferences) -> bool {
+        let view = &self.player.run().cursor.view;
+        self.player.run().offers().demo_writes
+            && !preferences.has_class
+            && view.nodes.len() > 1
+            && view.tabs.roster.tabs.is_empty()
     }
 
     /// Whether the cluster is a class, whose view must stay in step with the phones.
-    fn is_paced_by_presenter(&self) -> bool {
-        self.has_class || self.has_slow_clocks()
+    fn is_paced_by_presenter(&self, preferences: &Preferences) -> bool {
+        preferences.has_class || self.has_slow_clocks()
     }
 
     fn has_slow_clocks(&self) -> bool {
-        self.cursor.view.nodes.values().any(|node| (1..TRUE_RATE_PPM).contains(&node.clock.rate_ppm))
-    }
-
-    /// Whether the page shows a class's cluster in lecture mode.
-    #[must_use]
-    pub fn is_projector(&self) -> bool {
-        self.has_class && self.lecture && !self.offers.past
-    }
-
-    /// Whether the page shows the present of a live cluster.
-    #[must_use]
-    pub fn follows_stream(&self) -> bool {
-        self.following && self.playing
+        self.player.run().cursor.view.nodes.values().any(|node| (1..TRUE_RATE_PPM).contains(&node.clock.rate_ppm))
     }
 
     /// Whether any node is not a browser tab. A class has such a node until its seats are full.
     #[must_use]
     pub fn has_native_node(&self) -> bool {
-        let view = &self.cursor.view;
+        let view = &self.player.run().cursor.view;
         view.nodes.keys().any(|node| !view.tabs.contains(*node))
-    }
-
-    /// Applies a link's choice of lecture mode. In a class, only the presenter ends that mode.
-    pub fn set_lecture_from_link(&mut self, lecture: bool) {
-        self.lecture = lecture || self.has_class && self.lecture;
     }
 
     /// What to try on this live cluster, given its protocol and the commands that it accepts.
     #[must_use]
     pub fn live_suggestions(&self) -> Vec<&'static str> {
-        let view = &self.cursor.view;
+        let view = &self.player.run().cursor.view;
         let all = [
-            (self.offers.propose, words::TRY_WRITE),
-            (self.offers.crash && self.has_native_node(), words::try_crash(view.protocol_name())),
-            (self.offers.network, words::TRY_PARTITION),
-            (!self.offers.propose && !self.disconnected, words::TRY_OUTSIDE),
+            (self.player.run().offers().propose, words::TRY_WRITE),
+            (self.player.run().offers().crash && self.has_native_node(), words::try_crash(view.protocol_name())),
+            (self.player.run().offers().network, words::TRY_PARTITION),
+            (!self.player.run().offers().propose && !self.player.run().is_disconnected(), words::TRY_OUTSIDE),
         ];
         all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
     }
@@ -203,26 +215,20 @@ impl Model {
     /// Lets time pass between the records of a class in slow motion. Otherwise its messages would stop in mid-flight.
     fn extrapolate(&mut self, elapsed_ms: f64) {
         if self.has_slow_clocks() {
-            let cursor = &mut self.cursor;
+            let cursor = &mut self.player.run_mut().cursor;
             let limit = cursor.view.at.0 as f64 + MAX_EXTRAPOLATION;
             cursor.known = (cursor.known + elapsed_ms * 1_000.0).min(limit).max(cursor.known);
         }
     }
 
-    /// Whether the page failed to connect to a live cluster and has received no records.
-    #[must_use]
-    pub fn is_outside(&self) -> bool {
-        self.disconnected && self.cursor.timeline.is_empty()
-    }
-
     /// Returns a staleness warning if the cursor is in a gap or the connection has closed.
     #[must_use]
     pub fn age(&self) -> Option<String> {
-        let now = instant(self.cursor.time);
-        let gap = self.cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now));
-        gap.copied()
-            .map(words::gap)
-            .or_else(|| self.disconnected.then(|| words::disconnected(instant(self.cursor.known))))
+        let now = instant(self.player.run().cursor.time);
+        let gap = self.player.run().cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now));
+        gap.copied().map(words::gap).or_else(|| {
+            self.player.run().is_disconnected().then(|| words::disconnected(instant(self.player.run().cursor.known)))
+        })
     }
 }
 
@@ -242,18 +248,17 @@ mod tests {
     use quorumscope_lab::view::View;
 
     use super::*;
-    use crate::scene::motion::Pace;
     use crate::shared::Shared;
     use crate::source::Capabilities;
 
     #[test]
     fn suggestions_fit_protocol_and_source() {
         let text = |protocol: &str, offers| {
-            let mut model = Model::new(offers, Pace::Smooth);
+            let mut laboratory = Laboratory::new(offers);
             let mut view = View { protocol: protocol.into(), ..View::default() };
             view.nodes.insert(NodeId(1), Default::default());
-            model.cursor.view = Shared::new(view);
-            model.live_suggestions().concat()
+            laboratory.player.run_mut().cursor.view = Shared::new(view);
+            laboratory.live_suggestions().concat()
         };
         let controlled = Capabilities { past: false, ..Capabilities::SIMULATION };
         for protocol in ["raft", "paxos", "pbft", "hotstuff", "hybrid"] {

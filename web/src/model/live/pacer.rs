@@ -47,7 +47,7 @@ const MAX_QUEUED: usize = 4;
 
 /// The speed of a live view relative to its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Playback {
+pub enum Pacing {
     /// The view is as fast as the cluster.
     RealTime,
     /// The view replays this episode.
@@ -84,11 +84,11 @@ pub(super) struct Pacer {
 }
 
 impl Pacer {
-    pub(super) fn playback(&self) -> Playback {
+    pub(super) fn playback(&self) -> Pacing {
         match &self.replay {
-            Some(replay) => Playback::SlowMotion(replay.episode.clone()),
-            None if self.is_catching_up || self.overload_ms > 0.0 => Playback::CatchingUp,
-            None => Playback::RealTime,
+            Some(replay) => Pacing::SlowMotion(replay.episode.clone()),
+            None if self.is_catching_up || self.overload_ms > 0.0 => Pacing::CatchingUp,
+            None => Pacing::RealTime,
         }
     }
 

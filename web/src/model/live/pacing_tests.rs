@@ -12,7 +12,7 @@ use quorumscope_lab::sim::Simulation;
 use quorumscope_lab::view::Liveness;
 
 use super::*;
-use crate::model::Action;
+use crate::model::{Action, Model};
 use crate::scene::motion::{Pace, progress};
 use crate::source::{Capabilities, Response};
 
@@ -114,8 +114,8 @@ impl Fixture {
             self.stream(FRAME_MS);
             self.dispatch(Action::Frame(FRAME_MS as f64));
             self.max_lag = self.max_lag.max(self.lag());
-            let Some(Playback::SlowMotion(episode)) = self.playback() else { continue };
-            let cursor = &self.model.cursor;
+            let Some(Pacing::SlowMotion(episode)) = self.playback() else { continue };
+            let cursor = &self.model.run().cursor;
             assert!((episode.start..=episode.end).contains(&instant(cursor.time)), "the caption fits the picture");
             if self.seen.last().is_none_or(|seen| seen.episode != episode) {
                 self.seen.push(Seen { episode, screen_ms: 0, messages: Vec::new() });
@@ -132,20 +132,20 @@ impl Fixture {
         }
     }
 
-    fn playback(&self) -> Option<Playback> {
-        self.model.live_status()?.playback
+    fn playback(&self) -> Option<Pacing> {
+        self.model.laboratory.live_status(&self.model.preferences)?.playback
     }
 
     fn is_sampling(&self) -> bool {
-        self.model.live_status().is_some_and(|status| status.is_sampling)
+        self.model.laboratory.live_status(&self.model.preferences).is_some_and(|status| status.is_sampling)
     }
 
     fn lag(&self) -> Micros {
-        self.model.cursor.known - self.model.cursor.time
+        self.model.run().cursor.known - self.model.run().cursor.time
     }
 
     fn leader(&self) -> NodeId {
-        self.model.cursor.view.leader().expect("a leader")
+        self.model.run().cursor.view.leader().expect("a leader")
     }
 
     /// Returns the first matching episode, which must have been on the screen for 1.5 s.
@@ -153,7 +153,7 @@ impl Fixture {
     fn expect_readable(&self, is_match: impl Fn(&EpisodeKind) -> bool) -> &Seen {
         let first = self.seen.iter().find(|seen| is_match(&seen.episode.kind));
         let readable = first.filter(|seen| seen.screen_ms >= 1_500);
-        readable.unwrap_or_else(|| panic!("{}: {:?}", self.model.cursor.view.protocol, self.seen))
+        readable.unwrap_or_else(|| panic!("{}: {:?}", self.model.run().cursor.view.protocol, self.seen))
     }
 }
 
@@ -173,10 +173,10 @@ fn write_is_replayed_with_real_duration() {
         live.play(6_000);
         let seen = live.expect_readable(|kind| *kind == EpisodeKind::Request(Some("set x = 1".into())));
         assert!(seen.messages.len() >= 4, "{protocol}: {seen:?}");
-        let operation = live.model.cursor.view.clients.values().find_map(|client| client.operations.last());
+        let operation = live.model.run().cursor.view.clients.values().find_map(|client| client.operations.last());
         let period = operation.and_then(|operation| Some((operation.invoked_at, operation.completion.as_ref()?.0)));
         assert_eq!(period, Some((seen.episode.start, seen.episode.end)));
-        assert_eq!((live.seen.len(), live.playback()), (1, Some(Playback::RealTime)), "{protocol}: {:?}", live.seen);
+        assert_eq!((live.seen.len(), live.playback()), (1, Some(Pacing::RealTime)), "{protocol}: {:?}", live.seen);
         assert!(!live.is_sampling(), "{protocol}");
     }
 }
@@ -235,7 +235,7 @@ fn late_stream_gets_no_samples() {
     live.dispatch(Action::Frame(4_000.0));
     live.seen.clear();
     live.play(3_000);
-    assert_eq!((live.seen.len(), live.playback()), (0, Some(Playback::CatchingUp)));
+    assert_eq!((live.seen.len(), live.playback()), (0, Some(Pacing::CatchingUp)));
     live.stream(4_000);
     live.play(5_000);
     live.expect_readable(|kind| *kind == EpisodeKind::Request(None));
@@ -273,19 +273,22 @@ fn isolated_candidate_is_not_an_election() {
 fn commands_get_prompt_feedback() {
     let mut live = Fixture::settled("raft", TEACHING);
     live.play(1_000);
-    assert!(matches!(live.playback(), Some(Playback::SlowMotion(_))), "the demo client's write");
+    assert!(matches!(live.playback(), Some(Pacing::SlowMotion(_))), "the demo client's write");
     let leader = live.leader();
     live.dispatch(Action::Act(Command::Crash(leader)));
     live.play(500);
-    assert_eq!(live.model.cursor.view.nodes[&leader].liveness, Liveness::Crashed);
-    assert_eq!(live.model.notice, None);
+    assert_eq!(live.model.run().cursor.view.nodes[&leader].liveness, Liveness::Crashed);
+    assert_eq!(live.model.player().notice, None);
 
     live.play(500);
     live.dispatch(Action::Act(Command::Restart(leader)));
-    assert!(live.model.notice.as_ref().is_some_and(|notice| notice.text.contains("was restarted")));
+    assert!(live.model.player().notice.as_ref().is_some_and(|notice| notice.text.contains("was restarted")));
     live.play(2_200);
     live.expect_readable(is_leader_change);
-    assert_eq!((live.model.cursor.view.nodes[&leader].liveness, &live.model.notice), (Liveness::Up, &None));
+    assert_eq!(
+        (live.model.run().cursor.view.nodes[&leader].liveness, &live.model.player().notice),
+        (Liveness::Up, &None)
+    );
 }
 
 #[test]
@@ -316,7 +319,7 @@ fn demo_client_waits_without_quorum() {
 fn daemons_and_classes_get_no_demo_writes() {
     for (offers, has_class) in [(DAEMONS, false), (Capabilities::LIVE, false), (TEACHING, true)] {
         let mut live = Fixture::new("raft", offers, "");
-        live.model.has_class = has_class;
+        live.model.preferences.has_class = has_class;
         live.play(10_000);
         assert_eq!(live.demo_writes, 0);
         assert_eq!(live.seen.is_empty(), has_class, "the presenter sets the speed of a class");
@@ -380,7 +383,7 @@ fn simultaneous_records_still_show_messages() {
 fn large_values_evict_old_records() {
     const VALUE_BYTES: usize = 2 << 20;
     let mut live = Fixture::settled("raft", DAEMONS);
-    let node = live.model.cursor.view.nodes[&NodeId(1)].clone();
+    let node = live.model.run().cursor.view.nodes[&NodeId(1)].clone();
     let entry = Entry { payload: vec![0; VALUE_BYTES].into(), ..Entry::clone(&node.log[0]) };
     let state = NodeState {
         incarnation: node.incarnation,
@@ -392,16 +395,16 @@ fn large_values_evict_old_records() {
         snapshot: None,
         new_disk: false,
     };
-    let first = live.model.cursor.timeline.record(0).expect("the header").clone();
+    let first = live.model.run().cursor.timeline.record(0).expect("the header").clone();
     let record = Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..first };
     for _ in 0..250 {
         let records = vec![Record { at: live.now, ..record.clone() }];
         live.dispatch(Action::Response(Response::Streamed { records, known: live.now, wire_bytes: VALUE_BYTES }));
         live.play(FRAME_MS);
-        let cursor = &live.model.cursor;
+        let cursor = &live.model.run().cursor;
         assert_eq!(cursor.position, cursor.timeline.position_at(instant(cursor.time)));
     }
-    let retained = live.model.cursor.records(u64::MAX);
+    let retained = live.model.run().cursor.records(u64::MAX);
     let bytes = retained.iter().filter(|record| matches!(record.body, Body::NodeState(_))).count() * VALUE_BYTES;
     assert!((history::MAX_BYTES / 8..=history::MAX_BYTES).contains(&(bytes as u64)), "{bytes}");
     assert!(matches!(retained[0].body, Body::Began(_)));

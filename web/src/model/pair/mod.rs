@@ -1,8 +1,8 @@
 //! Side-by-side comparison of two runs that share one cursor.
 //!
-//! The model's own run is the one that the inspector shows. The other run is a second model that follows its cursor.
-//! Inspecting the other side swaps the two runs, so the rest of the page is unaware of pairs. Run A uses the source's
-//! first engine, and run B the second.
+//! The player moves the cursor of the run that the inspector shows, and the other run follows. Inspecting the other
+//! side swaps the two runs, so the rest of the page is unaware of pairs. Run A uses the source's first engine, and run
+//! B the second.
 //!
 //! Commands apply to both runs, so that they keep differing in one respect only. `moving` handles the cursor,
 //! `difference` finds the first divergence, `ledger` computes the metrics, and `setup` builds the titles.
@@ -11,13 +11,13 @@ use core::mem::swap;
 
 use quorumscope_core::record::Command;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::ProtocolName;
 
 use super::cursor::{CursorPosition, instant};
 use super::edits::{UNDO_LIMIT, UndoState};
 use super::playing::AHEAD;
-use super::{Action, Effect, Model, Notice};
+use super::selection::Tool;
+use super::{Effect, Notice, Player, Run};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::shared::Shared;
@@ -39,8 +39,10 @@ pub use ledger::Tally;
 pub use setup::{ScenarioChange, ScenarioDiff};
 pub use traffic::Traffic;
 
-/// Limits for the divergence search: how far to simulate beyond the last step, and the latest time to simulate to.
-const SEARCHED: (Micros, Micros) = (5_000_000.0, 60_000_000.0);
+/// How far the search for a divergence simulates beyond the last step.
+const SEARCHED_AFTER_STEPS: Micros = 5_000_000.0;
+/// The latest time to which that search simulates.
+const MAX_SEARCHED: Micros = 60_000_000.0;
 
 /// One run of a pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,11 +82,21 @@ pub enum PairAction {
 /// The scenarios of both runs and the cursor's time, enough to restore them.
 type PairUndoState = ([Document; 2], Micros);
 
+/// The runs of a player.
+pub(super) enum Runs {
+    /// A single run.
+    One(Run),
+    /// The inspected run, and the run beside it.
+    Two(Run, Box<Pair>),
+}
+
 /// State that outlives a single comparison.
 #[derive(Default)]
-pub(super) struct Pairs {
+pub(super) struct Comparisons {
     /// The number of comparisons opened so far, used to discard late responses from an earlier second run.
-    count: u32,
+    pub(super) number: u32,
+    /// Whether the source has a second engine, which must be closed once there is no comparison.
+    pub(super) has_second_engine: bool,
     /// A comparison request that is deferred until the first run has opened.
     deferred: Option<PairAction>,
 }
@@ -92,7 +104,7 @@ pub(super) struct Pairs {
 /// The second run of a comparison, and the state shared by both runs.
 pub struct Pair {
     /// The run that is not inspected.
-    pub other: Model,
+    pub other: Run,
     /// The side that the inspector shows.
     pub inspected: Side,
     /// The titles and the differences between the scenarios.
@@ -124,6 +136,37 @@ pub struct Pair {
     pub(super) undo: Vec<PairUndoState>,
     /// The scenarios that redo restores.
     pub(super) redo: Vec<PairUndoState>,
+}
+
+impl Default for Runs {
+    fn default() -> Self {
+        Self::One(Run::default())
+    }
+}
+
+impl Runs {
+    pub(super) fn inspected_mut(&mut self) -> &mut Run {
+        let (Self::One(run) | Self::Two(run, _)) = self;
+        run
+    }
+
+    /// The run on `side`. A single run is run A.
+    pub(super) fn side_mut(&mut self, side: Side) -> Option<&mut Run> {
+        match self {
+            Self::One(run) if side == Side::A => Some(run),
+            Self::One(_) => None,
+            Self::Two(run, pair) => Some(if pair.inspected == side { run } else { &mut pair.other }),
+        }
+    }
+
+    /// Keeps the inspected run, and replaces or removes the one beside it.
+    fn set_pair(&mut self, pair: Option<Box<Pair>>) {
+        let run = core::mem::take(self.inspected_mut());
+        *self = match pair {
+            Some(pair) => Self::Two(run, pair),
+            None => Self::One(run),
+        };
+    }
 }
 
 impl Side {
@@ -169,117 +212,53 @@ impl Pair {
     }
 }
 
-impl Model {
-    /// The models of run A and run B, if there is a pair.
+impl Player {
+    /// Run A and run B, if there is a pair.
     #[must_use]
-    pub fn both(&self) -> Option<[&Self; 2]> {
-        self.pair.as_ref().map(|pair| pair.inspected.order(self, &pair.other))
+    pub fn both(&self) -> Option<[&Run; 2]> {
+        let Runs::Two(run, pair) = &self.runs else { return None };
+        Some(pair.inspected.order(run, &pair.other))
     }
 
-    /// The steps that this run has skipped, and why.
-    #[must_use]
-    pub fn skipped(&self) -> &[(Time, String)] {
-        &self.skipped
-    }
-
-    /// The scenario before the last action, if that action changed the open run and did not replace it.
-    #[must_use]
-    pub fn before(&self) -> Option<&Document> {
-        let before = self.undo.last().map(|past| &past.scenario).filter(|_| self.pair.is_none());
-        before.filter(|before| before.name() == self.scenario.name() && **before != self.scenario)
-    }
-
-    /// Applies an action to one run or to both.
-    pub(super) fn reduce_both(&mut self, action: Action) -> Vec<Effect> {
-        let (was_paired, before, is_frame) =
-            (self.pair.is_some(), self.cursor.time, matches!(action, Action::Frame(_)));
-        let mut effects = self.route(action);
-        let mut more = self.follow_breaking(before, is_frame);
-        more.extend(self.follow_stepper());
-        effects.extend(self.sent(self.inspected(), more));
-        if self.awaited == 0
-            && self.opening.is_none()
-            && let Some(deferred) = self.pairs.deferred.take()
+    /// Runs after every action. Opens a deferred comparison, and keeps the other run and its engine in step.
+    pub(super) fn follow_pair(&mut self) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        if self.run().awaited == 0
+            && !self.is_computing()
+            && let Some(deferred) = self.comparisons.deferred.take()
         {
-            effects.extend(self.pairing(deferred));
+            effects = self.on_pair_action(deferred);
         }
-        if self.pair.is_some() {
+        if self.pair().is_some() {
             effects.extend(self.sync_other());
-        } else if was_paired {
-            effects.push(Effect::Send(Request::Second { pair: self.pairs.count, request: None }));
+        } else if self.comparisons.has_second_engine {
+            self.comparisons.has_second_engine = false;
+            effects.push(Effect::Send(Request::Second { pair: self.comparisons.number, request: None }));
         }
         effects
     }
 
-    fn route(&mut self, action: Action) -> Vec<Effect> {
+    pub(super) fn on_pair_action(&mut self, action: PairAction) -> Vec<Effect> {
         match action {
-            Action::Pair(pairing) => self.pairing(pairing),
-            Action::Response(Response::Second { pair, response }) if pair == self.pairs.count => {
-                self.on_side_response(Side::B, *response)
-            }
-            Action::Response(response) if self.pair.is_some() && response.is_of_a_run() => {
-                self.on_side_response(Side::A, response)
-            }
-            Action::Undo | Action::Redo if self.pair.is_some() => self.undo_or_redo_both(action == Action::Undo),
-            action => {
-                let effects = self.move_both(&action).unwrap_or_else(|| self.reduce(action));
-                let also = self.mirror_command(&effects);
-                let mut effects = self.sent(self.inspected(), effects);
-                effects.extend(also);
-                effects
-            }
-        }
-    }
-
-    fn inspected(&self) -> Side {
-        self.pair.as_ref().map_or(Side::A, |pair| pair.inspected)
-    }
-
-    /// Routes a run's requests to its engine.
-    fn sent(&self, side: Side, effects: Vec<Effect>) -> Vec<Effect> {
-        let address = |effect| match effect {
-            Effect::Send(request @ (Request::Open { .. } | Request::Until(_) | Request::Act { .. }))
-                if side == Side::B =>
-            {
-                Effect::Send(Request::Second { pair: self.pairs.count, request: Some(Box::new(request)) })
-            }
-            other => other,
-        };
-        effects.into_iter().map(address).collect()
-    }
-
-    /// Applies `change` to one run of the pair.
-    fn in_run(&mut self, side: Side, change: &mut dyn FnMut(&mut Self) -> Vec<Effect>) -> Vec<Effect> {
-        let effects = match &mut self.pair {
-            Some(pair) if pair.inspected != side => change(&mut pair.other),
-            Some(_) => change(self),
-            None => Vec::new(),
-        };
-        self.sent(side, effects)
-    }
-
-    /// Applies a `PairAction`.
-    pub(super) fn pairing(&mut self, pairing: PairAction) -> Vec<Effect> {
-        match pairing {
-            PairAction::Open(_) | PairAction::Beside(..) if self.pair.is_none() && self.computing().is_some() => {
-                self.pairs.deferred = Some(pairing);
+            PairAction::Open(_) | PairAction::Beside(..) if self.pair().is_none() && self.is_computing() => {
+                self.comparisons.deferred = Some(action);
             }
             PairAction::Open(with) => match self.scenarios_for(&with) {
                 Ok((scenarios, side)) => return self.begin_pair(scenarios, side),
-                Err(text) => self.notice = Some(Notice { text, bad: true, undo: false }),
+                Err(text) => self.report_error(text),
             },
             PairAction::Beside(other, side) => {
                 // A link may select a step of its inspected run.
                 let selection = self.selection;
-                let effects = self.begin_pair(side.order(self.scenario.clone(), other), side);
+                let effects = self.begin_pair(side.order(self.run().scenario.clone(), other), side);
                 self.selection = selection;
                 return effects;
             }
             PairAction::Inspect(side) => self.inspect(side),
             PairAction::ToDifference => {
-                if let Some(moment) = self.pair.as_ref().and_then(|pair| pair.divergence(&self.cursor)) {
+                if let Some(moment) = self.pair().and_then(|pair| pair.divergence(&self.run().cursor)) {
                     self.pause_at(moment);
-                    return self.route(Action::Select(None));
+                    self.select(None);
                 }
             }
             PairAction::Keep(side) => return self.keep_side(side),
@@ -287,156 +266,171 @@ impl Model {
         Vec::new()
     }
 
-    /// Makes `side` the inspected side, swapping runs with the other model if necessary.
+    /// Makes `side` the inspected side.
     fn inspect(&mut self, side: Side) {
-        let Some(mut pair) = self.pair.take_if(|pair| pair.inspected != side) else { return };
-        macro_rules! trade {
-            ($($field:ident),+) => { $(swap(&mut self.$field, &mut pair.other.$field);)+ };
+        let Runs::Two(run, pair) = &mut self.runs else { return };
+        if pair.inspected == side {
+            return;
         }
-        trade!(cursor, scenario, subscribed, expectations, insight, narrated, pending, skipped, crashed, last_command);
-        trade!(requested_until, awaited, goal, finished, steps);
-        (pair.inspected, pair.followed) = (side, Some((self.cursor.time, self.cursor.shown)));
+        swap(run, &mut pair.other);
+        pair.inspected = side;
+        pair.followed = Some((run.cursor.time, run.cursor.shown));
         self.selection = None;
-        self.leg = None;
-        if let super::selection::Tool::Partition(chosen) = &mut self.tool {
-            chosen.retain(|node| self.cursor.view.nodes.contains_key(node));
+        self.playback.leg = None;
+        if let Tool::Partition(chosen) = &mut self.tool {
+            chosen.retain(|node| run.cursor.view.nodes.contains_key(node));
         }
-        self.pair = Some(pair);
     }
 
-    /// Mirrors the inspected run's command to the other run, unless it targets a specific message.
-    fn mirror_command(&mut self, effects: &[Effect]) -> Vec<Effect> {
-        let (Some(pair), [Effect::Send(Request::Act { command, .. })]) = (&mut self.pair, effects) else {
-            return Vec::new();
-        };
+    /// Applies a command to both runs, or only to the inspected one if it targets a specific message.
+    pub(super) fn act_on_both(&mut self, command: Command) -> Vec<Effect> {
+        let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
         // The pair has its own undo history.
-        (self.acting, pair.acting, pair.rejected) = (None, Some((pair.scenarios.clone(), self.cursor.time)), false);
-        let alone =
+        pair.acting = Some((pair.scenarios.clone(), run.cursor.time));
+        pair.rejected = false;
+        let is_alone =
             matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
-        self.notice = Some(Notice { text: words::acted(alone.then_some(pair.inspected)), bad: false, undo: true });
-        if alone {
-            return Vec::new();
+        self.notice = Some(Notice { text: words::acted(is_alone.then_some(pair.inspected)), bad: false, undo: true });
+        let mut effects = run.act(command.clone());
+        if !is_alone {
+            pair.other.cursor.time = run.cursor.time;
+            effects.extend(pair.other.act(command));
         }
-        pair.other.cursor.time = self.cursor.time;
-        let (side, effects) = (pair.inspected.other(), pair.other.act(command.clone()));
-        pair.other.acting = None;
-        self.sent(side, effects)
-    }
-
-    fn undo_or_redo_both(&mut self, back: bool) -> Vec<Effect> {
-        let Some(pair) = &mut self.pair else { return Vec::new() };
-        let (from, to) = if back { (&mut pair.undo, &mut pair.redo) } else { (&mut pair.redo, &mut pair.undo) };
-        let Some((scenarios, time)) = from.pop() else { return Vec::new() };
-        to.push((pair.scenarios.clone(), self.cursor.time));
-        self.notice = None;
-        self.load_both(scenarios, CursorPosition { time, position: None })
-    }
-
-    fn on_side_response(&mut self, side: Side, response: Response) -> Vec<Effect> {
-        let Some(pair) = &mut self.pair else { return Vec::new() };
-        let run = if pair.inspected == side { &self.cursor } else { &pair.other.cursor };
-        if matches!(response, Response::Opened { .. } | Response::Acted { .. }) {
-            (pair.difference, pair.same, pair.followed) = (None, 0, None);
-        } else if run.known <= self.cursor.time && matches!(response, Response::Records { .. }) {
-            pair.followed = None;
-        }
-        let mut problem = None;
-        match &response {
-            Response::Acted { .. } => {
-                if let Some(before) = pair.acting.take() {
-                    pair.redo.clear();
-                    pair.undo.push(before);
-                    pair.undo.drain(..pair.undo.len().saturating_sub(UNDO_LIMIT));
-                }
-            }
-            Response::Rejected { reason } => {
-                problem = Some(words::rejected((!pair.rejected).then_some(side), reason));
-                pair.rejected = true;
-            }
-            Response::Failed { reason } | Response::Finished { problem: Some(reason) } => {
-                problem = Some(words::in_run(side, reason));
-            }
-            _ => {}
-        }
-        let mut response = Some(response);
-        let effects =
-            self.in_run(side, &mut |run| response.take().map_or_else(Vec::new, |response| run.on_response(response)));
-        if let Some(text) = problem {
-            self.notice = Some(Notice { text, bad: true, undo: false });
-        }
-        self.count_records();
         effects
     }
 
-    /// Processes new records and scenarios, and searches them for the first divergence.
-    fn count_records(&mut self) {
-        let Some(pair) = &mut self.pair else { return };
-        pair.counted = (0, 0);
-        let cursors = pair.inspected.order(&self.cursor, &pair.other.cursor);
-        pair.ledgers.iter_mut().zip(cursors).for_each(|(ledger, cursor)| ledger.follow(&cursor.timeline));
-        if self.awaited + pair.other.awaited > 0 {
-            return;
+    pub(super) fn undo_or_redo_both(&mut self, is_undo: bool) -> Vec<Effect> {
+        let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
+        let (from, to) = if is_undo { (&mut pair.undo, &mut pair.redo) } else { (&mut pair.redo, &mut pair.undo) };
+        let Some((scenarios, time)) = from.pop() else { return Vec::new() };
+        to.push((pair.scenarios.clone(), run.cursor.time));
+        self.notice = None;
+        self.load_both(scenarios, CursorPosition::at(time))
+    }
+
+    pub(super) fn on_side_response(&mut self, side: Side, response: Response) -> Vec<Effect> {
+        let linger = self.linger();
+        let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
+        let known = if pair.inspected == side { run.cursor.known } else { pair.other.cursor.known };
+        let has_records = matches!(response, Response::Records { .. });
+        if matches!(response, Response::Opened { .. } | Response::Acted { .. }) {
+            pair.difference = None;
+            pair.same = 0;
+            pair.followed = None;
+        } else if known <= run.cursor.time && has_records {
+            pair.followed = None;
         }
-        let scenarios = pair.inspected.order(self.scenario.clone(), pair.other.scenario.clone());
-        if scenarios != pair.scenarios
-            && let (Some(a), Some(b)) = (scenarios[0].parsed(), scenarios[1].parsed())
+
+        let mut problem = None;
+        if let Response::Rejected { reason } = &response {
+            problem = Some(words::rejected(if pair.rejected { None } else { Some(side) }, reason));
+            pair.rejected = true;
+        } else if let Response::Failed { reason } | Response::Finished { problem: Some(reason) } = &response {
+            problem = Some(words::in_run(side, reason));
+        } else if matches!(response, Response::Acted { .. })
+            && let Some(before) = pair.acting.take()
         {
-            pair.setup = Shared::new(ScenarioDiff::of([a, b]));
-            pair.scenarios = scenarios;
+            pair.redo.clear();
+            pair.undo.push(before);
+            pair.undo.drain(..pair.undo.len().saturating_sub(UNDO_LIMIT));
         }
-        pair.too_long = !pair.by_responses() && cursors.iter().any(|cursor| cursor.timeline.dropped() > pair.same);
-        if pair.difference.is_none() && !pair.too_long && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
-            let found = match pair.by_responses() {
-                true => difference::of_responses(cursors, &pair.ledgers),
-                false => difference::of_events(cursors, &mut pair.same),
-            };
-            pair.difference = found.map(Shared::new);
+
+        let mut effects = Vec::new();
+        if pair.inspected == side {
+            effects = self.on_inspected_response(response);
+        } else if !pair.other.is_stale(&response) {
+            effects = pair.other.on_response(response, linger);
+            if has_records {
+                pair.other.arrive_at_place(linger);
+            }
         }
+        if let Some(text) = problem {
+            self.report_error(text);
+        }
+        if let Runs::Two(run, pair) = &mut self.runs {
+            pair.count_records(run);
+        }
+        effects
     }
 
     /// Moves the other run to the cursor, updates the metrics, and requests the records that either run lacks.
     fn sync_other(&mut self) -> Vec<Effect> {
-        let reached = |leg: &moving::Moment| self.cursor.time >= leg.0 as f64 && self.playing;
-        if let Some(leg) = self.pair.as_ref().and_then(|pair| pair.leg).filter(reached) {
+        if let Some(leg) = self.pair().and_then(|pair| pair.leg)
+            && self.playback.playing
+            && self.run().cursor.time >= leg.0 as f64
+        {
             self.pause_at(leg);
         }
-        let Some(mut pair) = self.pair.take() else { return Vec::new() };
-        pair.leg = pair.leg.filter(|_| self.playing);
-        self.sync_display(&mut pair.other);
-        let now = Some((self.cursor.time, self.cursor.shown));
-        if pair.followed != now && pair.other.awaited == 0 && pair.other.cursor.marks.records > 0 {
-            pair.follow(&self.cursor, pair.followed.is_none());
-            (pair.followed, pair.other.goal) = (now, None);
+        let linger = self.linger();
+        let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
+        if !self.playback.playing {
+            pair.leg = None;
         }
-        pair.other.update(Action::Select(None));
-        let cursors = pair.inspected.order(&self.cursor, &pair.other.cursor);
-        if pair.counted != (cursors[0].shown, cursors[1].shown) {
-            pair.counted = (cursors[0].shown, cursors[1].shown);
-            let position = |side: usize| cursors[side].position + cursors[side].timeline.dropped();
-            pair.tallies = [0, 1].map(|side| pair.ledgers[side].at(position(side)));
-        }
-        let mut until = self.requested_until.max(pair.other.requested_until);
-        if pair.difference.is_none()
-            && self.awaited + pair.other.awaited == 0
-            && difference::known(cursors) >= instant(until)
-        {
-            let steps = pair.scenarios.iter().filter_map(|scenario| scenario.steps().last());
-            let last = steps.map(|step| step.at.0 as f64).fold(0.0, f64::max);
-            until = until.max((until + AHEAD).min(last + SEARCHED.0).min(SEARCHED.1));
-        }
-        self.pair = Some(pair);
-        let mut ask = |run: &mut Self| {
-            let lacks = run.requested_until < until && !run.finished;
+        pair.follow(&run.cursor, linger);
+        pair.other.explain(None);
+        pair.update_tallies(run);
+
+        let until = pair.horizon(run);
+        let mut effects = Vec::new();
+        for run in pair.inspected.order(run, &mut pair.other) {
+            if run.requested_until < until && !run.finished {
+                effects.extend(run.request_until(until));
+            }
             run.requested_until = until;
-            lacks.then(|| Effect::Send(Request::Until(instant(until)))).into_iter().collect()
-        };
-        Side::BOTH.into_iter().flat_map(|side| self.in_run(side, &mut ask)).collect()
+        }
+        effects
+    }
+}
+
+impl Pair {
+    /// Processes new records and scenarios, and searches them for the first divergence. `run` is the inspected run.
+    fn count_records(&mut self, run: &Run) {
+        self.counted = (0, 0);
+        let cursors = self.inspected.order(&run.cursor, &self.other.cursor);
+        for (ledger, cursor) in self.ledgers.iter_mut().zip(cursors) {
+            ledger.follow(&cursor.timeline);
+        }
+        if run.awaited + self.other.awaited > 0 {
+            return;
+        }
+        let scenarios = self.inspected.order(run.scenario.clone(), self.other.scenario.clone());
+        if scenarios != self.scenarios
+            && let (Some(a), Some(b)) = (scenarios[0].parsed(), scenarios[1].parsed())
+        {
+            self.setup = Shared::new(ScenarioDiff::of([a, b]));
+            self.scenarios = scenarios;
+        }
+        self.too_long = !self.by_responses() && cursors.iter().any(|cursor| cursor.timeline.dropped() > self.same);
+        if self.difference.is_none() && !self.too_long && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
+            let found = if self.by_responses() {
+                difference::of_responses(cursors, &self.ledgers)
+            } else {
+                difference::of_events(cursors, &mut self.same)
+            };
+            self.difference = found.map(Shared::new);
+        }
     }
 
-    /// Copies the display settings to the other run.
-    fn sync_display(&self, other: &mut Self) {
-        (other.views, other.has_two, other.span) = (self.views, self.has_two, self.span);
-        other.zoom = self.zoom;
-        (other.speed, other.pace, other.lecture) = (self.speed, self.pace, self.lecture);
+    /// Computes the totals again if either cursor has moved.
+    fn update_tallies(&mut self, run: &Run) {
+        let cursors = self.inspected.order(&run.cursor, &self.other.cursor);
+        let shown = (cursors[0].shown, cursors[1].shown);
+        if self.counted != shown {
+            self.counted = shown;
+            let position = |side: usize| cursors[side].position + cursors[side].timeline.dropped();
+            self.tallies = [0, 1].map(|side| self.ledgers[side].at(position(side)));
+        }
+    }
+
+    /// The time up to which both runs are needed. It moves on while the search for the first divergence continues.
+    fn horizon(&self, run: &Run) -> Micros {
+        let until = run.requested_until.max(self.other.requested_until);
+        let known = difference::known([&run.cursor, &self.other.cursor]);
+        if self.difference.is_some() || run.awaited + self.other.awaited > 0 || known < instant(until) {
+            return until;
+        }
+        let steps = self.scenarios.iter().filter_map(|scenario| scenario.steps().last());
+        let last_step = steps.map(|step| step.at.0 as f64).fold(0.0, f64::max);
+        until.max((until + AHEAD).min(last_step + SEARCHED_AFTER_STEPS).min(MAX_SEARCHED))
     }
 }

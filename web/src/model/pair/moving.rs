@@ -3,10 +3,10 @@
 //! The runs share the time, but each has its own position. If several events fall in the same microsecond, the runs
 //! pass them in lockstep, so identical runs always show identical pictures.
 
-use super::{Pair, Side};
+use super::{Pair, Runs, Side};
 use crate::model::cursor::{Cursor, CursorPosition, instant};
 use crate::model::playing::LEAD_MS;
-use crate::model::{Action, Effect, Model};
+use crate::model::{Action, Effect, Player};
 use crate::scene::motion::Micros;
 
 /// A moment in both runs: a time in microseconds, and the number of events at that time that have passed.
@@ -57,24 +57,30 @@ fn now(cursor: &Cursor) -> Moment {
 }
 
 impl Pair {
-    /// Moves the other run to the cursor. `force` forces a rebuild of its view after its records have changed.
-    pub(super) fn follow(&mut self, cursor: &Cursor, force: bool) {
-        let (linger, other) = (self.other.linger(), &mut self.other.cursor);
+    /// Moves the other run to `cursor`, if that has moved or the other run's records have changed.
+    pub(super) fn follow(&mut self, cursor: &Cursor, linger: Micros) {
+        let followed = Some((cursor.time, cursor.shown));
+        if self.followed == followed || self.other.awaited > 0 || self.other.cursor.marks.records == 0 {
+            return;
+        }
+        let other = &mut self.other.cursor;
         let position = position(other, now(cursor));
-        if force || position != other.position {
+        if self.followed.is_none() || position != other.position {
             other.go_back_to(CursorPosition { time: cursor.time, position: Some(position) }, linger);
         } else {
             other.time = cursor.time.min(other.known);
         }
+        self.followed = followed;
+        self.other.goal = None;
     }
 }
 
-impl Model {
+impl Player {
     /// Moves the cursor of a pair by events and marks of either run. `None` leaves the action to the inspected run,
     /// which the other one then follows.
-    pub(super) fn move_both(&mut self, action: &Action) -> Option<Vec<Effect>> {
-        let pair = self.pair.as_mut()?;
-        let cursors = [&self.cursor, &pair.other.cursor];
+    pub(in crate::model) fn move_both(&mut self, action: &Action) -> Option<Vec<Effect>> {
+        let Runs::Two(run, pair) = &mut self.runs else { return None };
+        let cursors = [&run.cursor, &pair.other.cursor];
         let passed = cursors.map(|cursor| moment(cursor, cursor.position)).into_iter().max()?;
         let known = instant(cursors[0].known.min(cursors[1].known)).0;
         let target = match action {
@@ -92,7 +98,7 @@ impl Model {
                     let mark = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)?;
                     Some(moment(cursor, after_event(cursor, mark.position)))
                 };
-                let parting = pair.divergence(&self.cursor).filter(|parting| *parting > passed);
+                let parting = pair.divergence(&run.cursor).filter(|parting| *parting > passed);
                 cursors.into_iter().filter_map(own).chain(parting).min()
             }
             Action::PreviousMark => {
@@ -100,19 +106,20 @@ impl Model {
                     let before = cursor.marks.marks.iter().rev().filter(|mark| mark.position <= cursor.position);
                     before.map(|mark| moment(cursor, after_event(cursor, mark.position))).find(|mark| *mark < passed)
                 };
-                let parting = pair.divergence(&self.cursor).filter(|parting| *parting < passed);
+                let parting = pair.divergence(&run.cursor).filter(|parting| *parting < passed);
                 cursors.into_iter().filter_map(own).chain(parting).max()
             }
             _ => None,
         };
         let target = target.filter(|target| target.0 <= known)?;
-        if *action == Action::PlayToMark && !(self.playing && pair.leg.is_some()) {
+        if matches!(action, Action::PlayToMark) && !(self.playback.playing && pair.leg.is_some()) {
             pair.leg = Some(target);
-            let from = target.0 as f64 - self.speed.span(LEAD_MS);
-            if from > self.cursor.time {
-                self.cursor.seek(from, self.linger());
+            let from = target.0 as f64 - self.playback.speed.span(LEAD_MS);
+            if from > run.cursor.time {
+                self.seek_known(from);
             }
-            (self.playing, self.leg) = (true, None);
+            self.playback.playing = true;
+            self.playback.leg = None;
         } else {
             self.pause_at(target);
         }
@@ -123,25 +130,32 @@ impl Model {
     pub(super) fn pause_at(&mut self, moment: Moment) {
         self.halt();
         let linger = self.linger();
-        let Some(pair) = &mut self.pair else { return };
-        for cursor in [&mut self.cursor, &mut pair.other.cursor] {
+        let Runs::Two(run, pair) = &mut self.runs else { return };
+        for cursor in [&mut run.cursor, &mut pair.other.cursor] {
             let position = Some(position(cursor, moment));
             cursor.go_back_to(CursorPosition { time: moment.0 as f64, position }, linger);
         }
-        (pair.leg, pair.followed) = (None, Some((self.cursor.time, self.cursor.shown)));
+        pair.leg = None;
+        pair.followed = Some((run.cursor.time, run.cursor.shown));
     }
 
     /// Limits playback to the slower run's known records and to the end of a play-to-next-mark segment.
     pub(in crate::model) fn within_pair(&self, time: Micros) -> Micros {
-        let Some(pair) = &self.pair else { return time };
+        let Some(pair) = self.pair() else { return time };
         time.min(pair.other.cursor.known).min(pair.leg.map_or(time, |leg| leg.0 as f64))
     }
 
-    /// Intersects an idle period of the inspected run (from its last listed event to its next) with that of the other
-    /// run.
-    pub(in crate::model) fn silent_in_both(&mut self, (told, next): (Micros, Micros)) -> (Micros, Micros) {
-        let Some(other) = self.pair.as_mut().map(|pair| &mut pair.other.cursor) else { return (told, next) };
-        (told.max(other.latest.at.0 as f64), next.min(other.next_line()))
+    /// The times of the last listed event before the cursor and of the next one, in either run.
+    pub(in crate::model) fn surrounding_events(&mut self) -> (Micros, Micros) {
+        let mut previous: Micros = 0.0;
+        let mut next = Micros::INFINITY;
+        for side in Side::BOTH {
+            if let Some(run) = self.runs.side_mut(side) {
+                previous = previous.max(run.cursor.latest.at.0 as f64);
+                next = next.min(run.cursor.next_line());
+            }
+        }
+        (previous, next)
     }
 }
 

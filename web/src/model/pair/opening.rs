@@ -1,24 +1,22 @@
 //! Opens and closes a side-by-side comparison.
 
-use core::mem::swap;
-
 use quorumscope_figure::translate;
 use quorumscope_lab::scenario::Scenario;
 
-use super::{CompareWith, Pair, Side};
+use super::{CompareWith, Pair, Runs, Side};
 use crate::document::Document;
 use crate::model::cursor::CursorPosition;
 use crate::model::playing::{AHEAD, SeekTarget};
-use crate::model::{Effect, Model, Notice};
+use crate::model::{Effect, Player, Run};
 use crate::shared::Shared;
-use crate::source::Capabilities;
 use crate::words::pair as words;
 
-impl Model {
+impl Player {
     /// The scenarios of a new pair, and the side of the open run.
     pub(super) fn scenarios_for(&self, with: &CompareWith) -> Result<([Document; 2], Side), String> {
-        let open = self.scenario.parsed().filter(|_| self.offers.past).ok_or(words::NO_SCENARIO)?;
-        let own = self.scenario.clone();
+        // A live cluster has no scenario.
+        let open = self.run().scenario.parsed().ok_or(words::NO_SCENARIO)?;
+        let own = self.run().scenario.clone();
         match *with {
             CompareWith::Before => Ok(([self.before().ok_or(words::NO_ACTION)?.clone(), own], Side::B)),
             CompareWith::Rule(rule) => {
@@ -35,20 +33,22 @@ impl Model {
     /// Opens two scenarios at the cursor. The open run is one of them, and takes `side`.
     pub(super) fn begin_pair(&mut self, scenarios: [Document; 2], side: Side) -> Vec<Effect> {
         let (Some(a), Some(b)) = (scenarios[0].parsed(), scenarios[1].parsed()) else {
-            self.notice = Some(Notice { text: words::NO_SCENARIO.into(), bad: true, undo: false });
+            self.report_error(words::NO_SCENARIO.into());
             return Vec::new();
         };
         // The cursor needs both runs to the end of the longer one.
         let scenarios = [a, b].map(|one| Scenario { until: a.until.max(b.until), ..one.clone() }.into());
-        let origin = self.pair.as_ref().map_or_else(|| self.now(), |pair| pair.origin.clone());
+        let origin = self.pair().map_or_else(|| self.now(), |pair| pair.origin.clone());
         self.end_pair();
-        let mut other = Self::new(Capabilities::SIMULATION, self.pace);
+        let mut other = Run::default();
+        // Run A gets the first engine, with the runs that it has yet to open.
         if side == Side::B {
-            swap(&mut self.awaited, &mut other.awaited);
+            other.awaited = core::mem::take(&mut self.run_mut().awaited);
         }
-        self.pairs.count += 1;
-        (self.notice, self.selection) = (None, None);
-        self.pair = Some(Box::new(Pair {
+        self.notice = None;
+        self.selection = None;
+        self.history.acting = None;
+        self.runs.set_pair(Some(Box::new(Pair {
             other,
             inspected: side,
             setup: Shared::default(),
@@ -66,39 +66,56 @@ impl Model {
             rejected: false,
             undo: Vec::new(),
             redo: Vec::new(),
-        }));
-        self.opening = Some((self.scenario.name().to_owned(), self.cursor.time));
-        self.load_both(scenarios, self.cursor.place())
+        })));
+        self.claim_second_engine();
+        self.reopen();
+        self.load_both(scenarios, self.run().cursor.place())
+    }
+
+    /// Gives run B, if there is one, the source's second engine. Responses to earlier comparisons no longer match.
+    pub(in crate::model) fn claim_second_engine(&mut self) {
+        if let Some(run) = self.runs.side_mut(Side::B) {
+            self.comparisons.number += 1;
+            self.comparisons.has_second_engine = true;
+            run.comparison = Some(self.comparisons.number);
+        }
     }
 
     /// Reruns both scenarios from the start, up to `place`.
     pub(super) fn load_both(&mut self, scenarios: [Document; 2], place: CursorPosition) -> Vec<Effect> {
-        let until = place.time + AHEAD;
-        self.playing = false;
-        let load = |(side, scenario): (Side, Document)| {
-            self.in_run(side, &mut |run| run.load(scenario.clone(), until, SeekTarget::Place(place)))
-        };
-        Side::BOTH.into_iter().zip(scenarios).flat_map(load).collect()
+        self.playback.playing = false;
+        let mut effects = Vec::new();
+        for (side, scenario) in Side::BOTH.into_iter().zip(scenarios) {
+            if let Some(run) = self.runs.side_mut(side) {
+                effects.extend(run.load(scenario, place.time + AHEAD, SeekTarget::Place(place)));
+            }
+        }
+        effects
     }
 
     /// Drops the run that is not inspected. The caller must then open a run, because the first engine may hold the
     /// dropped one.
     pub(in crate::model) fn end_pair(&mut self) {
-        self.pairs.deferred = None;
-        if let Some(pair) = self.pair.take().filter(|pair| pair.inspected == Side::B) {
-            self.awaited = pair.other.awaited;
+        self.comparisons.deferred = None;
+        let Runs::Two(run, pair) = &mut self.runs else { return };
+        if pair.inspected == Side::B {
+            run.comparison = None;
+            run.awaited = pair.other.awaited;
         }
+        self.runs.set_pair(None);
     }
 
     pub(super) fn keep_side(&mut self, side: Side) -> Vec<Effect> {
         self.inspect(side);
-        let Some(origin) = self.pair.as_ref().map(|pair| pair.origin.clone()) else { return Vec::new() };
+        let Some(origin) = self.pair().map(|pair| pair.origin.clone()) else { return Vec::new() };
         self.end_pair();
-        if origin.scenario != self.scenario {
-            self.push_undo(origin);
+        if origin.scenario != self.run().scenario {
+            self.history.push(origin);
         }
         self.halt();
-        (self.notice, self.opening) = (None, Some((self.scenario.name().to_owned(), self.cursor.time)));
-        self.load(self.scenario.clone(), self.cursor.time + AHEAD, SeekTarget::Place(self.cursor.place()))
+        self.notice = None;
+        self.reopen();
+        let run = self.run();
+        self.load(run.scenario.clone(), run.cursor.time + AHEAD, SeekTarget::Place(run.cursor.place()))
     }
 }

@@ -1,13 +1,14 @@
 //! Tests of side-by-side comparison with the real engines.
 
 use quorumscope_core::record::{Body, Record, Verdict};
-use quorumscope_core::types::{NodeId, TimeDelta};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_figure::translate;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::scenario::{Run, Scenario, StepCommand};
 use quorumscope_lab::view::Liveness;
 
 use super::*;
+use crate::model::Action;
 use crate::model::selection::Selection;
 use crate::model::tests::Page;
 use crate::{link, scenarios};
@@ -58,14 +59,14 @@ fn under(protocol: ProtocolName) -> Page {
 }
 
 fn pair(page: &Page) -> &Pair {
-    page.model.pair.as_ref().unwrap_or_else(|| panic!("no pair: {:?}", page.model.notice))
+    page.model.player().pair().unwrap_or_else(|| panic!("no pair: {:?}", page.model.player().notice))
 }
 
-fn of_both<T>(page: &Page, read: impl Fn(&Model) -> T) -> [T; 2] {
-    page.model.both().expect("a pair").map(read)
+fn of_both<T>(page: &Page, read: impl Fn(&crate::model::Run) -> T) -> [T; 2] {
+    page.model.player().both().expect("a pair").map(read)
 }
 
-fn is_down(run: &Model, node: u32) -> bool {
+fn is_down(run: &crate::model::Run, node: u32) -> bool {
     run.cursor.view.nodes[&NodeId(node)].liveness == Liveness::Crashed
 }
 
@@ -96,10 +97,10 @@ fn stepping_visits_both_runs_and_is_reversible() {
     page.run(Action::Seek(630_000.0));
     page.run(Action::StepForward);
     let mut way = vec![of_both(&page, |run| run.cursor.position)];
-    while page.model.cursor.time < 760_000.0 {
+    while page.model.run().cursor.time < 760_000.0 {
         page.run(Action::StepForward);
         let (before, now) = (way[way.len() - 1], of_both(&page, |run| run.cursor.position));
-        let next = page.model.both().expect("a pair").map(|run| &run.cursor);
+        let next = page.model.player().both().expect("a pair").map(|run| &run.cursor);
         assert!(now != before && next[0].time == next[1].time);
         assert!(
             (0..2).all(|side| [before[side], moving::after_event(next[side], before[side] + 1)].contains(&now[side]))
@@ -123,7 +124,7 @@ fn marks_and_playback_cover_both_runs() {
     let mut stops = Vec::new();
     for _ in marks.concat() {
         page.run(Action::NextMark);
-        stops.push(page.model.cursor.time as u64);
+        stops.push(page.model.run().cursor.time as u64);
     }
     assert!(marks.concat().iter().all(|mark| stops.contains(mark)), "{marks:?} {stops:?}");
     page.run(Action::Seek(649_000.0));
@@ -132,9 +133,9 @@ fn marks_and_playback_cover_both_runs() {
     assert_eq!(of_both(&page, |run| run.cursor.time), [650_000.0; 2], "a presenter's leg ends at the next mark");
     page.run(Action::TogglePlay);
     (0..200).for_each(|_| page.run(Action::Frame(100.0)));
-    let time = page.model.cursor.time;
+    let time = page.model.run().cursor.time;
     assert!(time > 800_000.0);
-    for run in page.model.both().expect("a pair") {
+    for run in page.model.player().both().expect("a pair") {
         assert_eq!((run.cursor.time, run.cursor.position), (time, run.cursor.timeline.position_at(instant(time))));
     }
 }
@@ -143,7 +144,7 @@ fn marks_and_playback_cover_both_runs() {
 fn command_and_undo_apply_to_both_runs() {
     for side in Side::BOTH {
         let mut page = crashed();
-        assert!(!page.model.can_undo());
+        assert!(!page.model.player().can_undo());
         does(&mut page, PairAction::Inspect(side));
         page.run(Action::Seek(750_000.0));
         let titles = pair(&page).setup.titles.clone();
@@ -155,7 +156,7 @@ fn command_and_undo_apply_to_both_runs() {
         page.run(Action::Redo);
         assert_eq!(of_both(&page, |run| is_down(run, 2)), [true, true]);
         page.run(Action::Act(Command::Restart(NodeId(1))));
-        let notice = page.model.notice.as_ref().expect("n1 is up in run A");
+        let notice = page.model.player().notice.as_ref().expect("n1 is up in run A");
         assert!(notice.text.starts_with("Run A rejected"), "{notice:?}");
         assert_eq!(pair(&page).setup.only[1].len(), 2, "the list has what only one run did");
     }
@@ -165,7 +166,7 @@ fn command_and_undo_apply_to_both_runs() {
 fn message_command_affects_only_its_run() {
     let mut page = under(ProtocolName::Paxos);
     page.run(Action::Seek(601_000.0));
-    let ((message, _), _) = page.model.cursor.view.messages.iter().next().expect("a request is on its way");
+    let ((message, _), _) = page.model.run().cursor.view.messages.iter().next().expect("a request is on its way");
     page.run(Action::Act(Command::Drop(*message)));
     assert_eq!(of_both(&page, |run| run.scenario.steps().len()), [5, 4]);
 }
@@ -176,15 +177,15 @@ fn either_side_can_be_inspected_and_kept() {
         let mut page = crashed();
         does(&mut page, PairAction::Inspect(side));
         page.run(Action::Select(Some(Selection::Node(NodeId(1)))));
-        let crashed = page.model.insight.why.iter().any(|why| why.answer.sentence.contains("crashed"));
+        let crashed = page.model.run().insight.why.iter().any(|why| why.answer.sentence.contains("crashed"));
         assert_eq!(crashed, side == Side::B);
         does(&mut page, PairAction::Keep(side));
-        assert!(page.model.pair.is_none() && page.model.cursor.time == 650_000.0);
+        assert!(page.model.player().pair().is_none() && page.model.run().cursor.time == 650_000.0);
         page.run(Action::Act(Command::Crash(NodeId(2))));
-        assert_eq!([1, 2].map(|node| is_down(&page.model, node)), [side == Side::B, true]);
+        assert_eq!([1, 2].map(|node| is_down(page.model.run(), node)), [side == Side::B, true]);
         page.run(Action::Undo);
         page.run(Action::Undo);
-        assert_eq!(is_down(&page.model, 1), side == Side::A, "undo leads back to the run that was not kept");
+        assert_eq!(is_down(page.model.run(), 1), side == Side::A, "undo leads back to the run that was not kept");
     }
 }
 
@@ -198,7 +199,7 @@ fn metrics_match_independent_runs() {
     let alone = of_both(&page, |run| records(&run.scenario));
     for time in [1_200_000, 0, 660_000, 760_000] {
         page.run(Action::Seek(time as f64));
-        for (side, run) in page.model.both().expect("a pair").into_iter().enumerate() {
+        for (side, run) in page.model.player().both().expect("a pair").into_iter().enumerate() {
             let past = alone[side].iter().filter(|record| record.at.0 <= time);
             let sizes: Vec<usize> = past
                 .filter_map(|record| match &record.body {
@@ -279,7 +280,7 @@ fn disabled_rule_diverges_before_violation() {
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
     does(&mut page, PairAction::Open(CompareWith::Rule(rule)));
     assert_eq!(pair(&page).setup.titles, ["Rule on: raft.up-to-date-check", "Rule off: raft.up-to-date-check"]);
-    page.seek(page.model.scenario.parsed().expect("a scenario").until.0 as f64);
+    page.seek(page.model.run().scenario.parsed().expect("a scenario").until.0 as f64);
     let broken = of_both(&page, |run| run.cursor.view.violations.first().map(|violation| violation.at));
     let difference = pair(&page).difference.clone().expect("they differ");
     assert!(broken[0].is_none() && broken[1].is_some_and(|at| at >= difference.at), "{broken:?}");
@@ -340,9 +341,12 @@ fn built_in_scenarios_translate_or_give_reason() {
 fn rejected_comparison_shows_error_notice() {
     let mut page = at(THREE, 0.0);
     for with in [CompareWith::Before, CompareWith::Protocol(ProtocolName::Raft)] {
-        page.model.notice = None;
+        page.model.player_mut().notice = None;
         does(&mut page, PairAction::Open(with));
-        assert!(page.model.pair.is_none() && page.model.notice.as_ref().is_some_and(|notice| notice.bad));
+        assert!(
+            page.model.player().pair().is_none()
+                && page.model.player().notice.as_ref().is_some_and(|notice| notice.bad)
+        );
     }
 }
 
@@ -351,30 +355,23 @@ fn link_restores_pair_until_another_run_opens() {
     let mut page = crashed();
     page.run(Action::Seek(700_000.0));
     let fragment = link::make(&page.model, true).expect("a link");
-    let opened = link::open(&fragment).expect("a link").expect("it opens");
-    let ((other, side), place) = (opened.pair.expect("a pair"), opened.cursor.expect("a place"));
-    assert!(opened.lecture);
-    // The second action comes before the first run has opened, as on the page.
     let mut again = Page::open();
-    let effects = again.model.update(Action::Return { scenario: opened.scenario, place });
-    does(&mut again, PairAction::Beside(other, side));
-    let mut responses = Vec::new();
-    for effect in effects {
-        if let Effect::Send(request) = effect {
-            again.engine.handle(request, &mut |response| responses.push(response));
-        }
-    }
-    responses.into_iter().for_each(|response| again.run(Action::Response(response)));
-    let state = |run: &Model| (run.scenario.clone(), run.cursor.place());
+    again.navigate(&fragment);
+    assert!(again.model.preferences.lecture);
+    let state = |run: &crate::model::Run| (run.scenario.clone(), run.cursor.place());
     assert_eq!(of_both(&again, state), of_both(&page, state));
     assert_eq!((pair(&again).inspected, pair(&again).tallies), (Side::B, pair(&page).tallies));
 
     again.run(Action::Open { scenario: THREE.into(), at: Some(700_000.0) });
-    assert!(again.model.pair.is_none() && !is_down(&again.model, 1) && again.model.computing().is_none());
+    assert!(
+        again.model.player().pair().is_none()
+            && !is_down(again.model.run(), 1)
+            && again.model.player().computing().is_none()
+    );
 
-    assert!((2..fragment.len()).step_by(7).all(|end| link::open(&fragment[..end]).is_some_and(|it| it.is_err())));
+    assert!((2..fragment.len()).step_by(7).all(|end| link::linked_run(&fragment[..end]).is_err()));
     let scenario = Scenario::from_toml(THREE).expect("a scenario");
     let odd = share::encode(&ShareLink { layout: "ring\nnodes = 3".into(), ..ShareLink::to(scenario) });
-    let error = link::open(&odd).expect("a link").expect_err("the second scenario has no protocol");
+    let error = link::linked_run(&odd).expect_err("the second scenario has no protocol");
     assert!(error.starts_with("the second scenario in this link cannot run"), "{error}");
 }

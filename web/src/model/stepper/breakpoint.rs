@@ -10,9 +10,8 @@ use super::Moment;
 use crate::model::cursor::instant;
 use crate::model::playing::{AHEAD, SeekTarget};
 use crate::model::selection::Selection;
-use crate::model::{Effect, Model};
+use crate::model::{Effect, Player};
 use crate::scene::motion::Micros;
-use crate::source::Request;
 use crate::words::stepper as words;
 
 /// How far a search extends a simulation beyond its known records.
@@ -49,11 +48,11 @@ pub(in crate::model) fn is_hit(record: &Record, rule: Option<&PaperRule>, node: 
         && evaluations.any(|it| rule.is_none_or(|rule| rule.describes(it) && rule.stops_at(it.outcome)))
 }
 
-impl Model {
+impl Player {
     /// Whether a search waits for more records.
     #[must_use]
     pub fn awaits_breakpoint(&self) -> bool {
-        matches!(self.goal, Some(SeekTarget::Breakpoint(_)))
+        matches!(self.run().goal, Some(SeekTarget::Breakpoint(_)))
     }
 
     fn stepped_node(&self) -> Option<NodeId> {
@@ -61,18 +60,19 @@ impl Model {
     }
 
     fn last_hit_before(&self, end: u64, rule: Option<&PaperRule>, node: Option<NodeId>) -> Option<u64> {
-        (0..end).rfind(|position| self.cursor.timeline.record(*position).is_some_and(|it| is_hit(it, rule, node)))
+        (0..end).rfind(|position| self.run().cursor.timeline.record(*position).is_some_and(|it| is_hit(it, rule, node)))
     }
 
     /// The position of the step from which stepping continues. `None` once playback or the timeline has left it.
     fn current_step(&self) -> Option<u64> {
         let step = self.stepper.step.as_ref()?;
-        let is_awaited = matches!(self.selection, Some(Selection::Message(..))) && self.cursor.position <= step.before;
+        let is_awaited =
+            matches!(self.selection, Some(Selection::Message(..))) && self.run().cursor.position <= step.before;
         (is_awaited || self.step_moment().is_some()).then_some(step.position)
     }
 
     pub(super) fn previous_step(&mut self) {
-        let end = self.current_step().unwrap_or(self.cursor.position);
+        let end = self.current_step().unwrap_or(self.run().cursor.position);
         self.stepper.preferred.clear();
         self.stepper.clear_status();
         match self.last_hit_before(end, None, self.stepped_node()) {
@@ -86,57 +86,60 @@ impl Model {
         let start = match self.current_step() {
             _ if occurrence == Occurrence::First => 0,
             Some(position) if rule.is_none() || self.step_moment().is_some() => position + 1,
-            Some(_) | None => self.cursor.position,
+            Some(_) | None => self.run().cursor.position,
         };
         // A live view keeps following its cluster while it waits.
-        if self.offers.past {
+        if !self.run().is_live() {
             self.halt();
         }
         self.stepper.preferred = rule.unwrap_or_default().into();
         self.stepper.clear_status();
-        self.goal = Some(SeekTarget::Breakpoint(Breakpoint {
+        self.run_mut().goal = Some(SeekTarget::Breakpoint(Breakpoint {
             rule,
             node: if rule.is_none() { self.stepped_node() } else { None },
-            next: self.cursor.timeline.dropped() + start,
-            until: self.cursor.known + if self.offers.past { SIMULATED } else { AWAITED },
+            next: self.run().cursor.timeline.dropped() + start,
+            until: self.run().cursor.known + if self.run().is_live() { AWAITED } else { SIMULATED },
         }));
     }
 
     /// Examines the new records, and requests more if none is a hit.
     pub(super) fn follow_breakpoint(&mut self) -> Vec<Effect> {
-        let Some(SeekTarget::Breakpoint(breakpoint)) = self.goal else { return Vec::new() };
+        let Some(SeekTarget::Breakpoint(breakpoint)) = self.run().goal else { return Vec::new() };
         let rule = breakpoint.rule.and_then(|name| self.paper()?.rule(name));
-        let dropped = self.cursor.timeline.dropped();
+        let dropped = self.run().cursor.timeline.dropped();
         let end = self.visible_records();
         for position in breakpoint.next.saturating_sub(dropped)..end {
-            if self.cursor.timeline.record(position).is_some_and(|record| is_hit(record, rule, breakpoint.node)) {
+            if self.run().cursor.timeline.record(position).is_some_and(|record| is_hit(record, rule, breakpoint.node)) {
                 self.go_to_step(position, Moment::Before);
                 return Vec::new();
             }
         }
 
-        let known = self.cursor.known;
-        if self.finished || self.disconnected || self.challenges.screen.is_some() || known >= breakpoint.until {
+        let known = self.run().cursor.known;
+        if self.run().finished
+            || self.run().is_disconnected()
+            || self.step_limit().is_some()
+            || known >= breakpoint.until
+        {
             self.give_up(rule);
             return Vec::new();
         }
-        self.goal = Some(SeekTarget::Breakpoint(Breakpoint { next: dropped + end, ..breakpoint }));
-        if !self.offers.past || known < self.requested_until.floor() {
+        self.run_mut().goal = Some(SeekTarget::Breakpoint(Breakpoint { next: dropped + end, ..breakpoint }));
+        if self.run().is_live() || known < self.run().requested_until.floor() {
             return Vec::new();
         }
-        self.requested_until = known + AHEAD;
-        vec![Effect::Send(Request::Until(instant(self.requested_until)))]
+        self.run_mut().request_until(known + AHEAD)
     }
 
     /// Ends a search without a hit, and leads to the closest thing that the run has.
     fn give_up(&mut self, rule: Option<&'static PaperRule>) {
-        let end = self.challenges.game().map_or(instant(self.cursor.known), |game| game.attempt.last().end);
-        self.goal = None;
+        let end = self.step_limit().unwrap_or(instant(self.run().cursor.known));
+        self.run_mut().goal = None;
         self.stepper.status = words::no_hit(rule, end);
         let Some(rule) = rule else { return };
-        let timeline = &self.cursor.timeline;
+        let timeline = &self.run().cursor.timeline;
         let shown = self.current_step();
-        if let Some(position) = self.last_hit_before(shown.unwrap_or(self.cursor.position), Some(rule), None) {
+        if let Some(position) = self.last_hit_before(shown.unwrap_or(self.run().cursor.position), Some(rule), None) {
             self.stepper.earlier_hit = timeline.record(position).map(|record| record.id);
             return;
         }
@@ -144,7 +147,7 @@ impl Model {
             timeline.record(*position).is_some_and(|record| record.evaluations.iter().any(|it| rule.describes(it)))
         };
         // A live view keeps following its cluster.
-        if !self.offers.past || shown.as_ref().is_some_and(evaluates) {
+        if self.run().is_live() || shown.as_ref().is_some_and(evaluates) {
             return;
         }
         if let Some(position) = (0..self.visible_records()).find(evaluates) {

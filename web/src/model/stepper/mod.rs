@@ -10,16 +10,15 @@ mod replay;
 mod tests;
 
 use quorumscope_core::record::Body;
-use quorumscope_core::types::{NodeId, RecordId};
+use quorumscope_core::types::{NodeId, RecordId, Time};
 use quorumscope_lab::presentation::paper::Paper;
 use quorumscope_lab::presentation::step::{Compared, ComparedEntries, RuleRow, Step, find};
 use strum::{EnumString, IntoStaticStr};
 
 use super::cursor::{CursorPosition, Marks};
-use super::lesson::Phase;
 use super::playing::SeekTarget;
 use super::selection::{Selection, Sheet};
-use super::{Effect, Model};
+use super::{Effect, Player};
 use crate::shared::Shared;
 use crate::words::stepper as words;
 use breakpoint::Occurrence;
@@ -74,6 +73,18 @@ pub enum Moment {
     After,
 }
 
+/// The steps that a screen lets the debugger show.
+#[derive(Clone, Copy, Default)]
+pub(super) enum StepAccess {
+    /// The screen has no debugger.
+    None,
+    /// The steps up to this time. A challenge hides everything after the last move.
+    Until(Time),
+    /// All steps, including those that the source has yet to compute.
+    #[default]
+    All,
+}
+
 /// The state of the debugger.
 #[derive(Default)]
 pub struct Stepper {
@@ -112,15 +123,14 @@ impl Stepper {
     }
 }
 
-impl Model {
-    /// The paper of the run's protocol, if the debugger is available. It would give away a lesson's answer.
+impl Player {
+    /// The paper of the run's protocol, if the debugger is available.
     #[must_use]
     pub fn paper(&self) -> Option<&'static Paper> {
-        let is_unanswered = self.learning.as_ref().is_some_and(|lesson| !matches!(lesson.phase, Phase::Answered(_)));
-        if is_unanswered || self.home.is_some() { None } else { self.cursor.view.protocol_name().paper() }
+        if matches!(self.step_access, StepAccess::None) { None } else { self.run().cursor.view.protocol_name().paper() }
     }
 
-    pub(super) fn on_step_action(&mut self, action: StepAction) -> Vec<Effect> {
+    pub(super) fn on_step_action(&mut self, action: StepAction) {
         match action {
             StepAction::Tab(tab) => self.stepper.tab = tab,
             StepAction::Row(row) => self.select_row(row),
@@ -140,10 +150,10 @@ impl Model {
             StepAction::Show(moment) => self.show_moment(moment),
             StepAction::Previous => self.previous_step(),
             StepAction::Next => self.run_until(None, Occurrence::Next),
-            StepAction::Cancel => self.goal = None,
-            StepAction::Replay => return self.start_replay().unwrap_or_default(),
+            StepAction::Cancel => self.run_mut().goal = None,
+            // Only the Laboratory can change its scenario.
+            StepAction::Replay => {}
         }
-        Vec::new()
     }
 
     fn select_row(&mut self, row: usize) {
@@ -156,11 +166,11 @@ impl Model {
     }
 
     fn is_loading(&self) -> bool {
-        self.awaited > 0 || self.opening.is_some() || matches!(self.goal, Some(SeekTarget::Place(_)))
+        self.run().awaited > 0 || self.is_computing() || matches!(self.run().goal, Some(SeekTarget::Place(_)))
     }
 
     /// Opens the debugger, and goes to the first hit of `rule` once the run has opened.
-    pub fn open_at_rule(&mut self, rule: &str) {
+    pub(super) fn open_at_rule(&mut self, rule: &str) {
         self.request_search(rule, Occurrence::First);
     }
 
@@ -177,7 +187,7 @@ impl Model {
         }
         let paper = if self.has_stepper() { self.paper() } else { None };
         let Some(paper) = paper else {
-            self.goal.take_if(|goal| matches!(goal, SeekTarget::Breakpoint(_)));
+            self.run_mut().goal.take_if(|goal| matches!(goal, SeekTarget::Breakpoint(_)));
             self.sheet.take_if(|sheet| *sheet == Sheet::Debugger);
             self.stepper = Stepper { tab: self.stepper.tab, ..Stepper::default() };
             return Vec::new();
@@ -192,7 +202,7 @@ impl Model {
         }
         let mut effects = self.follow_breakpoint();
         // The selected message may arrive after the last known record.
-        if self.selection.is_some() && self.challenges.screen.is_none() {
+        if self.selection.is_some() && self.step_limit().is_none() {
             effects.extend(self.prefetch());
         }
         effects
@@ -203,15 +213,20 @@ impl Model {
         matches!(self.sheet, Some(Sheet::Debugger | Sheet::Events))
     }
 
-    /// The number of records that the debugger may show. A challenge hides everything after the last move.
+    /// The time after which the screen hides all steps.
+    fn step_limit(&self) -> Option<Time> {
+        if let StepAccess::Until(end) = self.step_access { Some(end) } else { None }
+    }
+
+    /// The number of records that the debugger may show.
     fn visible_records(&self) -> u64 {
-        let timeline = &self.cursor.timeline;
-        self.challenges.game().map_or(timeline.len(), |game| timeline.position_at(game.attempt.last().end))
+        let timeline = &self.run().cursor.timeline;
+        self.step_limit().map_or(timeline.len(), |end| timeline.position_at(end))
     }
 
     /// The position of the step that a selection stands for.
     pub(super) fn position_of(&self, selection: Selection) -> Option<u64> {
-        let timeline = &self.cursor.timeline;
+        let timeline = &self.run().cursor.timeline;
         let record = match selection {
             Selection::Message(id, copy) => find::end_of_flight(timeline, id, copy)?,
             Selection::Record(id) => timeline.find(id)?,
@@ -221,7 +236,7 @@ impl Model {
     }
 
     fn refresh_step(&mut self) {
-        let source = Some((self.selection, self.cursor.marks.clone()));
+        let source = Some((self.selection, self.run().cursor.marks.clone()));
         if self.stepper.source == source {
             return;
         }
@@ -231,7 +246,7 @@ impl Model {
             self.stepper.clear_status();
         }
         let position = self.selection.and_then(|selection| self.position_of(selection));
-        let step = position.and_then(|position| Step::at(&mut self.cursor.timeline, position));
+        let step = position.and_then(|position| Step::at(&mut self.run_mut().cursor.timeline, position));
         let identity = |step: &Step| (step.id, step.rules.len());
         if step.as_ref().map(identity) != self.stepper.step.as_deref().map(identity) || self.stepper.row.is_none() {
             let preferred = &self.stepper.preferred;
@@ -255,7 +270,7 @@ impl Model {
             self.sheet = Some(Sheet::Debugger);
         }
         self.halt();
-        self.selection = self.cursor.timeline.record(position).map(|record| Selection::Record(record.id));
+        self.selection = self.run().cursor.timeline.record(position).map(|record| Selection::Record(record.id));
         self.stepper.source = None;
         self.stepper.row = None;
         self.refresh_step();
@@ -266,23 +281,26 @@ impl Model {
         let Some(step) = self.stepper.step.clone() else { return };
         self.halt();
         if moment == Moment::After {
-            return self.cursor.go_to(step.after, self.linger());
+            return self.go_to(step.after);
         }
         // A command takes effect after all events of its microsecond, so stop earlier to let the user drop the input.
-        let time_of = |position| self.cursor.timeline.record(position).map_or(0, |record| record.at.0);
+        let time_of = |position| self.run().cursor.timeline.record(position).map_or(0, |record| record.at.0);
         let time = time_of(step.before).saturating_sub(1).max(time_of(step.before.saturating_sub(1)));
-        self.cursor.go_back_to(CursorPosition { time: time as f64, position: Some(step.before) }, self.linger());
+        let linger = self.linger();
+        self.run_mut().cursor.go_back_to(CursorPosition { time: time as f64, position: Some(step.before) }, linger);
     }
 
     /// The cursor's position at the shown step; `None` if it is elsewhere.
     #[must_use]
     pub fn step_moment(&self) -> Option<Moment> {
         let step = self.stepper.step.as_ref()?;
-        if self.cursor.position == step.before {
-            let arrival = self.cursor.timeline.record(step.before)?.at;
-            return (self.cursor.time + 1.0 >= arrival.0 as f64).then_some(Moment::Before);
+        if self.run().cursor.position == step.before {
+            let arrival = self.run().cursor.timeline.record(step.before)?.at;
+            return (self.run().cursor.time + 1.0 >= arrival.0 as f64).then_some(Moment::Before);
         }
-        (step.after..=self.cursor.after_event(step.after)).contains(&self.cursor.position).then_some(Moment::After)
+        (step.after..=self.run().cursor.after_event(step.after))
+            .contains(&self.run().cursor.position)
+            .then_some(Moment::After)
     }
 
     /// The entries and votes to highlight. There are none while the picture shows other values than the rule read.
@@ -292,7 +310,7 @@ impl Model {
         if self.step_moment().is_some() {
             return Some(compared.clone());
         }
-        let view = &self.cursor.view;
+        let view = &self.run().cursor.view;
         let Selection::Message(id, copy) = self.drawn_selection()? else { return None };
         let is_unchanged = |entries: &ComparedEntries| {
             view.nodes.get(&entries.node).is_some_and(|node| node.term_at(entries.first) == entries.term)
@@ -309,7 +327,7 @@ impl Model {
             && let Some(message) = step.input.message
         {
             // The network may have duplicated the message.
-            let timeline = &self.cursor.timeline;
+            let timeline = &self.run().cursor.timeline;
             let mut copies = (0..u32::MAX).take_while(|copy| timeline.departure(message, *copy).is_some());
             let handled = copies.find(|copy| timeline.arrival(message, *copy) == Some(step.at));
             return Some(Selection::Message(message, handled.unwrap_or(0)));
@@ -321,7 +339,7 @@ impl Model {
     #[must_use]
     pub fn step_caption(&self) -> Option<String> {
         // The usual caption explains a violation.
-        if self.playing || !self.cursor.view.violations.is_empty() {
+        if self.playback.playing || !self.run().cursor.view.violations.is_empty() {
             return None;
         }
         Some(words::caption(self.stepper.step.as_ref()?, self.step_moment()?))
@@ -331,7 +349,7 @@ impl Model {
     #[must_use]
     pub fn unhandled_message(&self) -> Option<&'static str> {
         let (Some(Selection::Message(id, copy)), None) = (self.selection, &self.stepper.step) else { return None };
-        let timeline = &self.cursor.timeline;
+        let timeline = &self.run().cursor.timeline;
         let end = find::end_of_flight(timeline, id, copy).filter(|end| *end < self.visible_records());
         Some(match end.and_then(|end| timeline.record(end)) {
             Some(record) if matches!(record.body, Body::Dropped { .. }) => words::LOST,
@@ -355,7 +373,7 @@ impl Model {
     }
 
     /// Restores the debugger from the result of [`Self::stepper_link`]. Invalid parts are ignored.
-    pub fn open_stepper_link(&mut self, link: &str) {
+    pub(super) fn open_stepper_link(&mut self, link: &str) {
         let mut parts = link.split(';');
         let mut next = || parts.next().unwrap_or_default();
         let Ok(tab) = next().parse() else { return };

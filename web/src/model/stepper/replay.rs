@@ -12,7 +12,7 @@ use quorumscope_lab::presentation::step::StepInput;
 use quorumscope_lab::presentation::timeline::MarkKind;
 
 use super::Moment;
-use crate::model::{Effect, Model};
+use crate::model::{Effect, Laboratory, Player, Run};
 use crate::words::stepper as words;
 
 /// Identifies a step across two runs, whose records may have different ids.
@@ -32,16 +32,37 @@ pub(super) struct Replay {
     origin: Option<Anchor>,
 }
 
-impl Model {
+impl Laboratory {
     /// The switch of the selected rule and whether it is on, if the user may toggle it.
     #[must_use]
     pub fn step_switch(&self) -> Option<(Rule, bool)> {
-        let switch = self.stepper.selected()?.rule.switch?;
-        let is_movable =
-            self.has_switches() && self.display().is_none() && self.scenario.parsed()?.protocol.has(switch);
-        is_movable.then(|| (switch, !self.scenario.off().contains(&switch)))
+        let switch = self.player.stepper.selected()?.rule.switch?;
+        let is_movable = self.player.run().has_switches() && self.player.run().scenario.parsed()?.protocol.has(switch);
+        is_movable.then(|| (switch, !self.player.run().scenario.off().contains(&switch)))
     }
 
+    pub(in crate::model) fn start_replay(&mut self) -> Option<Vec<Effect>> {
+        // The cursor still belongs to the previous run.
+        if self.player.is_loading() {
+            return None;
+        }
+        let (switch, is_on) = self.step_switch()?;
+        let scenario = self.player.run().scenario.with_rule(switch, !is_on)?;
+        let step = self.player.stepper.step.as_ref()?;
+        let rule = self.player.stepper.selected()?.rule;
+        let here = Anchor { at: step.at, node: step.node, sender: step.input.sender, rule };
+        let target = match self.player.stepper.replay.origin {
+            Some(origin) if !is_on && origin.rule.name == rule.name => origin,
+            Some(_) | None => here,
+        };
+        self.player.stepper.replay = Replay { target: Some(target), origin: is_on.then_some(here) };
+        // `rerun` returns to the cursor's time.
+        self.player.run_mut().cursor.time = target.at.0 as f64;
+        Some(self.player.rerun(scenario))
+    }
+}
+
+impl Run {
     /// The time and the property of the run's first violation among the known records.
     #[must_use]
     pub fn first_violation(&self) -> Option<(Time, &str)> {
@@ -49,26 +70,12 @@ impl Model {
         let record = self.cursor.timeline.record(mark.position.checked_sub(1)?)?;
         if let Body::Violated { property, .. } = &record.body { Some((record.at, property)) } else { None }
     }
+}
 
-    pub(super) fn start_replay(&mut self) -> Option<Vec<Effect>> {
-        let (switch, is_on) = self.step_switch()?;
-        let scenario = self.scenario.with_rule(switch, !is_on)?;
-        let step = self.stepper.step.as_ref()?;
-        let rule = self.stepper.selected()?.rule;
-        let here = Anchor { at: step.at, node: step.node, sender: step.input.sender, rule };
-        let target = match self.stepper.replay.origin {
-            Some(origin) if !is_on && origin.rule.name == rule.name => origin,
-            Some(_) | None => here,
-        };
-        self.stepper.replay = Replay { target: Some(target), origin: is_on.then_some(here) };
-        // `rerun` returns to the cursor's time.
-        self.cursor.time = target.at.0 as f64;
-        Some(self.rerun(scenario))
-    }
-
+impl Player {
     pub(super) fn finish_replay(&mut self) {
         let Some(anchor) = self.stepper.replay.target.take() else { return };
-        let timeline = &self.cursor.timeline;
+        let timeline = &self.run().cursor.timeline;
         let mut same_step = None;
         let mut first_waived = None;
         for position in (0..timeline.position_at(anchor.at)).rev() {

@@ -10,12 +10,11 @@ use quorumscope_lab::protocols::ProtocolName;
 use super::*;
 use crate::document::Document;
 use crate::link;
-use crate::model::Action;
 use crate::model::challenge::ChallengeAction;
 use crate::model::guide::GuideAction;
-use crate::model::lesson::LessonAction;
 use crate::model::pair::{CompareWith, PairAction, Side};
 use crate::model::tests::Page;
+use crate::model::{Action, Model};
 use crate::scenarios::papers::{self, PAPER_RUNS};
 use crate::scene::motion::Pace;
 use crate::source::{Capabilities, Response};
@@ -36,28 +35,28 @@ fn at_rejection() -> Page {
 }
 
 fn step(page: &Page) -> Shared<Step> {
-    page.model.stepper.step.clone().expect("a step is shown")
+    page.model.player().stepper.step.clone().expect("a step is shown")
 }
 
 fn outcome(page: &Page) -> Option<RuleOutcome> {
-    page.model.stepper.selected().expect("a rule is selected").outcome
+    page.model.player().stepper.selected().expect("a rule is selected").outcome
 }
 
 #[test]
 fn breakpoint_stops_before_rejection() {
     let mut page = at_rejection();
     let first = step(&page);
-    assert_eq!((first.node, page.model.step_moment()), (NodeId(3), Some(Moment::Before)));
-    assert_eq!(page.model.stepper.selected().unwrap().values, "log[3].term = 1, prevLogTerm = 2");
+    assert_eq!((first.node, page.model.player().step_moment()), (NodeId(3), Some(Moment::Before)));
+    assert_eq!(page.model.player().stepper.selected().unwrap().values, "log[3].term = 1, prevLogTerm = 2");
     assert!(first.rules.iter().any(|row| row.rule.name == "append.store" && row.outcome.is_none()));
-    assert_eq!(page.model.compared().unwrap().entries.len(), 2);
+    assert_eq!(page.model.player().compared().unwrap().entries.len(), 2);
 
     page.run(Action::Step(StepAction::Go(Selection::Message(first.sent[0].id, 0))));
     assert_eq!(step(&page).node, NodeId(2));
     page.run(Action::Seek(900_000.0));
-    assert!(page.model.compared().is_none());
+    assert!(page.model.player().compared().is_none());
     page.run(Action::Step(StepAction::RunUntil(CHECK)));
-    let earlier = page.model.stepper.earlier_hit.expect("an earlier rejection is offered");
+    let earlier = page.model.player().stepper.earlier_hit.expect("an earlier rejection is offered");
     page.run(Action::Step(StepAction::Go(Selection::Record(earlier))));
     assert_eq!((step(&page).node, outcome(&page)), (first.node, Some(RuleOutcome::Failed)));
 }
@@ -78,26 +77,26 @@ fn previous_reverses_next() {
 #[test]
 fn replay_waives_check_and_returns() {
     let mut page = at_rejection();
-    let original = (page.model.scenario.clone(), page.model.cursor.place());
+    let original = (page.model.run().scenario.clone(), page.model.run().cursor.place());
     let at = step(&page).at;
     page.run(Action::Step(StepAction::Replay));
     assert_eq!((step(&page).at, outcome(&page)), (at, Some(RuleOutcome::Waived)));
-    assert!(page.model.first_violation().is_some());
+    assert!(page.model.run().first_violation().is_some());
     page.run(Action::Step(StepAction::Replay));
-    assert_eq!((page.model.scenario.clone(), page.model.cursor.place()), original);
-    assert_eq!((outcome(&page), page.model.first_violation()), (Some(RuleOutcome::Failed), None));
+    assert_eq!((page.model.run().scenario.clone(), page.model.run().cursor.place()), original);
+    assert_eq!((outcome(&page), page.model.run().first_violation()), (Some(RuleOutcome::Failed), None));
 }
 
 #[test]
 fn held_or_dropped_message_has_no_verdict() {
     let mut page = at_rejection();
     let message = step(&page).input.message.unwrap();
-    page.run(Action::Seek(page.model.cursor.time - 4_000.0));
+    page.run(Action::Seek(page.model.run().cursor.time - 4_000.0));
     page.run(Action::Select(Some(Selection::Message(message, 0))));
     assert_eq!(outcome(&page), Some(RuleOutcome::Failed));
     for (command, reason) in [(Command::Hold(message), words::NOT_DELIVERED), (Command::Drop(message), words::LOST)] {
         page.run(Action::Act(command));
-        assert_eq!(page.model.unhandled_message(), Some(reason));
+        assert_eq!(page.model.player().unhandled_message(), Some(reason));
     }
 }
 
@@ -106,25 +105,26 @@ fn breakpoint_without_hit_is_bounded() {
     let mut page = Page::open();
     page.run(Action::Open { scenario: "protocol = 'raft'\nnodes = 2\nuntil = '600s'".into(), at: Some(0.0) });
     page.run(Action::Step(StepAction::RunUntil("snapshot.term")));
-    let Model { cursor, stepper, .. } = &page.model;
+    let cursor = &page.model.run().cursor;
+    let stepper = &page.model.player().stepper;
     assert!(stepper.status.contains("does not reject anything"), "{}", stepper.status);
-    assert!(page.model.has_arrived() && cursor.time == 0.0 && (10e6..15e6).contains(&cursor.known));
+    assert!(page.model.run().has_arrived() && cursor.time == 0.0 && (10e6..15e6).contains(&cursor.known));
 }
 
 #[test]
 fn breakpoint_waits_for_live_records() {
     let page = at_rejection();
-    let mut earlier = page.model.cursor.records(u64::MAX);
+    let mut earlier = page.model.run().cursor.records(u64::MAX);
     let later = earlier.split_off(step(&page).position as usize);
     let mut live = Model::new(Capabilities::LIVE, Pace::Smooth);
     live.update(Action::Response(Response::Streamed { records: earlier, known: step(&page).at, wire_bytes: 0 }));
     live.update(Action::ToEnd);
     live.update(Action::Step(StepAction::RunUntil(CHECK)));
     live.update(Action::Act(Command::Heal));
-    assert!(live.awaits_breakpoint() && live.following);
+    assert!(live.player().awaits_breakpoint() && live.player().playback.following);
     live.update(Action::Response(Response::Streamed { records: later, known: Time(1_000_000), wire_bytes: 0 }));
-    assert_eq!(live.selection, page.model.selection);
-    assert!(!live.following && live.step_switch().is_none());
+    assert_eq!(live.player().selection, page.model.player().selection);
+    assert!(!live.player().playback.following && live.laboratory.step_switch().is_none());
 }
 
 #[test]
@@ -132,14 +132,11 @@ fn link_restores_step_and_tab() {
     let mut page = at_rejection();
     page.run(Action::Step(StepAction::Row(0)));
     page.run(Action::Step(StepAction::Tab(Tab::State)));
-    let opened = link::open(&link::make(&page.model, true).unwrap()).unwrap().unwrap();
     let mut other = Page::open();
-    other.run(Action::Return { scenario: opened.scenario, place: opened.cursor.unwrap() });
-    other.model.open_stepper_link(&opened.debugger);
-    other.run(Action::Frame(0.0));
-    assert!(opened.lecture);
+    other.navigate(&link::make(&page.model, true).unwrap());
+    assert!(other.model.preferences.lecture);
     assert_eq!(
-        (step(&other).id, other.model.stepper.row, other.model.stepper.tab),
+        (step(&other).id, other.model.player().stepper.row, other.model.player().stepper.tab),
         (step(&page).id, Some(0), Tab::State)
     );
 }
@@ -159,15 +156,15 @@ fn comparison_debugs_inspected_side() {
 #[test]
 fn lessons_and_challenges_hide_their_future() {
     let mut page = Page::open();
-    page.run(Action::Learn(LessonAction::Resume));
+    page.navigate("#learn");
     page.run(Action::Sheet(Some(Sheet::Debugger)));
-    assert_eq!(page.model.sheet, None);
+    assert_eq!(page.model.player().sheet, None);
 
     let (challenge, _) = challenges::link::open("#challenge=elect-n5").unwrap();
     page.run(Action::Challenge(ChallengeAction::Open(challenge, String::new())));
     page.run(Action::Sheet(Some(Sheet::Debugger)));
     page.run(Action::Step(StepAction::Next));
-    assert!(page.model.stepper.status.starts_with("There is no further step"));
+    assert!(page.model.player().stepper.status.starts_with("There is no further step"));
 }
 
 #[test]
@@ -192,12 +189,18 @@ fn rule_links_open_at_their_rules() {
     for run in &PAPER_RUNS {
         let mut page = Page::open();
         page.run(Action::Open { scenario: run.scenario.toml.into(), at: None });
-        let paper = page.model.paper().unwrap();
+        let paper = page.model.player().paper().unwrap();
         for rule in paper.rules().filter(|rule| papers::by_rule(paper.protocol, rule) == Some(run)) {
             page.run(Action::Step(StepAction::AllRules("")));
-            page.model.open_at_rule(&rule.name);
+            page.model.player_mut().open_at_rule(&rule.name);
             page.run(Action::Frame(0.0));
-            if !page.model.stepper.selected().is_some_and(|row| row.rule.name == rule.name && row.outcome.is_some()) {
+            if !page
+                .model
+                .player()
+                .stepper
+                .selected()
+                .is_some_and(|row| row.rule.name == rule.name && row.outcome.is_some())
+            {
                 missing.push((run.scenario.id, &rule.name));
             }
         }
@@ -211,7 +214,7 @@ fn stage_explains_first_rejection() {
     page.run(Action::Guide(GuideAction::Explain(2)));
     assert_eq!(step(&page).input.name, "the reply “AppendEntries matched 2”");
     page.run(Action::Step(StepAction::Replay));
-    assert_eq!((outcome(&page), page.model.stepper.status.as_str()), (Some(RuleOutcome::Waived), ""));
+    assert_eq!((outcome(&page), page.model.player().stepper.status.as_str()), (Some(RuleOutcome::Waived), ""));
 }
 
 #[test]
@@ -226,7 +229,7 @@ fn replay_reports_earlier_divergence() {
             page.run(Action::Step(StepAction::RunUntil(rule)));
         }
         page.run(Action::Step(StepAction::Replay));
-        assert_eq!(page.model.stepper.status, status);
+        assert_eq!(page.model.player().stepper.status, status);
     }
 }
 
@@ -251,8 +254,8 @@ fn step_marks_the_copy_that_it_handles() {
     let mut duplicates = 0;
     for _ in 0..40 {
         page.run(Action::Step(StepAction::Next));
-        if let Some(Selection::Message(id, copy)) = page.model.drawn_selection() {
-            assert_eq!(page.model.cursor.view.messages[&(id, copy)].arrives, Some(step(&page).at));
+        if let Some(Selection::Message(id, copy)) = page.model.player().drawn_selection() {
+            assert_eq!(page.model.run().cursor.view.messages[&(id, copy)].arrives, Some(step(&page).at));
             duplicates += copy;
         }
     }
@@ -266,6 +269,6 @@ fn hard_challenge_debugs_message_of_earlier_turn() {
     page.run(Action::Challenge(ChallengeAction::Open(challenge, moves.to_owned())));
     page.run(Action::Sheet(Some(Sheet::Debugger)));
     page.run(Action::Step(StepAction::Previous));
-    page.run(Action::Select(page.model.drawn_selection()));
-    assert_eq!(page.model.step_moment(), Some(Moment::Before));
+    page.run(Action::Select(page.model.player().drawn_selection()));
+    assert_eq!(page.model.player().step_moment(), Some(Moment::Before));
 }

@@ -1,0 +1,487 @@
+//! Tests of links, Back and undo across screens, with the real engine and a session history in memory.
+
+use std::collections::VecDeque;
+
+use quorumscope_core::record::Command;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::scenario::share::{self, ShareLink};
+use quorumscope_lab::scenario::{Run, Scenario};
+use quorumscope_lab::view::Liveness;
+
+use super::*;
+use crate::keys;
+use crate::lessons::{self, Lesson};
+use crate::model::cursor::instant;
+use crate::model::home::{Fault, HomeAction};
+use crate::model::pair::CompareWith;
+use crate::model::selection::{Selection, Sheet};
+use crate::model::speed::Speed;
+use crate::scene::motion::Pace;
+use crate::source::file::Trace;
+use crate::source::simulation::Engine;
+use crate::source::{Capabilities, Request, Response};
+use crate::sweep;
+use crate::words::notice;
+
+#[derive(Default)]
+struct MemoryHistory {
+    earlier: Vec<String>,
+    current: String,
+}
+
+impl History for MemoryHistory {
+    fn fragment(&self) -> String {
+        self.current.clone()
+    }
+
+    fn set_fragment(&mut self, fragment: &str, is_new_entry: bool) {
+        let fragment = if fragment == "#" { "" } else { fragment };
+        let previous = core::mem::replace(&mut self.current, fragment.to_owned());
+        if is_new_entry {
+            self.earlier.push(previous);
+        }
+    }
+}
+
+/// A browser tab. It connects the model, the URL and the engine as `App` does.
+struct Tab {
+    model: Model,
+    address: Address<MemoryHistory>,
+    engine: Engine,
+    /// The requests that the engine has not handled yet.
+    requests: VecDeque<Request>,
+    responses: VecDeque<Response>,
+    /// Whether requests wait for [`Self::settle`], as if the engine were slow.
+    is_slow: bool,
+}
+
+impl Tab {
+    fn load(fragment: &str) -> Self {
+        let mut tab = Self {
+            model: Model::new(Capabilities::SIMULATION, Pace::Smooth),
+            address: Address::default(),
+            engine: Engine::default(),
+            requests: VecDeque::new(),
+            responses: VecDeque::new(),
+            is_slow: false,
+        };
+        tab.address.history.set_fragment(fragment, false);
+        tab.on_url_change();
+        tab
+    }
+
+    fn url(&self) -> &str {
+        &self.address.history.current
+    }
+
+    fn follow(&mut self, fragment: &str) {
+        if self.url() != fragment {
+            self.address.history.set_fragment(fragment, true);
+            self.on_url_change();
+        }
+    }
+
+    fn back(&mut self) {
+        let history = &mut self.address.history;
+        history.current = history.earlier.pop().expect("there is an earlier entry");
+        self.on_url_change();
+    }
+
+    fn on_url_change(&mut self) {
+        let route = self.address.read(&self.model);
+        let effects = self.address.open(&mut self.model, route);
+        self.finish(effects);
+    }
+
+    fn run(&mut self, action: Action) {
+        self.address.before_action(&self.model, &action);
+        let effects = self.model.update(action);
+        self.finish(effects);
+    }
+
+    /// Sends the command of a key.
+    fn press(&mut self, name: &str, value: &str) {
+        if let Some(keys::Command::Do(action)) = keys::command(name, value, &self.model) {
+            self.run(action);
+        }
+    }
+
+    fn finish(&mut self, effects: Vec<Effect>) {
+        self.perform(effects);
+        if !self.is_slow {
+            self.settle();
+        }
+    }
+
+    fn perform(&mut self, effects: Vec<Effect>) {
+        for effect in effects {
+            if let Effect::Send(request) = effect {
+                self.requests.push_back(request);
+            }
+        }
+        self.address.sync(&self.model);
+    }
+
+    /// Lets the engine handle all requests.
+    fn settle(&mut self) {
+        while let Some(request) = self.requests.pop_front() {
+            self.engine.handle(request, &mut |response| self.responses.push_back(response));
+            while let Some(response) = self.responses.pop_front() {
+                let effects = self.model.update(Action::Response(response));
+                self.perform(effects);
+            }
+        }
+    }
+
+    fn liveness(&self) -> Vec<Liveness> {
+        self.model.run().cursor.view.nodes.values().map(|node| node.liveness).collect()
+    }
+
+    fn error(&self) -> Option<&str> {
+        self.model.player().notice.as_ref().filter(|notice| notice.bad).map(|notice| notice.text.as_str())
+    }
+}
+
+/// A run that is cheap to compute.
+fn tiny(seed: u64) -> Scenario {
+    let text = format!("name = 'Tiny {seed}'\nprotocol = 'raft'\nnodes = 3\nseed = {seed}\nuntil = '20ms'");
+    Scenario::from_toml(&text).expect("a valid scenario")
+}
+
+fn tiny_link() -> String {
+    share::encode(&ShareLink::to(tiny(1)))
+}
+
+/// A lesson that is cheap to compute.
+fn tiny_lesson() -> Lesson {
+    let text = "name = 'Alone'\nprotocol = 'raft'\nnodes = 1\nstep = [{ at = '1ms', expect = { leaders = 0 } }]\n\
+                [[page]]\nat = '0ms'\ntext = 'One node.'\nask = 'How many lead?'\nwhy = 'None.'\n\
+                choices = [{ say = 'None', at = '5ms', leaders = 0 }, { say = 'Two', at = '5ms', leaders = 2 }]";
+    Lesson::read(text).expect("a valid lesson")
+}
+
+fn tiny_trace() -> Trace {
+    let mut run = Run::new(&tiny(9)).expect("it runs");
+    run.run_to_end();
+    Trace { file: "tiny.qs-trace".into(), scenario: tiny(9).to_toml(), records: run.take_records() }
+}
+
+fn crash(node: u32) -> Action {
+    Action::Act(Command::Crash(NodeId(node)))
+}
+
+#[test]
+fn only_edits_update_url_immediately() {
+    let mut tab = Tab::load(&tiny_link());
+    tab.run(Action::Seek(4_000.0));
+    assert_eq!(tab.url(), tiny_link());
+    tab.address.on_timer(&tab.model);
+    assert_ne!(tab.url(), tiny_link());
+    for edit in [crash(1), Action::Undo, Action::Views(Views::Log)] {
+        let before = tab.url().to_owned();
+        tab.run(edit.clone());
+        assert_ne!(tab.url(), before, "{edit:?}");
+    }
+}
+
+#[test]
+fn undo_after_lesson_restores_laboratory_run() {
+    let mut tab = Tab::load("#scenario=three");
+    tab.press("number", "2");
+    tab.press("crash", "");
+    tab.follow("#learn=stale-read");
+    assert!(!tab.model.player().can_undo());
+    tab.follow("#laboratory");
+    assert_eq!(tab.liveness(), [Liveness::Up, Liveness::Crashed, Liveness::Up]);
+    tab.press("undo", "");
+    assert_eq!(tab.liveness(), [Liveness::Up; 3]);
+    assert!(!tab.model.player().can_undo());
+}
+
+#[test]
+fn navigation_ends_blank_screen() {
+    let mut tab = Tab::load("");
+    tab.follow("#laboratory");
+    tab.press("lecture", "");
+    tab.press("blank", "");
+    assert!(tab.model.blank);
+    tab.back();
+    assert!(tab.model.home().is_some() && !tab.model.blank);
+    tab.follow("#laboratory");
+    assert!(tab.model.is_laboratory() && !tab.model.blank);
+    assert_eq!(tab.liveness().len(), 5);
+}
+
+#[test]
+fn back_to_laboratory_link_opens_first_scenario() {
+    let mut tab = Tab::load("#laboratory");
+    tab.follow(&tiny_link());
+    tab.back();
+    assert_eq!(tab.model.name(), crate::scenarios::first().title);
+}
+
+#[test]
+fn lesson_continues_in_laboratory_above_its_run() {
+    let mut tab = Tab::load(&tiny_link());
+    tab.run(crash(2));
+    tab.follow(&lessons::link::make(&tiny_lesson(), 0));
+    tab.run(Action::Learn(LessonAction::Leave));
+    assert!(tab.model.is_laboratory() && tab.url().starts_with(share::PREFIX));
+    assert_eq!(tab.liveness(), [Liveness::Up]);
+    tab.run(Action::Undo);
+    assert_eq!(tab.liveness(), [Liveness::Up, Liveness::Crashed, Liveness::Up]);
+}
+
+#[test]
+fn first_screen_faults_are_undone_before_laboratory_run() {
+    let mut tab = Tab::load(&tiny_link());
+    tab.follow("");
+    tab.run(Action::Home(HomeAction::Inject(Fault::Toggle(NodeId(2)))));
+    tab.follow("#laboratory");
+    assert_eq!(tab.liveness()[1], Liveness::Crashed);
+    tab.run(Action::Undo);
+    assert_eq!(tab.liveness(), [Liveness::Up; 5]);
+    tab.run(Action::Undo);
+    assert_eq!(tab.liveness(), [Liveness::Up; 3]);
+    assert!(!tab.model.player().can_undo());
+}
+
+#[test]
+fn watched_first_screen_leaves_nothing_to_undo() {
+    for next in ["#laboratory".to_owned(), tiny_link()] {
+        let mut tab = Tab::load("");
+        tab.run(Action::Home(HomeAction::Start(ProtocolName::Paxos)));
+        tab.follow(&next);
+        assert!(tab.model.is_laboratory() && !tab.model.player().can_undo(), "{next}");
+    }
+}
+
+#[test]
+fn reload_keeps_first_screen_protocol() {
+    let mut tab = Tab::load("");
+    assert_eq!(tab.url(), "");
+    tab.run(Action::Home(HomeAction::Start(ProtocolName::Paxos)));
+    assert_eq!(tab.url(), "#protocol=paxos");
+    let reloaded = Tab::load(tab.url());
+    assert_eq!(reloaded.model.home().map(|home| home.view.protocol_name()), Some(ProtocolName::Paxos));
+    tab.run(Action::Home(HomeAction::Start(ProtocolName::Raft)));
+    assert_eq!(tab.url(), "");
+    assert!(tab.address.history.earlier.is_empty());
+}
+
+/// Each link opens the same content with the option before and after it, and a reload keeps both.
+#[test]
+fn lecture_option_combines_with_every_link() {
+    let mut compared = Tab::load(&tiny_link());
+    compared.run(crash(1));
+    compared.run(Action::Pair(PairAction::Open(CompareWith::Before)));
+    let links = [
+        "#",
+        "#protocol=paxos",
+        "#laboratory",
+        "#scenario=three",
+        "#scenario=three&rule=vote.grant",
+        "#without=raft.majority-quorum",
+        &tiny_link(),
+        compared.url(),
+        "#learn",
+        "#learn=stale-read/2",
+        "#challenges",
+        "#challenge=two-leaders/partition.n1",
+    ];
+    for link in links {
+        let plain = Tab::load(link);
+        assert!(!plain.model.preferences.lecture, "{link}");
+        let expected = link::make(&plain.model, true);
+        for fragment in [format!("{link}&lecture"), format!("#lecture&{}", &link[1..])] {
+            let tab = Tab::load(&fragment);
+            assert!(tab.model.preferences.lecture && link::parse(tab.url()).lecture, "{fragment}");
+            assert_eq!((tab.error(), link::make(&tab.model, true)), (None, expected.clone()), "{fragment}");
+        }
+    }
+    for fragment in ["#live&lecture", "#lecture&live", "#live=main&lecture&token=abc"] {
+        assert!(matches!(link::parse(fragment), Route { target: Target::Live(_), lecture: true }), "{fragment}");
+    }
+}
+
+#[test]
+fn invalid_link_shows_one_reason_and_keeps_run() {
+    let mut tab = Tab::load(&tiny_link());
+    for (fragment, reason) in [
+        ("#nowhere", notice::UNKNOWN_ADDRESS),
+        ("#nowhere&lecture", notice::UNKNOWN_ADDRESS),
+        ("#scenario=none&loud", notice::UNKNOWN_ADDRESS),
+        ("#scenario=three&loud", notice::UNKNOWN_OPTION),
+        ("#learn&challenges", notice::UNKNOWN_OPTION),
+        ("#challenges&rule=vote.grant", notice::UNKNOWN_OPTION),
+        ("#laboratory&token=abc", notice::UNKNOWN_OPTION),
+    ] {
+        tab.follow(fragment);
+        assert_eq!(tab.error(), Some(notice::and(reason, notice::GOES_ON).as_str()), "{fragment}");
+        assert!(tab.model.name() == "Tiny 1" && !tab.model.player().can_undo(), "{fragment}");
+    }
+    tab.follow("#protocol=zab");
+    assert!(tab.error().is_some_and(|error| error.contains("zab")), "{:?}", tab.error());
+}
+
+fn choose<T: Clone>(rng: &mut Rng, items: &[T]) -> T {
+    items[rng.below(items.len() as u64) as usize].clone()
+}
+
+/// Generates an action in the Laboratory.
+fn generate_edit(rng: &mut Rng) -> Action {
+    let node = NodeId(choose(rng, &[1, 2, 3]));
+    let side = choose(rng, &Side::BOTH);
+    let rule = Rule::named("raft.majority-quorum").expect("a rule");
+    match rng.below(16) {
+        0..=2 => Action::Act(Command::Crash(node)),
+        3 => Action::Act(Command::Restart(node)),
+        4 | 5 => Action::Undo,
+        6 => Action::Redo,
+        7 | 8 => Action::Seek(rng.below(20_000) as f64),
+        9 => Action::Open { scenario: tiny(rng.below(3)).into(), at: Some(0.0) },
+        10 => Action::Pair(PairAction::Open(CompareWith::Rule(rule))),
+        11 => Action::Pair(choose(rng, &[PairAction::Inspect(side), PairAction::Keep(side)])),
+        12 => Action::Views(choose(rng, &[Views::Both, Views::Lanes, Views::Log])),
+        13 => Action::Select(Some(Selection::Node(node))),
+        14 => Action::Note(format!("Watch {node}")),
+        _ => Action::Trace(tiny_trace()),
+    }
+}
+
+/// Generates an action on another screen. Each would change the Laboratory if it reached that.
+fn generate_distraction(rng: &mut Rng) -> Action {
+    let actions = [
+        Action::Undo,
+        Action::Redo,
+        Action::TogglePlay,
+        Action::Frame(50.0),
+        Action::Seek(3_000.0),
+        Action::Speed(Speed::REAL),
+        Action::Views(Views::Round),
+        Action::Sheet(Some(Sheet::Debugger)),
+        Action::Select(Some(Selection::Node(NodeId(1)))),
+        Action::Note("Elsewhere".into()),
+        Action::Blank(true),
+        Action::Learn(LessonAction::Predict(0)),
+        Action::Challenge(ChallengeAction::Hint),
+        Action::Home(HomeAction::Inject(Fault::CrashLeader)),
+    ];
+    choose(rng, &actions)
+}
+
+/// Visits up to three other screens, and returns by Back or by the header's link. Returns whether it used Back.
+fn make_excursion(tab: &mut Tab, rng: &mut Rng, lesson: &str) -> bool {
+    for _ in 0..=rng.below(3) {
+        // The first screen and the challenge take the longest to compute.
+        let fragment = match rng.below(16) {
+            0 => "",
+            1 => "#challenge=split-vote",
+            2..=7 => "#challenges",
+            8 => "#challenge=missing",
+            _ => lesson,
+        };
+        tab.follow(fragment);
+        for _ in 0..rng.below(4) {
+            if rng.below(2) == 0 {
+                tab.settle();
+            }
+            tab.run(generate_distraction(rng));
+        }
+        if rng.below(2) == 0 {
+            tab.address.on_timer(&tab.model);
+        }
+    }
+    if rng.below(2) == 0 {
+        tab.settle();
+    }
+
+    // The header's link would continue the first screen's run, if that has the visitor's faults.
+    let uses_back = rng.below(2) == 0 || tab.model.home().is_some_and(Home::has_visitor_faults);
+    if uses_back {
+        while !tab.model.is_laboratory() {
+            tab.back();
+        }
+    } else {
+        tab.follow("#laboratory");
+    }
+    uses_back
+}
+
+/// Whether a command has the same result in both tabs. The page offers none for a trace file. A command drops the later
+/// commands, unless the run has been computed from its text since then, as after an undo or an excursion.
+fn accepts_command(tab: &Tab) -> bool {
+    let player = tab.model.player();
+    let now = instant(player.run().cursor.time);
+    let runs = player.both().unwrap_or([player.run(); 2]);
+    runs.iter().all(|run| run.file().is_none() && run.scenario.steps().iter().all(|step| step.at <= now))
+}
+
+/// Asserts that both tabs show the same Laboratory.
+fn assert_same(tab: &Tab, reference: &Tab, seed: u64) {
+    let describe = |tab: &Tab| {
+        let player = tab.model.player();
+        let run = player.run();
+        (
+            (run.scenario.text().to_owned(), run.file().map(str::to_owned), run.cursor.place(), tab.liveness()),
+            player
+                .pair()
+                .map(|pair| (pair.inspected, pair.other.scenario.text().to_owned(), pair.other.cursor.place())),
+            (player.can_undo(), player.can_redo(), player.is_computing()),
+            (player.views, player.sheet, player.selection, player.note.clone(), player.playback.speed),
+            (tab.model.is_laboratory(), tab.model.blank, player.playback.playing),
+        )
+    };
+    assert_eq!(describe(tab), describe(reference), "seed {seed}");
+    assert!(*tab.model.run().cursor.view == *reference.model.run().cursor.view, "seed {seed}");
+}
+
+/// The reference makes the same edits, but never leaves the Laboratory. Half of the excursions begin before the engine
+/// has responded to the last edit.
+#[test]
+fn laboratory_survives_generated_excursions() {
+    let lesson = lessons::link::make(&tiny_lesson(), 0);
+    let mut by_back = 0;
+    let mut with_pair = 0;
+    let mut with_trace = 0;
+    let mut undone = 0;
+    for seed in sweep::seeds(0..1_000) {
+        let mut rng = Rng::new(seed, 0);
+        let mut tab = Tab::load(&tiny_link());
+        let mut reference = Tab::load(&tiny_link());
+        tab.is_slow = true;
+        for _ in 0..8 {
+            let edit = generate_edit(&mut rng);
+            if matches!(edit, Action::Act(_)) && !accepts_command(&reference) {
+                continue;
+            }
+            reference.run(edit.clone());
+            tab.run(edit);
+            if rng.below(2) == 0 {
+                tab.settle();
+            }
+            if rng.below(4) == 0 {
+                by_back += u32::from(make_excursion(&mut tab, &mut rng, &lesson));
+                with_pair += u32::from(reference.model.player().pair().is_some());
+                with_trace += u32::from(reference.model.run().file().is_some());
+            }
+            tab.settle();
+            assert_same(&tab, &reference, seed);
+        }
+
+        // Walk through the whole undo history: that of a comparison first, and then the one below it.
+        while reference.model.player().can_undo() || reference.model.player().pair().is_some() {
+            let can_undo = reference.model.player().can_undo();
+            let action = if can_undo { Action::Undo } else { Action::Pair(PairAction::Keep(Side::A)) };
+            reference.run(action.clone());
+            tab.run(action);
+            tab.settle();
+            assert_same(&tab, &reference, seed);
+            undone += 1;
+        }
+    }
+    let counts = [by_back, with_pair, with_trace, undone];
+    assert!(!sweep::is_whole() || counts.iter().all(|count| *count >= 100), "{counts:?}");
+}

@@ -1,0 +1,208 @@
+//! The Laboratory: a player with an editor, a counterexample search and a live view.
+//!
+//! `editor`, `breaking`, `captions`, `extensions`, `guide` and `live` add their methods to [`Laboratory`].
+
+use quorumscope_core::types::Time;
+
+use super::breaking::SearchState;
+use super::cursor::CursorPosition;
+use super::editor::Editor;
+use super::live::LiveState;
+use super::pair::PairAction;
+use super::selection::{Sheet, Views};
+use super::speed::Speed;
+use super::stepper::{StepAccess, StepAction};
+use super::{Action, Effect, Notice, Origin, Player, Preferences};
+use crate::document::Document;
+use crate::link::LinkContent;
+use crate::scenarios::{self, papers};
+use crate::source::file::Trace;
+use crate::source::{Capabilities, Request, Response};
+use crate::words::notice;
+
+/// The state of the Laboratory.
+#[derive(Default)]
+pub struct Laboratory {
+    /// The runs, their undo history and the side panel. Suspended while another screen is shown.
+    pub player: Player,
+    /// The scenario editor.
+    pub editor: Editor,
+    /// The counterexample search and its result.
+    pub(super) breaking: SearchState,
+    pub(super) live: LiveState,
+}
+
+impl Laboratory {
+    /// Creates a Laboratory without a run. It follows a live cluster as soon as the records arrive.
+    pub(super) fn new(offers: Capabilities) -> Self {
+        let mut laboratory = Self::default();
+        if !offers.past {
+            let player = &mut laboratory.player;
+            player.run_mut().origin = Origin::Live(offers);
+            player.playback.playing = true;
+            player.playback.following = true;
+            player.playback.speed = Speed::REAL;
+        }
+        laboratory
+    }
+
+    /// Whether the page steps through a pinned violation by its captions.
+    #[must_use]
+    pub fn shows_counterexample(&self) -> bool {
+        self.pin().is_some() && self.player.pair().is_none()
+    }
+
+    /// Whether a board or a log fits below the ring. A counterexample has its logs next to the nodes instead.
+    #[must_use]
+    pub fn has_both(&self, preferences: &Preferences) -> bool {
+        !self.shows_counterexample() && self.player.fits_both(preferences)
+    }
+
+    /// The views that the stage shows. If only one fits, a paper's logs take precedence over the cluster.
+    pub(super) fn shown_views(&self, preferences: &Preferences) -> Views {
+        let is_about_logs = self.paper_run().is_some() && self.player.board_kind().is_none();
+        self.player.shown_views(self.has_both(preferences), if is_about_logs { Views::Log } else { Views::Ring })
+    }
+
+    /// The first suggestion, while the run is still paused at its opening moment.
+    #[must_use]
+    pub fn first_suggestion(&self) -> Option<&'static str> {
+        let playback = &self.player.playback;
+        let cursor = &self.player.run().cursor;
+        if playback.playing || playback.key != Some(cursor.time) || self.paper_run().is_some() {
+            return None;
+        }
+        scenarios::by_name(&cursor.view.name)?.tries.first().copied()
+    }
+
+    /// Whether a check or an expectation has failed by the time of the cursor. A live cluster has no checks.
+    #[must_use]
+    pub fn has_failed_check(&self) -> bool {
+        let run = self.player.run();
+        // The expectations of a built-in scenario describe its script, from which the user is invited to depart.
+        let is_unexpected = scenarios::by_name(run.scenario.name()).is_none() && run.verdicts().contains(&Some(false));
+        let has_failed = !run.cursor.view.violations.is_empty() || is_unexpected;
+        has_failed && !run.is_live() && !self.player.is_computing()
+    }
+
+    pub(super) fn reduce(&mut self, action: Action, preferences: &Preferences) -> Vec<Effect> {
+        let is_live = self.player.run().is_live();
+        match action {
+            Action::Frame(elapsed_ms) => return self.frame(elapsed_ms, preferences),
+            Action::ToggleDemoClient => self.toggle_demo_client(),
+            Action::ToEnd if is_live => self.return_to_present(),
+            Action::Break(action) => return self.on_search_action(action),
+            Action::Edit(action) => self.edit(action, preferences),
+            Action::Step(StepAction::Replay) => return self.start_replay().unwrap_or_default(),
+            Action::RunAgain => {
+                let run = self.player.run();
+                return self.open(run.scenario.prolonged(), Some(run.cursor.place()));
+            }
+            Action::Extension(extension, is_on) => return self.switch_extension(extension, is_on),
+            Action::Guide(action) => return self.on_guide_action(action),
+            Action::Pair(action) => return self.player.on_pair_action(action),
+            Action::Response(Response::Streamed { records, known, wire_bytes }) => {
+                self.on_live_records(records, known, wire_bytes, preferences);
+            }
+            Action::Response(Response::Acted { at, .. }) if is_live => self.on_live_command_applied(at),
+            // These are the steps of an older scenario.
+            Action::Response(Response::Steps(_)) if self.editor.is_ahead() => {}
+            action => {
+                if let Action::Response(Response::Acted { at, .. }) = action {
+                    self.notify_replaced_future(at);
+                }
+                let effects = self.player.reduce(action);
+                if is_live && matches!(effects[..], [Effect::Send(Request::Act { .. })]) {
+                    self.on_live_command_sent();
+                }
+                return effects;
+            }
+        }
+        Vec::new()
+    }
+
+    fn frame(&mut self, elapsed_ms: f64, preferences: &Preferences) -> Vec<Effect> {
+        let Some(frame_ms) = self.player.begin_frame(elapsed_ms) else { return Vec::new() };
+        if self.player.playback.following {
+            return self.follow_stream(elapsed_ms, preferences);
+        }
+        let time = self.player.time_after(frame_ms, false);
+        let time = self.paced_by_captions(time, frame_ms);
+        let time = self.pause_at_stage(time);
+        self.player.end_frame(time)
+    }
+
+    /// Offers to undo the user's command at `at` if it replaces events that the timeline shows.
+    fn notify_replaced_future(&mut self, at: Time) {
+        let has_future = self.player.run().cursor.marks.marks.iter().any(|mark| mark.at > at);
+        if self.player.history.acting.is_some() && has_future {
+            self.player.notice = Some(Notice { text: notice::FUTURE_REPLACED.into(), bad: false, undo: true });
+        }
+    }
+
+    /// Opens a scenario at `place`, or else at its key moment. Undo returns to the previous run.
+    pub(super) fn open(&mut self, scenario: Document, place: Option<CursorPosition>) -> Vec<Effect> {
+        if place.is_none() {
+            self.choose_views(&scenario);
+        }
+        self.editor.logs = None;
+        self.player.open(scenario, place)
+    }
+
+    /// Opens the run of a link, with its views, its note, its comparison and its debugger.
+    pub(super) fn open_link(&mut self, link: LinkContent) -> Vec<Effect> {
+        let mut effects = self.open(link.scenario, link.cursor);
+        let player = &mut self.player;
+        if let Some((other, side)) = link.pair {
+            effects.extend(player.on_pair_action(PairAction::Beside(other, side)));
+        }
+        player.views = link.views;
+        player.note = link.note;
+        player.open_stepper_link(&link.debugger);
+        if let Some(rule) = link.breakpoint {
+            player.open_at_rule(&rule);
+        }
+        if link.other_engine {
+            player.report_error(notice::OTHER_ENGINE.into());
+        }
+        effects
+    }
+
+    pub(super) fn open_trace(&mut self, trace: Trace, is_wide: bool) {
+        // The description names the file, and says why its run accepts no actions.
+        if is_wide {
+            self.player.sheet = Some(Sheet::About);
+        }
+        self.player.show_trace(trace);
+    }
+
+    /// Selects the conventional diagram for a built-in scenario's protocol, unless the user has chosen other views.
+    /// A paper's run always opens in the view of its figure.
+    fn choose_views(&mut self, next: &Document) {
+        let usual = |document: &Document| {
+            if let Some(run) = papers::by_title(document.name()) {
+                return Views::named(run.view);
+            }
+            let is_built = scenarios::by_name(document.name()).is_some();
+            let by_phase = document.parsed().is_some_and(|scenario| scenario.protocol.presentation().by_phase);
+            if is_built && by_phase { Views::Round } else { Views::Both }
+        };
+        if self.player.views == usual(&self.player.run().scenario) || papers::by_title(next.name()).is_some() {
+            self.player.views = usual(next);
+        }
+    }
+
+    /// Continues the run of the first screen's `player`. Undo leads through its faults to the Laboratory's own run.
+    pub(super) fn adopt(&mut self, mut player: Player) {
+        player.inherit_history(&mut self.player);
+        player.step_access = StepAccess::All;
+        self.editor.logs = None;
+        self.player = player;
+    }
+
+    /// Stops all work before another screen uses the source.
+    pub(super) fn suspend(&mut self) {
+        self.breaking.cancel();
+        self.player.suspend();
+    }
+}

@@ -1,0 +1,296 @@
+//! The player, which shows one run or two and lets the user move through them.
+//!
+//! Every screen has its own. `playing` handles playback and the cursor, `edits` handles commands and undo, `responses`
+//! handles the source's responses, and `pair` handles the second run.
+//!
+//! All players share the source. The one that is shown has the engines, and passes them on in a [`Handover`].
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::presentation::view_model;
+use quorumscope_lab::protocols::ProtocolName;
+
+use super::breaking::SearchAction;
+use super::debugger::Debugger;
+use super::edits::UndoHistory;
+use super::menu::MenuPage;
+use super::pair::{Comparisons, Pair, Runs, Side};
+use super::playing::Playback;
+use super::selection::{Selection, Sheet, Tool, Views};
+use super::stepper::{StepAccess, Stepper};
+use super::zoom::Zoom;
+use super::{Action, Computing, Effect, Notice, Preferences, Run};
+use crate::scene::motion::Micros;
+use crate::source::Response;
+use crate::words;
+
+/// The minimum interval between screen reader announcements, in milliseconds.
+const NARRATION_MS: f64 = 1_500.0;
+
+/// The runs of a screen, and the state of the controls that act on them.
+#[derive(Default)]
+pub struct Player {
+    pub(super) runs: Runs,
+    /// The state of playback.
+    pub playback: Playback,
+    pub(super) history: UndoHistory,
+    pub(super) comparisons: Comparisons,
+    /// The number of runs that the page has opened so far. Used as a key so that forms reset with each run.
+    pub run_number: u32,
+    /// The views on the stage.
+    pub views: Views,
+    pub(super) zoom: Zoom,
+    /// The tool that a click on the stage uses.
+    pub tool: Tool,
+    /// The selection, which the inspector shows.
+    pub selection: Option<Selection>,
+    /// The open page of the selection's menu.
+    pub(super) menu_page: MenuPage,
+    /// The content of the side panel. `None` while it is closed.
+    pub sheet: Option<Sheet>,
+    /// The node table and the event list.
+    pub debugger: Debugger,
+    /// The protocol debugger.
+    pub stepper: Stepper,
+    pub(super) step_access: StepAccess,
+    /// The note attached to a share link.
+    pub note: String,
+    /// The temporary notice.
+    pub notice: Option<Notice>,
+    /// The text for screen readers.
+    pub narration: String,
+}
+
+/// The state of the source, which the next player needs in order to ignore the responses to the previous one.
+pub(super) struct Handover {
+    awaited: u32,
+    run_number: u32,
+    comparison: u32,
+    has_second_engine: bool,
+}
+
+impl Player {
+    /// The run that the inspector shows.
+    #[must_use]
+    pub fn run(&self) -> &Run {
+        let (Runs::One(run) | Runs::Two(run, _)) = &self.runs;
+        run
+    }
+
+    /// The run that the inspector shows.
+    pub fn run_mut(&mut self) -> &mut Run {
+        self.runs.inspected_mut()
+    }
+
+    /// The other run of a side-by-side comparison.
+    #[must_use]
+    pub fn pair(&self) -> Option<&Pair> {
+        if let Runs::Two(_, pair) = &self.runs { Some(pair) } else { None }
+    }
+
+    /// The requested run, while it is not shown yet. The stage then shows another run, or nothing.
+    #[must_use]
+    pub fn computing(&self) -> Option<Computing> {
+        let (name, until) = self.playback.opening.as_ref()?;
+        Some(Computing { name: name.clone(), known: self.run().cursor.known, until: *until })
+    }
+
+    /// Whether a requested run is not shown yet.
+    #[must_use]
+    pub fn is_computing(&self) -> bool {
+        self.playback.opening.is_some()
+    }
+
+    /// The name of the board, if either run has one.
+    #[must_use]
+    pub fn board_kind(&self) -> Option<&'static str> {
+        view_model::board_kind(&self.run().cursor.view)
+            .or_else(|| view_model::board_kind(&self.pair()?.other.cursor.view))
+    }
+
+    /// Whether a board or a log fits below the ring. HotStuff's single row of blocks also fits in lecture mode.
+    pub(super) fn fits_both(&self, preferences: &Preferences) -> bool {
+        let is_one_chain = self.pair().is_none() && self.run().cursor.view.protocol_name() == ProtocolName::HotStuff;
+        preferences.has_two || (preferences.lecture && is_one_chain)
+    }
+
+    /// The views that the stage shows. Unless `has_both` is set, `single` replaces [`Views::Both`].
+    pub(super) fn shown_views(&self, has_both: bool, single: Views) -> Views {
+        let views = self.views.shown(self.board_kind().is_some());
+        if views == Views::Both && !has_both { single } else { views }
+    }
+
+    /// Shows a notice that reports an error.
+    pub fn report_error(&mut self, text: String) {
+        self.notice = Some(Notice { text, bad: true, undo: false });
+    }
+
+    /// Applies an action that means the same on every screen, and ignores the others.
+    pub(super) fn reduce(&mut self, action: Action) -> Vec<Effect> {
+        if let Some(effects) = self.move_both(&action) {
+            return effects;
+        }
+        match action {
+            Action::TogglePlay => {
+                self.playback.playing = !self.playback.playing;
+                self.playback.leg = None;
+            }
+            Action::StepForward => return self.step_forward(),
+            Action::StepBack => self.step_back(),
+            Action::NextMark => return self.jump(true),
+            Action::PreviousMark => return self.jump(false),
+            Action::Seek(time) => return self.seek(time),
+            Action::PlayToMark => return self.play_to_mark(),
+            Action::ToEnd => self.seek_to_end(),
+            Action::Speed(speed) => self.playback.speed = speed,
+            Action::Zoom(action) => self.on_zoom(action),
+            Action::Select(selection) => self.select(selection),
+            Action::Menu(page) => self.open_menu_page(page),
+            Action::Tool(tool) => return self.set_tool(tool),
+            Action::Choose(node) => self.choose(node),
+            Action::Split => return self.split(),
+            Action::Views(views) => {
+                self.views = views;
+                return self.prefetch_round();
+            }
+            Action::Sheet(sheet) => self.sheet = sheet,
+            Action::Act(command) => return self.act(command),
+            Action::Break(SearchAction::Switch(rule, is_on)) => return self.switch_rule(rule, is_on),
+            Action::Debug(action) => return self.debug(action),
+            Action::Step(action) => self.on_step_action(action),
+            Action::Undo => return self.undo_or_redo(true),
+            Action::Redo => return self.undo_or_redo(false),
+            Action::Response(response) => return self.on_response(response),
+            Action::Note(note) => self.note = note,
+            Action::Notice(notice) => self.notice = notice,
+            // The model handles these.
+            Action::Lecture(_)
+            | Action::PresentClass
+            | Action::Blank(_)
+            | Action::List(_)
+            | Action::SaveTrace
+            | Action::Share { .. }
+            | Action::Open { .. }
+            | Action::Trace(_) => {}
+            // These belong to another screen.
+            Action::Frame(_)
+            | Action::ToggleDemoClient
+            | Action::Break(_)
+            | Action::Edit(_)
+            | Action::RunAgain
+            | Action::Extension(..)
+            | Action::Guide(_)
+            | Action::Pair(_)
+            | Action::Home(_)
+            | Action::Learn(_)
+            | Action::Challenge(_) => {}
+        }
+        Vec::new()
+    }
+
+    /// Applies an action on a screen that has no run. It only counts the runs that earlier screens have requested.
+    pub(super) fn reduce_without_run(&mut self, action: Action) -> Vec<Effect> {
+        if matches!(action, Action::Notice(_) | Action::Response(Response::Failed { .. })) {
+            return self.reduce(action);
+        }
+        if matches!(action, Action::Response(Response::Opened { .. })) {
+            let run = self.run_mut();
+            run.awaited = run.awaited.saturating_sub(1);
+        }
+        Vec::new()
+    }
+
+    /// Updates everything that depends on the cursor, which has moved from the time `before`.
+    pub(super) fn follow_cursor(&mut self, before: Micros, views: Views) {
+        self.follow_events();
+        self.follow_zoom(before);
+        self.notify_skipped(before);
+        self.update_narration();
+        for side in Side::BOTH {
+            let Some(run) = self.runs.side_mut(side) else { continue };
+            if views == Views::Lanes {
+                run.cursor.layout_lanes(self.zoom.lanes_window(&run.cursor));
+            } else if views == Views::Round {
+                run.cursor.layout_chart();
+            }
+        }
+    }
+
+    /// Shows a notice when the cursor passes a skipped step. A comparison lists those instead.
+    fn notify_skipped(&mut self, before: Micros) {
+        let Runs::One(run) = &self.runs else { return };
+        let is_passed = |at: Time| at.0 as f64 > before && at.0 as f64 <= run.cursor.time;
+        if let Some((at, reason)) = run.skipped.iter().rfind(|(at, _)| is_passed(*at)) {
+            self.notice = Some(Notice { text: words::notice::skipped(*at, reason), bad: false, undo: false });
+        }
+    }
+
+    /// Updates the explanations and the narration if the selection or the position has changed.
+    fn update_narration(&mut self) {
+        let run = self.runs.inspected_mut();
+        if !run.explain(self.selection) {
+            return;
+        }
+        // Rate-limit announcements during playback so that each can be heard.
+        if let Some(headline) = &run.cursor.latest.headline
+            && (!self.playback.playing || self.playback.silent_ms >= NARRATION_MS)
+            && self.narration != *headline
+        {
+            self.narration.clone_from(headline);
+            self.playback.silent_ms = 0.0;
+        }
+    }
+
+    /// Returns the state of the source for the player that is shown next.
+    pub(super) fn hand_over(&mut self) -> Handover {
+        Handover {
+            awaited: self.runs.side_mut(Side::A).map_or(0, |run| run.awaited),
+            run_number: self.run_number,
+            comparison: self.comparisons.number,
+            has_second_engine: self.comparisons.has_second_engine,
+        }
+    }
+
+    /// Takes over the source from the player that was shown before.
+    pub(super) fn take_over(&mut self, handover: &Handover) {
+        if let Some(run) = self.runs.side_mut(Side::A) {
+            run.awaited = handover.awaited;
+        }
+        self.run_number = handover.run_number + 1;
+        self.comparisons.number = handover.comparison;
+        self.comparisons.has_second_engine = handover.has_second_engine;
+    }
+
+    /// Pauses, and drops the records that [`Self::resume`] can compute again.
+    pub(super) fn suspend(&mut self) {
+        self.playback.playing = false;
+        self.playback.leg = None;
+        self.notice = None;
+        self.debugger.list = None;
+        for side in Side::BOTH {
+            if let Some(run) = self.runs.side_mut(side) {
+                run.suspend();
+            }
+        }
+    }
+
+    /// Computes the runs again, and returns to the place at which they were suspended.
+    pub(super) fn resume(&mut self) -> Vec<Effect> {
+        self.claim_second_engine();
+        let mut effects = Vec::new();
+        for side in Side::BOTH {
+            if let Some(run) = self.runs.side_mut(side) {
+                effects.extend(run.resume());
+            }
+        }
+        if !effects.is_empty() {
+            self.reopen();
+        }
+        effects
+    }
+
+    /// Marks the open run as being computed, up to the cursor.
+    pub(super) fn reopen(&mut self) {
+        let run = self.run();
+        self.playback.opening = Some((run.scenario.name().to_owned(), run.cursor.time));
+    }
+}

@@ -1,0 +1,348 @@
+//! One run: its scenario, its records, and the requests for more of them.
+//!
+//! A run knows nothing of playback or of the screen. A comparison has two runs, and each talks to its own engine.
+
+use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::record::Command;
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::scenario::{Scenario, StepSummary};
+
+use super::Effect;
+use super::cursor::{Cursor, CursorPosition, instant};
+use super::guide::Guide;
+use super::insight::Insight;
+use super::playing::{AHEAD, SeekTarget};
+use super::selection::Selection;
+use crate::document::Document;
+use crate::scene::motion::Micros;
+use crate::shared::Shared;
+use crate::source::{Capabilities, Expectation, Request, Response};
+
+/// The origin of a run's records.
+#[derive(Default)]
+pub enum Origin {
+    /// The source computes the records from the scenario.
+    #[default]
+    Simulation,
+    /// A trace file with this name. The run is read-only.
+    Trace(String),
+    /// A live cluster with these capabilities.
+    Live(Capabilities),
+    /// A live cluster whose connection has closed or was rejected.
+    Disconnected,
+}
+
+/// A run and the cursor on it.
+#[derive(Default)]
+pub struct Run {
+    /// The records and the cursor on them.
+    pub cursor: Cursor,
+    /// The origin of the records.
+    pub origin: Origin,
+    /// The scenario, including the user's edits as additional steps.
+    pub scenario: Document,
+    /// The names that edges subscribe to in the scenario.
+    pub subscribed: Shared<Vec<String>>,
+    /// The time and the sentence of each of the scenario's steps.
+    pub steps: Shared<Vec<StepSummary>>,
+    /// The results of the scenario's expectations.
+    pub expectations: Shared<Vec<Expectation>>,
+    /// The explanations of the selection.
+    pub insight: Shared<Insight>,
+    /// Steps that were skipped, and why.
+    pub skipped: Vec<(Time, String)>,
+    pub(super) guide: Option<Guide>,
+    /// The cursor's `shown` counter and the selection that `insight` explains.
+    explained: (u64, Option<Selection>),
+    /// Operations that the user has proposed, which may still wait for a client to send them.
+    pub(super) pending: Vec<(Time, String)>,
+    /// The nodes that the user has crashed, with the times.
+    pub(super) crashed: Vec<(Time, NodeId)>,
+    /// The last command and its time, until the source has responded.
+    pub(super) last_command: Option<(Time, Command)>,
+    /// The choices of a lesson's question, as expectations for the source.
+    pub(super) choices: String,
+    /// The number of the comparison, if the source's second engine computes this run.
+    pub(super) comparison: Option<u32>,
+    /// The scenario that will replace `scenario` once the source has opened it.
+    pub(super) requested: Option<Document>,
+    pub(super) requested_until: Micros,
+    /// The number of runs that the engine has been asked for and has not opened yet. Only the last one is shown.
+    pub(super) awaited: u32,
+    /// The cursor's destination once the records have arrived.
+    pub(super) goal: Option<SeekTarget>,
+    /// Whether the source has sent the last record.
+    pub(super) finished: bool,
+}
+
+impl Run {
+    /// The capabilities of the source.
+    #[must_use]
+    pub fn offers(&self) -> Capabilities {
+        match self.origin {
+            Origin::Simulation => Capabilities::SIMULATION,
+            Origin::Trace(_) => Capabilities::RECORDED,
+            Origin::Live(offers) => offers,
+            Origin::Disconnected => Capabilities::LIVE,
+        }
+    }
+
+    /// The capabilities that apply to the current view.
+    #[must_use]
+    pub fn offered(&self) -> Capabilities {
+        self.offers().within(&self.cursor.view)
+    }
+
+    /// Whether the records come from a live cluster, connected or not.
+    #[must_use]
+    pub fn is_live(&self) -> bool {
+        matches!(self.origin, Origin::Live(_) | Origin::Disconnected)
+    }
+
+    /// Whether the connection to the live cluster has closed or was rejected.
+    #[must_use]
+    pub fn is_disconnected(&self) -> bool {
+        matches!(self.origin, Origin::Disconnected)
+    }
+
+    /// Whether the page failed to connect to a live cluster and has received no records.
+    #[must_use]
+    pub fn has_failed_to_connect(&self) -> bool {
+        self.is_disconnected() && self.cursor.timeline.is_empty()
+    }
+
+    /// The name of the trace file, if the records come from one.
+    #[must_use]
+    pub fn file(&self) -> Option<&str> {
+        if let Origin::Trace(name) = &self.origin { Some(name) } else { None }
+    }
+
+    /// Whether rules can be switched. A live cluster and a trace file have no switches.
+    #[must_use]
+    pub fn has_switches(&self) -> bool {
+        matches!(self.origin, Origin::Simulation) && self.scenario.parsed().is_some()
+    }
+
+    /// Whether nothing has been opened or requested.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        matches!(self.origin, Origin::Simulation) && self.scenario.is_empty() && self.requested.is_none()
+    }
+
+    /// Whether the cursor has reached its requested destination.
+    #[must_use]
+    pub fn has_arrived(&self) -> bool {
+        self.goal.is_none()
+    }
+
+    /// The results of the expectations at the cursor. Those settled later count as open.
+    #[must_use]
+    pub fn verdicts(&self) -> Vec<Option<bool>> {
+        let verdict = |expected: &Expectation| {
+            let is_settled = expected.settled.is_some_and(|at| at.0 as f64 <= self.cursor.time);
+            if is_settled { expected.held } else { None }
+        };
+        self.expectations.iter().map(verdict).collect()
+    }
+
+    /// The operations requested up to the cursor that no client has sent yet.
+    #[must_use]
+    pub fn pending(&self) -> Vec<String> {
+        let sent = |at: &Time, text: &String| {
+            let mut operations = self.cursor.view.clients.values().flat_map(|client| &client.operations);
+            operations.any(|operation| operation.operation == *text && operation.invoked_at >= *at)
+        };
+        let here = self.pending.iter().filter(|(at, text)| at.0 as f64 <= self.cursor.time && !sent(at, text));
+        here.map(|(_, text)| text.clone()).collect()
+    }
+
+    /// Updates `insight` if the selection or the position has changed, and returns whether it has.
+    pub(super) fn explain(&mut self, selection: Option<Selection>) -> bool {
+        let now = (self.cursor.shown, selection);
+        if self.explained == now {
+            return false;
+        }
+        self.explained = now;
+        self.insight = Shared::new(self.cursor.about(selection, &self.crashed));
+        true
+    }
+
+    /// Addresses a request to this run's engine.
+    fn send(&self, request: Request) -> Vec<Effect> {
+        vec![Effect::Send(match self.comparison {
+            Some(pair) => Request::Second { pair, request: Some(Box::new(request)) },
+            None => request,
+        })]
+    }
+
+    /// Requests `scenario` from its start up to `until`. The cursor then moves to `goal`.
+    pub(super) fn load(&mut self, scenario: Document, until: Micros, goal: SeekTarget) -> Vec<Effect> {
+        let request =
+            Request::Open { scenario: scenario.text().into(), until: instant(until), choices: self.choices.clone() };
+        self.last_command = None;
+        self.requested = Some(scenario);
+        self.requested_until = until;
+        self.awaited += 1;
+        self.goal = Some(goal);
+        self.send(request)
+    }
+
+    /// Requests the records up to `time`.
+    pub(super) fn request_until(&mut self, time: Micros) -> Vec<Effect> {
+        self.requested_until = time;
+        self.send(Request::Until(instant(time)))
+    }
+
+    /// Requests a command at the cursor's time.
+    pub(super) fn act(&mut self, command: Command) -> Vec<Effect> {
+        // A live cluster may need this command to reach its breakpoint.
+        if !self.is_live() {
+            self.goal = None;
+        }
+        if let Command::Propose { operation, .. } = &command
+            && let Some(operation) = AnyCommand::decode(operation)
+        {
+            self.pending.push((instant(self.cursor.time), operation.to_string()));
+        }
+        if let Command::Crash(node) = command {
+            // A live cluster is ahead of the cursor.
+            let at = if self.is_live() { self.cursor.known } else { self.cursor.time };
+            self.crashed.push((instant(at), node));
+        }
+        self.send_command(instant(self.cursor.time), command)
+    }
+
+    fn send_command(&mut self, at: Time, command: Command) -> Vec<Effect> {
+        self.last_command = Some((at, command.clone()));
+        self.send(Request::Act { at, command })
+    }
+
+    /// Whether a response belongs to an abandoned run. The source keeps sending those until the next run opens.
+    pub(super) fn is_stale(&mut self, response: &Response) -> bool {
+        let has_failed = matches!(response, Response::Failed { .. });
+        let begins = has_failed || matches!(response, Response::Opened { .. });
+        if begins {
+            self.awaited = self.awaited.saturating_sub(1);
+        }
+        if self.awaited > 0 && !has_failed {
+            return true;
+        }
+        let replaces_file = begins && self.goal.is_some();
+        self.file().is_some() && !replaces_file
+    }
+
+    /// Applies a response that is not stale.
+    pub(super) fn on_response(&mut self, response: Response, linger: Micros) -> Vec<Effect> {
+        match response {
+            Response::Opened { scenario } => self.reset(Origin::Simulation, scenario.as_str().into()),
+            Response::Records { records, known } => self.cursor.push(records, known),
+            Response::Acted { at, scenario } => return self.on_command_applied(at, scenario.as_str().into()),
+            Response::Rejected { .. } => {
+                if matches!(self.last_command.take(), Some((_, Command::Propose { .. }))) {
+                    self.pending.pop();
+                }
+            }
+            Response::Failed { .. } => {
+                if self.awaited == 0 {
+                    self.requested = None;
+                }
+            }
+            Response::Skipped { at, reason } => self.skipped.push((at, reason)),
+            Response::Attached { offers } => self.origin = Origin::Live(offers),
+            Response::Detached { .. } => {
+                self.origin = Origin::Disconnected;
+                self.pending.clear();
+            }
+            Response::Expectations(expectations) => self.expectations = Shared::new(expectations),
+            Response::Steps(steps) => self.steps = Shared::new(steps),
+            Response::Finished { .. } => {
+                self.finished = true;
+                // If the goal lies after the end of the run, show the end.
+                if matches!(self.goal, Some(SeekTarget::Place(_))) {
+                    self.goal = None;
+                    self.cursor.seek(self.cursor.known, linger);
+                }
+            }
+            // The screen that asked for these handles them, unless it has been left.
+            Response::Choices(_) | Response::Searched(..) | Response::Streamed { .. } | Response::Second { .. } => {}
+        }
+        Vec::new()
+    }
+
+    fn on_command_applied(&mut self, at: Time, scenario: Document) -> Vec<Effect> {
+        self.last_command = None;
+        self.skipped.retain(|(skipped, _)| *skipped <= at);
+        self.crashed.retain(|(crashed, _)| *crashed <= at);
+        self.pending.retain(|(proposed, _)| *proposed <= at);
+        self.store_scenario(scenario);
+        self.finished = false;
+        self.cursor.truncate_after(at);
+        self.goal = Some(SeekTarget::Place(CursorPosition::at(at.0 as f64)));
+        self.request_until(self.cursor.time + AHEAD)
+    }
+
+    /// Moves the cursor to the place that it is waiting for, and returns whether the records have reached that.
+    pub(super) fn arrive_at_place(&mut self, linger: Micros) -> bool {
+        let Some(SeekTarget::Place(place)) = self.goal else { return false };
+        if self.cursor.known < place.time {
+            return false;
+        }
+        self.goal = None;
+        self.cursor.go_back_to(place, linger);
+        true
+    }
+
+    /// Discards all data of the previous run, and switches to this scenario.
+    pub(super) fn reset(&mut self, origin: Origin, scenario: Document) {
+        self.origin = origin;
+        self.store_scenario(scenario);
+        self.requested = None;
+        self.finished = false;
+        self.expectations = Shared::default();
+        self.skipped.clear();
+        self.pending.clear();
+        self.cursor.clear();
+    }
+
+    /// Stores the source's current scenario, and caches the steps and subscriptions that the panels often read.
+    pub(super) fn store_scenario(&mut self, scenario: Document) {
+        self.steps = Shared::new(scenario.parsed().map(Scenario::step_summaries).unwrap_or_default());
+        self.subscribed = Shared::new(scenario.subscribed());
+        self.guide = Guide::of(&scenario);
+        self.scenario = scenario;
+    }
+
+    /// Drops the records, and keeps the scenario and the cursor's place, from which [`Self::resume`] computes them
+    /// again. A trace file keeps its records, because its scenario may be missing or run differently.
+    pub(super) fn suspend(&mut self) {
+        self.awaited = 0;
+        let scenario = match self.requested.take() {
+            Some(requested) => requested,
+            None if self.has_switches() => self.scenario.clone(),
+            None => {
+                self.goal = None;
+                return;
+            }
+        };
+        match self.goal {
+            Some(SeekTarget::Place(place)) => self.cursor.time = place.time,
+            Some(SeekTarget::FirstDeadline | SeekTarget::Operation(_)) => {}
+            Some(SeekTarget::Step | SeekTarget::Mark | SeekTarget::Breakpoint(_)) | None => {
+                self.goal = Some(SeekTarget::Place(self.cursor.place()));
+            }
+        }
+        self.reset(Origin::Simulation, scenario);
+    }
+
+    /// Requests the records that [`Self::suspend`] has dropped. Repeats a command that was in flight then, because
+    /// another screen has ignored its response.
+    pub(super) fn resume(&mut self) -> Vec<Effect> {
+        let Some(goal) = self.goal else { return Vec::new() };
+        let in_flight = self.last_command.take();
+        let mut effects = self.load(self.scenario.clone(), self.requested_until.max(self.cursor.time.ceil()), goal);
+        if let Some((at, command)) = in_flight {
+            effects.extend(self.send_command(at, command));
+        }
+        effects
+    }
+}
