@@ -18,6 +18,7 @@ use crate::model::speed::Speed;
 use crate::model::stepper::StepAction;
 use crate::model::zoom::{Gesture, ZoomAction};
 use crate::model::{Action, Model, Notice, Screen};
+use crate::scene::motion::Micros;
 use crate::words::notice as words;
 
 /// The application's response to a shell command.
@@ -101,7 +102,7 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "next-mark" => Action::NextMark,
         "step-forward" => Action::StepForward,
         "step-back" => Action::StepBack,
-        "start" => Action::Seek(0.0),
+        "start" => Action::Seek(Micros::ZERO),
         "end" => Action::ToEnd,
         "faster" => Action::Speed(model.player().playback.speed.faster()),
         "slower" => Action::Speed(model.player().playback.speed.slower()),

@@ -30,6 +30,7 @@ use crate::model::pair::Side;
 use crate::model::selection::Views;
 use crate::model::{Model, Player, Screen};
 use crate::scenarios::{self, BuiltInScenario, papers};
+use crate::scene::motion::Micros;
 use crate::words::{self, notice};
 
 /// The suffix of the views' name in a share link that opens in lecture mode.
@@ -237,7 +238,7 @@ fn read_share_link(fragment: &str) -> Result<(LinkContent, bool), String> {
         debugger: debugger.into(),
         breakpoint: None,
         other_engine: link.is_of_another_engine(),
-        cursor: Some(CursorPosition { time: link.cursor.0 as f64, position: link.position }),
+        cursor: Some(CursorPosition { time: Micros::from(link.cursor), position: link.position }),
         views: Views::named(views.trim_end_matches(LECTURE_LAYOUT)),
         pair,
         scenario: link.scenario.into(),

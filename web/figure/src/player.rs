@@ -87,7 +87,7 @@ impl Figure {
     /// Runs one slice of the simulation. Returns true once `at` can be rendered or the run has reached
     /// [`MAX_RECORDS`](crate::MAX_RECORDS).
     pub fn prepare(&mut self, at: Time) -> bool {
-        let done = self.recording.extend(Time(at.0.saturating_add(self.span(AHEAD_MS) as u64)));
+        let done = self.recording.extend(Time(at.0.saturating_add(self.span(AHEAD_MS).whole())));
         if self.recording.is_full() {
             self.script.end = self.script.end.min(self.known());
             self.script.start = self.script.start.min(self.script.end);
@@ -110,7 +110,7 @@ impl Figure {
         let steps = scenario.steps.iter().map(|step| step.at);
         // Pre-votes are not narrated, so assume that one starts a round trip before each election.
         let elections = self.recording.timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Election);
-        let pre_votes = elections.map(|mark| Time(mark.at.0.saturating_sub(2 * latency(scenario) as u64)));
+        let pre_votes = elections.map(|mark| Time(mark.at.0.saturating_sub(2 * latency(scenario).whole())));
         let (mut last, mut next) = (at.min(*start), self.known());
         for beat in said.chain(steps).chain(pre_votes).chain(self.events().iter().map(|event| event.at)) {
             if beat <= at {
@@ -119,10 +119,10 @@ impl Figure {
                 next = next.min(beat);
             }
         }
-        let (speed, time) = (self.script.speed(), at.0 as f64);
-        let silence = speed.idle_until(time, (last.0 as f64, next.0 as f64), true);
+        let (speed, time) = (self.script.speed(), Micros::from(at));
+        let silence = speed.idle_until(time, (Micros::from(last), Micros::from(next)), true);
         let hurried = silence.map_or(time, |end| end.min(time + speed.fast_span(real_ms)));
-        let wanted = Time(hurried.max(time + speed.span(real_ms)).ceil() as u64);
+        let wanted = Time(hurried.max(time + speed.span(real_ms)).ceil().whole());
         let caption = captions.iter().map(|(at, _)| *at).find(|caption| *caption > at);
         wanted.min(caption.unwrap_or(*end)).min(*end).min(self.known()).max(at)
     }
@@ -138,7 +138,7 @@ impl Figure {
         let is_broken = events().any(|event| matches!(event.kind, EventKind::Violation(_)));
         match events().rfind(|event| matches!(event.kind, EventKind::Commit(..) | EventKind::Fault)) {
             Some(Event { at, kind: EventKind::Commit(..), .. }) if captions.is_empty() && !is_broken => {
-                Time(at.0.saturating_sub(latency(scenario) as u64 / 2)).max(*start)
+                Time(at.0.saturating_sub(latency(scenario).whole() / 2)).max(*start)
             }
             Some(_) | None => self.script.poster(),
         }
@@ -260,15 +260,15 @@ impl Figure {
 
     fn moment(&mut self, at: Time, options: &FrameOptions) -> FrameData<'_> {
         let at = at.min(self.known());
-        let (time, linger) = (at.0 as f64, self.span(LINGER_MS));
+        let (time, linger) = (Micros::from(at), self.span(LINGER_MS));
         let window = match options.window {
-            Some((from, to)) => (from.0 as f64, to.max(from).0 as f64),
-            None => lanes::window(time, self.lanes_span(options), 0.0),
+            Some((from, to)) => (Micros::from(from), Micros::from(to.max(from))),
+            None => lanes::window(time, self.lanes_span(options), Micros::ZERO),
         };
         let details = self.script.details;
         let (weakened, glide) = (is_weakened(&self.script.scenario), self.span(GLIDE_MS));
         let timeline = &mut self.recording.timeline;
-        let (from, to) = (Time(window.0 as u64), Time(window.1 as u64));
+        let (from, to) = (Time(window.0.whole()), Time(window.1.whole()));
         let key = Some((from, to, timeline.position_at(to)));
         if options.panels.contains(&Panel::Lanes) && self.lanes.1 != key {
             self.lanes = (timeline.lanes(from, to), key);
@@ -281,13 +281,13 @@ impl Figure {
         let recent = (position.saturating_sub(RECENT)..position).filter_map(|back| timeline.record(back));
         let losses = recent.filter_map(|record| Loss::of(record, timeline)).collect();
         let ahead = if options.playing && options.pace == Pace::Smooth {
-            timeline.position_at(Time(at.0 + glide as u64))
+            timeline.position_at(Time(at.0 + glide.whole()))
         } else {
             0
         };
         let change = (position..ahead).filter_map(|next| timeline.record(next)).find_map(|record| match &record.body {
             Body::LinksCut { cut } => {
-                Some((small_sort::set(cut.iter().copied()), 1.0 - (record.at.0 as f64 - time) / glide))
+                Some((small_sort::set(cut.iter().copied()), 1.0 - (Micros::from(record.at) - time) / glide))
             }
             _ => None,
         });

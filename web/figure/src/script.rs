@@ -79,7 +79,7 @@ impl Script {
             script.read_captions(&text)?;
         }
 
-        let before = |key: Time| Time(key.0.saturating_sub(script.speed().span(900.0) as u64));
+        let before = |key: Time| Time(key.0.saturating_sub(script.speed().span(900.0).whole()));
         let first_caption = script.captions.first().map(|(at, _)| *at);
         let lead = named.and_then(|named| first_caption.or(named.key().map(before))).unwrap_or_default();
         let [begins, ends] = named.map(named::NamedRun::span).unwrap_or_default();
@@ -114,7 +114,7 @@ impl Script {
     pub(crate) fn settled(&self, after: Time) -> Time {
         let last = self.scenario.steps.last().map_or(after, |step| step.at.max(after));
         let timeouts = if self.scenario.protocol.signs() { 2_000_000 } else { 700_000 };
-        let settled = Time(last.0 + timeouts + 30 * latency(&self.scenario) as u64);
+        let settled = Time(last.0 + timeouts + 30 * latency(&self.scenario).whole());
         self.captions.last().map_or(settled, |(at, _)| settled.max(*at)).min(self.scenario.until)
     }
 

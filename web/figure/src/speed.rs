@@ -18,7 +18,7 @@ const FAST_FORWARD: (f64, f64) = (40.0, 0.4);
 #[must_use]
 pub fn latency(Scenario { network, .. }: &Scenario) -> Micros {
     let latencies = network.between.iter().map(|pair| pair.latency).chain([network.latency]);
-    (latencies.map(|(least, most)| least.0 + most.0).max().unwrap_or_default() / 2) as f64
+    Micros((latencies.map(|(least, most)| least.0 + most.0).max().unwrap_or_default() / 2) as f64)
 }
 
 /// A playback speed, chosen from a fixed list.
@@ -97,14 +97,14 @@ impl Speed {
     /// Converts milliseconds of real time to microseconds of simulated time. The unbounded speed counts as four times
     /// real time.
     #[must_use]
-    pub fn span(self, real_ms: f64) -> f64 {
-        real_ms * 1_000.0 * self.factor().unwrap_or(4.0)
+    pub fn span(self, real_ms: f64) -> Micros {
+        Micros(real_ms * 1_000.0 * self.factor().unwrap_or(4.0))
     }
 
     /// Like [`span`](Self::span), but while fast-forwarding through an idle period.
     #[must_use]
     pub fn fast_span(self, real_ms: f64) -> Micros {
-        (self.span(real_ms) * FAST_FORWARD.0).max(real_ms * 1_000.0 * FAST_FORWARD.1)
+        (self.span(real_ms) * FAST_FORWARD.0).max(Micros(real_ms * 1_000.0 * FAST_FORWARD.1))
     }
 
     /// Returns the time up to which playback may fast-forward from `time`, given the `last` and `next` events.
@@ -112,7 +112,7 @@ impl Speed {
     #[must_use]
     pub fn idle_until(self, time: Micros, (last, next): (Micros, Micros), hurries: bool) -> Option<Micros> {
         let end = next - self.span(AROUND_MS.1);
-        let worth = if hurries { 0.0 } else { self.span(SHORT_MS) };
+        let worth = if hurries { Micros::ZERO } else { self.span(SHORT_MS) };
         (time >= last + self.span(AROUND_MS.0) && end > time + worth).then_some(end)
     }
 }
@@ -123,11 +123,11 @@ mod tests {
 
     #[test]
     fn default_speed_shows_messages_for_about_one_second() {
-        for latency in [1_000.0, 2_000.0, 10_000.0, 50_000.0, 100_000.0, 250_000.0] {
+        for latency in [1_000.0, 2_000.0, 10_000.0, 50_000.0, 100_000.0, 250_000.0].map(Micros) {
             let travels_ms = latency / Speed::for_latency(latency).span(1.0);
-            assert!((300.0..=1_300.0).contains(&travels_ms), "{latency} µs: {travels_ms} ms");
+            assert!((300.0..=1_300.0).contains(&travels_ms), "{latency:?}: {travels_ms} ms");
         }
-        assert_eq!(Speed::for_latency(10_000.0), Speed::NORMAL);
+        assert_eq!(Speed::for_latency(Micros(10_000.0)), Speed::NORMAL);
     }
 
     #[test]

@@ -20,6 +20,7 @@ use crate::model::lesson::{LessonState, Phase};
 use crate::model::selection::Sheet;
 use crate::model::{Action, Screen};
 use crate::scenarios;
+use crate::scene::motion::Micros;
 use crate::words::stepper as words;
 
 /// The host of an embedded page, and the reports that it has received.
@@ -91,7 +92,7 @@ fn debugged_run(source: &str, host: &Host) -> Result<LinkContent, String> {
     let start = host.option("start");
     if !start.is_empty() {
         let time = read_time(&start).map_err(|error| error.to_string())?;
-        content.cursor = Some(CursorPosition { time: time.0 as f64, position: None });
+        content.cursor = Some(CursorPosition { time: Micros::from(time), position: None });
     }
     let debugger = host.option("debugger");
     if debugger.is_empty() || debugger.contains(';') {
@@ -156,7 +157,7 @@ impl App {
         let Some(embedding) = &mut self.embedding else { return };
         let model = &self.model;
         let host = &embedding.host;
-        host.playback(model.player().playback.playing, model.run().cursor.time / 1_000.0);
+        host.playback(model.player().playback.playing, model.run().cursor.time.0 / 1_000.0);
         if !embedding.has_reported_ready {
             if model.player().computing().is_none() && !model.run().cursor.view.nodes.is_empty() {
                 embedding.has_reported_ready = true;

@@ -13,6 +13,7 @@ use crate::parts::metrics;
 use crate::parts::pair::{self, AboutProps, DivergenceProps, MenuProps, TitleProps};
 use crate::parts::part::part;
 use crate::parts::timeline::SecondRun;
+use crate::scene::motion::Micros;
 use crate::words::{self as all_words, pair as words};
 
 /// Returns the action callback of each side.
@@ -55,7 +56,7 @@ impl App {
             if pair.too_long {
                 words::TOO_LONG.into()
             } else {
-                words::no_difference(by_answers, pair.has_responses(), known)
+                words::no_difference(by_answers, pair.has_responses(), known.0)
             }
         });
         let changes = words::changes(pair.setup.count(), by_answers, runs.iter().map(|run| run.skipped.len()).sum());
@@ -115,7 +116,7 @@ impl App {
     /// The timeline's second lane.
     pub(super) fn second_lane(&self) -> Option<SecondRun> {
         let Pair { other, inspected, difference, .. } = self.model.player().pair()?;
-        let difference = difference.as_ref().map(|difference| difference.at.0 as f64);
+        let difference = difference.as_ref().map(|difference| Micros::from(difference.at));
         Some(SecondRun {
             marks: other.cursor.marks.clone(),
             protocol: other.cursor.view.protocol_name(),

@@ -16,7 +16,7 @@ use crate::model::selection::{Selection, Tool};
 use crate::parts::emits;
 use crate::parts::stage::Stage;
 use crate::scene::layout::{Size, Space};
-use crate::scene::motion::Pace;
+use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
 use crate::source::Capabilities;
 use crate::words::home as words;
@@ -43,7 +43,7 @@ pub fn receiver(on: Callback<Action>) -> Callback<Action> {
     Callback::from(move |action| {
         if let Action::Select(Some(Selection::Node(node))) = action {
             on.emit(Action::Home(HomeAction::Inject(Fault::Toggle(node))));
-        } else if matches!(action, Action::Seek(_)) {
+        } else if matches!(action, Action::Seek(Micros(_))) {
             on.emit(action);
         }
     })

@@ -19,7 +19,7 @@ use crate::model::speed::Speed;
 use crate::model::tests::Page;
 use crate::scene::geometry_tests::LabelCoverage;
 use crate::scene::layout::{Layout, Size};
-use crate::scene::motion::Pace;
+use crate::scene::motion::{Micros, Pace};
 use crate::{link, sweep};
 
 const FRAME_MS: f64 = 50.0;
@@ -229,7 +229,7 @@ fn rewinding_restores_score_and_narration() {
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().narration().contains("stepped down"));
     let reached = page.model.run().cursor.place();
-    page.run(Action::Seek(time - 1.0));
+    page.run(Action::Seek(time - Micros(1.0)));
     assert!(page.home().view.cut.is_empty());
     assert_eq!(page.home().committed, 2);
     assert!(page.home().narration().contains("y=2 is committed"));
@@ -258,7 +258,7 @@ fn link_and_laboratory_continue_the_run() {
                 "{}",
                 view.name
             );
-            laboratory.run(Action::Seek(laboratory.model.run().cursor.time + 2_000_000.0));
+            laboratory.run(Action::Seek(laboratory.model.run().cursor.time + Micros(2_000_000.0)));
             assert!(acknowledged(&laboratory.model.run().cursor.view) > acknowledged(&view) + 1, "{}", view.name);
         }
     }
@@ -305,7 +305,7 @@ fn clients_take_turns_until_each_has_finished() {
         )
     };
     let mut page = Page::open();
-    page.run(Action::Open { scenario: toml("1").as_str().into(), at: Some(5_000_000.0) });
+    page.run(Action::Open { scenario: toml("1").as_str().into(), at: Some(Micros(5_000_000.0)) });
     let writes = page.model.run().cursor.view.clients.values().flat_map(|client| &client.operations[1..]);
     let labels: Vec<_> = writes.map(|write| view_model::request_status(write).request).collect();
     assert_eq!(labels, ["x=1", "y=2", "y=3", "y=4"]);

@@ -85,7 +85,7 @@ fn play_out(page: &mut Page) -> Vec<Micros> {
 }
 
 fn caption_times(pin: &PinnedViolation) -> Vec<Micros> {
-    pin.found.captions.iter().map(|caption| caption.at.0 as f64).collect()
+    pin.found.captions.iter().map(|caption| Micros::from(caption.at)).collect()
 }
 
 /// Checks that the page plays a pinned run and that the violation occurs at the pinned time.
@@ -97,7 +97,7 @@ fn plays_its_pin(page: &mut Page, rule: Rule) -> PinnedViolation {
         .pin()
         .unwrap_or_else(|| panic!("{name}: {:?}", page.model.laboratory.active_search()))
         .clone();
-    let at = pin.found.at.0 as f64;
+    let at = Micros::from(pin.found.at);
     assert!(
         page.model.player().playback.playing && page.model.run().cursor.time < at,
         "{name} plays towards its violation"
@@ -152,7 +152,7 @@ fn playback_holds_at_each_caption_and_pauses_at_last() {
         let frames = play_out(&mut page);
         assert!(frames.is_sorted() && frames.last() == captions.last(), "{frames:?}");
         for at in captions.iter().filter(|at| Some(*at) != captions.last()) {
-            assert!(frames.iter().filter(|time| *time == at).count() >= 20, "it holds at {at}");
+            assert!(frames.iter().filter(|time| *time == at).count() >= 20, "it holds at {at:?}");
         }
         page.run(Action::Break(SearchAction::Replay));
         assert!(page.model.player().playback.playing && page.model.run().cursor.time < captions[0]);
@@ -229,12 +229,12 @@ fn edit_that_prevents_violation_removes_pin() {
 #[test]
 fn rule_toggle_is_undoable_and_shareable() {
     let mut page = Page::open();
-    page.seek(400_000.0);
+    page.seek(Micros(400_000.0));
     page.run(Action::Break(SearchAction::Switch(Rule::MajorityQuorum, false)));
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, false)));
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, false)));
     page.run(Action::Break(SearchAction::Switch(Rule::PbftQuorum, false)));
-    assert_eq!(page.model.run().cursor.time, 400_000.0);
+    assert_eq!(page.model.run().cursor.time, Micros(400_000.0));
     let link = link::linked_run(&link::make(&page.model, false).expect("a link")).expect("it opens");
     assert_eq!(link.scenario.off(), [Rule::UpToDateCheck, Rule::MajorityQuorum]);
     page.run(Action::Undo);
@@ -333,7 +333,7 @@ fn shared_counterexample_pauses_at_violation() {
     }
     let pin = page.model.laboratory.pin().expect("a pin");
     assert_eq!((pin.origin, &pin.found.detail, pin.found.node), (PinOrigin::Expected, &found.detail, found.node));
-    assert_eq!((page.model.player().playback.playing, page.model.run().cursor.time), (false, found.at.0 as f64));
+    assert_eq!((page.model.player().playback.playing, page.model.run().cursor.time), (false, Micros::from(found.at)));
     assert_eq!(pin.found.captions, found.captions);
 }
 
@@ -350,7 +350,7 @@ fn counterexamples_of_reads_show_the_stale_read() {
         let rule = Rule::named(name).expect(name);
         let mut page = without(rule);
         run(&mut page, SearchAction::Witness(rule), PATIENT);
-        page.seek(page.model.laboratory.pin().expect(name).found.at.0 as f64);
+        page.seek(Micros::from(page.model.laboratory.pin().expect(name).found.at));
         quorumscope_figure::scene::stale_read::find(&page.model.run().cursor.view).is_none_or(|stale| stale.is_allowed)
     };
     assert_eq!(Vec::from_iter(rules.into_iter().filter(is_missed)), [""; 0]);
@@ -368,7 +368,7 @@ fn shared_counterexample_pins_unrecorded_violation() {
             page.model.laboratory.pin().map(|pin| (pin.scenario.clone(), pin.found.at)).expect("a run");
 
         let mut page = Page::open();
-        page.run(Action::Open { scenario, at: Some(at.0 as f64 - 1_000.0) });
+        page.run(Action::Open { scenario, at: Some(Micros::from(at) - Micros(1_000.0)) });
         assert_eq!(page.model.laboratory.pin(), None, "{name}");
         page.run(Action::TogglePlay);
         for _ in 0..20 {
@@ -379,7 +379,7 @@ fn shared_counterexample_pins_unrecorded_violation() {
         assert_eq!(words::rules::detail(found, ProtocolName::Raft), "");
         assert_eq!(
             (page.model.player().playback.playing, page.model.run().cursor.time),
-            (false, at.0 as f64),
+            (false, Micros::from(at)),
             "{name}"
         );
     }

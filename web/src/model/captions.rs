@@ -20,7 +20,7 @@ const TRANSIT_MS: f64 = 4_000.0;
 impl PinnedViolation {
     /// The times of the captions, in order.
     fn times(&self) -> impl DoubleEndedIterator<Item = Micros> {
-        self.found.captions.iter().map(|caption| caption.at.0 as f64)
+        self.found.captions.iter().map(|caption| Micros::from(caption.at))
     }
 
     /// The number of captions up to and including `time`.
@@ -32,7 +32,7 @@ impl PinnedViolation {
     /// The cursor position shortly before the first caption.
     pub(super) fn opening(&self) -> CursorPosition {
         let first = self.times().next().unwrap_or_default();
-        CursorPosition { time: (first - self.scenario.speed().span(OPENING_MS)).max(0.0), position: None }
+        CursorPosition { time: (first - self.scenario.speed().span(OPENING_MS)).max(Micros::ZERO), position: None }
     }
 
     /// The duration that the timeline shows at first: the captions fill a little more than half of it.

@@ -83,7 +83,7 @@ pub fn is_solved(solved: &str, challenge: &Challenge) -> bool {
 }
 
 fn end_of(turn: &Turn) -> Micros {
-    turn.end.0 as f64
+    Micros::from(turn.end)
 }
 
 fn empty_selection(challenge: &Challenge) -> Tool {

@@ -117,16 +117,16 @@ impl Default for Cursor {
             recent: Shared::default(),
             latest: LatestEvents::default(),
             lanes: Shared::default(),
-            window: (0.0, 0.0),
+            window: (Micros::ZERO, Micros::ZERO),
             laid: Shared::default(),
             chart: Shared::default(),
             charts: Default::default(),
             shown: 0,
             marks: Shared::default(),
-            time: 0.0,
+            time: Micros::ZERO,
             position: 0,
-            known: 0.0,
-            began: 0.0,
+            known: Micros::ZERO,
+            began: Micros::ZERO,
             next: (0, 0, 0),
         }
     }
@@ -138,8 +138,8 @@ impl Cursor {
         self.timeline = Timeline::default();
         self.written = WrittenEntries::default();
         self.next = (0, 0, 0);
-        self.known = 0.0;
-        self.began = 0.0;
+        self.known = Micros::ZERO;
+        self.began = Micros::ZERO;
         self.marks = Shared::default();
     }
 
@@ -151,7 +151,7 @@ impl Cursor {
             self.written.insert((entry.index, entry.term), entry);
         }
         self.timeline.push(records);
-        self.known = self.known.max(known.0 as f64);
+        self.known = self.known.max(Micros::from(known));
         self.refresh_marks();
     }
 
@@ -172,12 +172,12 @@ impl Cursor {
         let position = self.timeline.position_at(at);
         self.timeline.truncate_after(position);
         self.next = (0, 0, 0);
-        self.known = at.0 as f64;
+        self.known = Micros::from(at);
         self.refresh_marks();
     }
 
     fn refresh_marks(&mut self) {
-        self.began = self.timeline.record(0).map_or(0.0, |record| record.at.0 as f64).min(self.known);
+        self.began = self.timeline.record(0).map_or(Micros::ZERO, |record| Micros::from(record.at)).min(self.known);
         let is_described = |kind| {
             matches!(kind, MarkKind::Switch | MarkKind::Return | MarkKind::Epoch | MarkKind::Lie)
                 || matches!(kind, MarkKind::SnapshotTaken | MarkKind::SnapshotSent | MarkKind::SnapshotInstalled)
@@ -309,7 +309,7 @@ impl Cursor {
             let found = (self.position..self.timeline.len()).find(has_line).unwrap_or(self.timeline.len());
             self.next = (found, self.timeline.len(), self.position);
         }
-        self.timeline.record(self.next.0).map_or(self.known, |record| record.at.0 as f64)
+        self.timeline.record(self.next.0).map_or(self.known, |record| Micros::from(record.at))
     }
 
     /// Goes one event forward; false at the end of the known records.
@@ -347,7 +347,7 @@ impl Cursor {
     /// Moves to `position` and to the time of the record before it.
     pub fn go_to(&mut self, position: u64, linger: Micros) {
         let last = position.checked_sub(1).and_then(|last| self.timeline.record(last));
-        self.time = last.map_or(self.began, |record| record.at.0 as f64);
+        self.time = last.map_or(self.began, |record| Micros::from(record.at));
         self.show(position, linger);
     }
 
@@ -415,7 +415,7 @@ impl Cursor {
                 previous = Some((client, number));
                 count += 1;
                 if count == ordinal {
-                    return Some(record.at.0 as f64);
+                    return Some(Micros::from(record.at));
                 }
             }
         }
@@ -428,7 +428,7 @@ impl Cursor {
         let mut recent = Recent::default();
         for back in position.saturating_sub(RECENT_LIMIT)..position {
             let Some(record) = self.timeline.record(back) else { continue };
-            let at = record.at.0 as f64;
+            let at = Micros::from(record.at);
             if at + linger < self.time {
                 continue;
             }
@@ -453,14 +453,14 @@ impl Cursor {
         (0..self.timeline.len())
             .filter_map(|position| self.timeline.record(position))
             .find(|record| matches!(record.body, Body::DeadlineReached))
-            .map(|record| record.at.0 as f64)
+            .map(|record| Micros::from(record.at))
     }
 }
 
 /// Converts a cursor time to the time type of records.
 #[must_use]
 pub fn instant(time: Micros) -> Time {
-    Time(time.max(0.0) as u64)
+    Time(time.whole())
 }
 
 /// Returns the log entries that a `WriteBegan` record appends.

@@ -202,11 +202,12 @@ mod tests {
     use super::*;
     use crate::model::Action;
     use crate::model::tests::Page;
+    use crate::scene::motion::Micros;
 
     #[test]
     fn table_shows_leaders_progress_for_crashed_follower() {
         let mut page = Page::open();
-        page.run(Action::Seek(900_000.0));
+        page.run(Action::Seek(Micros(900_000.0)));
         let leader = tracking_leader(&page.model.run().cursor.view, None);
         let follower = (1..=2).map(NodeId).find(|node| Some(*node) != leader).expect("at most one leads");
         page.run(Action::Act(Command::Crash(follower)));

@@ -11,6 +11,7 @@ use super::selection::{Sheet, Views};
 use super::tests::Page;
 use super::zoom::{Gesture, ZoomAction};
 use crate::scenarios;
+use crate::scene::motion::Micros;
 
 fn open(toml: &str) -> Page {
     let mut page = Page::open();
@@ -36,7 +37,7 @@ fn selected_event_is_explained_at_its_time() {
     assert_eq!((list.passed, page.model.run().cursor.view.leader()), (0, None));
     assert_eq!(*page.model.player().debugger.hits().expect("one hit"), [elected.at]);
     let after = debug(&mut page, DebugAction::Go(elected.position));
-    assert_eq!((after.passed, after.selected, page.model.run().cursor.time), (1, Some(0), elected.at.0 as f64));
+    assert_eq!((after.passed, after.selected, page.model.run().cursor.time), (1, Some(0), Micros::from(elected.at)));
     assert_eq!(page.model.run().insight.why[0].at, Some(elected.at));
 }
 
@@ -58,7 +59,7 @@ fn moves_visit_simultaneous_messages() {
 #[test]
 fn long_list_is_complete_and_survives_dropped_records() {
     let mut page = open("protocol = 'raft'\nnodes = 5\nuntil = '30s'");
-    page.seek(30_000_000.0);
+    page.seek(Micros(30_000_000.0));
     let mut list = debug(&mut page, DebugAction::Messages(true));
     assert!(list.unindexed > 0);
     while list.unindexed > 0 {
@@ -67,7 +68,7 @@ fn long_list_is_complete_and_survives_dropped_records() {
     assert_eq!((list.rows[0].at, list.rows.len(), list.passed), (Time(0), RENDERED_ROWS, list.total));
 
     let before = debug(&mut page, DebugAction::Scroll(list.total / 2));
-    page.model.player_mut().run_mut().cursor.drop_oldest(1_000, 0.0);
+    page.model.player_mut().run_mut().cursor.drop_oldest(1_000, Micros::ZERO);
     let after = debug(&mut page, DebugAction::Go(before.rows[0].position));
     assert!(after.is_truncated && !before.is_truncated);
     assert_eq!(*after.rows, *before.rows);
@@ -101,12 +102,15 @@ fn timeline_fits_duel_and_grows_with_cursor() {
     let mut page = built_in("paxos-duelling-proposers");
     let fitted = page.model.player().shown();
     let [first, .., last] = page.model.run().cursor.marks.marks[..] else { panic!("the duel has marks") };
-    assert!((last.at - first.at).0 as f64 > fitted.1 / 3.0 && (last.at.0 as f64) < fitted.1, "{fitted:?}");
+    assert!(
+        Micros::from(last.at) - Micros::from(first.at) > fitted.1 / 3.0 && Micros::from(last.at) < fitted.1,
+        "{fitted:?}"
+    );
     page.run(Action::Seek(fitted.1));
     assert_eq!(page.model.player().shown(), fitted);
-    page.run(Action::Seek(1_000_000.0));
-    page.run(Action::Seek(0.0));
-    assert!(page.model.player().shown().1 >= 1_000_000.0);
+    page.run(Action::Seek(Micros(1_000_000.0)));
+    page.run(Action::Seek(Micros::ZERO));
+    assert!(page.model.player().shown().1 >= Micros(1_000_000.0));
     page.run(Action::Zoom(ZoomAction::Fit));
     assert_eq!(page.model.player().shown(), fitted);
 }
@@ -121,11 +125,11 @@ fn zoom_keeps_time_under_pointer() {
     page.run(Action::Zoom(ZoomAction::Timeline(gesture)));
     page.run(Action::Zoom(ZoomAction::Lanes(gesture)));
     for ((from, to), (new_from, new_to)) in before.into_iter().zip(windows(&page)) {
-        assert!((10.0 * (new_to - new_from) - (to - from)).abs() < 1.0);
-        assert!((0.75 * (new_from - from) + 0.25 * (new_to - to)).abs() < 1.0);
+        assert!(((new_to - new_from) * 10.0 - (to - from)).abs() < Micros(1.0));
+        assert!(((new_from - from) * 0.75 + (new_to - to) * 0.25).abs() < Micros(1.0));
     }
-    page.run(Action::Seek(1_400_000.0));
-    assert!(windows(&page).iter().all(|(from, to)| (*from..*to).contains(&1_400_000.0)));
+    page.run(Action::Seek(Micros(1_400_000.0)));
+    assert!(windows(&page).iter().all(|(from, to)| (*from..*to).contains(&Micros(1_400_000.0))));
 }
 
 #[test]
@@ -134,7 +138,7 @@ fn extreme_gestures_stay_within_run() {
     for text in ["0 0 0", "1000000 0 -2000000000", "1000000 0 2000000000", "-5 9000000 0", "2000000000 0 0"] {
         page.run(Action::Zoom(ZoomAction::Timeline(Gesture::parse(text).expect("three numbers"))));
         let (from, to) = page.model.player().shown();
-        assert!(0.0 <= from && from < to && to <= page.model.run().cursor.known, "{text}");
+        assert!(Micros::ZERO <= from && from < to && to <= page.model.run().cursor.known, "{text}");
     }
 }
 

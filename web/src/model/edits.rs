@@ -203,7 +203,7 @@ impl Player {
         run.goal = None;
         run.finished = true;
         run.cursor.push(trace.records, end);
-        let begin = run.cursor.first_deadline().map_or(0.0, |deadline| deadline - lead);
+        let begin = run.cursor.first_deadline().map_or(Micros::ZERO, |deadline| deadline - lead);
         self.seek_known(begin);
     }
 
@@ -257,8 +257,8 @@ impl Player {
         if at_ms == 0 {
             return None;
         }
-        let lead = if papers::by_title(name).is_some() { 0.0 } else { self.playback.speed.span(BEFORE_MS) };
-        Some(f64::from(at_ms) * 1_000.0 - lead)
+        let lead = if papers::by_title(name).is_some() { Micros::ZERO } else { self.playback.speed.span(BEFORE_MS) };
+        Some(Micros::from_millis(f64::from(at_ms)) - lead)
     }
 
     pub(super) fn switch_rule(&mut self, rule: Rule, is_on: bool) -> Vec<Effect> {

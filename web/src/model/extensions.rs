@@ -73,13 +73,14 @@ mod tests {
     use crate::link;
     use crate::model::Action;
     use crate::model::tests::Page;
+    use crate::scene::motion::Micros;
 
     /// The Laboratory's opening run, two seconds after `node` was cut off. n4 leads term 1 at the cut.
     fn isolating(node: NodeId) -> Page {
         let mut page = Page::open();
-        page.seek(500_000.0);
+        page.seek(Micros(500_000.0));
         page.run(Action::Act(Command::Partition(vec![vec![node]])));
-        page.seek(2_500_000.0);
+        page.seek(Micros(2_500_000.0));
         page
     }
 

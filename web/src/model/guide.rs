@@ -161,7 +161,7 @@ mod tests {
     fn stages_lead_to_their_steps() {
         for run in &papers::PAPER_RUNS {
             let mut page = open(run.scenario.id);
-            let mut previous = 0.0;
+            let mut previous = Micros::ZERO;
             for (index, stage) in run.stages.iter().enumerate() {
                 page.run(Action::Guide(GuideAction::Explain(index)));
                 let stepper = &page.model.player().stepper;
@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn playback_pauses_at_each_stage() {
         let mut page = open("raft-figure-8d");
-        page.run(Action::Seek(0.0));
+        page.run(Action::Seek(Micros::ZERO));
         for stage in 0..4 {
             page.run(Action::TogglePlay);
             for _ in 0..1_000 {
@@ -197,7 +197,7 @@ mod tests {
     fn edit_hides_captions_until_undone() {
         let mut page = open("raft-figure-7");
         page.run(Action::Act(Command::Timeout(NodeId(5))));
-        page.seek(500_000.0);
+        page.seek(Micros(500_000.0));
         assert!(page.model.laboratory.stages().is_empty());
         assert!(page.model.run().verdicts().contains(&Some(false)) && !page.model.laboratory.has_failed_check());
         page.run(Action::Undo);

@@ -27,7 +27,7 @@ use progress::PageResult;
 const READING_MS: (f64, f64) = (700.0, 230.0);
 
 /// The minimum duration of a page when sizing the timeline window.
-const MIN_WINDOW: Micros = 40_000.0;
+const MIN_WINDOW: Micros = Micros(40_000.0);
 
 /// The screen of a lesson.
 pub struct LessonScreen {
@@ -85,7 +85,15 @@ pub enum LessonAction {
 
 impl LessonState {
     fn new(lesson: Arc<Lesson>, page: usize) -> Self {
-        Self { lesson, page, chosen: None, phase: Phase::Asked, listing: false, met_at: Vec::new(), judged: -1.0 }
+        Self {
+            lesson,
+            page,
+            chosen: None,
+            phase: Phase::Asked,
+            listing: false,
+            met_at: Vec::new(),
+            judged: Micros(-1.0),
+        }
     }
 
     /// The scenario of the open page, named after the lesson and the page.
@@ -114,12 +122,12 @@ impl LessonState {
     /// The answer, as far as the run is known, and the time at which the page stops.
     fn outcome(&self) -> (Option<usize>, Micros) {
         let (answer, end) = self.slide().outcome(self.met_at.iter().copied());
-        (answer, end.0 as f64)
+        (answer, Micros::from(end))
     }
 
     /// The number of captions up to a time.
     fn captions_by(&self, time: Micros) -> usize {
-        self.slide().captions.partition_point(|(at, _)| at.0 as f64 <= time)
+        self.slide().captions.partition_point(|(at, _)| Micros::from(*at) <= time)
     }
 
     /// The caption at a time. There is none after the page's end, where the lesson does not know the run.
@@ -219,7 +227,7 @@ impl LessonScreen {
         // The debugger would give away the answer.
         player.step_access = StepAccess::None;
         player.run_mut().choices.clone_from(&slide.choices);
-        player.start(self.state.scenario(), Some(CursorPosition::at(slide.start.0 as f64)))
+        player.start(self.state.scenario(), Some(CursorPosition::at(Micros::from(slide.start))))
     }
 
     fn play(&mut self) {
@@ -297,9 +305,9 @@ impl LessonScreen {
         let limit = match (passed.checked_sub(1).and_then(|shown| captions.get(shown)), captions.get(passed)) {
             (Some((from, text)), Some((to, _))) => {
                 let reading_ms = READING_MS.0 + READING_MS.1 * text.split(' ').count() as f64;
-                (now + (to.0 - from.0) as f64 * elapsed_ms / reading_ms).min(to.0 as f64)
+                (now + (Micros::from(*to) - Micros::from(*from)) * elapsed_ms / reading_ms).min(Micros::from(*to))
             }
-            (None, Some((to, _))) => to.0 as f64,
+            (None, Some((to, _))) => Micros::from(*to),
             (_, None) => time,
         };
         let (_, end) = self.state.outcome();
@@ -332,7 +340,7 @@ impl LessonScreen {
             *progress = updated;
         }
         // The timeline shows this page, and a little of what follows.
-        let start = state.slide().start.0 as f64;
+        let start = Micros::from(state.slide().start);
         player.zoom.reset(Some((end - start).max(MIN_WINDOW) * 1.8));
         player.halt();
         if now > end {

@@ -86,7 +86,7 @@ fn forward_key_completes_all_lessons() {
             assert_eq!(place(&page), (id, number, Phase::Answered(checked.answer)));
             assert_eq!(
                 (page.model.run().cursor.time, page.model.player().playback.playing),
-                (checked.end.0 as f64, false),
+                (Micros::from(checked.end), false),
                 "{id} {number}"
             );
             learn(&mut page, LessonAction::Forward);
@@ -193,16 +193,19 @@ fn unanswered_question_ends_at_last_deadline() {
     learn(&mut page, LessonAction::Open(lessons::Lesson::read(text).expect("it is a lesson").into(), 0));
     learn(&mut page, LessonAction::Predict(0));
     learn(&mut page, LessonAction::Forward);
-    assert_eq!((place(&page).2, page.model.run().cursor.time), (Phase::Answered(None), 9e6));
+    assert_eq!((place(&page).2, page.model.run().cursor.time), (Phase::Answered(None), Micros(9e6)));
 }
 
 #[test]
 fn election_playback_takes_about_four_seconds() {
     for id in ["first-election", "leader-lost", "log-replication", "check-quorum", "wide-area"] {
         let mut page = Page::open();
-        page.run(Action::Open { scenario: scenarios::by_id(id).expect("it is there").toml.into(), at: Some(0.0) });
+        page.run(Action::Open {
+            scenario: scenarios::by_id(id).expect("it is there").toml.into(),
+            at: Some(Micros::ZERO),
+        });
         let deadline = page.model.run().cursor.first_deadline().expect("a timer ends");
-        page.run(Action::Seek(deadline - 1_000.0));
+        page.run(Action::Seek(deadline - Micros(1_000.0)));
         page.run(Action::TogglePlay);
         let mut watched = 0.0;
         while page.model.run().cursor.view.leader().is_none() {
@@ -223,7 +226,7 @@ fn playback_fast_forwards_only_idle_periods() {
     let (mut quick, mut watched) = (0.0, 0.0);
     let leaders = |page: &Page| {
         let marks = page.model.run().cursor.marks.marks.iter().filter(|mark| mark.kind == MarkKind::Leader);
-        marks.filter(|mark| mark.at.0 as f64 <= page.model.run().cursor.time).count()
+        marks.filter(|mark| Micros::from(mark.at) <= page.model.run().cursor.time).count()
     };
     while leaders(&page) < 2 {
         let before = page.model.run().cursor.time;
@@ -231,9 +234,9 @@ fn playback_fast_forwards_only_idle_periods() {
         watched += FRAME_MS;
         let passed = page.model.run().cursor.time - before;
         if page.model.player().is_fast_forwarding() {
-            quick += passed;
-            let lines = page.model.run().cursor.latest.at.0 as f64;
-            assert!(lines <= before, "nothing happens while time hurries: {before}");
+            quick += passed.0;
+            let lines = Micros::from(page.model.run().cursor.latest.at);
+            assert!(lines <= before, "nothing happens while time hurries: {before:?}");
         } else {
             assert!(passed <= page.model.player().playback.speed.span(FRAME_MS) * 1.01);
         }
@@ -245,7 +248,7 @@ fn playback_fast_forwards_only_idle_periods() {
 #[test]
 fn playback_keeps_normal_speed_after_last_event() {
     let mut page = Page::open();
-    page.seek(5_000_000.0);
+    page.seek(Micros(5_000_000.0));
     page.run(Action::TogglePlay);
     for _ in 0..500 {
         page.run(Action::Frame(FRAME_MS));
@@ -258,10 +261,10 @@ fn scenarios_open_at_key_moment_with_hint() {
     for built in scenarios::embeddable().filter(|built| built.at > 0).step_by(crate::sweep::stride()) {
         let mut page = Page::open();
         page.run(Action::Open { scenario: Document::from(built.toml).prolonged(), at: None });
-        let before = f64::from(built.at) * 1_000.0 - page.model.run().cursor.time;
+        let before = Micros::from_millis(f64::from(built.at)) - page.model.run().cursor.time;
         assert!(
-            before > 0.0 && before <= page.model.player().playback.speed.span(1_000.0),
-            "{}: {before} µs",
+            before > Micros::ZERO && before <= page.model.player().playback.speed.span(1_000.0),
+            "{}: {before:?}",
             built.title
         );
         assert_eq!(page.model.laboratory.first_suggestion(), Some(built.tries[0]));

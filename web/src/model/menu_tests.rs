@@ -5,7 +5,7 @@ use quorumscope_figure::challenges::by_id;
 use super::*;
 use crate::model::Origin;
 use crate::model::tests::Page;
-use crate::scene::motion::{Pace, progress};
+use crate::scene::motion::{Micros, Pace, progress};
 use crate::source::Capabilities;
 
 const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
@@ -15,9 +15,9 @@ const NODE: NodeId = NodeId(2);
 fn open(protocol: &str) -> (Page, (RecordId, u32)) {
     let mut page = Page::open();
     let scenario = format!("protocol = '{protocol}'\nnodes = 4\nuntil = '600ms'\n[[client]]");
-    page.run(Action::Open { scenario: scenario.as_str().into(), at: Some(0.0) });
+    page.run(Action::Open { scenario: scenario.as_str().into(), at: Some(Micros::ZERO) });
     for time_ms in 1..500 {
-        page.seek(f64::from(time_ms) * 1_000.0);
+        page.seek(Micros::from_millis(f64::from(time_ms)));
         let is_between_nodes =
             |message: &MessageView| matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
         if let Some((&key, _)) =
@@ -77,8 +77,8 @@ fn held_message_stays_parked_until_released() {
         page.run(select.clone());
         press(&mut page, "menu-hold");
         let position = parked(&page).expect(protocol);
-        let later = page.model.run().cursor.time + 80_000.0;
-        page.seek(0.0);
+        let later = page.model.run().cursor.time + Micros(80_000.0);
+        page.seek(Micros::ZERO);
         assert_eq!(parked(&page), None, "{protocol}");
         page.seek(later);
         assert_eq!(parked(&page), Some(position), "{protocol}");

@@ -47,39 +47,39 @@ impl ManualPage {
 #[test]
 fn requested_run_stays_hidden_until_computed() {
     let built = scenarios::by_id("leader-lost").expect("it is there");
-    let mut slow = ManualPage::open(built.toml, 1_100_000.0);
+    let mut slow = ManualPage::open(built.toml, Micros(1_100_000.0));
     assert_eq!(slow.page.model.name(), scenarios::first().title, "another run is still seen");
     let mut heard = 0;
     while slow.page.model.run().cursor.view.name != built.title {
         let computing = slow.page.model.player().computing().expect("it is not seen yet");
-        assert_eq!((computing.name.as_str(), computing.until), (built.title, 1_100_000.0));
+        assert_eq!((computing.name.as_str(), computing.until), (built.title, Micros(1_100_000.0)));
         assert!(slow.deliver_one(), "it never came");
         heard += 1;
     }
     assert!(heard > 4, "it took more than one answer");
-    assert_eq!((slow.page.model.player().computing(), slow.page.model.run().cursor.time), (None, 1_100_000.0));
+    assert_eq!((slow.page.model.player().computing(), slow.page.model.run().cursor.time), (None, Micros(1_100_000.0)));
 }
 
 #[test]
 fn later_of_two_requested_runs_is_shown() {
     let toml = |id| scenarios::by_id(id).expect("it is there").toml;
-    let mut slow = ManualPage::open(toml("leader-lost"), 1_100_000.0);
-    slow.request(toml("lossy"), 700_000.0);
+    let mut slow = ManualPage::open(toml("leader-lost"), Micros(1_100_000.0));
+    slow.request(toml("lossy"), Micros(700_000.0));
     while slow.deliver_one() {}
     let model = &slow.page.model;
-    assert_eq!((model.run().cursor.view.name.as_str(), model.run().cursor.time), ("Lossy network", 700_000.0));
+    assert_eq!((model.run().cursor.view.name.as_str(), model.run().cursor.time), ("Lossy network", Micros(700_000.0)));
     assert_eq!(model.player().computing(), None);
 }
 
 #[test]
 fn commands_are_ignored_while_computing() {
-    let mut slow = ManualPage::open(scenarios::by_id("leader-lost").expect("it is there").toml, 1_100_000.0);
+    let mut slow = ManualPage::open(scenarios::by_id("leader-lost").expect("it is there").toml, Micros(1_100_000.0));
     assert!(slow.page.model.update(Action::Act(Command::Crash(NodeId(1)))).is_empty());
 }
 
 #[test]
 fn undo_to_another_run_resets_ui_state() {
-    let mut page = opened("wide-area", 6_000_000.0);
+    let mut page = opened("wide-area", Micros(6_000_000.0));
     let speed = page.model.player().playback.speed;
     page.run(Action::Select(Some(Selection::Node(NodeId(5)))));
     page.run(Action::Debug(debugger::DebugAction::Filter("n5".into())));
@@ -93,9 +93,9 @@ fn undo_to_another_run_resets_ui_state() {
 #[test]
 fn opening_past_the_end_clamps_cursor() {
     let toml = scenarios::by_id("leader-lost").expect("it is there").toml;
-    let end = Scenario::from_toml(toml).expect("it is a scenario").until.0 as f64;
+    let end = Micros::from(Scenario::from_toml(toml).expect("it is a scenario").until);
     let mut page = Page::open();
-    page.run(Action::Open { scenario: toml.into(), at: Some(end + 1_000_000.0) });
+    page.run(Action::Open { scenario: toml.into(), at: Some(end + Micros(1_000_000.0)) });
     assert_eq!((page.model.player().computing(), page.model.run().cursor.time), (None, end));
 }
 
@@ -103,24 +103,24 @@ fn opening_past_the_end_clamps_cursor() {
 fn expectation_verdict_appears_once_settled() {
     let mut seen = (0, 0, 0);
     for built in scenarios::all() {
-        let mut page = opened(built.id, 0.0);
-        page.seek(4_500_000.0);
-        let settled: Vec<(usize, f64, Option<bool>)> = page
+        let mut page = opened(built.id, Micros::ZERO);
+        page.seek(Micros(4_500_000.0));
+        let settled: Vec<(usize, Micros, Option<bool>)> = page
             .model
             .run()
             .expectations
             .iter()
             .enumerate()
-            .filter_map(|(place, expected)| Some((place, expected.settled?.0 as f64, expected.held)))
+            .filter_map(|(place, expected)| Some((place, Micros::from(expected.settled?), expected.held)))
             .collect();
         seen.0 += settled.len();
         for (place, at, held) in settled {
             page.run(Action::Seek(at));
             assert_eq!(page.model.run().verdicts()[place], held, "{}", built.id);
             seen.1 += usize::from(held == Some(true));
-            page.run(Action::Seek(at - 1.0));
-            if at > 0.0 {
-                assert_eq!(page.model.run().verdicts()[place], None, "{}: no verdict before {at}", built.id);
+            page.run(Action::Seek(at - Micros(1.0)));
+            if at > Micros::ZERO {
+                assert_eq!(page.model.run().verdicts()[place], None, "{}: no verdict before {at:?}", built.id);
                 seen.2 += 1;
             }
         }
@@ -130,7 +130,7 @@ fn expectation_verdict_appears_once_settled() {
 
 #[test]
 fn future_message_is_unsent_and_unexplained() {
-    let mut page = opened("pbft-silent-primary", 20_000.0);
+    let mut page = opened("pbft-silent-primary", Micros(20_000.0));
     page.run(Action::Views(Views::Lanes));
     let flights = page.model.run().cursor.lanes.flights.clone();
     let waits = |flight: &&Flight| {
@@ -143,10 +143,10 @@ fn future_message_is_unsent_and_unexplained() {
     page.run(Action::Select(Some(Selection::Message(later.key.0, later.key.1))));
     assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Until(later.departed)));
     assert!(page.model.run().insight.why.is_empty() && page.model.run().insight.chain.is_empty());
-    page.run(Action::Seek(later.departed.0 as f64));
+    page.run(Action::Seek(Micros::from(later.departed)));
     assert_eq!(page.model.run().insight.unsent, None);
     assert!(page.model.run().cursor.view.messages.contains_key(&later.key));
-    page.run(Action::Seek(1_000_000.0));
+    page.run(Action::Seek(Micros(1_000_000.0)));
     assert!(
         page.model.run().insight.unsent.is_none() && !page.model.run().cursor.view.messages.contains_key(&later.key)
     );
@@ -166,9 +166,9 @@ fn reopening_same_scenario_adds_no_undo_entry() {
 
 #[test]
 fn hybrid_fallback_hint_is_not_view_change() {
-    let mut page = opened("hybrid-under-attack", 2_200_000.0);
+    let mut page = opened("hybrid-under-attack", Micros(2_200_000.0));
     let mut hints = Vec::new();
-    while page.model.run().cursor.time < 2_330_000.0 {
+    while page.model.run().cursor.time < Micros(2_330_000.0) {
         if page.model.run().cursor.view.leader().is_none() {
             hints.push(hint::next(
                 &page.model.run().cursor.view,
@@ -185,8 +185,8 @@ fn hybrid_fallback_hint_is_not_view_change() {
 
 #[test]
 fn byzantine_fault_has_distinct_timeline_mark() {
-    let mut page = opened("hybrid-under-attack", 1_400_000.0);
-    page.seek(1_600_000.0);
+    let mut page = opened("hybrid-under-attack", Micros(1_400_000.0));
+    page.seek(Micros(1_600_000.0));
     let kind = |page: &Page| {
         let marks = page.model.run().cursor.marks.marks.iter().filter(|mark| mark.at.0 == 1_500_000);
         marks.map(|mark| mark.kind).collect::<Vec<_>>()
@@ -199,7 +199,7 @@ fn byzantine_fault_has_distinct_timeline_mark() {
 
 #[test]
 fn truncated_export_keeps_newest_records_after_gap() {
-    let mut page = opened("leader-lost", 500_000.0);
+    let mut page = opened("leader-lost", Micros(500_000.0));
     let cursor = &mut page.model.player_mut().run_mut().cursor;
     let all = cursor.records(u64::MAX);
     assert_eq!(cursor.records(10), all, "without a state to begin with a file has to be whole");
@@ -241,7 +241,7 @@ fn pbft_defaults_to_round_view() {
 
 fn played(id: &str) -> Page {
     let mut page = Page::open();
-    page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: Some(300_000.0) });
+    page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: Some(Micros(300_000.0)) });
     page
 }
 

@@ -11,6 +11,7 @@ use super::tests::Page;
 use super::{Action, hint};
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion;
+use crate::scene::motion::Micros;
 use crate::source::Capabilities;
 use crate::words::{failures, hints::Device};
 use crate::{scenarios, sweep};
@@ -110,7 +111,7 @@ fn rejections_are_explained_outside_challenges() {
         let lesson = lessons::by_id(id).expect(id);
         let slide = &lesson.slides[number - 1];
         let mut page = Page::open();
-        page.run(Action::Open { scenario: slide.scenario.clone().into(), at: Some(slide.until.0 as f64) });
+        page.run(Action::Open { scenario: slide.scenario.clone().into(), at: Some(Micros::from(slide.until)) });
         let text = failures::sentences(&page.model.run().cursor.view.failures);
         assert!(text.ends_with(reason), "{id}: {text}");
     }
@@ -151,7 +152,7 @@ fn hints_name_no_shape_of_a_single_view() {
         page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: None });
         let cursor = &mut page.model.player_mut().run_mut().cursor;
         for mark in &cursor.marks.clone().marks {
-            cursor.go_to(cursor.after_event(mark.position), 0.0);
+            cursor.go_to(cursor.after_event(mark.position), Micros::ZERO);
             for playing in [false, true] {
                 check(&hint::next(&cursor.view, playing, Capabilities::SIMULATION, Device::Keyboard));
             }
@@ -171,7 +172,7 @@ fn lesson_pages_mention_only_what_they_draw() {
             let has_cut = !figure.view(slide.until).cut.is_empty();
             for (at, text) in slide.captions.iter().chain([&(slide.start, page.text.text.clone())]) {
                 let view = figure.view(*at);
-                let shortest = motion::timers(view, at.0 as f64).map(|(_, left)| left).reduce(f64::min);
+                let shortest = motion::timers(view, Micros::from(*at)).map(|(_, left)| left).reduce(f64::min);
                 for (nouns, is_drawn) in [
                     (&["arc", "timer"][..], has_cluster && show.details.timers && shortest.is_some()),
                     (&["crown"], show.details.roles && view.leader().is_some()),

@@ -218,7 +218,7 @@ impl Player {
     /// Shows a notice when the cursor passes a skipped step. A comparison lists those instead.
     fn notify_skipped(&mut self, before: Micros) {
         let Runs::One(run) = &self.runs else { return };
-        let is_passed = |at: Time| at.0 as f64 > before && at.0 as f64 <= run.cursor.time;
+        let is_passed = |at: Time| Micros::from(at) > before && Micros::from(at) <= run.cursor.time;
         if let Some((at, reason)) = run.skipped.iter().rfind(|(at, _)| is_passed(*at)) {
             self.notice = Some(Notice { text: words::notice::skipped(*at, reason), bad: false, undo: false });
         }

@@ -11,19 +11,19 @@ use super::{Effect, Player};
 use crate::scene::motion::Micros;
 
 /// The duration that is simulated initially, and ahead of the cursor.
-pub(super) const AHEAD: Micros = 1_500_000.0;
+pub(super) const AHEAD: Micros = Micros(1_500_000.0);
 /// A run opens this long before its key moment, in milliseconds of playback at its default speed.
 pub(super) const BEFORE_MS: f64 = 900.0;
 /// How long to play before a mark, in milliseconds of real time. An election takes about this long to watch.
 pub(super) const LEAD_MS: f64 = 4_000.0;
 /// The minimum lead of the simulation over the cursor, so that the end of an idle period is known in advance.
-const FORESIGHT: Micros = 600_000.0;
+const FORESIGHT: Micros = Micros(600_000.0);
 /// The cap on a frame's duration. A longer gap means that the tab slept, and time must not jump.
 pub(super) const LONGEST_FRAME_MS: f64 = 100.0;
 /// How long a past event stays visible, in milliseconds of real time.
 const LINGER_MS: f64 = 1_400.0;
 /// The limit of that duration in the run's time.
-const MAX_LINGER: Micros = 400_000.0;
+const MAX_LINGER: Micros = Micros(400_000.0);
 
 /// The cursor's destination once the records have arrived.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -145,7 +145,7 @@ impl Player {
         let (previous, next) = self.surrounding_events();
         let run = self.run();
         // After the last step there may be no further event to fast-forward to.
-        let last_step = run.scenario.steps().last().map_or(0.0, |step| step.at.0 as f64);
+        let last_step = run.scenario.steps().last().map_or(Micros::ZERO, |step| Micros::from(step.at));
         if next >= run.cursor.known && run.cursor.known > last_step && !awaits_answer {
             return None;
         }
@@ -243,9 +243,9 @@ impl Player {
         let lead = self.playback.speed.span(LEAD_MS);
         let cursor = &self.run().cursor;
         if let Some(next) = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)
-            && next.at.0 as f64 - cursor.time > lead
+            && Micros::from(next.at) - cursor.time > lead
         {
-            self.seek_known(next.at.0 as f64 - lead);
+            self.seek_known(Micros::from(next.at) - lead);
         }
         self.playback.leg = Some(self.run().cursor.position);
         self.playback.playing = true;
@@ -287,7 +287,7 @@ impl Player {
             Some(target) => self.go_to(target),
             None if forward && self.can_extend() => return self.extend_to(SeekTarget::Mark),
             None if forward => self.seek_known(self.run().cursor.known),
-            None => self.seek_known(0.0),
+            None => self.seek_known(Micros::ZERO),
         }
         self.prefetch()
     }
@@ -324,7 +324,7 @@ impl Player {
                     run.cursor.seek(deadline - self.playback.speed.span(BEFORE_MS), linger);
                     self.playback.key = Some(run.cursor.time);
                 } else {
-                    run.cursor.seek(0.0, linger);
+                    run.cursor.seek(Micros::ZERO, linger);
                 }
             }
             Some(SeekTarget::Operation(ordinal)) => {

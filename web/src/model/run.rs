@@ -139,7 +139,7 @@ impl Run {
     #[must_use]
     pub fn verdicts(&self) -> Vec<Option<bool>> {
         let verdict = |expected: &Expectation| {
-            let is_settled = expected.settled.is_some_and(|at| at.0 as f64 <= self.cursor.time);
+            let is_settled = expected.settled.is_some_and(|at| Micros::from(at) <= self.cursor.time);
             if is_settled { expected.held } else { None }
         };
         self.expectations.iter().map(verdict).collect()
@@ -152,7 +152,7 @@ impl Run {
             let mut operations = self.cursor.view.clients.values().flat_map(|client| &client.operations);
             operations.any(|operation| operation.operation == *text && operation.invoked_at >= *at)
         };
-        let here = self.pending.iter().filter(|(at, text)| at.0 as f64 <= self.cursor.time && !sent(at, text));
+        let here = self.pending.iter().filter(|(at, text)| Micros::from(*at) <= self.cursor.time && !sent(at, text));
         here.map(|(_, text)| text.clone()).collect()
     }
 
@@ -277,7 +277,7 @@ impl Run {
         self.store_scenario(scenario);
         self.finished = false;
         self.cursor.truncate_after(at);
-        self.goal = Some(SeekTarget::Place(CursorPosition::at(at.0 as f64)));
+        self.goal = Some(SeekTarget::Place(CursorPosition::at(Micros::from(at))));
         self.request_until(self.cursor.time + AHEAD)
     }
 

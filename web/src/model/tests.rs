@@ -94,7 +94,10 @@ impl Page {
 fn first_visit_pauses_before_first_timeout() {
     let page = Page::open();
     let deadline = page.model.run().cursor.first_deadline().expect("a timer ends in the first second and a half");
-    assert!((deadline - page.model.run().cursor.time - page.model.player().playback.speed.span(BEFORE_MS)).abs() < 1.0);
+    assert!(
+        (deadline - page.model.run().cursor.time - page.model.player().playback.speed.span(BEFORE_MS)).abs()
+            < Micros(1.0)
+    );
     assert!(!page.model.player().playback.playing);
     assert_eq!(page.model.run().cursor.view.nodes.len(), 5);
 }
@@ -115,7 +118,7 @@ fn step_back_reverses_step_forward() {
 fn past_edit_replaces_future_and_is_undoable() {
     let mut page = Page::open();
     let before = page.mark_times();
-    page.run(Action::Seek(300_000.0));
+    page.run(Action::Seek(Micros(300_000.0)));
     page.run(Action::Act(Command::Crash(NodeId(1))));
     assert_eq!(page.liveness(1), Liveness::Crashed);
     assert_ne!(page.mark_times(), before);
@@ -132,11 +135,11 @@ fn past_edit_replaces_future_and_is_undoable() {
 #[test]
 fn later_edit_keeps_earlier_edits() {
     let mut page = Page::open();
-    page.run(Action::Seek(300_000.0));
+    page.run(Action::Seek(Micros(300_000.0)));
     page.run(Action::Act(Command::Crash(NodeId(1))));
-    page.run(Action::Seek(340_000.0));
+    page.run(Action::Seek(Micros(340_000.0)));
     page.run(Action::Act(Command::Crash(NodeId(2))));
-    page.run(Action::Seek(400_000.0));
+    page.run(Action::Seek(Micros(400_000.0)));
     assert_eq!((page.liveness(1), page.liveness(2)), (Liveness::Crashed, Liveness::Crashed));
 }
 
@@ -153,24 +156,24 @@ fn rejected_command_only_shows_notice() {
 #[test]
 fn jump_moves_to_adjacent_mark() {
     let mut page = Page::open();
-    page.run(Action::Seek(0.0));
+    page.run(Action::Seek(Micros::ZERO));
     let marks = page.mark_times();
     page.run(Action::NextMark);
     page.run(Action::NextMark);
     page.run(Action::PreviousMark);
-    assert_eq!(page.model.run().cursor.time, marks[0] as f64);
+    assert_eq!(page.model.run().cursor.time, Micros(marks[0] as f64));
 }
 
 #[test]
 fn jump_past_known_records_extends_run() {
-    let mut page = opened("members", 100_000.0);
+    let mut page = opened("members", Micros(100_000.0));
     for _ in 0..20 {
         let before = (page.model.run().cursor.position, page.model.run().cursor.time);
         page.run(Action::NextMark);
         let after = (page.model.run().cursor.position, page.model.run().cursor.time);
         assert!(after.0 > before.0 && after.1 >= before.1, "{before:?}, {after:?}");
     }
-    assert!(page.model.run().cursor.time > 2_000_000.0);
+    assert!(page.model.run().cursor.time > Micros(2_000_000.0));
 }
 
 #[test]
@@ -189,7 +192,7 @@ fn partition_tool_splits_and_heals() {
 fn built_in_scenarios_open_with_their_titles() {
     for built in scenarios::all().step_by(crate::sweep::stride()) {
         let mut page = Page::open();
-        page.run(Action::Open { scenario: built.toml.into(), at: Some(1_500_000.0) });
+        page.run(Action::Open { scenario: built.toml.into(), at: Some(Micros(1_500_000.0)) });
         assert_eq!(page.model.run().cursor.view.name, built.title);
         assert_eq!(page.model.player().notice, None, "{}", built.id);
     }
@@ -199,13 +202,13 @@ fn built_in_scenarios_open_with_their_titles() {
 fn built_in_scenarios_survive_reseeding_and_crashes() {
     for built in scenarios::all() {
         for seed in crate::sweep::seeds(1..13) {
-            for crash in [None, Some(430_000.0), Some(1_000_000.0)] {
+            for crash in [None, Some(Micros(430_000.0)), Some(Micros(1_000_000.0))] {
                 let mut scenario = Scenario { seed, ..Scenario::from_toml(built.toml).expect("it is a scenario") };
                 // Ed25519 would take most of this test's time, so only the first seed uses it.
                 if seed > 1 && scenario.protocol.signs() {
                     scenario.signer = quorumscope_lab::keys::Scheme::Cheap;
                 }
-                let until = scenario.until.0 as f64;
+                let until = Micros::from(scenario.until);
                 let mut page = Page::open();
                 page.run(Action::Open { scenario: scenario.into(), at: crash });
                 let view = page.model.run().cursor.view.clone();
@@ -230,15 +233,15 @@ fn skipped_step_is_reported_when_passed() {
     let mut page = Page::open();
     page.run(Action::Open {
         scenario: scenarios::by_id("leader-lost").expect("it is there").toml.into(),
-        at: Some(410_000.0),
+        at: Some(Micros(410_000.0)),
     });
     let view = page.model.run().cursor.view.clone();
     let leader = view.nodes.iter().find(|(_, node)| node.status.role == Role::Leader).map(|(id, _)| *id);
     page.run(Action::Act(Command::Crash(leader.expect("somebody leads"))));
     page.run(Action::Notice(None));
-    page.run(Action::Seek(415_000.0));
+    page.run(Action::Seek(Micros(415_000.0)));
     assert_eq!(page.model.player().notice, None);
-    page.run(Action::Seek(425_000.0));
+    page.run(Action::Seek(Micros(425_000.0)));
     let notice = page.model.player().notice.clone().expect("the step was passed");
     assert!(
         notice.text.contains("420") && notice.text.contains("no running node is leader") && !notice.bad,
@@ -249,11 +252,11 @@ fn skipped_step_is_reported_when_passed() {
 #[test]
 fn operation_is_pending_until_session_opens() {
     let mut page = Page::open();
-    page.run(Action::Open { scenario: "protocol = 'raft'\nnodes = 3".into(), at: Some(0.0) });
+    page.run(Action::Open { scenario: "protocol = 'raft'\nnodes = 3".into(), at: Some(Micros::ZERO) });
     let operation = Operation::Set { key: "x".into(), value: "1".into() };
     page.run(Action::Act(Command::Propose { to: None, operation: operation.encode() }));
     assert_eq!(page.model.run().pending(), [operation.to_string()]);
-    page.run(Action::Seek(1_400_000.0));
+    page.run(Action::Seek(Micros(1_400_000.0)));
     assert_eq!(page.model.run().pending(), Vec::<String>::new(), "the client has sent it");
 }
 
@@ -279,15 +282,15 @@ fn live() -> Model {
 #[test]
 fn live_timeline_starts_at_first_record() {
     let mut model = live();
-    assert_eq!(model.player().shown(), (50_000_000.0, 53_000_000.0));
-    model.update(Action::Seek(0.0));
-    assert_eq!((model.run().cursor.time, model.run().cursor.position), (50_000_000.0, 1));
+    assert_eq!(model.player().shown(), (Micros(50_000_000.0), Micros(53_000_000.0)));
+    model.update(Action::Seek(Micros::ZERO));
+    assert_eq!((model.run().cursor.time, model.run().cursor.position), (Micros(50_000_000.0), 1));
 }
 
 #[test]
 fn live_command_while_rewound_shows_notice() {
     let mut model = live();
-    model.update(Action::Seek(51_000_000.0));
+    model.update(Action::Seek(Micros(51_000_000.0)));
     model.update(Action::Act(Command::Crash(NodeId(2))));
     model.update(Action::Response(Response::Acted { at: Time(53_000_000), scenario: String::new() }));
     let notice = model.player().notice.clone().expect("it was done");
@@ -316,40 +319,40 @@ pub(super) fn opened(id: &str, at: Micros) -> Page {
 
 #[test]
 fn workflow_command_is_pending_until_sent() {
-    let mut page = opened("workflow", 100_000.0);
+    let mut page = opened("workflow", Micros(100_000.0));
     assert_eq!(page.model.run().scenario.machine(), MachineKind::Workflow);
     let command = AnyCommand::read(MachineKind::Workflow, "update case c1 v9 open").expect("a command");
     page.run(Action::Act(Command::Propose { to: None, operation: command.encode() }));
     assert_eq!(page.model.run().pending(), ["update case c1 v9 open"]);
-    page.seek(1_990_000.0);
+    page.seek(Micros(1_990_000.0));
     assert!(page.model.run().pending().is_empty());
 }
 
 #[test]
 fn selected_node_state_follows_cursor() {
-    let mut page = opened("ttl", 1_500_000.0);
+    let mut page = opened("ttl", Micros(1_500_000.0));
     let names = |page: &Page| {
         let state = page.model.run().insight.state.as_ref().expect("the state is known");
         state.1.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>()
     };
     page.run(Action::Select(Some(Selection::Node(NodeId(1)))));
     assert_eq!(names(&page), ["x", "y"]);
-    page.seek(2_900_000.0);
+    page.seek(Micros(2_900_000.0));
     assert_eq!(names(&page), ["y"]);
-    page.run(Action::Seek(1_500_000.0));
+    page.run(Action::Seek(Micros(1_500_000.0)));
     assert_eq!(names(&page), ["x", "y"]);
 }
 
 #[test]
 fn manual_membership_change_is_undoable() {
-    let mut page = opened("members", 900_000.0);
+    let mut page = opened("members", Micros(900_000.0));
     let leader = page.model.run().cursor.view.leader().expect("somebody leads");
     let change = MembershipChange { observe: vec![NodeId(5)], ..MembershipChange::default() };
     page.run(Action::Act(Command::Reconfigure { node: leader, change }));
-    page.run(Action::Seek(990_000.0));
+    page.run(Action::Seek(Micros(990_000.0)));
     assert_eq!(page.model.run().cursor.view.members().observers, [NodeId(5)]);
     page.run(Action::Undo);
-    page.run(Action::Seek(990_000.0));
+    page.run(Action::Seek(Micros(990_000.0)));
     assert!(page.model.run().cursor.view.members().observers.is_empty());
 }
 
@@ -358,13 +361,13 @@ fn manual_edge_subscription_is_undoable() {
     let mut page = Page::open();
     page.run(Action::Open {
         scenario: scenarios::by_id("members").expect("it is there").toml.into(),
-        at: Some(900_000.0),
+        at: Some(Micros(900_000.0)),
     });
     let leader = page.model.run().cursor.view.leader().expect("somebody leads");
     assert!(page.model.run().subscribed.is_empty());
     let keys = vec!["cart/1".to_owned(), "user".to_owned()];
     page.run(Action::Act(Command::Subscribe { node: leader, edges: vec![NodeId(4)], keys }));
-    page.run(Action::Seek(980_000.0));
+    page.run(Action::Seek(Micros(980_000.0)));
     assert!(page.model.run().cursor.view.members().edge(NodeId(4)).is_some());
     assert_eq!(*page.model.run().subscribed, ["cart", "user"]);
     page.run(Action::Undo);
@@ -373,14 +376,14 @@ fn manual_edge_subscription_is_undoable() {
 
 #[test]
 fn pbft_has_own_capabilities_and_checks() {
-    let page = opened("pbft-silent-primary", 600_000.0);
+    let page = opened("pbft-silent-primary", Micros(600_000.0));
     let offered = page.model.run().offered();
     assert!(offered.crash && offered.propose);
     assert!(!(offered.reads || offered.transfer || offered.snapshot));
     assert!(offered.members, "voters change by epochs");
     let checked = page.model.run().cursor.view.checked_properties();
     assert!(checked.contains(&"Agreement") && !checked.contains(&"Election safety"), "{checked:?}");
-    let raft = opened("leader-lost", 600_000.0);
+    let raft = opened("leader-lost", Micros(600_000.0));
     assert!(
         raft.model.run().offered().reads
             && raft.model.run().cursor.view.checked_properties().contains(&"Election safety")
@@ -392,16 +395,16 @@ fn pbft_has_own_capabilities_and_checks() {
 fn hybrid_board_matches_event_at_marks() {
     use quorumscope_lab::presentation::timeline::MarkKind;
     use quorumscope_lab::presentation::view_model::{Board, board};
-    let mut page = opened("hybrid-members", 20_000_000.0);
-    page.seek(20_000_000.0);
+    let mut page = opened("hybrid-members", Micros(20_000_000.0));
+    page.seek(Micros(20_000_000.0));
     let marks = page.model.run().cursor.marks.marks.clone();
     let description = |page: &Page, node: NodeId| {
         let Some(Board::Grids(grids)) = board(&page.model.run().cursor.view, 8) else { panic!("the hybrid has grids") };
         grids.into_iter().find(|grid| grid.node == node).expect("a grid each").description
     };
     let mut seen = std::collections::BTreeMap::new();
-    page.run(Action::Seek(0.0));
-    while page.model.run().cursor.time < 20_000_000.0 {
+    page.run(Action::Seek(Micros::ZERO));
+    while page.model.run().cursor.time < Micros(20_000_000.0) {
         let before = page.model.run().cursor.position;
         page.run(Action::NextMark);
         let position = page.model.run().cursor.position;
@@ -425,7 +428,7 @@ fn hybrid_board_matches_event_at_marks() {
     page.run(Action::PreviousMark);
     assert!(page.model.run().cursor.position < position && page.model.run().cursor.time <= time, "it goes on back");
     let switch = marks.iter().find(|mark| mark.kind == MarkKind::Switch).expect("there is one");
-    page.model.player_mut().run_mut().cursor.go_to(switch.position, 0.0);
+    page.model.player_mut().run_mut().cursor.go_to(switch.position, Micros::ZERO);
     let early = description(&page, switch.node.expect("a node has switched"));
     assert!(early.starts_with("switching"), "the note stands before the status in its event: {early}");
 }
@@ -445,6 +448,6 @@ fn end_key_waits_for_records_in_flight() {
         for action in [open()].into_iter().chain(actions) {
             model.update(action);
         }
-        assert_eq!(model.run().cursor.time, until.0 as f64, "End after {delivered} responses");
+        assert_eq!(model.run().cursor.time, Micros::from(until), "End after {delivered} responses");
     }
 }

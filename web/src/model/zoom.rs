@@ -10,16 +10,16 @@ use crate::scene::lanes;
 use crate::scene::motion::Micros;
 
 /// The lanes' initial time span: one PBFT request, from the client and back, in the default network.
-const INITIAL_SPAN: Micros = 120_000.0;
+const INITIAL_SPAN: Micros = Micros(120_000.0);
 /// The shortest window of the timeline.
-const MIN_WINDOW: Micros = 1_000.0;
+const MIN_WINDOW: Micros = Micros(1_000.0);
 /// A shorter span of the lanes would show a single message, and a longer one would blur all messages.
-const MIN_SPAN: Micros = 3_750.0;
-const MAX_SPAN: Micros = 3_840_000.0;
+const MIN_SPAN: Micros = Micros(3_750.0);
+const MAX_SPAN: Micros = Micros(3_840_000.0);
 /// The ratio of a fitted timeline to the activity, which leaves space for the consequences of the last event.
 const FIT_MARGIN: f64 = 1.25;
 /// The shortest fitted timeline: a few round trips in the default network.
-const MIN_FIT: Micros = 200_000.0;
+const MIN_FIT: Micros = Micros(200_000.0);
 
 /// A change of a time window.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -53,7 +53,7 @@ impl Gesture {
     /// The new start of a window whose duration changes to `duration`.
     fn start(self, (from, to): (Micros, Micros), duration: Micros, cursor: Micros) -> Micros {
         let at_cursor = if (from..=to).contains(&cursor) { (cursor - from) / (to - from) } else { 0.5 };
-        from + self.anchor.unwrap_or(at_cursor) * (to - from - duration) + self.shift * duration
+        from + (to - from - duration) * self.anchor.unwrap_or(at_cursor) + duration * self.shift
     }
 }
 
@@ -111,7 +111,8 @@ impl Player {
     pub fn shown(&self) -> (Micros, Micros) {
         let (began, end) = self.known_range();
         let Some(window) = self.zoom.window else {
-            let last_hit = self.debugger.hits().and_then(|hits| hits.last().copied()).map_or(0.0, |at| at.0 as f64);
+            let last_hit =
+                self.debugger.hits().and_then(|hits| hits.last().copied()).map_or(Micros::ZERO, Micros::from);
             return (began, self.zoom.fitted.map_or(end, |fitted| (began + fitted).max(last_hit).min(end)));
         };
         let from = self.zoom.timeline_start.unwrap_or(self.run().cursor.time - window * 0.6);
@@ -131,7 +132,7 @@ impl Player {
             && !run.finished
             && let Some(scenario) = run.scenario.parsed()
         {
-            end = end.max(run.requested_until.min(scenario.until.0 as f64));
+            end = end.max(run.requested_until.min(Micros::from(scenario.until)));
         }
         (began, end)
     }
@@ -195,7 +196,7 @@ impl Player {
             return;
         };
         let last = run.steps.iter().filter_map(|step| step.at).fold(marked, Ord::max);
-        let activity = (last.0 as f64 - run.cursor.began) * FIT_MARGIN;
+        let activity = (Micros::from(last) - run.cursor.began) * FIT_MARGIN;
         let fitted = self.zoom.fitted.unwrap_or(MIN_FIT).max(activity.ceil());
         self.zoom.fitted = Some(if elapsed > fitted { (elapsed * 2.0).ceil() } else { fitted });
     }

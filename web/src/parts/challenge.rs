@@ -11,6 +11,7 @@ use super::glossary::explained;
 use crate::js;
 use crate::model::Action;
 use crate::model::challenge::{ChallengeAction, Game, is_solved};
+use crate::scene::motion::Micros;
 use crate::words::{challenge as words, learn};
 
 /// The props of the panel.
@@ -171,7 +172,7 @@ fn result(props: &PanelProps) -> Html {
         };
     }
     let next = challenge.index.and_then(|index| challenges::nth(index + 1));
-    let laboratory = Action::Open { scenario: attempt.scenario.clone().into(), at: Some(turn.end.0 as f64) };
+    let laboratory = Action::Open { scenario: attempt.scenario.clone().into(), at: Some(Micros::from(turn.end)) };
     html! {
         <div class="result" tabindex="-1" data-testid="result">
             <h2>{ if own.is_some() { words::WATCHED.into() } else { words::solved(challenge.score(&attempt.moves), file.par) } }</h2>

@@ -12,6 +12,7 @@ use crate::js;
 use crate::model::Action;
 use crate::model::editor::EditAction;
 use crate::parts::emits;
+use crate::scene::motion::Micros;
 use crate::scene::ruler::Ruler;
 use crate::scene::step_lane::{Handle, dragged, handles};
 use crate::shared::Shared;
@@ -93,7 +94,7 @@ pub fn StepLane(props: &Props) -> Html {
     if let Some(Drag { handle, to: Some(at), .. }) = current
         && let Some(shown) = placed.iter_mut().find(|shown| shown.index == handle.index)
     {
-        *shown = Handle { at, x: ruler.x(at.0 as f64), ..*shown };
+        *shown = Handle { at, x: ruler.x(Micros::from(at)), ..*shown };
     }
     let hidden = props.steps.len() - placed.len();
     html! {

@@ -15,6 +15,7 @@ use crate::model::Action;
 use crate::model::selection::Selection;
 use crate::model::stepper::{Moment, StepAction, Tab};
 use crate::scenarios::papers;
+use crate::scene::motion::Micros;
 use crate::shared::Shared;
 use crate::words::{debugger::NONE, stepper as words};
 
@@ -220,7 +221,7 @@ fn rule_detail(row: &RuleRow, props: &Props) -> Html {
                 "show-violation",
                 words::SHOW_VIOLATION,
                 None,
-                Action::Seek(at.0 as f64),
+                Action::Seek(Micros::from(*at)),
             ));
         }
     }

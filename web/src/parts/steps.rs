@@ -40,7 +40,7 @@ fn moment(text: &str, time: Micros, on: &Callback<Action>) -> Html {
 /// Renders a step's time as a link. A step that still waits for its condition has no time.
 fn when(step: &StepSummary, on: &Callback<Action>) -> Html {
     match step.at {
-        Some(at) => moment(&time_text(at), at.0 as f64, on),
+        Some(at) => moment(&time_text(at), Micros::from(at), on),
         None => html! { <span>{ words::THEN }</span> },
     }
 }
@@ -59,7 +59,7 @@ fn pieces(text: &str) -> Vec<(&str, Option<Micros>)> {
             && after.starts_with(']')
             && let Ok(span) = parse_duration(&time.replace(' ', ""))
         {
-            pieces.extend([(&text[from..start], None), (time, Some(span.0 as f64))]);
+            pieces.extend([(&text[from..start], None), (time, Some(Micros(span.0 as f64)))]);
             from = start + time.len() + 2;
         }
     }
@@ -78,9 +78,12 @@ mod tests {
     fn only_bracketed_times_become_links() {
         let times =
             |text| pieces(text).into_iter().filter_map(|(piece, time)| Some((piece, time?))).collect::<Vec<_>>();
-        assert_eq!(times("At [1.7 s] it heals, before [4 s] not."), [("1.7 s", 1_700_000.0), ("4 s", 4_000_000.0)]);
+        assert_eq!(
+            times("At [1.7 s] it heals, before [4 s] not."),
+            [("1.7 s", Micros(1_700_000.0)), ("4 s", Micros(4_000_000.0))]
+        );
         assert_eq!(times("It waits for 2 s at [n3]."), []);
-        assert_eq!(times("The [[leader]] crashes at [2 s]."), [("2 s", 2_000_000.0)]);
+        assert_eq!(times("The [[leader]] crashes at [2 s]."), [("2 s", Micros(2_000_000.0))]);
         assert_eq!(pieces("At [2 s].").iter().map(|(piece, _)| *piece).collect::<String>(), "At 2 s.");
     }
 
@@ -88,14 +91,14 @@ mod tests {
     fn steps_and_linked_times_precede_run_end() {
         for built in scenarios::all() {
             let scenario = Scenario::from_toml(built.toml).expect("it can be read");
-            let until = scenario.until.0 as f64;
+            let until = Micros::from(scenario.until);
             let named = core::iter::once(&*scenario.about)
                 .chain(built.tries.iter().copied())
                 .flat_map(pieces)
                 .filter_map(|(_, time)| time);
-            let steps = scenario.steps.iter().map(|step| step.at.0 as f64);
+            let steps = scenario.steps.iter().map(|step| Micros::from(step.at));
             for time in steps.chain(named) {
-                assert!(time < until, "{}: {time} µs, and it ends at {until} µs", built.title);
+                assert!(time < until, "{}: {time:?}, and it ends at {until:?}", built.title);
             }
         }
     }

@@ -125,7 +125,7 @@ pub fn TimelineBar(props: &Props) -> Html {
     let (height, band, lanes) = if props.second.is_some() { PAIRED } else { (HEIGHT, BAND.1, [0.0; 2]) };
     let lane = |side: Side, marks: &Shared<Marks>, protocol, hits| {
         // Bands after the cursor do not reveal their leader.
-        let begun = marks.terms.partition_point(|band| band.from.0 as f64 <= props.time);
+        let begun = marks.terms.partition_point(|band| Micros::from(band.from) <= props.time);
         let ((from, to), top) = (props.shown, lanes[side.index()]);
         part(StripProps { marks: marks.clone(), hits, protocol, from, to, width: props.width, begun, top, band }, strip)
     };
@@ -135,8 +135,8 @@ pub fn TimelineBar(props: &Props) -> Html {
         <>
             { part(ControlsProps { playing: props.playing, speed: props.speed, following: props.following, on: props.on.clone() }, controls) }
             <div class="strip" ref={props.strip.clone()} role="slider" tabindex="0" aria-label={words::CURSOR} data-testid="timeline" data-gesture={props.zoomable.then_some("timeline-gesture")}
-                aria-valuemin={format!("{:.3}", props.shown.0 / 1_000_000.0)} aria-valuemax={format!("{:.3}", props.shown.1 / 1_000_000.0)} aria-valuenow={format!("{:.3}", props.time / 1_000_000.0)}
-                aria-valuetext={texts::clock(props.time)}
+                aria-valuemin={seconds(props.shown.0)} aria-valuemax={seconds(props.shown.1)} aria-valuenow={seconds(props.time)}
+                aria-valuetext={texts::clock(props.time.0)}
                 onpointerdown={down} onpointermove={moved} onpointerup={up.clone()} onpointercancel={up}>
                 if props.second.is_some() { { for Side::BOTH.map(badge) } }
                 <svg viewBox={format!("0 0 {:.0} {height:.0}", props.width)} aria-hidden="true">
@@ -157,7 +157,7 @@ pub fn TimelineBar(props: &Props) -> Html {
                 </svg>
             </div>
             <div class="clock with-menu">
-                <b data-testid="time">{ texts::clock(props.time) }</b>
+                <b data-testid="time">{ texts::clock(props.time.0) }</b>
                 <button class="square plain" popovertarget="time-menu" title={words::MENU} aria-label={words::MENU} data-testid="time-menu">
                     <svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="M3 8h.01M8 8h.01M13 8h.01" /></svg>
                 </button>
@@ -236,7 +236,7 @@ fn strip(props: &StripProps) -> Html {
     html! {
         <g transform={format!("translate(0 {:.0})", props.top)}>
             { for props.marks.terms.iter().enumerate().filter_map(|(index, band)| band_of(band, props.protocol, (index + 1).cmp(&props.begun), props.band, &ruler)) }
-            { for props.marks.gaps.iter().filter_map(|(from, to)| ruler.span(from.0 as f64, to.0 as f64)).map(|(x, width)| html! {
+            { for props.marks.gaps.iter().filter_map(|(from, to)| ruler.span(Micros::from(*from), Micros::from(*to))).map(|(x, width)| html! {
                 <path class="missing" d={format!("M{x:.1} {:.1}h{width:.1}", BAND.0 + props.band - 2.0)} />
             }) }
             { for thinned(&props.marks.marks, &ruler).into_iter().map(|(mark, x)| mark_of(mark, x, &props.marks)) }
@@ -275,8 +275,8 @@ fn ticks(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
 
 /// The pixel positions of the search hits, at most one for every two pixels.
 fn found(hits: &[Time], ruler: &Ruler) -> Vec<i64> {
-    let shown = hits.iter().filter(|hit| ruler.shows(hit.0 as f64));
-    let mut places: Vec<i64> = shown.map(|hit| (ruler.x(hit.0 as f64) / 2.0) as i64 * 2).collect();
+    let shown = hits.iter().filter(|hit| ruler.shows(Micros::from(**hit)));
+    let mut places: Vec<i64> = shown.map(|hit| (ruler.x(Micros::from(*hit)) / 2.0) as i64 * 2).collect();
     places.dedup();
     places
 }
@@ -289,8 +289,8 @@ const MIN_LABELLED_SHARE: f64 = 1.0 / 6.0;
 
 /// Renders a band. `order` compares it with the latest band at the cursor, which alone names its leader.
 fn band_of(band: &TermBand, protocol: ProtocolName, order: Ordering, height: f64, ruler: &Ruler) -> Option<Html> {
-    let to = band.to.map_or(ruler.to, |to| to.0 as f64);
-    let (x, width) = ruler.span(band.from.0 as f64, to)?;
+    let to = band.to.map_or(ruler.to, Micros::from);
+    let (x, width) = ruler.span(Micros::from(band.from), to)?;
     let full = texts::band(protocol, band);
     let labels = [full.clone(), view_model::term(protocol, band.epoch, band.term), texts::short_band(band.term)];
     let skipped = match order {
@@ -315,8 +315,8 @@ fn thinned<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
     /// The minimum distance between two marks, in pixels.
     const MARK_SPACING: f64 = 15.0;
     let mut shown: Vec<(&Mark, f64)> = Vec::new();
-    for mark in marks.iter().filter(|mark| ruler.shows(mark.at.0 as f64)) {
-        let x = ruler.x(mark.at.0 as f64);
+    for mark in marks.iter().filter(|mark| ruler.shows(Micros::from(mark.at))) {
+        let x = ruler.x(Micros::from(mark.at));
         match shown.last_mut() {
             Some((before, at)) if x - *at < MARK_SPACING => {
                 let changes = matches!(before.kind, MarkKind::Switch | MarkKind::Return);
@@ -380,6 +380,11 @@ fn mark_of(mark: &Mark, x: f64, Marks { words, leaderless, .. }: &Marks) -> Html
     }
 }
 
+/// Formats a time as a value of the slider.
+fn seconds(time: Micros) -> String {
+    format!("{:.3}", time.0 / 1_000_000.0)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -392,7 +397,7 @@ mod tests {
             [(1_000, Commit), (1_010, Return), (1_020, Return), (1_030, Leader), (1_040, Epoch), (1_050, Epoch)]
                 .map(of)
                 .into();
-        let ruler = Ruler::new(0.0, 10_000_000.0, 1_000.0);
+        let ruler = Ruler::new(Micros::ZERO, Micros(10_000_000.0), 1_000.0);
         let shown: Vec<(MarkKind, i64)> =
             thinned(&marks, &ruler).into_iter().map(|(mark, x)| (mark.kind, x.round() as i64)).collect();
         let kinds: Vec<MarkKind> = shown.iter().map(|(kind, _)| *kind).collect();
@@ -406,7 +411,7 @@ mod tests {
         let kinds = [Restart, SnapshotSent, SnapshotInstalled, SnapshotSent, SnapshotInstalled];
         let marks: Vec<Mark> =
             (1..).zip(kinds).map(|(at, kind)| Mark { at: Time(at), position: at, node: None, kind }).collect();
-        let shown = thinned(&marks, &Ruler::new(0.0, 10_000_000.0, 1_000.0));
+        let shown = thinned(&marks, &Ruler::new(Micros::ZERO, Micros(10_000_000.0), 1_000.0));
         assert_eq!(shown.iter().map(|(mark, _)| mark.kind).collect::<Vec<_>>(), kinds[..3]);
     }
 

@@ -24,7 +24,7 @@ use super::geometry::Point;
 use super::lanes::{LanesLayout, window};
 use super::layout::{Layout, RIM, Size, Space};
 use super::menu::{Surroundings, grid_sizes};
-use super::motion::{Pace, position};
+use super::motion::{Micros, Pace, position};
 use super::viewport::Viewport;
 use crate::parts::lanes::drawing;
 use crate::sweep;
@@ -66,8 +66,12 @@ fn is_dot(message: &Shape) -> bool {
     message.children().iter().any(|part| matches!(part.geometry, Geometry::Circle(..)))
 }
 
-fn messages(cluster: &ClusterPicture, view: &View, time: f64) -> Vec<Shape> {
-    cluster.messages(view, TrafficFrame { time, pace: Pace::Smooth, losses: &[], linger: 0.0, selection: None }, &[])
+fn messages(cluster: &ClusterPicture, view: &View, time: Micros) -> Vec<Shape> {
+    cluster.messages(
+        view,
+        TrafficFrame { time, pace: Pace::Smooth, losses: &[], linger: Micros::ZERO, selection: None },
+        &[],
+    )
 }
 
 /// Counts the frames of a run in which nodes, logs or other labels overlap at least 30 % of a message's label.
@@ -83,7 +87,7 @@ impl LabelCoverage {
         Self { space, details, labelled: 0, covered: 0 }
     }
 
-    pub fn add_frame(&mut self, view: &View, time: f64) {
+    pub fn add_frame(&mut self, view: &View, time: Micros) {
         if view.messages.is_empty() {
             return;
         }
@@ -113,7 +117,7 @@ impl LabelCoverage {
 fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
     let cluster = ClusterPicture::new(view, Layout::scrollable(space, &details.cast(view)), details, false);
     let space = cluster.layout.space;
-    let (layout, time) = (&cluster.layout, time.0 as f64);
+    let (layout, time) = (&cluster.layout, Micros::from(time));
     let mut shapes = cluster.background(view, None);
     let messages = messages(&cluster, view, time);
     let dots_are_behind =
@@ -208,7 +212,12 @@ fn shortened(shapes: &[Shape], within: bool) -> Vec<String> {
 
 /// Returns all layout defects in the round and lanes pictures, on the three stages and in an embedded figure on a
 /// phone.
-fn flaws_of_lanes(view: &View, chart: &Chart, (in_time, span): (&Lanes, (f64, f64)), time: f64) -> Vec<String> {
+fn flaws_of_lanes(
+    view: &View,
+    chart: &Chart,
+    (in_time, span): (&Lanes, (Micros, Micros)),
+    time: Micros,
+) -> Vec<String> {
     let size = |(width, height)| Size { width, height };
     let stages = STAGES.map(|(_, lecture, picture)| (size(picture), lecture));
     let of_lessons = STAGES.into_iter().zip(LESSONS).map(|((_, lecture, _), picture)| (size(picture), lecture));
@@ -237,9 +246,9 @@ fn round_and_lane_labels_are_never_obscured() {
         timeline.push(run.take_records());
         let (mut charts, mut chart) = (Charts::default(), Chart::default());
         for at in key_moments(&script, timeline.marks().iter().map(|mark| mark.at)) {
-            let (time, span) = (at.0 as f64, window(at.0 as f64, 120_000.0, 0.0));
+            let (time, span) = (Micros::from(at), window(Micros::from(at), Micros(120_000.0), Micros::ZERO));
             chart = charts.follow(&timeline, at).unwrap_or(chart);
-            let in_time = timeline.lanes(Time(span.0 as u64), Time(span.1 as u64));
+            let in_time = timeline.lanes(Time(span.0.whole()), Time(span.1.whole()));
             let found = flaws_of_lanes(timeline.view_at(timeline.position_at(at)), &chart, (&in_time, span), time);
             flaws.extend(found.iter().map(|flaw| format!("{name} at {}us, {flaw}", at.0)));
         }
@@ -287,7 +296,7 @@ fn labels_of_built_in_runs_are_rarely_covered() {
         for width in [1440.0, 1060.0] {
             let mut count = LabelCoverage::new(viewport.space(Size { width, height: 500.0 }, details), details);
             for time in (0..end.0).step_by(FRAME_US) {
-                count.add_frame(figure.view(Time(time)), time as f64);
+                count.add_frame(figure.view(Time(time)), Micros(time as f64));
             }
             count.assert_rare(name);
         }
@@ -350,13 +359,14 @@ fn broadcast_messages_do_not_overlap_at_departure() {
     let view = figure.view(at);
     for space in spaces() {
         let layout = Layout::new(space, &Details::default().cast(view));
-        let shapes = messages(&ClusterPicture::new(view, layout.clone(), Details::default(), false), view, at.0 as f64);
+        let shapes =
+            messages(&ClusterPicture::new(view, layout.clone(), Details::default(), false), view, Micros::from(at));
         let labels = shapes.chunks(1).filter(|message| coverage(message, &[]).is_some());
         assert_eq!(labels.count(), 1, "a broadcast has one label");
         let mut places = Vec::new();
         for message in view.messages.values() {
             let lane = route(&layout, &[], message.from, message.to).expect("both nodes are in the layout");
-            places.push(position(message, &lane, at.0 as f64, Pace::Smooth));
+            places.push(position(message, &lane, Micros::from(at), Pace::Smooth));
         }
         assert_eq!(places.len(), 4);
         for (index, place) in places.iter().enumerate() {

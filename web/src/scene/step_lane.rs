@@ -61,10 +61,10 @@ impl Handle {
 pub fn handles(times: impl Iterator<Item = Option<Time>>, ruler: &Ruler) -> Vec<Handle> {
     let mut steps: Vec<Handle> = Vec::new();
     for (index, at) in times.enumerate() {
-        if let Some(at) = at.filter(|at| ruler.shows(at.0 as f64)) {
+        if let Some(at) = at.filter(|at| ruler.shows(Micros::from(*at))) {
             // A step that waits may run after later ones.
             let place = steps.partition_point(|other| other.at <= at);
-            steps.insert(place, Handle { index, at, x: ruler.x(at.0 as f64), width: MIN_WIDTH, row: 0 });
+            steps.insert(place, Handle { index, at, x: ruler.x(Micros::from(at)), width: MIN_WIDTH, row: 0 });
         }
     }
     let readable = arrange(&steps, READABLE_WIDTH, ruler.width);
@@ -93,9 +93,9 @@ fn arrange(steps: &[Handle], min_width: f64, lane_width: f64) -> Vec<Handle> {
 /// The time of a step at `from` after a drag by `pixels`. It stays on the ruler, and snaps to a round number.
 #[must_use]
 pub fn dragged(from: Time, pixels: f64, ruler: &Ruler) -> Time {
-    let per_pixel: Micros = (ruler.to - ruler.from) / ruler.width;
-    let grid = [1_000, 10_000].into_iter().find(|grid| *grid as f64 >= per_pixel).unwrap_or(100_000);
-    let time = ruler.time(ruler.x(from.0 as f64) + pixels) as u64;
+    let per_pixel = (ruler.to - ruler.from) / ruler.width;
+    let grid = [1_000, 10_000].into_iter().find(|grid| *grid as f64 >= per_pixel.0).unwrap_or(100_000);
+    let time = ruler.time(ruler.x(Micros::from(from)) + pixels).whole();
     Time((time + grid / 2) / grid * grid)
 }
 
@@ -105,26 +105,27 @@ mod tests {
 
     #[test]
     fn crowded_handles_neither_overlap_nor_stray() {
-        let ruler = Ruler::new(0.0, 1_000_000.0, 370.0);
+        let ruler = Ruler::new(Micros::ZERO, Micros(1_000_000.0), 370.0);
         let placed = handles((0..=500).map(|step| Some(Time(step * 2_000))), &ruler);
         assert!(placed.len() >= 10 && placed.windows(2).all(|pair| pair[0].row != pair[1].row));
         assert!(placed.windows(3).all(|three| three[0].x + three[0].width < three[2].x));
         for Handle { at, x, width, .. } in placed {
-            assert!(x - ruler.x(at.0 as f64) <= MAX_PUSH && width > MIN_WIDTH - 0.01 && x + width <= ruler.width);
+            assert!(x - ruler.x(Micros::from(at)) <= MAX_PUSH && width > MIN_WIDTH - 0.01 && x + width <= ruler.width);
         }
     }
 
     #[test]
     fn handles_are_ordered_by_known_time() {
         let times = [Some(Time(700_000)), None, Some(Time(200_000)), Some(Time(9_000_000))];
-        let placed = handles(times.into_iter(), &Ruler::new(0.0, 1_000_000.0, 900.0));
+        let placed = handles(times.into_iter(), &Ruler::new(Micros::ZERO, Micros(1_000_000.0), 900.0));
         assert_eq!(placed.iter().map(|handle| handle.index).collect::<Vec<_>>(), [2, 0]);
     }
 
     #[test]
     fn simultaneous_steps_keep_whole_words() {
         let labels = |count| -> Vec<String> {
-            let placed = handles((0..count).map(|_| Some(Time(0))), &Ruler::new(0.0, 1_000_000.0, 900.0));
+            let placed =
+                handles((0..count).map(|_| Some(Time(0))), &Ruler::new(Micros::ZERO, Micros(1_000_000.0), 900.0));
             placed.iter().map(|handle| handle.label("Partition the network.")).collect()
         };
         assert_eq!(labels(3), ["Partition…", "Partition the network", "Partition the network"]);
@@ -133,7 +134,7 @@ mod tests {
 
     #[test]
     fn drag_snaps_and_stays_on_ruler() {
-        let ruler = Ruler::new(0.0, 2_000_000.0, 1_024.0);
+        let ruler = Ruler::new(Micros::ZERO, Micros(2_000_000.0), 1_024.0);
         assert_eq!([101.0, -900.0].map(|pixels| dragged(Time(600_123), pixels, &ruler)), [Time(800_000), Time(0)]);
     }
 }

@@ -36,8 +36,8 @@ pub use timeline::{marks, time};
 #[must_use]
 pub fn computing(computing: &crate::model::Computing) -> String {
     let crate::model::Computing { name, known, until } = computing;
-    let so_far = if *until > 0.0 {
-        format!(" up to {}; {} done", marks::clock(*until), marks::clock(known.min(*until)))
+    let so_far = if until.0 > 0.0 {
+        format!(" up to {}; {} done", marks::clock(until.0), marks::clock(known.min(*until).0))
     } else {
         String::new()
     };

@@ -139,13 +139,13 @@ pub fn cursor(frame: &LanesLayout, time: Micros) -> Vec<Shape> {
     let veil = Shape::rect(top, (frame.size.width, bottom.y - top.y), 0.0, tint(BACKGROUND, 0.62)).class("future");
     let line = Shape::line(top, bottom, stroke(ACCENT, 1.4)).class("cursor");
     let at = Motion::At(Point::new(frame.x(time).max(frame.gutter), 0.0));
-    vec![Shape::group(vec![veil, line]).on(Layer::Moving).moving(at).key((frame.window().0 as u64).to_string())]
+    vec![Shape::group(vec![veil, line]).on(Layer::Moving).moving(at).key(frame.window().0.whole().to_string())]
 }
 
 /// The x coordinate of `time`, clamped to the window. `None` means the end of the window.
 fn x(frame: &LanesLayout, time: Option<Time>) -> f64 {
     let (from, to) = frame.window();
-    frame.x(time.map_or(to, |time| (time.0 as f64).max(from).min(to)))
+    frame.x(time.map_or(to, |time| Micros::from(time).max(from).min(to)))
 }
 
 fn axis(frame: &LanesLayout) -> Vec<Shape> {
@@ -155,7 +155,7 @@ fn axis(frame: &LanesLayout) -> Vec<Shape> {
         shapes.push(Shape::line(from, to, stroke(LINE, 1.2).dashed(2.0, 4.0)));
     }
     let (ticks, font) = (frame.ticks(), font(MUTED, SMALL));
-    let step = if let [first, second, ..] = ticks[..] { second - first } else { 1_000.0 };
+    let step = if let [first, second, ..] = ticks[..] { second - first } else { Micros(1_000.0) };
     for tick in ticks {
         let (at, text) = (Point::new(frame.x(tick), frame.ends.1 - 3.0), ruler::label(tick, step));
         shapes.push(Shape::line(at, at.moved(0.0, 4.0), stroke(MUTED, 1.0)));

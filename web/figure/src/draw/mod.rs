@@ -210,7 +210,7 @@ impl FrameData<'_> {
     }
 
     fn clock(&self) -> String {
-        format!("{} ms", FixedDecimal(self.time / 1_000.0, 0))
+        format!("{} ms", FixedDecimal(self.time.0 / 1_000.0, 0))
     }
 
     fn sprites(&self, options: &FrameOptions) -> Vec<Sprite> {

@@ -200,9 +200,9 @@ impl Arrow {
 
 /// The fraction of its flight that a message has completed, or `None` if it has not been sent yet.
 fn progress(flight: &Flight, time: Micros, pace: Pace) -> Option<f64> {
-    let left = flight.departed.0 as f64;
+    let left = Micros::from(flight.departed);
     let over = match flight.end {
-        FlightEnd::Arrived(at) | FlightEnd::Lost(at, _) | FlightEnd::InFlight(Some(at)) => Some(at.0 as f64),
+        FlightEnd::Arrived(at) | FlightEnd::Lost(at, _) | FlightEnd::InFlight(Some(at)) => Some(Micros::from(at)),
         FlightEnd::InFlight(None) => None,
     };
     (time >= left).then(|| match over {

@@ -8,7 +8,7 @@ use quorumscope_lab::scenario::Run;
 use super::{board, lanes, logs, round};
 use crate::scene::lanes::{LanesLayout, window};
 use crate::scene::layout::Size;
-use crate::scene::motion::Pace;
+use crate::scene::motion::{Micros, Pace};
 use crate::shape::colour::TERMS;
 use crate::shape::{Colour, Geometry, Motion, Shape, faults};
 use crate::{Figure, FrameOptions, Overrides, Panel, Script};
@@ -62,7 +62,7 @@ fn round_at(timeline: &mut Timeline, ms: u64, (width, height): (f64, f64)) -> Ve
     let at = Time(ms * 1_000);
     let chart = Charts::default().follow(timeline, at).unwrap_or_default();
     let view = timeline.view_at(timeline.position_at(at));
-    round::draw(view, &chart, Size { width, height }, 0.0, at.0 as f64, Pace::Smooth)
+    round::draw(view, &chart, Size { width, height }, 0.0, Micros::from(at), Pace::Smooth)
 }
 
 #[test]
@@ -81,9 +81,10 @@ fn labels_are_not_covered_or_clipped() {
     ] {
         let mut timeline = played(source, moments[moments.len() - 1] + 100);
         for (ms, (width, height)) in moments.iter().flat_map(|ms| SIZES.map(|size| (*ms, size))) {
-            let (size, time) = (Size { width, height }, ms as f64 * 1_000.0);
-            let (by_phase, span) = (round_at(&mut timeline, ms, (width, height)), window(time, 120_000.0, 0.0));
-            let in_time = timeline.lanes(Time(span.0 as u64), Time(span.1 as u64));
+            let (size, time) = (Size { width, height }, Micros(ms as f64 * 1_000.0));
+            let (by_phase, span) =
+                (round_at(&mut timeline, ms, (width, height)), window(time, Micros(120_000.0), Micros::ZERO));
+            let in_time = timeline.lanes(Time(span.0.whole()), Time(span.1.whole()));
             let view = timeline.view_at(timeline.position_at(Time(ms * 1_000)));
             let table = Size { width, height: logs::height(view, width) };
             let (votes, high) = board::draw(view, width, false, None, None).unwrap_or_default();
@@ -175,7 +176,7 @@ fn snapshot_chunk_moves_towards_follower_row() {
     let mut heights = Vec::new();
     for at in (4_000_000..4_200_000).step_by(2_000) {
         let chunks =
-            logs::moving(timeline.view_at(timeline.position_at(Time(at))), size, None, at as f64, Pace::Smooth);
+            logs::moving(timeline.view_at(timeline.position_at(Time(at))), size, None, Micros(at as f64), Pace::Smooth);
         match tagged(&chunks, "chunk").first().map(|chunk| chunk.motion) {
             Some(Motion::At(at)) => heights.push(at.y),
             _ if heights.is_empty() => {}

@@ -12,7 +12,7 @@ use crate::shape::colour::{FOREGROUND, LINE, SOFT};
 use crate::shape::{Layer, Motion, Shape, stroke};
 
 /// The duration of a bar of full width. It doubles as needed, so that a new random timeout rarely changes the scale.
-const MIN_SCALE: Micros = 300_000.0;
+const MIN_SCALE: Micros = Micros(300_000.0);
 /// The widths of the texts before and after a bar, in pixels.
 const NAME_WIDTH: f64 = 30.0;
 const LABEL_WIDTH: f64 = 146.0;
@@ -31,13 +31,13 @@ pub(super) fn draw(view: &View, size: Size, time: Micros, details: Details) -> V
         let start = Point::new(MARGIN + NAME_WIDTH, MARGIN / 2.0 + pitch * (row as f64 + 0.5));
         shapes.push(label(start.moved(-NAME_WIDTH, 0.0), id.to_string(), small(FOREGROUND).bold()));
         let Some((timer, (left, whole))) = node.status.timer.zip(timer_left(node, time)) else { continue };
-        let end = start.moved(width * whole / scale, 0.0);
+        let end = start.moved(whole * width / scale, 0.0);
         let length = end.x - start.x;
         let paint = stroke(details.colour(view, Some(node.status.term)), thickness).dashed(length, width * 2.0);
         let bar = Shape::group(vec![Shape::line(start, end, paint)]);
-        let text = format!("{} ms {}", FixedDecimal(whole / 1_000.0, 0), view_model::timer_label(timer.kind));
+        let text = format!("{} ms {}", FixedDecimal(whole.0 / 1_000.0, 0), view_model::timer_label(timer.kind));
         shapes.push(Shape::line(start, end, stroke(LINE, thickness)).on(Layer::Background));
-        shapes.push(bar.moving(Motion::DashOffset(length - width * left / scale)));
+        shapes.push(bar.moving(Motion::DashOffset(length - left * width / scale)));
         shapes.push(label(end.moved(10.0, 0.0), text, small(SOFT)));
     }
     shapes
@@ -57,7 +57,7 @@ mod tests {
         let mut figure = Figure::new(Script::read(&source, &Overrides::default()).expect("a script")).expect("a run");
         while !figure.prepare(Time(130_000)) {}
         let size = Size { width, height: 110.0 };
-        let shapes = draw(figure.view(Time(130_000)), size, 130_000.0, Details::default());
+        let shapes = draw(figure.view(Time(130_000)), size, Micros(130_000.0), Details::default());
         assert_eq!(faults(&shapes, size, &[]), [""; 0]);
         let mut ends = Vec::new();
         for shape in &shapes {

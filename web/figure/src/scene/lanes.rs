@@ -28,7 +28,7 @@ const NARROW: f64 = 560.0;
 #[must_use]
 pub fn window(time: Micros, span: Micros, began: Micros) -> (Micros, Micros) {
     let half = span / 2.0;
-    let from = ((time / half).floor() * half - half / 2.0).max(began);
+    let from = (half * (time / half).floor() - half / 2.0).max(began);
     (from, from + span)
 }
 
@@ -135,14 +135,14 @@ impl LanesLayout {
     #[must_use]
     pub fn line(&self, flight: &Flight) -> Option<MessageLine> {
         let (above, below) = (self.y(flight.from)?, self.y(flight.to)?);
-        let departed = flight.departed.0 as f64;
+        let departed = Micros::from(flight.departed);
         let from = Point::new(self.x(departed), above);
         let at = |time: Micros, share: f64| Point::new(self.x(time), above + (below - above) * share);
         let (to, lost, open) = match flight.end {
-            FlightEnd::Arrived(at_time) => (at(at_time.0 as f64, 1.0), false, false),
+            FlightEnd::Arrived(at_time) => (at(Micros::from(at_time), 1.0), false, false),
             // The point of loss is unknown, so the line ends halfway.
-            FlightEnd::Lost(lost, _) => (at((lost.0 as f64).max(departed + self.width_of(7.0)), 0.5), true, false),
-            FlightEnd::InFlight(Some(arrives)) => (at(arrives.0 as f64, 1.0), false, true),
+            FlightEnd::Lost(lost, _) => (at(Micros::from(lost).max(departed + self.width_of(7.0)), 0.5), true, false),
+            FlightEnd::InFlight(Some(arrives)) => (at(Micros::from(arrives), 1.0), false, true),
             FlightEnd::InFlight(None) => (at(self.ruler.to.max(departed), 0.5), false, true),
         };
         Some(MessageLine { from, to, lost, open })
@@ -166,11 +166,11 @@ impl LanesLayout {
     /// Assigns rounds to the rows above the lanes, without overlaps. A round that fits in no row is omitted.
     #[must_use]
     pub fn rows<'a>(&self, rounds: &'a [Round]) -> Vec<(usize, &'a Round)> {
-        let mut ends = [f64::NEG_INFINITY; ROWS];
+        let mut ends = [Micros(f64::NEG_INFINITY); ROWS];
         let mut placed = Vec::new();
         for round in rounds {
             let (from, to) = round.span();
-            let (from, to) = (from.0 as f64, to.map_or(self.ruler.to, |to| to.0 as f64));
+            let (from, to) = (Micros::from(from), to.map_or(self.ruler.to, Micros::from));
             if let Some(row) = ends.iter().position(|end| *end <= from) {
                 ends[row] = to;
                 placed.push((row, round));
@@ -195,9 +195,9 @@ pub fn neighbour(
         (Some(at), false) => at.checked_sub(1)?,
         (None, true) => flights
             .iter()
-            .position(|flight| flight.departed.0 as f64 >= time)
+            .position(|flight| Micros::from(flight.departed) >= time)
             .or_else(|| flights.len().checked_sub(1))?,
-        (None, false) => flights.iter().rposition(|flight| flight.departed.0 as f64 <= time).unwrap_or_default(),
+        (None, false) => flights.iter().rposition(|flight| Micros::from(flight.departed) <= time).unwrap_or_default(),
     };
     flights.get(next).map(|flight| flight.key)
 }
@@ -218,7 +218,7 @@ mod tests {
         for id in 1..=4 {
             view.nodes.insert(NodeId(id), NodeView::default());
         }
-        LanesLayout::new(Size { width, height: 500.0 }, &view, (100_000.0, 200_000.0))
+        LanesLayout::new(Size { width, height: 500.0 }, &view, (Micros(100_000.0), Micros(200_000.0)))
     }
 
     fn flight(end: FlightEnd) -> Flight {
@@ -235,12 +235,16 @@ mod tests {
 
     #[test]
     fn cursor_stays_in_middle_half_of_window() {
-        for time in [60_000.0, 61_234.0, 89_999.0, 90_001.0, 123_456.0, 9_876_543.0] {
-            let (from, to) = window(time, 60_000.0, 0.0);
+        for time in [60_000.0, 61_234.0, 89_999.0, 90_001.0, 123_456.0, 9_876_543.0].map(Micros) {
+            let (from, to) = window(time, Micros(60_000.0), Micros::ZERO);
             let share = (time - from) / (to - from);
-            assert!((0.2499..0.7501).contains(&share), "{time}: {share}");
+            assert!((0.2499..0.7501).contains(&share), "{time:?}: {share}");
         }
-        assert_eq!(window(3_000.0, 60_000.0, 0.0).0, 0.0, "nothing is drawn before the run");
+        assert_eq!(
+            window(Micros(3_000.0), Micros(60_000.0), Micros::ZERO).0,
+            Micros::ZERO,
+            "nothing is drawn before the run"
+        );
     }
 
     #[test]
@@ -249,7 +253,7 @@ mod tests {
         let (top, bottom) = (frame.y(Endpoint::Client(ClientId(1))), frame.y(Endpoint::Node(NodeId(4))));
         let whole = frame.line(&flight(FlightEnd::Arrived(Time(130_000)))).expect("both have lanes");
         assert_eq!((Some(whole.from.y), Some(whole.to.y)), (top, bottom));
-        assert_eq!((whole.from.x, whole.to.x), (frame.x(120_000.0), frame.x(130_000.0)));
+        assert_eq!((whole.from.x, whole.to.x), (frame.x(Micros(120_000.0)), frame.x(Micros(130_000.0))));
         let lost = frame.line(&flight(FlightEnd::Lost(Time(120_000), DropReason::Loss))).expect("both have lanes");
         assert!(lost.lost && lost.to.y > whole.from.y && lost.to.y < whole.to.y && lost.to.x > lost.from.x);
         assert!(frame.line(&flight(FlightEnd::InFlight(None))).expect("both have lanes").open);
@@ -262,7 +266,7 @@ mod tests {
             let heights: Vec<f64> = frame.lanes().iter().filter_map(|lane| frame.y(*lane)).collect();
             assert_eq!(heights.len(), 5);
             assert!(heights.is_sorted() && heights.iter().all(|y| *y > 0.0 && *y < frame.size.height));
-            assert_eq!(frame.window(), (100_000.0, 200_000.0));
+            assert_eq!(frame.window(), (Micros(100_000.0), Micros(200_000.0)));
         }
     }
 
@@ -288,11 +292,14 @@ mod tests {
         let flights = [of(1, 10), of(2, 20), of(3, 30)];
         let lanes = flights.each_ref();
         let key = |sequence| Some((RecordId { origin: NodeId(0), sequence }, 0));
-        assert_eq!(neighbour(&lanes, None, 15.0, true), key(2));
-        assert_eq!(neighbour(&lanes, None, 15.0, false), key(1));
-        assert_eq!((neighbour(&lanes, None, 99.0, true), neighbour(&lanes, None, 0.0, false)), (key(3), key(1)));
-        assert_eq!(neighbour(&lanes, key(2), 0.0, true), key(3));
-        assert_eq!(neighbour(&lanes, key(3), 0.0, true), None);
-        assert_eq!(neighbour(&lanes, key(1), 0.0, false), None);
+        assert_eq!(neighbour(&lanes, None, Micros(15.0), true), key(2));
+        assert_eq!(neighbour(&lanes, None, Micros(15.0), false), key(1));
+        assert_eq!(
+            (neighbour(&lanes, None, Micros(99.0), true), neighbour(&lanes, None, Micros::ZERO, false)),
+            (key(3), key(1))
+        );
+        assert_eq!(neighbour(&lanes, key(2), Micros::ZERO, true), key(3));
+        assert_eq!(neighbour(&lanes, key(3), Micros::ZERO, true), None);
+        assert_eq!(neighbour(&lanes, key(1), Micros::ZERO, false), None);
     }
 }

@@ -14,6 +14,7 @@ pub mod geometry;
 pub mod glyph;
 pub mod lanes;
 pub mod layout;
+mod micros;
 pub mod motion;
 pub mod occupancy;
 pub mod ring;

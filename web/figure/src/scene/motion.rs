@@ -11,14 +11,12 @@ use quorumscope_lab::view::{ClockView, Liveness, MessageView, View};
 use super::arrange::GAP;
 use super::geometry::{Lane, Point};
 use super::layout::Layout;
+pub use super::micros::Micros;
 use super::route::Routes;
-
-/// A cursor time in microseconds. Fractions matter at low playback speeds.
-pub type Micros = f64;
 
 /// The assumed flight time of a message whose arrival time is unknown. The message moves towards the receiver at this
 /// pace and stops short of it.
-const USUAL_FLIGHT: Micros = 10_000.0;
+const USUAL_FLIGHT: Micros = Micros(10_000.0);
 
 /// The maximum progress of a message whose arrival time is unknown.
 const STOPS_SHORT: f64 = 0.9;
@@ -58,9 +56,9 @@ pub fn progress(message: &MessageView, time: Micros, pace: Pace) -> f64 {
     if message.held {
         return PARKED;
     }
-    let departed = message.departed.0 as f64;
+    let departed = Micros::from(message.departed);
     let share = match message.arrives {
-        Some(arrives) if arrives > message.departed => (time - departed) / (arrives.0 as f64 - departed),
+        Some(arrives) if arrives > message.departed => (time - departed) / (Micros::from(arrives) - departed),
         Some(_) => 1.0,
         None => ((time - departed) / USUAL_FLIGHT).min(STOPS_SHORT),
     }
@@ -78,23 +76,23 @@ pub fn progress(message: &MessageView, time: Micros, pace: Pace) -> f64 {
 /// The reading of a node's clock at `time`, in microseconds.
 #[must_use]
 pub fn clock_at(clock: &ClockView, time: Micros) -> Micros {
-    clock.mono.0 as f64 + (time - clock.at.0 as f64) * f64::from(clock.rate_ppm) / 1_000_000.0
+    Micros::from(clock.mono) + (time - Micros::from(clock.at)) * f64::from(clock.rate_ppm) / 1_000_000.0
 }
 
 /// Returns the remaining and total duration of a node's timer, in microseconds on the node's local clock.
 #[must_use]
 pub fn timer_left(node: &quorumscope_lab::view::NodeView, time: Micros) -> Option<(Micros, Micros)> {
     let timer = node.status.timer?;
-    let whole = timer.deadline.0 as f64 - timer.armed.0 as f64;
-    let left = timer.deadline.0 as f64 - clock_at(&node.clock, time);
-    Some((left.clamp(0.0, whole.max(0.0)), whole))
+    let whole = Micros::from(timer.deadline) - Micros::from(timer.armed);
+    let left = Micros::from(timer.deadline) - clock_at(&node.clock, time);
+    Some((left.clamp(Micros::ZERO, whole.max(Micros::ZERO)), whole))
 }
 
 /// Returns the remaining fraction of each running node's timer, from 1 down to 0.
 pub fn timers(view: &View, time: Micros) -> impl Iterator<Item = (NodeId, f64)> {
     let running = view.nodes.iter().filter(|(_, node)| matches!(node.liveness, Liveness::Up | Liveness::Paused));
     running.filter_map(move |(id, node)| {
-        let (left, whole) = timer_left(node, time).filter(|(_, whole)| *whole > 0.0)?;
+        let (left, whole) = timer_left(node, time).filter(|(_, whole)| *whole > Micros::ZERO)?;
         Some((*id, left / whole))
     })
 }
@@ -130,7 +128,7 @@ impl Loss {
             (Body::RequestSent { client, to, .. }, _) => (Endpoint::Client(*client), Endpoint::Node(*to)),
             _ => return None,
         };
-        Some(Self { from, to, at: record.at.0 as f64, reason })
+        Some(Self { from, to, at: Micros::from(record.at), reason })
     }
 }
 
@@ -176,7 +174,7 @@ fn crossing(lane: &Lane, from: Endpoint, layout: &Layout) -> Option<f64> {
 /// The intensity at `time` of a marker that appeared at `since` and fades from 1 to 0 over `linger`.
 #[must_use]
 pub fn fade(since: Micros, time: Micros, linger: Micros) -> f64 {
-    if time < since || linger <= 0.0 { 0.0 } else { (1.0 - (time - since) / linger).max(0.0) }
+    if time < since || linger <= Micros::ZERO { 0.0 } else { (1.0 - (time - since) / linger).max(0.0) }
 }
 
 #[cfg(test)]
@@ -210,31 +208,31 @@ mod tests {
     fn messages_stay_on_their_lane() {
         let layout = layout();
         let lane = layout.lane(Endpoint::Client(ClientId(1)), Endpoint::Node(NodeId(2))).expect("both ends stand");
-        for time in [0.0, 1_000.0, 6_000.0, 11_000.0, 99_000.0] {
+        for time in [0.0, 1_000.0, 6_000.0, 11_000.0, 99_000.0].map(Micros) {
             let position = position(&message(1_000, Some(11_000)), &lane, time, Pace::Smooth);
             let mut way = (100..=990).map(|step| lane.at(f64::from(step) / 1_000.0));
-            assert!(way.any(|at| at.distance(position) < 1.0), "at {time}");
+            assert!(way.any(|at| at.distance(position) < 1.0), "at {time:?}");
         }
     }
 
     #[test]
     fn progress_is_linear_from_departure_to_arrival() {
         let message = message(1_000, Some(11_000));
-        assert_eq!(progress(&message, 1_000.0, Pace::Smooth), 0.0);
-        assert_eq!(progress(&message, 6_000.0, Pace::Smooth), 0.5);
-        assert_eq!(progress(&message, 11_000.0, Pace::Smooth), 1.0);
+        assert_eq!(progress(&message, Micros(1_000.0), Pace::Smooth), 0.0);
+        assert_eq!(progress(&message, Micros(6_000.0), Pace::Smooth), 0.5);
+        assert_eq!(progress(&message, Micros(11_000.0), Pace::Smooth), 1.0);
     }
 
     #[test]
     fn message_with_unknown_arrival_stops_before_receiver() {
-        assert!(progress(&message(0, None), 9e9, Pace::Smooth) < 1.0);
+        assert!(progress(&message(0, None), Micros(9e9), Pace::Smooth) < 1.0);
     }
 
     #[test]
     fn reduced_motion_uses_three_positions() {
         let message = message(0, Some(9_000));
         let mut places: Vec<f64> =
-            (0..=90).map(|step| progress(&message, f64::from(step) * 100.0, Pace::Steps)).collect();
+            (0..=90).map(|step| progress(&message, Micros(f64::from(step) * 100.0), Pace::Steps)).collect();
         places.dedup();
         assert_eq!(places, [0.2, 0.5, 0.8]);
     }
@@ -246,8 +244,8 @@ mod tests {
         node.status.timer =
             Some(Timer { kind: TimerKind::Election, armed: MonoTime(50_000), deadline: MonoTime(60_000) });
         // The clock runs at double speed, so half of the 10 ms have elapsed after 2.5 ms of global time.
-        assert_eq!(timer_left(&node, 3_500.0), Some((5_000.0, 10_000.0)));
-        assert_eq!(timer_left(&node, 99_000.0), Some((0.0, 10_000.0)));
+        assert_eq!(timer_left(&node, Micros(3_500.0)), Some((Micros(5_000.0), Micros(10_000.0))));
+        assert_eq!(timer_left(&node, Micros(99_000.0)), Some((Micros::ZERO, Micros(10_000.0))));
     }
 
     #[test]
@@ -259,18 +257,24 @@ mod tests {
             node.status.timer = Some(timer);
             view.nodes.insert(NodeId(id), node);
         }
-        assert_eq!(timers(&view, 0.0).collect::<Vec<_>>(), [(NodeId(1), 1.0)]);
+        assert_eq!(timers(&view, Micros::ZERO).collect::<Vec<_>>(), [(NodeId(1), 1.0)]);
     }
 
     #[test]
     fn drop_marker_fades_out() {
-        let loss =
-            Loss { from: Endpoint::Node(NodeId(1)), to: Endpoint::Node(NodeId(2)), at: 100.0, reason: DropReason::Cut };
-        let strength = |time| {
-            losses(std::slice::from_ref(&loss), &layout(), &Routes::default(), time, 100.0).first().map(|m| m.strength)
+        let loss = Loss {
+            from: Endpoint::Node(NodeId(1)),
+            to: Endpoint::Node(NodeId(2)),
+            at: Micros(100.0),
+            reason: DropReason::Cut,
         };
-        assert_eq!(strength(99.0), None);
-        assert_eq!(strength(150.0), Some(0.5));
-        assert_eq!(strength(200.0), None);
+        let strength = |time| {
+            losses(std::slice::from_ref(&loss), &layout(), &Routes::default(), time, Micros(100.0))
+                .first()
+                .map(|m| m.strength)
+        };
+        assert_eq!(strength(Micros(99.0)), None);
+        assert_eq!(strength(Micros(150.0)), Some(0.5));
+        assert_eq!(strength(Micros(200.0)), None);
     }
 }

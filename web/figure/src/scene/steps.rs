@@ -73,7 +73,7 @@ impl RoundLayout {
     /// Lays out `chart` at `time`, leaving `reserved` pixels free to the right of the title.
     #[must_use]
     pub fn new(size: Size, reserved: f64, view: &View, chart: &Chart, time: Micros) -> Self {
-        let mut frame = LanesLayout::compact(size, view, (0.0, 0.0));
+        let mut frame = LanesLayout::compact(size, view, (Micros::ZERO, Micros::ZERO));
         let (top, lanes) = (if reserved > 0.0 { 35.0 } else { 30.0 }, frame.lanes().len() as f64);
         let spare = size.height - top - 62.0 - (lanes - 1.0) * MIN_PITCH;
         let aside = aside(size, view, spare, (size.height - top - 76.0) / (lanes - 1.0).max(1.0));
@@ -85,7 +85,7 @@ impl RoundLayout {
         frame.gutter = if frame.is_narrow() { 32.0 } else { 72.0 };
         let (room, all) = (right - frame.gutter, chart.columns.len());
         let has_begun =
-            |column: &PhaseColumn| column.flights.first().is_some_and(|first| first.departed.0 as f64 <= time);
+            |column: &PhaseColumn| column.flights.first().is_some_and(|first| Micros::from(first.departed) <= time);
         let newest = chart.columns.iter().rposition(has_begun);
         let (current, begun) = (newest.unwrap_or(0), newest.is_some());
         let rounds: Vec<&str> = chart.columns.iter().map(|column| &*column.round).collect();

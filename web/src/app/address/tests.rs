@@ -18,7 +18,7 @@ use crate::model::home::{Fault, HomeAction};
 use crate::model::pair::CompareWith;
 use crate::model::selection::{Selection, Sheet};
 use crate::model::speed::Speed;
-use crate::scene::motion::Pace;
+use crate::scene::motion::{Micros, Pace};
 use crate::source::file::Trace;
 use crate::source::simulation::Engine;
 use crate::source::{Capabilities, Request, Response};
@@ -175,7 +175,7 @@ fn crash(node: u32) -> Action {
 #[test]
 fn only_edits_update_url_immediately() {
     let mut tab = Tab::load(&tiny_link());
-    tab.run(Action::Seek(4_000.0));
+    tab.run(Action::Seek(Micros(4_000.0)));
     assert_eq!(tab.url(), tiny_link());
     tab.address.on_timer(&tab.model);
     assert_ne!(tab.url(), tiny_link());
@@ -340,8 +340,8 @@ fn generate_edit(rng: &mut Rng) -> Action {
         3 => Action::Act(Command::Restart(node)),
         4 | 5 => Action::Undo,
         6 => Action::Redo,
-        7 | 8 => Action::Seek(rng.below(20_000) as f64),
-        9 => Action::Open { scenario: tiny(rng.below(3)).into(), at: Some(0.0) },
+        7 | 8 => Action::Seek(Micros(rng.below(20_000) as f64)),
+        9 => Action::Open { scenario: tiny(rng.below(3)).into(), at: Some(Micros::ZERO) },
         10 => Action::Pair(PairAction::Open(CompareWith::Rule(rule))),
         11 => Action::Pair(choose(rng, &[PairAction::Inspect(side), PairAction::Keep(side)])),
         12 => Action::Views(choose(rng, &[Views::Both, Views::Lanes, Views::Log])),
@@ -358,7 +358,7 @@ fn generate_distraction(rng: &mut Rng) -> Action {
         Action::Redo,
         Action::TogglePlay,
         Action::Frame(50.0),
-        Action::Seek(3_000.0),
+        Action::Seek(Micros(3_000.0)),
         Action::Speed(Speed::REAL),
         Action::Views(Views::Round),
         Action::Sheet(Some(Sheet::Debugger)),

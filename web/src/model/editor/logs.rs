@@ -249,9 +249,9 @@ impl Laboratory {
         match draft.scenario(base) {
             Ok(scenario) => {
                 self.change(Document::from(scenario).prolonged(), true);
-                self.player.seek_known(0.0);
+                self.player.seek_known(Micros::ZERO);
                 self.player.selection = None;
-                draft = LogDraft { error: None, base: self.player.run().scenario.clone(), time: 0.0, ..draft };
+                draft = LogDraft { error: None, base: self.player.run().scenario.clone(), time: Micros::ZERO, ..draft };
             }
             Err(error) => draft.error = Some(error),
         }

@@ -29,9 +29,9 @@ use merge::{Prefer, merge};
 use sliders::Setting;
 
 /// While the editor is open, the run is computed this far beyond its last step, so that the timeline shows all steps.
-const BEYOND_LAST_STEP: Micros = 500_000.0;
+const BEYOND_LAST_STEP: Micros = Micros(500_000.0);
 /// The limit of that computation, which every edit repeats. Playing or seeking reaches later steps.
-const MAX_HORIZON: Micros = 20_000_000.0;
+const MAX_HORIZON: Micros = Micros(20_000_000.0);
 
 /// An input from the editor.
 #[derive(Clone, Debug, PartialEq)]
@@ -237,7 +237,7 @@ impl Laboratory {
             .scenario
             .steps()
             .last()
-            .map_or(0.0, |step| step.at.0 as f64 + BEYOND_LAST_STEP)
+            .map_or(Micros::ZERO, |step| Micros::from(step.at) + BEYOND_LAST_STEP)
             .min(MAX_HORIZON)
     }
 

@@ -31,7 +31,7 @@ at = "550ms"
 role = { node = "old", is = "leader" }
 "#;
 
-const CURSOR: Micros = 700_000.0;
+const CURSOR: Micros = Micros(700_000.0);
 
 impl Page {
     fn editing() -> Self {

@@ -35,7 +35,7 @@ pub const PROTOCOLS: [(ProtocolName, &str); 4] = [
 ];
 
 /// The age at which the run is replaced. A healthy cluster takes about half an hour on screen to reach it.
-pub const MAX_AGE: Micros = 20_000_000.0;
+pub const MAX_AGE: Micros = Micros(20_000_000.0);
 
 /// The run opens with this write, so that the logs already hold one of each client.
 const OPENING_WRITE: usize = 3;
@@ -44,7 +44,7 @@ const OPENING_WRITE: usize = 3;
 const IDLE_SPEEDUP: f64 = 10.0;
 
 /// The timeline grows in steps of this duration, so that it is not redrawn on each frame.
-const TIMELINE_STEP: Micros = 250_000.0;
+const TIMELINE_STEP: Micros = Micros(250_000.0);
 
 /// An input from the first screen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,8 +95,8 @@ impl Home {
             view: Shared::default(),
             recent: Shared::default(),
             committed: 0,
-            reached: 0.0,
-            time: 0.0,
+            reached: Micros::ZERO,
+            time: Micros::ZERO,
             announcements: Announcements::default(),
             is_busy: false,
             inherited: Vec::new(),
@@ -110,7 +110,7 @@ impl Home {
 
     /// The start and end of the timeline.
     pub fn span(&self) -> (Micros, Micros) {
-        (0.0, ((self.reached / TIMELINE_STEP).floor() + 1.0) * TIMELINE_STEP)
+        (Micros::ZERO, TIMELINE_STEP * ((self.reached / TIMELINE_STEP).floor() + 1.0))
     }
 
     /// Whether the run has more steps than it began with.
@@ -176,8 +176,8 @@ impl Home {
         // The old picture and its score stay until the new run has opened.
         self.protocol = protocol;
         self.recent = Shared::default();
-        self.reached = 0.0;
-        self.time = 0.0;
+        self.reached = Micros::ZERO;
+        self.time = Micros::ZERO;
         self.announcements = Announcements::default();
         self.inherited = inherited;
         effects
@@ -238,7 +238,7 @@ impl Home {
         }
         let cursor = &run.cursor;
         // A command rounds the time down to a whole microsecond, which is not a seek.
-        let has_jumped = (self.time - cursor.time).abs() >= 1.0;
+        let has_jumped = (self.time - cursor.time).abs() >= Micros(1.0);
         if has_jumped {
             self.announcements = Announcements::default();
         }

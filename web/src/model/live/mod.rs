@@ -29,11 +29,11 @@ pub use pacer::Pacing;
 /// The maximum number of records to scan for the end of a gap. The relay retains no more history than this.
 const SEARCHED: u64 = 32_768;
 
-/// How far the cursor may run ahead of the last record, in microseconds: just over the slowest heartbeat interval.
-const MAX_EXTRAPOLATION: f64 = 3_000_000.0;
+/// How far the cursor may run ahead of the last record: just over the slowest heartbeat interval.
+const MAX_EXTRAPOLATION: Micros = Micros(3_000_000.0);
 
 /// The lag behind the newest record of a class, so that a message's arrival is known when it is drawn.
-const CLASS_DELAY: Micros = 120_000.0;
+const CLASS_DELAY: Micros = Micros(120_000.0);
 
 /// The state of the live view.
 #[derive(Default)]
@@ -115,7 +115,7 @@ impl Laboratory {
             self.cancel_replays();
             self.extrapolate(frame_ms);
             (self.player.run().cursor.known - CLASS_DELAY)
-                .max(self.player.run().cursor.time + frame_ms * 1_000.0 * 0.25)
+                .max(self.player.run().cursor.time + Micros::from_millis(frame_ms) * 0.25)
         } else {
             let cursor = &self.player.run().cursor;
             self.live.pacer.advance(&cursor.timeline, cursor.time.max(cursor.began), cursor.known, elapsed_ms)
@@ -162,7 +162,7 @@ impl Laboratory {
         let Some((_, command)) = self.player.run_mut().last_command.take() else { return };
         if !self.player.playback.following {
             self.player.notice = Some(Notice {
-                text: notice::done_now(&command, self.player.run().cursor.time),
+                text: notice::done_now(&command, self.player.run().cursor.time.0),
                 bad: false,
                 undo: false,
             });
@@ -216,8 +216,8 @@ impl Laboratory {
     fn extrapolate(&mut self, elapsed_ms: f64) {
         if self.has_slow_clocks() {
             let cursor = &mut self.player.run_mut().cursor;
-            let limit = cursor.view.at.0 as f64 + MAX_EXTRAPOLATION;
-            cursor.known = (cursor.known + elapsed_ms * 1_000.0).min(limit).max(cursor.known);
+            let limit = Micros::from(cursor.view.at) + MAX_EXTRAPOLATION;
+            cursor.known = (cursor.known + Micros::from_millis(elapsed_ms)).min(limit).max(cursor.known);
         }
     }
 

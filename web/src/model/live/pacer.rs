@@ -15,11 +15,11 @@ use crate::model::cursor::instant;
 use crate::scene::motion::Micros;
 
 /// The usual lag behind the stream. A shorter episode has ended before the view reaches its start.
-const DELAY: Micros = 300_000.0;
+const DELAY: Micros = Micros(300_000.0);
 /// The maximum lag behind the stream. The view skips episodes to stay within it.
-pub(super) const MAX_LAG: Micros = 7_000_000.0;
+pub(super) const MAX_LAG: Micros = Micros(7_000_000.0);
 /// Only this much of the end of a longer episode is replayed, so that a replay is always slower than the cluster.
-const MAX_REPLAYED: Micros = 1_000_000.0;
+const MAX_REPLAYED: Micros = Micros(1_000_000.0);
 /// The screen time of one hop, in milliseconds.
 const HOP_MS: f64 = 600.0;
 /// The screen time of a replay if something waits for it, in milliseconds.
@@ -35,11 +35,11 @@ const COMMAND_MS: f64 = 2_000.0;
 /// How long the view reports sampling after it has skipped a request, in milliseconds.
 const SAMPLING_MS: f64 = 4_000.0;
 /// Records that arrive later than this show that the page cannot keep up with the stream.
-const LATE: Micros = 2_000_000.0;
+const LATE: Micros = Micros(2_000_000.0);
 /// How long late records keep the view from adding to its lag, in milliseconds.
 const OVERLOAD_MS: f64 = 2_000.0;
 /// The cluster's clock advances by at least this much per millisecond of the page's clock, whatever their drift.
-const MIN_CLOCK_RATE: Micros = 990.0;
+const MIN_CLOCK_RATE: Micros = Micros(990.0);
 /// The cap on a frame's duration, in milliseconds. A page that stalls still draws several frames of a replay.
 pub(super) const LONGEST_FRAME_MS: f64 = 250.0;
 /// More queued episodes could not be replayed within `MAX_LAG`.
@@ -120,7 +120,7 @@ impl Pacer {
             return;
         }
         let is_accepted = if is_background(&episode) {
-            self.is_idle() && known - (episode.end.0 as f64) < LATE
+            self.is_idle() && known - Micros::from(episode.end) < LATE
         } else {
             self.cancel_background();
             if !self.is_busy() {
@@ -141,14 +141,14 @@ impl Pacer {
 
     /// Returns the time to show, `elapsed_ms` after a frame that showed `time`.
     pub(super) fn advance(&mut self, timeline: &Timeline, time: Micros, known: Micros, elapsed_ms: f64) -> Micros {
-        self.cluster_time = known.max(self.cluster_time + elapsed_ms * MIN_CLOCK_RATE);
+        self.cluster_time = known.max(self.cluster_time + MIN_CLOCK_RATE * elapsed_ms);
         let elapsed_ms = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
         self.overload_ms -= elapsed_ms;
         if known > self.known && self.cluster_time - known > LATE {
             self.overload_ms = OVERLOAD_MS;
             self.cancel_background();
         }
-        self.stream_time = if known > self.known { known } else { self.stream_time + elapsed_ms * 1_000.0 };
+        self.stream_time = if known > self.known { known } else { self.stream_time + Micros::from_millis(elapsed_ms) };
         self.known = known;
         self.command_ms -= elapsed_ms;
         self.sampling_ms -= elapsed_ms;
@@ -159,7 +159,7 @@ impl Pacer {
 
         self.drop_expired(time, known);
         let target = (self.stream_time - DELAY).min(known).max(time);
-        let step = elapsed_ms * 1_000.0 + (target - time) * elapsed_ms / CATCH_UP_MS;
+        let step = Micros::from_millis(elapsed_ms) + (target - time) * elapsed_ms / CATCH_UP_MS;
         let next = (time + step).min(target);
         // After a silence the view also moves fast, but it has missed nothing.
         self.is_catching_up &= next < target;
@@ -173,9 +173,9 @@ impl Pacer {
 
     /// Returns the replay's next time, or `None` if no replay is running any more.
     fn advance_replay(&mut self, time: Micros, elapsed_ms: f64) -> Option<Micros> {
-        self.replay.take_if(|replay| replay.progress >= 1.0 || time > replay.episode.end.0 as f64);
+        self.replay.take_if(|replay| replay.progress >= 1.0 || time > Micros::from(replay.episode.end));
         let replay = self.replay.as_mut()?;
-        let is_late = self.cluster_time - time > MAX_LAG - MIN_REPLAY_MS * 1_000.0;
+        let is_late = self.cluster_time - time > MAX_LAG - Micros::from_millis(MIN_REPLAY_MS);
         let duration_ms = if is_late || self.command_ms > 0.0 || !self.queue.is_empty() {
             MIN_REPLAY_MS
         } else {
@@ -200,13 +200,13 @@ impl Pacer {
 }
 
 fn replay_start(episode: &Episode, time: Micros) -> Micros {
-    (episode.start.0 as f64).max(episode.end.0 as f64 - MAX_REPLAYED).max(time)
+    Micros::from(episode.start).max(Micros::from(episode.end) - MAX_REPLAYED).max(time)
 }
 
 /// Whether the episode ends ahead of the view, and its shortest replay would end within `MAX_LAG`.
 fn can_replay(episode: &Episode, time: Micros, known: Micros) -> bool {
-    let end = episode.end.0 as f64;
-    end >= time && known + MIN_REPLAY_MS * 1_000.0 - end <= MAX_LAG
+    let end = Micros::from(episode.end);
+    end >= time && known + Micros::from_millis(MIN_REPLAY_MS) - end <= MAX_LAG
 }
 
 fn is_request(episode: &Episode) -> bool {

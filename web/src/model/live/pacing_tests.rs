@@ -61,7 +61,7 @@ impl Fixture {
             has_client_records: true,
             seen: Vec::new(),
             demo_writes: 0,
-            max_lag: 0.0,
+            max_lag: Micros::ZERO,
         }
     }
 
@@ -222,7 +222,7 @@ fn endless_load_is_sampled_and_hides_no_election() {
         live.execute(&Command::Crash(live.leader()));
         live.play(5_000);
         live.expect_readable(is_leader_change);
-        assert!(live.max_lag < 4_500_000.0, "{protocol}: {} µs", live.max_lag);
+        assert!(live.max_lag < Micros(4_500_000.0), "{protocol}: {:?}", live.max_lag);
     }
 }
 
@@ -250,7 +250,7 @@ fn endless_elections_keep_lag_bounded() {
     }
     live.play(8_000);
     assert!(live.seen.len() > 8 && live.seen.iter().all(|seen| seen.screen_ms >= 1_500), "{:?}", live.seen);
-    assert!(live.max_lag <= pacer::MAX_LAG && live.lag() < 500_000.0);
+    assert!(live.max_lag <= pacer::MAX_LAG && live.lag() < Micros(500_000.0));
 }
 
 #[test]
@@ -331,9 +331,9 @@ fn disconnect_during_replay_shows_the_last_record() {
     let mut live = Fixture::settled("raft", DAEMONS);
     live.dispatch(Action::Act(write(1)));
     live.play(1_500);
-    assert!(live.lag() > 1_000_000.0);
+    assert!(live.lag() > Micros(1_000_000.0));
     live.dispatch(Action::Response(Response::Detached { reason: "closed".into() }));
-    assert_eq!(live.lag(), 0.0);
+    assert_eq!(live.lag(), Micros::ZERO);
 }
 
 #[test]
@@ -356,7 +356,7 @@ fn hidden_page_skips_old_episodes() {
         live.stream(1_000);
     }
     live.play(1_000);
-    assert!(live.seen.is_empty() && live.lag() < 500_000.0, "{:?}", live.seen);
+    assert!(live.seen.is_empty() && live.lag() < Micros(500_000.0), "{:?}", live.seen);
 }
 
 #[test]

@@ -29,14 +29,14 @@ impl TimeMap {
     pub(super) fn new(timeline: &Timeline, kind: &EpisodeKind, from: Time, to: Time) -> Self {
         let flights = flights(timeline, kind, from, to);
         let times = small_sort::set(flights.iter().flatten().copied().chain([to]));
-        let mut points = vec![(0.0, from.0 as f64)];
+        let mut points = vec![(0.0, Micros::from(from))];
         let mut hops = 0.0;
         let mut previous = from;
         for time in times.into_iter().filter(|time| *time > from) {
             let in_flight = flights.iter().filter(|[departed, arrived]| *departed <= previous && time <= *arrived);
             let shortest = in_flight.map(|[departed, arrived]| *arrived - *departed).min().unwrap_or(to - from);
             hops += (time - previous).0 as f64 / shortest.0 as f64;
-            points.push((hops, time.0 as f64));
+            points.push((hops, Micros::from(time)));
             previous = time;
         }
         Self { points }
@@ -57,7 +57,7 @@ impl TimeMap {
                 return from + (to - from) * (hops - first) / (last - first);
             }
         }
-        self.points.last().map_or(0.0, |(_, time)| *time)
+        self.points.last().map_or(Micros::ZERO, |(_, time)| *time)
     }
 }
 

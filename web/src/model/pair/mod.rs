@@ -40,9 +40,9 @@ pub use setup::{ScenarioChange, ScenarioDiff};
 pub use traffic::Traffic;
 
 /// How far the search for a divergence simulates beyond the last step.
-const SEARCHED_AFTER_STEPS: Micros = 5_000_000.0;
+const SEARCHED_AFTER_STEPS: Micros = Micros(5_000_000.0);
 /// The latest time to which that search simulates.
-const MAX_SEARCHED: Micros = 60_000_000.0;
+const MAX_SEARCHED: Micros = Micros(60_000_000.0);
 
 /// One run of a pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -357,7 +357,7 @@ impl Player {
     fn sync_other(&mut self) -> Vec<Effect> {
         if let Some(leg) = self.pair().and_then(|pair| pair.leg)
             && self.playback.playing
-            && self.run().cursor.time >= leg.0 as f64
+            && self.run().cursor.time >= Micros(leg.0 as f64)
         {
             self.pause_at(leg);
         }
@@ -430,7 +430,7 @@ impl Pair {
             return until;
         }
         let steps = self.scenarios.iter().filter_map(|scenario| scenario.steps().last());
-        let last_step = steps.map(|step| step.at.0 as f64).fold(0.0, f64::max);
+        let last_step = steps.map(|step| Micros::from(step.at)).fold(Micros::ZERO, Micros::max);
         until.max((until + AHEAD).min(last_step + SEARCHED_AFTER_STEPS).min(MAX_SEARCHED))
     }
 }

@@ -3,6 +3,8 @@
 //! The runs share the time, but each has its own position. If several events fall in the same microsecond, the runs
 //! pass them in lockstep, so identical runs always show identical pictures.
 
+use quorumscope_core::types::Time;
+
 use super::{Pair, Runs, Side};
 use crate::model::cursor::{Cursor, CursorPosition, instant};
 use crate::model::playing::LEAD_MS;
@@ -34,7 +36,7 @@ fn moment(cursor: &Cursor, position: u64) -> Moment {
 
 /// The position of a run at a moment.
 fn position(cursor: &Cursor, (at, events): Moment) -> u64 {
-    let time = |at: u64| cursor.timeline.position_at(instant(at as f64));
+    let time = |at: u64| cursor.timeline.position_at(Time(at));
     let (mut position, end) = (at.checked_sub(1).map_or(0, time), time(at));
     for _ in 0..events {
         if position >= end {
@@ -114,7 +116,7 @@ impl Player {
         let target = target.filter(|target| target.0 <= known)?;
         if matches!(action, Action::PlayToMark) && !(self.playback.playing && pair.leg.is_some()) {
             pair.leg = Some(target);
-            let from = target.0 as f64 - self.playback.speed.span(LEAD_MS);
+            let from = Micros(target.0 as f64) - self.playback.speed.span(LEAD_MS);
             if from > run.cursor.time {
                 self.seek_known(from);
             }
@@ -133,7 +135,7 @@ impl Player {
         let Runs::Two(run, pair) = &mut self.runs else { return };
         for cursor in [&mut run.cursor, &mut pair.other.cursor] {
             let position = Some(position(cursor, moment));
-            cursor.go_back_to(CursorPosition { time: moment.0 as f64, position }, linger);
+            cursor.go_back_to(CursorPosition { time: Micros(moment.0 as f64), position }, linger);
         }
         pair.leg = None;
         pair.followed = Some((run.cursor.time, run.cursor.shown));
@@ -142,16 +144,16 @@ impl Player {
     /// Limits playback to the slower run's known records and to the end of a play-to-next-mark segment.
     pub(in crate::model) fn within_pair(&self, time: Micros) -> Micros {
         let Some(pair) = self.pair() else { return time };
-        time.min(pair.other.cursor.known).min(pair.leg.map_or(time, |leg| leg.0 as f64))
+        time.min(pair.other.cursor.known).min(pair.leg.map_or(time, |leg| Micros(leg.0 as f64)))
     }
 
     /// The times of the last listed event before the cursor and of the next one, in either run.
     pub(in crate::model) fn surrounding_events(&mut self) -> (Micros, Micros) {
-        let mut previous: Micros = 0.0;
+        let mut previous: Micros = Micros::ZERO;
         let mut next = Micros::INFINITY;
         for side in Side::BOTH {
             if let Some(run) = self.runs.side_mut(side) {
-                previous = previous.max(run.cursor.latest.at.0 as f64);
+                previous = previous.max(Micros::from(run.cursor.latest.at));
                 next = next.min(run.cursor.next_line());
             }
         }

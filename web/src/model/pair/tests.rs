@@ -46,14 +46,14 @@ fn does(page: &mut Page, pairing: PairAction) {
 
 /// The run without a crash beside the run in which n1 crashes at 650 ms.
 fn crashed() -> Page {
-    let mut page = at(THREE, 650_000.0);
+    let mut page = at(THREE, Micros(650_000.0));
     page.run(Action::Act(Command::Crash(NodeId(1))));
     does(&mut page, PairAction::Open(CompareWith::Before));
     page
 }
 
 fn under(protocol: ProtocolName) -> Page {
-    let mut page = at(THREE, 500_000.0);
+    let mut page = at(THREE, Micros(500_000.0));
     does(&mut page, PairAction::Open(CompareWith::Protocol(protocol)));
     page
 }
@@ -85,19 +85,22 @@ fn before_and_after_diverge_at_command() {
     let difference = pair(&page).difference.clone().expect("they differ");
     assert_eq!(difference.at, Time(650_000));
     assert_eq!(difference.sentences, [words::NOTHING, "n1 crashed. The data on its disk survives."]);
-    page.run(Action::Seek(100_000.0));
+    page.run(Action::Seek(Micros(100_000.0)));
     assert_eq!(of_both(&page, |run| is_down(run, 1)), [false, false]);
     does(&mut page, PairAction::ToDifference);
-    assert_eq!(of_both(&page, |run| (run.cursor.time, is_down(run, 1))), [(650_000.0, false), (650_000.0, true)]);
+    assert_eq!(
+        of_both(&page, |run| (run.cursor.time, is_down(run, 1))),
+        [(Micros(650_000.0), false), (Micros(650_000.0), true)]
+    );
 }
 
 #[test]
 fn stepping_visits_both_runs_and_is_reversible() {
     let mut page = crashed();
-    page.run(Action::Seek(630_000.0));
+    page.run(Action::Seek(Micros(630_000.0)));
     page.run(Action::StepForward);
     let mut way = vec![of_both(&page, |run| run.cursor.position)];
-    while page.model.run().cursor.time < 760_000.0 {
+    while page.model.run().cursor.time < Micros(760_000.0) {
         page.run(Action::StepForward);
         let (before, now) = (way[way.len() - 1], of_both(&page, |run| run.cursor.position));
         let next = page.model.player().both().expect("a pair").map(|run| &run.cursor);
@@ -105,7 +108,7 @@ fn stepping_visits_both_runs_and_is_reversible() {
         assert!(
             (0..2).all(|side| [before[side], moving::after_event(next[side], before[side] + 1)].contains(&now[side]))
         );
-        assert!(next[0].time >= 650_000.0 || now[0] == now[1], "equal runs stay in step");
+        assert!(next[0].time >= Micros(650_000.0) || now[0] == now[1], "equal runs stay in step");
         way.push(now);
     }
     way.pop();
@@ -120,21 +123,25 @@ fn marks_and_playback_cover_both_runs() {
     let mut page = crashed();
     let marks = of_both(&page, |run| run.cursor.marks.marks.iter().map(|mark| mark.at.0).collect::<Vec<_>>());
     assert_ne!(marks[0], marks[1]);
-    page.run(Action::Seek(0.0));
+    page.run(Action::Seek(Micros::ZERO));
     let mut stops = Vec::new();
     for _ in marks.concat() {
         page.run(Action::NextMark);
-        stops.push(page.model.run().cursor.time as u64);
+        stops.push(page.model.run().cursor.time.whole());
     }
     assert!(marks.concat().iter().all(|mark| stops.contains(mark)), "{marks:?} {stops:?}");
-    page.run(Action::Seek(649_000.0));
+    page.run(Action::Seek(Micros(649_000.0)));
     page.run(Action::PlayToMark);
     (0..40).for_each(|_| page.run(Action::Frame(16.0)));
-    assert_eq!(of_both(&page, |run| run.cursor.time), [650_000.0; 2], "a presenter's leg ends at the next mark");
+    assert_eq!(
+        of_both(&page, |run| run.cursor.time),
+        [Micros(650_000.0); 2],
+        "a presenter's leg ends at the next mark"
+    );
     page.run(Action::TogglePlay);
     (0..200).for_each(|_| page.run(Action::Frame(100.0)));
     let time = page.model.run().cursor.time;
-    assert!(time > 800_000.0);
+    assert!(time > Micros(800_000.0));
     for run in page.model.player().both().expect("a pair") {
         assert_eq!((run.cursor.time, run.cursor.position), (time, run.cursor.timeline.position_at(instant(time))));
     }
@@ -146,7 +153,7 @@ fn command_and_undo_apply_to_both_runs() {
         let mut page = crashed();
         assert!(!page.model.player().can_undo());
         does(&mut page, PairAction::Inspect(side));
-        page.run(Action::Seek(750_000.0));
+        page.run(Action::Seek(Micros(750_000.0)));
         let titles = pair(&page).setup.titles.clone();
         page.run(Action::Act(Command::Crash(NodeId(2))));
         assert_eq!(of_both(&page, |run| [1, 2].map(|node| is_down(run, node))), [[false, true], [true, true]]);
@@ -165,7 +172,7 @@ fn command_and_undo_apply_to_both_runs() {
 #[test]
 fn message_command_affects_only_its_run() {
     let mut page = under(ProtocolName::Paxos);
-    page.run(Action::Seek(601_000.0));
+    page.run(Action::Seek(Micros(601_000.0)));
     let ((message, _), _) = page.model.run().cursor.view.messages.iter().next().expect("a request is on its way");
     page.run(Action::Act(Command::Drop(*message)));
     assert_eq!(of_both(&page, |run| run.scenario.steps().len()), [5, 4]);
@@ -180,7 +187,7 @@ fn either_side_can_be_inspected_and_kept() {
         let crashed = page.model.run().insight.why.iter().any(|why| why.answer.sentence.contains("crashed"));
         assert_eq!(crashed, side == Side::B);
         does(&mut page, PairAction::Keep(side));
-        assert!(page.model.player().pair().is_none() && page.model.run().cursor.time == 650_000.0);
+        assert!(page.model.player().pair().is_none() && page.model.run().cursor.time == Micros(650_000.0));
         page.run(Action::Act(Command::Crash(NodeId(2))));
         assert_eq!([1, 2].map(|node| is_down(page.model.run(), node)), [side == Side::B, true]);
         page.run(Action::Undo);
@@ -192,13 +199,13 @@ fn either_side_can_be_inspected_and_kept() {
 #[test]
 fn metrics_match_independent_runs() {
     let mut page = under(ProtocolName::Pbft);
-    page.run(Action::Seek(750_000.0));
+    page.run(Action::Seek(Micros(750_000.0)));
     let leaders = of_both(&page, |run| run.cursor.view.leader());
     let follower = (1..=3).map(NodeId).find(|node| !leaders.contains(&Some(*node))).expect("two of three lead");
     page.run(Action::Act(Command::Crash(follower)));
     let alone = of_both(&page, |run| records(&run.scenario));
     for time in [1_200_000, 0, 660_000, 760_000] {
-        page.run(Action::Seek(time as f64));
+        page.run(Action::Seek(Micros(time as f64)));
         for (side, run) in page.model.player().both().expect("a pair").into_iter().enumerate() {
             let past = alone[side].iter().filter(|record| record.at.0 <= time);
             let sizes: Vec<usize> = past
@@ -236,9 +243,9 @@ fn metrics_match_independent_runs() {
 /// Raft's total the larger one.
 #[test]
 fn messages_per_command_match_papers() {
-    let mut page = at(scenarios::by_name("Log replication").expect("a scenario").toml, 0.0);
+    let mut page = at(scenarios::by_name("Log replication").expect("a scenario").toml, Micros::ZERO);
     does(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
-    page.run(Action::Seek(590_000.0));
+    page.run(Action::Seek(Micros(590_000.0)));
     let [raft, pbft] = pair(&page).tallies;
     let per_command = |tally: Tally| Traffic::REPLICATION.map(|traffic| tally.tenths_per_command(tally.sent(traffic)));
     assert_eq!(per_command(raft), [40, 40, 0].map(Some), "{raft:?}");
@@ -251,7 +258,7 @@ fn messages_per_command_match_papers() {
 fn every_protocol_has_proposals_and_votes() {
     for protocol in ProtocolName::ALL.into_iter().filter(|protocol| *protocol != ProtocolName::Raft) {
         let mut page = under(protocol);
-        page.run(Action::Seek(690_000.0));
+        page.run(Action::Seek(Micros(690_000.0)));
         let tally = pair(&page).tallies[1];
         assert!(tally.sent(Traffic::Proposal) > 0 && tally.sent(Traffic::Vote) > 0, "{}: {tally:?}", protocol.name());
     }
@@ -261,7 +268,7 @@ fn every_protocol_has_proposals_and_votes() {
 fn latency_matches_papers_with_fixed_delays() {
     let scenario = "protocol = 'raft'\nnodes = 3\nuntil = '700ms'\ndisk = '0ms'\n[network]\nlatency = '10ms'\n\
                     [[step]]\nat = '600ms'\npropose = { to = 'leader', set = { key = 'x', value = '1' } }";
-    let mut page = at(scenario, 0.0);
+    let mut page = at(scenario, Micros::ZERO);
     does(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
     page.run(Action::ToEnd);
     // Raft: request, AppendEntries, reply, response. PBFT: request, pre-prepare, prepare, commit, reply.
@@ -276,11 +283,11 @@ fn latency_matches_papers_with_fixed_delays() {
 #[test]
 fn disabled_rule_diverges_before_violation() {
     let witness = include_str!("../../../../scenarios/witness/up-to-date-check.toml");
-    let mut page = at(witness, 0.0);
+    let mut page = at(witness, Micros::ZERO);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
     does(&mut page, PairAction::Open(CompareWith::Rule(rule)));
     assert_eq!(pair(&page).setup.titles, ["Rule on: raft.up-to-date-check", "Rule off: raft.up-to-date-check"]);
-    page.seek(page.model.run().scenario.parsed().expect("a scenario").until.0 as f64);
+    page.seek(page.model.run().scenario.parsed().expect("a scenario").until.into());
     let broken = of_both(&page, |run| run.cursor.view.violations.first().map(|violation| violation.at));
     let difference = pair(&page).difference.clone().expect("they differ");
     assert!(broken[0].is_none() && broken[1].is_some_and(|at| at >= difference.at), "{broken:?}");
@@ -292,7 +299,7 @@ fn disabled_rule_diverges_before_violation() {
 
 #[test]
 fn unused_rule_causes_no_divergence() {
-    let mut page = at(THREE, 0.0);
+    let mut page = at(THREE, Micros::ZERO);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
     does(&mut page, PairAction::Open(CompareWith::Rule(rule)));
     assert_eq!(pair(&page).difference, None);
@@ -339,7 +346,7 @@ fn built_in_scenarios_translate_or_give_reason() {
 
 #[test]
 fn rejected_comparison_shows_error_notice() {
-    let mut page = at(THREE, 0.0);
+    let mut page = at(THREE, Micros::ZERO);
     for with in [CompareWith::Before, CompareWith::Protocol(ProtocolName::Raft)] {
         page.model.player_mut().notice = None;
         does(&mut page, PairAction::Open(with));
@@ -353,7 +360,7 @@ fn rejected_comparison_shows_error_notice() {
 #[test]
 fn link_restores_pair_until_another_run_opens() {
     let mut page = crashed();
-    page.run(Action::Seek(700_000.0));
+    page.run(Action::Seek(Micros(700_000.0)));
     let fragment = link::make(&page.model, true).expect("a link");
     let mut again = Page::open();
     again.navigate(&fragment);
@@ -362,7 +369,7 @@ fn link_restores_pair_until_another_run_opens() {
     assert_eq!(of_both(&again, state), of_both(&page, state));
     assert_eq!((pair(&again).inspected, pair(&again).tallies), (Side::B, pair(&page).tallies));
 
-    again.run(Action::Open { scenario: THREE.into(), at: Some(700_000.0) });
+    again.run(Action::Open { scenario: THREE.into(), at: Some(Micros(700_000.0)) });
     assert!(
         again.model.player().pair().is_none()
             && !is_down(again.model.run(), 1)

@@ -15,9 +15,9 @@ use crate::scene::motion::Micros;
 use crate::words::stepper as words;
 
 /// How far a search extends a simulation beyond its known records.
-const SIMULATED: Micros = 10_000_000.0;
+const SIMULATED: Micros = Micros(10_000_000.0);
 /// How long a search waits for a live cluster. The user needs time to inject a fault.
-const AWAITED: Micros = 60_000_000.0;
+const AWAITED: Micros = Micros(60_000_000.0);
 
 /// The hit at which a search stops.
 #[derive(Clone, Copy, PartialEq, Eq)]

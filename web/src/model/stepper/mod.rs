@@ -19,6 +19,7 @@ use super::cursor::{CursorPosition, Marks};
 use super::playing::SeekTarget;
 use super::selection::{Selection, Sheet};
 use super::{Effect, Player};
+use crate::scene::motion::Micros;
 use crate::shared::Shared;
 use crate::words::stepper as words;
 use breakpoint::Occurrence;
@@ -287,7 +288,9 @@ impl Player {
         let time_of = |position| self.run().cursor.timeline.record(position).map_or(0, |record| record.at.0);
         let time = time_of(step.before).saturating_sub(1).max(time_of(step.before.saturating_sub(1)));
         let linger = self.linger();
-        self.run_mut().cursor.go_back_to(CursorPosition { time: time as f64, position: Some(step.before) }, linger);
+        self.run_mut()
+            .cursor
+            .go_back_to(CursorPosition { time: Micros(time as f64), position: Some(step.before) }, linger);
     }
 
     /// The cursor's position at the shown step; `None` if it is elsewhere.
@@ -296,7 +299,7 @@ impl Player {
         let step = self.stepper.step.as_ref()?;
         if self.run().cursor.position == step.before {
             let arrival = self.run().cursor.timeline.record(step.before)?.at;
-            return (self.run().cursor.time + 1.0 >= arrival.0 as f64).then_some(Moment::Before);
+            return (self.run().cursor.time + Micros(1.0) >= Micros::from(arrival)).then_some(Moment::Before);
         }
         (step.after..=self.run().cursor.after_event(step.after))
             .contains(&self.run().cursor.position)

@@ -13,6 +13,7 @@ use quorumscope_lab::presentation::timeline::MarkKind;
 
 use super::Moment;
 use crate::model::{Effect, Laboratory, Player, Run};
+use crate::scene::motion::Micros;
 use crate::words::stepper as words;
 
 /// Identifies a step across two runs, whose records may have different ids.
@@ -57,7 +58,7 @@ impl Laboratory {
         };
         self.player.stepper.replay = Replay { target: Some(target), origin: is_on.then_some(here) };
         // `rerun` returns to the cursor's time.
-        self.player.run_mut().cursor.time = target.at.0 as f64;
+        self.player.run_mut().cursor.time = Micros::from(target.at);
         Some(self.player.rerun(scenario))
     }
 }

@@ -16,7 +16,7 @@ use crate::model::pair::{CompareWith, PairAction, Side};
 use crate::model::tests::Page;
 use crate::model::{Action, Model};
 use crate::scenarios::papers::{self, PAPER_RUNS};
-use crate::scene::motion::Pace;
+use crate::scene::motion::{Micros, Pace};
 use crate::source::{Capabilities, Response};
 
 const CHECK: &str = "append.previous-entry";
@@ -29,7 +29,7 @@ fn switch() -> Rule {
 fn at_rejection() -> Page {
     let witness = Document::from(include_str!("../../../../scenarios/witness/consistency-check.toml"));
     let mut page = Page::open();
-    page.run(Action::Open { scenario: witness.with_rule(switch(), true).unwrap(), at: Some(0.0) });
+    page.run(Action::Open { scenario: witness.with_rule(switch(), true).unwrap(), at: Some(Micros::ZERO) });
     page.run(Action::Step(StepAction::RunUntil(CHECK)));
     page
 }
@@ -53,7 +53,7 @@ fn breakpoint_stops_before_rejection() {
 
     page.run(Action::Step(StepAction::Go(Selection::Message(first.sent[0].id, 0))));
     assert_eq!(step(&page).node, NodeId(2));
-    page.run(Action::Seek(900_000.0));
+    page.run(Action::Seek(Micros(900_000.0)));
     assert!(page.model.player().compared().is_none());
     page.run(Action::Step(StepAction::RunUntil(CHECK)));
     let earlier = page.model.player().stepper.earlier_hit.expect("an earlier rejection is offered");
@@ -91,7 +91,7 @@ fn replay_waives_check_and_returns() {
 fn held_or_dropped_message_has_no_verdict() {
     let mut page = at_rejection();
     let message = step(&page).input.message.unwrap();
-    page.run(Action::Seek(page.model.run().cursor.time - 4_000.0));
+    page.run(Action::Seek(page.model.run().cursor.time - Micros(4_000.0)));
     page.run(Action::Select(Some(Selection::Message(message, 0))));
     assert_eq!(outcome(&page), Some(RuleOutcome::Failed));
     for (command, reason) in [(Command::Hold(message), words::NOT_DELIVERED), (Command::Drop(message), words::LOST)] {
@@ -103,12 +103,12 @@ fn held_or_dropped_message_has_no_verdict() {
 #[test]
 fn breakpoint_without_hit_is_bounded() {
     let mut page = Page::open();
-    page.run(Action::Open { scenario: "protocol = 'raft'\nnodes = 2\nuntil = '600s'".into(), at: Some(0.0) });
+    page.run(Action::Open { scenario: "protocol = 'raft'\nnodes = 2\nuntil = '600s'".into(), at: Some(Micros::ZERO) });
     page.run(Action::Step(StepAction::RunUntil("snapshot.term")));
     let cursor = &page.model.run().cursor;
     let stepper = &page.model.player().stepper;
     assert!(stepper.status.contains("does not reject anything"), "{}", stepper.status);
-    assert!(page.model.run().has_arrived() && cursor.time == 0.0 && (10e6..15e6).contains(&cursor.known));
+    assert!(page.model.run().has_arrived() && cursor.time == Micros::ZERO && (10e6..15e6).contains(&cursor.known.0));
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn comparison_debugs_inspected_side() {
     page.run(Action::Pair(PairAction::Open(CompareWith::Rule(switch()))));
     for (side, expected) in [(Side::B, RuleOutcome::Waived), (Side::A, RuleOutcome::Failed)] {
         page.run(Action::Pair(PairAction::Inspect(side)));
-        page.run(Action::Seek(0.0));
+        page.run(Action::Seek(Micros::ZERO));
         page.run(Action::Step(StepAction::RunUntil(CHECK)));
         assert_eq!(outcome(&page), Some(expected));
     }
@@ -239,7 +239,7 @@ fn stepping_continues_from_moved_cursor() {
         let mut page = open_paper_run("raft-figure-7");
         page.run(Action::Sheet(Some(Sheet::Debugger)));
         page.run(Action::Step(StepAction::Next));
-        page.run(Action::Seek(375_000.0));
+        page.run(Action::Seek(Micros(375_000.0)));
         page.run(Action::Step(action));
         assert!(step(&page).at > Time(360_000));
     }
@@ -249,7 +249,7 @@ fn stepping_continues_from_moved_cursor() {
 fn step_marks_the_copy_that_it_handles() {
     let text = "protocol = 'raft'\nnodes = 3\nuntil = '1s'\nnetwork = { latency = ['5ms', '20ms'], duplicate = 0.5 }";
     let mut page = Page::open();
-    page.run(Action::Open { scenario: text.into(), at: Some(0.0) });
+    page.run(Action::Open { scenario: text.into(), at: Some(Micros::ZERO) });
     page.run(Action::Sheet(Some(Sheet::Debugger)));
     let mut duplicates = 0;
     for _ in 0..40 {

@@ -20,7 +20,7 @@ use crate::scene::table::Row;
 use crate::shape::{Layer, Motion, Shape};
 
 /// The simulated time in which entries fold into a snapshot. A faster disk ends the fold early.
-const FOLD: Micros = 20_000.0;
+const FOLD: Micros = Micros(20_000.0);
 /// The size of an entry in flight, relative to a cell.
 const CARRIED: f64 = 0.62;
 /// The maximum number of entries that are drawn for one message.
@@ -98,9 +98,9 @@ fn column_of(sheet: &Sheet, index: LogIndex) -> Option<usize> {
 
 /// The fraction of its way that a message has covered.
 fn travelled(message: &MessageView, time: Micros, pace: Pace) -> f64 {
-    let left = message.departed.0 as f64;
+    let left = Micros::from(message.departed);
     let arrives = message.arrives.filter(|_| pace == Pace::Smooth && !message.held);
-    arrives.map_or(0.5, |at| ((time - left) / (at.0 as f64 - left).max(1.0)).clamp(0.0, 1.0))
+    arrives.map_or(0.5, |at| ((time - left) / (Micros::from(at) - left).max(Micros(1.0))).clamp(0.0, 1.0))
 }
 
 /// Whether the node is writing a snapshot, so that its disk still holds the entries that the snapshot replaces.
@@ -117,7 +117,7 @@ fn folding(
     node: &NodeView,
     time: Micros,
 ) -> Option<Vec<Shape>> {
-    let share = (time - node.writing_since?.0 as f64).max(0.0) / FOLD;
+    let share = (time - Micros::from(node.writing_since?)).max(Micros::ZERO) / FOLD;
     let (corner, (width, _)) =
         snapshot::stored_block(sheet, row, number).filter(|_| is_folding(node) && share < 1.0)?;
     let replaced = node.stored.iter().filter(|entry| entry.index <= node.base.index);

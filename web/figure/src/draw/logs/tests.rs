@@ -6,7 +6,7 @@ use quorumscope_lab::presentation::timeline::{MarkKind, Timeline};
 use super::{draw, moving};
 use crate::draw::round_tests::{played, tagged, texts};
 use crate::scene::layout::Size;
-use crate::scene::motion::Pace;
+use crate::scene::motion::{Micros, Pace};
 use crate::shape::{Geometry, Motion, Shape};
 
 /// The stage of a lesson on a laptop.
@@ -24,7 +24,7 @@ fn still(timeline: &mut Timeline, ms: u64) -> Vec<Shape> {
 
 fn in_motion(timeline: &mut Timeline, ms: u64, pace: Pace) -> Vec<Shape> {
     let at = Time(ms * 1_000);
-    moving(timeline.view_at(timeline.position_at(at)), STAGE, None, at.0 as f64, pace)
+    moving(timeline.view_at(timeline.position_at(at)), STAGE, None, Micros::from(at), pace)
 }
 
 fn positions(shapes: &[Shape], id: &str) -> Vec<(f64, f64)> {

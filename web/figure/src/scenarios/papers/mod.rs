@@ -51,7 +51,7 @@ impl Stage {
     /// The time in microseconds.
     #[must_use]
     pub fn time(&self) -> Micros {
-        f64::from(self.at_ms) * 1_000.0
+        Micros::from_millis(f64::from(self.at_ms))
     }
 }
 

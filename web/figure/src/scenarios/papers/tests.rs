@@ -38,7 +38,7 @@ fn runs_meet_their_expectations() {
         run.run_to_end();
         assert!(run.succeeded(), "{}: {:?} {:#?}", scenario.id, run.error(), run.expectations());
         assert!(stages.is_sorted_by_key(|stage| stage.at_ms), "{}", scenario.id);
-        assert!(stages.iter().all(|stage| stage.time() <= run.until().0 as f64), "{}", scenario.id);
+        assert!(stages.iter().all(|stage| stage.time() <= Micros::from(run.until())), "{}", scenario.id);
     }
 }
 
