@@ -58,6 +58,7 @@ pub const SWEEPS: &[(&str, &str)] = &[
     ("tests", "classes::simulated_classrooms"),
     ("tests", "fold::"),
     ("tests", "fuzz::"),
+    ("web", "app::address::tests::laboratory_survives_generated_excursions"),
     ("web", "model::breaking::tests::every_witness_plays"),
     ("web", "model::breaking::tests::search_finds_counterexample"),
     ("web", "model::tests::built_in_scenarios_survive_reseeding"),
