@@ -8,27 +8,27 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 /// The page keeps polling while this response header is `1`.
-const LIVE: HeaderName = HeaderName::from_static("x-analysis-live");
+const IS_LIVE_HEADER: HeaderName = HeaderName::from_static("x-analysis-live");
 
 /// The analysis that the relay serves at `/analysis.json`.
 #[derive(Clone, Debug)]
-pub struct Published {
+pub struct PublishedAnalysis {
     /// The analysis, serialized as JSON.
     pub json: Bytes,
     /// Whether the analysis is still being updated.
     pub is_live: bool,
 }
 
-pub(crate) fn route(analysis: watch::Receiver<Published>) -> Router {
-    let response = move || {
-        let Published { json, is_live } = analysis.borrow().clone();
+pub(crate) fn route(analysis: watch::Receiver<PublishedAnalysis>) -> Router {
+    let handler = move || {
+        let PublishedAnalysis { json, is_live } = analysis.borrow().clone();
         let headers = [
             (CONTENT_TYPE, "application/json"),
             (CACHE_CONTROL, "no-store"),
             (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-            (LIVE, if is_live { "1" } else { "0" }),
+            (IS_LIVE_HEADER, if is_live { "1" } else { "0" }),
         ];
         std::future::ready((headers, json))
     };
-    Router::new().route("/analysis.json", get(response))
+    Router::new().route("/analysis.json", get(handler))
 }

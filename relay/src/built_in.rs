@@ -18,7 +18,7 @@ pub type Content = (Cow<'static, [u8]>, SystemTime);
 
 /// A set of embedded files. The function looks up a file by its relative path, such as `docs/index.html`.
 #[derive(Clone, Copy, Debug)]
-pub struct BuiltIn(pub fn(&str) -> Option<Content>);
+pub struct EmbeddedFiles(pub fn(&str) -> Option<Content>);
 
 /// An open file.
 pub struct File {
@@ -34,16 +34,22 @@ pub struct Metadata {
     modified: SystemTime,
 }
 
-impl BuiltIn {
+impl EmbeddedFiles {
     fn file(self, path: &Path) -> io::Result<File> {
+        let Self(find) = self;
         let name = path.strip_prefix(".").unwrap_or(path).to_str();
-        let (bytes, modified) = name.and_then(self.0).ok_or(io::ErrorKind::NotFound)?;
+        let (bytes, modified) = name.and_then(find).ok_or(io::ErrorKind::NotFound)?;
         let metadata = Metadata { is_dir: false, len: bytes.len() as u64, modified };
         Ok(File { bytes: Cursor::new(bytes), metadata })
     }
+
+    fn directory_metadata(self, path: &Path) -> io::Result<Metadata> {
+        let index = self.file(&path.join("index.html"))?;
+        Ok(Metadata { is_dir: true, ..index.metadata })
+    }
 }
 
-impl fs::Backend for BuiltIn {
+impl fs::Backend for EmbeddedFiles {
     type File = File;
     type Metadata = Metadata;
     type OpenFuture = Ready<io::Result<File>>;
@@ -55,8 +61,10 @@ impl fs::Backend for BuiltIn {
 
     /// A directory is considered to exist if it contains `index.html`.
     fn metadata(&self, path: PathBuf) -> Self::MetadataFuture {
-        let dir = |_| Ok(Metadata { is_dir: true, ..self.file(&path.join("index.html"))?.metadata });
-        ready(self.file(&path).map(|file| file.metadata).or_else(dir))
+        ready(match self.file(&path) {
+            Ok(file) => Ok(file.metadata),
+            Err(_) => self.directory_metadata(&path),
+        })
     }
 }
 

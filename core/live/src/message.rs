@@ -3,13 +3,15 @@
 //! A tab applies, and the host grants it an ID. The host then sends each node a notice every second, and the node
 //! responds with a report. Both carry complete state rather than deltas, so losing one is harmless.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use quorumscope_core::crypto::{PublicKey, Signature};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{ReadRequest, Role};
 use quorumscope_core::protocols::raft::{self, AllOn, Config, SnapshotConfig};
-use quorumscope_core::record::Verdict;
+use quorumscope_core::record::{ClientOperation, OperationResult, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta, WallTime};
 use quorumscope_core::wire::ClientResponse;
 use serde::{Deserialize, Serialize};
@@ -43,7 +45,7 @@ pub(crate) enum Message {
     Rejected(Rejection),
     Notice(Box<Notice>),
     Report(Box<Report>),
-    Order(HostCommand),
+    Command(HostCommand),
     /// Sets the tab's display name.
     Name(String),
     /// A tab gives up its id.
@@ -61,10 +63,10 @@ pub(crate) enum Message {
         question: u64,
         choice: u8,
     },
-    /// A batch of a tab's encoded records. `is_whole` is set if the batch starts with the tab's full state.
+    /// A batch of a tab's encoded records. `has_full_state` is set if the batch starts with the tab's full state.
     Records {
         number: u64,
-        is_whole: bool,
+        has_full_state: bool,
         records: Bytes,
     },
     /// A Raft message, with the sequence number of the record that logged its sending.
@@ -72,7 +74,7 @@ pub(crate) enum Message {
     /// A client proposal. The host's client includes the ID of the record that logged the request.
     Propose(Option<RecordId>, Proposal),
     Read(Option<RecordId>, ReadRequest),
-    Answer(ClientResponse),
+    Response(ClientResponse),
     /// The progress of a request of a tab's own client, for the live view.
     Activity(ClientId, RequestNumber, Activity),
     /// An encoded [`Packet`](crate::pbft::Packet). It is opaque here, so that a Raft tab links no decoder for PBFT.
@@ -82,9 +84,9 @@ pub(crate) enum Message {
 /// A step of a client's request. Each becomes the record of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Activity {
-    RequestSent { to: NodeId, operation: String },
-    ReplyReceived { by: NodeId, result: String, equal: u32, needed: u32 },
-    RequestCompleted { verdict: Verdict, result: String },
+    RequestSent { to: NodeId, operation: Arc<ClientOperation> },
+    ReplyReceived { by: NodeId, result: OperationResult, equal: u32, needed: u32 },
+    RequestCompleted { verdict: Verdict, result: OperationResult },
 }
 
 impl Message {
@@ -101,7 +103,7 @@ impl Message {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Admission {
     pub(crate) grant: Grant,
-    pub(crate) terms: ClusterParams,
+    pub(crate) params: ClusterParams,
 }
 
 /// A protocol that tabs can run. Each has its own wasm module.
@@ -142,7 +144,8 @@ impl ClusterParams {
     #[must_use]
     pub fn config(&self) -> Config<AllOn> {
         let wan = Config::wan(self.first_voters.clone(), AllOn);
-        let shortest = wan.election_timeout.0.max(self.election_timeout);
+        let (wan_timeout, _) = wan.election_timeout;
+        let shortest = wan_timeout.max(self.election_timeout);
         let election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
         Config {
             election_timeout,
@@ -236,6 +239,13 @@ pub struct Slide {
     pub answer: Option<u8>,
 }
 
+impl Slide {
+    /// Whether the question is open, and `choice` is the index of one of its answers.
+    pub(crate) fn accepts(&self, choice: u8) -> bool {
+        self.asks && usize::from(choice) < self.choices.len()
+    }
+}
+
 /// The host's broadcast to all participants. It is signed but not encrypted, so that a relay can fan it out cheaply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Bulletin {
@@ -252,7 +262,10 @@ impl Bulletin {
 
     pub(crate) fn verify(bytes: &[u8], room: &Room) -> Option<Self> {
         let (bulletin, host, signature): (Self, PublicKey, Signature) = frame::read(bytes)?;
-        (room.has_host(&host) && trust::verify(&host, "bulletin", &bulletin, &signature)).then_some(bulletin)
+        if !room.has_host(&host) || !trust::verify(&host, "bulletin", &bulletin, &signature) {
+            return None;
+        }
+        Some(bulletin)
     }
 }
 

@@ -18,25 +18,25 @@ use super::{Attack, Attackable, Attacker};
 
 impl<P: Instance + Attackable> Attackable for Epochs<P> {
     fn attack(attack: Attack, message: &P::Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<P::Message>> {
-        match P::see(message) {
+        match P::classify_ref(message) {
             ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::attack(attack, message, attacker)),
             ClassifiedRef::Later(epoch, message) => {
                 let forgeries = in_epoch(epoch, attacker, |attacker| P::attack(attack, message, attacker))?;
-                Some(forgeries.into_iter().map(|forgery| P::later(epoch, forgery)).collect())
+                Some(forgeries.into_iter().map(|forgery| P::in_later_epoch(epoch, forgery)).collect())
             }
             ClassifiedRef::Epoch(message) => {
-                let forgeries = about_epochs(attack, message, attacker)?;
-                Some(forgeries.into_iter().map(P::about_epochs).collect())
+                let forgeries = epoch_control(attack, message, attacker)?;
+                Some(forgeries.into_iter().map(P::epoch_control).collect())
             }
         }
     }
 
     fn react(attack: Attack, received: &P::Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, P::Message)> {
-        match P::see(received) {
+        match P::classify_ref(received) {
             ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::react(attack, message, attacker)),
             ClassifiedRef::Later(epoch, message) => {
                 let reactions = in_epoch(epoch, attacker, |attacker| P::react(attack, message, attacker)).into_iter();
-                reactions.map(|(to, message)| (to, P::later(epoch, message))).collect()
+                reactions.map(|(to, message)| (to, P::in_later_epoch(epoch, message))).collect()
             }
             ClassifiedRef::Epoch(_) => Vec::new(),
         }
@@ -46,14 +46,14 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
         match P::sort(message) {
             Classified::Own(message) => P::censor(message, censored),
             Classified::Later(epoch, message) => {
-                P::censor(message, censored).map(|remainder| P::later(epoch, remainder))
+                P::censor(message, censored).map(|remainder| P::in_later_epoch(epoch, remainder))
             }
-            Classified::Epoch(message) => Some(P::about_epochs(*message)),
+            Classified::Epoch(message) => Some(P::epoch_control(*message)),
         }
     }
 
     fn should_store(received: &P::Message) -> bool {
-        match P::see(received) {
+        match P::classify_ref(received) {
             ClassifiedRef::Own(message) | ClassifiedRef::Later(_, message) => P::should_store(message),
             ClassifiedRef::Epoch(_) => false,
         }
@@ -70,16 +70,11 @@ where
     P: Instance,
 {
     let config = P::in_epoch(attacker.config, epoch, attacker.plan.quorum.voters(), None);
-    action(&mut Attacker {
-        config: &config,
-        plan: attacker.plan,
-        me: attacker.me,
-        rng: attacker.rng,
-        memory: attacker.memory,
-    })
+    let (plan, me, memory) = (attacker.plan, attacker.me, attacker.memory);
+    action(&mut Attacker { config: &config, plan, me, rng: attacker.rng, memory })
 }
 
-fn about_epochs<P: Instance>(
+fn epoch_control<P: Instance>(
     attack: Attack,
     message: &Message,
     attacker: &mut Attacker<'_, Epochs<P>>,

@@ -10,13 +10,13 @@ use quorumscope_lab::view::View;
 use yew::prelude::*;
 
 use crate::js;
+use crate::model::Action;
 use crate::model::home::{Fault, Home, HomeAction, PROTOCOLS};
 use crate::model::selection::{Selection, Tool};
-use crate::model::{Action, Model};
 use crate::parts::emits;
 use crate::parts::stage::Stage;
 use crate::scene::layout::{Size, Space};
-use crate::scene::motion::Pace;
+use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
 use crate::source::Capabilities;
 use crate::words::home as words;
@@ -43,17 +43,18 @@ pub fn receiver(on: Callback<Action>) -> Callback<Action> {
     Callback::from(move |action| {
         if let Action::Select(Some(Selection::Node(node))) = action {
             on.emit(Action::Home(HomeAction::Inject(Fault::Toggle(node))));
-        } else if matches!(action, Action::Seek(_)) {
+        } else if matches!(action, Action::Seek(Micros(_))) {
             on.emit(action);
         }
     })
 }
 
 /// Renders the cluster.
-pub fn picture(model: &Model, home: &Home, size: Size, on: &Callback<Action>) -> Html {
+pub fn picture(home: &Home, pace: Pace, size: Size, on: &Callback<Action>) -> Html {
+    let run = home.player.run();
     html! {
-        <Stage key={home.view.protocol_name().name()} view={home.view.clone()} recent={home.recent.clone()} insight={model.insight.clone()} space={space(size)}
-            details={details(model.pace)} weakened=false time={model.cursor.time} linger={model.linger()} pace={model.pace}
+        <Stage key={home.view.protocol_name().name()} view={home.view.clone()} recent={home.recent.clone()} insight={run.insight.clone()} space={space(size)}
+            details={details(pace)} weakened=false time={run.cursor.time} linger={home.player.linger()} {pace}
             selection={None} tool={Tool::Select} offers={Capabilities::LIVE} history={(false, false)} on={on.clone()} />
     }
 }

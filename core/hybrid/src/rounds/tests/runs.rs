@@ -46,12 +46,12 @@ fn four_replicas_are_safe_and_live_under_faults() {
         "TransferBegan",
         "Transferred",
     ];
-    properties::rough_runs(300, 30, |seed| Cluster::new(4, seed), &kinds);
+    properties::survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &kinds);
 }
 
 #[test]
 fn seven_replicas_are_safe_and_live_under_faults() {
-    properties::rough_runs(80, 30, |seed| Cluster::new(7, seed), &[]);
+    properties::survives_random_faults(80, 30, |seed| Cluster::new(7, seed), &[]);
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn new_leader_crash_at_any_step_is_safe() {
 }
 
 #[test]
-fn a_replica_without_its_store_is_silent() {
+fn replica_without_store_is_silent() {
     properties::a_replica_without_its_store_is_silent::<Rounds<_>>();
 }
 
