@@ -70,8 +70,13 @@ where
     P: Instance,
 {
     let config = P::in_epoch(attacker.config, epoch, attacker.plan.quorum.voters(), None);
-    let (plan, me, memory) = (attacker.plan, attacker.me, attacker.memory);
-    action(&mut Attacker { config: &config, plan, me, rng: attacker.rng, memory })
+    action(&mut Attacker {
+        config: &config,
+        plan: attacker.plan,
+        me: attacker.me,
+        rng: attacker.rng,
+        memory: attacker.memory,
+    })
 }
 
 fn epoch_control<P: Instance>(
