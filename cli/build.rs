@@ -28,7 +28,7 @@ fn main() -> io::Result<()> {
         println!("cargo::rerun-if-changed={dir}");
         for entry in WalkDir::new(dir).sort_by_file_name() {
             let entry = entry?;
-            if entry.file_type().is_file() && entry.path().extension().is_some_and(|end| end == "rs") {
+            if entry.file_type().is_file() && entry.path().extension().is_some_and(|extension| extension == "rs") {
                 // Normalize line endings, which may differ between checkouts.
                 digest.write(fs::read_to_string(entry.path())?.replace('\r', "").as_bytes());
             }

@@ -79,19 +79,21 @@ impl Node {
     }
 }
 
-/// Returns a duration in `least..below` milliseconds. `RandomState`'s keys are random enough for a timeout.
-fn random_millis(least: u64, below: u64) -> Duration {
-    Duration::from_millis(least + RandomState::new().hash_one(()) % (below - least))
+/// Returns a duration in `min..max` milliseconds. `RandomState`'s keys are random enough for a timeout.
+fn random_millis(min: u64, max: u64) -> Duration {
+    Duration::from_millis(min + RandomState::new().hash_one(()) % (max - min))
 }
 
 /// Returns a channel that yields the sender and body of each message on stdin.
 fn messages() -> mpsc::Receiver<(String, Value)> {
     let (sender, receiver) = mpsc::channel(64);
     thread::spawn(move || {
-        io::stdin().lines().map_while(Result::ok).try_for_each(|line| {
+        for line in io::stdin().lines().map_while(Result::ok) {
             let mut message: Value = serde_json::from_str(&line).expect("each line is JSON");
-            sender.blocking_send((text(&message["src"]), message["body"].take()))
-        })
+            if sender.blocking_send((text(&message["src"]), message["body"].take())).is_err() {
+                return;
+            }
+        }
     });
     receiver
 }
@@ -104,9 +106,9 @@ fn text(value: &Value) -> String {
 async fn main() {
     let mut messages = messages();
     let Some((client, init)) = messages.recv().await else { return };
-    let all = init["node_ids"].as_array().expect("the first message is init");
-    let mut node =
-        Node::new(text(&init["node_id"]), all.iter().filter(|id| **id != init["node_id"]).map(text).collect());
+    let node_ids = init["node_ids"].as_array().expect("the first message is init");
+    let peers = node_ids.iter().filter(|id| **id != init["node_id"]).map(text).collect();
+    let mut node = Node::new(text(&init["node_id"]), peers);
     node.respond(&client, &init, json!({ "type": "init_ok" }));
     loop {
         tokio::select! {

@@ -72,7 +72,8 @@ fn list(format: Format) -> Result<ExitCode, Failure> {
     let mut text = String::new();
     for challenge in challenges::all() {
         let id = challenge.id().unwrap_or_default();
-        let (file, protocol) = (&challenge.file, challenge.scenario.protocol.name());
+        let file = &challenge.file;
+        let protocol = challenge.scenario.protocol.name();
         let json = json!({
             "id": id,
             "name": file.name,
@@ -105,11 +106,21 @@ fn check(name: &str, base_url: &str, format: Format) -> Result<ExitCode, Failure
     let base_url = base_url.trim_end_matches('#');
     let mut text = format!("{}\n", challenge.file.name);
     let mut attempts = Vec::new();
-    let solution = Some(&challenge.solution).filter(|moves| !moves.is_empty()).map(|moves| ("solution", moves));
+    let mut move_lists = Vec::new();
+    if !challenge.solution.is_empty() {
+        move_lists.push(("solution", &challenge.solution));
+    }
+    for moves in &challenge.wrong {
+        move_lists.push(("wrong", moves));
+    }
+
     // Writing to a string cannot fail.
-    for (kind, moves) in solution.into_iter().chain(challenge.wrong.iter().map(|moves| ("wrong", moves))) {
-        let labels: Vec<String> = moves.iter().map(|played| challenge.label(played)).collect();
-        let verdict = challenge.play(moves).map_or_else(|_| "rejected".into(), |attempt| challenge.verdict(&attempt));
+    for (kind, moves) in move_lists {
+        let labels: Vec<String> = moves.iter().map(|step| challenge.label(step)).collect();
+        let verdict = match challenge.play(moves) {
+            Ok(attempt) => challenge.verdict(&attempt),
+            Err(_) => "rejected".into(),
+        };
         let _ = writeln!(text, "{kind}: {}\n  {verdict}", labels.join("; "));
         attempts.push(json!({ "kind": kind, "moves": labels, "verdict": verdict }));
     }

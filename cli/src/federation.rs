@@ -5,7 +5,6 @@ mod shards;
 use std::fmt::{Display, Write as _};
 use std::fs::File;
 use std::io::Read as _;
-use std::mem;
 use std::ops::Range;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::Path;
@@ -138,8 +137,8 @@ fn rules<R: FromStr>(names: &[String]) -> impl Iterator<Item = R> {
     names.iter().filter_map(|name| name.parse().ok())
 }
 
-fn options(without: &[String]) -> Options {
-    Options { rules: rules(without).fold(Rules::default(), Rules::without), ..Options::default() }
+fn options(rules_off: &[String]) -> Options {
+    Options { rules: rules(rules_off).fold(Rules::default(), Rules::without), ..Options::default() }
 }
 
 /// Generates the script for `seed`: the migration crash case `case` (1-based) if given, otherwise heavy faults in one
@@ -186,11 +185,11 @@ fn run_file(path: &Path, run: &RunOptions, format: Format) -> Result<ExitCode, F
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(scenario::MAX_BYTES as u64 + 1).read_to_string(&mut text));
     read.map_err(|error| Failure::reading(path, &error))?;
-    let wrong = |error| Failure::input(format!("{}: {error}", path.display()));
+    let invalid_file = |error| Failure::input(format!("{}: {error}", path.display()));
     if scenario::ShardScenario::is_shard_scenario(&text) {
-        return shards::run_file(scenario::ShardScenario::read(&text).map_err(wrong)?.script, run, format);
+        return shards::run_file(scenario::ShardScenario::read(&text).map_err(invalid_file)?.script, run, format);
     }
-    let mut scenario = Scenario::read(&text).map_err(wrong)?;
+    let mut scenario = Scenario::read(&text).map_err(invalid_file)?;
     scenario.script.seed = run.seed.unwrap_or(scenario.script.seed);
     scenario.without.extend(rules::<Rule>(&run.rule_off));
     let mut player = Player::new(scenario, Arc::new(Wasm::builtin()));
@@ -237,9 +236,15 @@ fn totals(report: &agents::Report) -> String {
 /// Formats a run as a timeline. The last line shows the violation, or `totals` if there is none.
 fn timeline<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> Output {
     let mut text = String::new();
-    let regions = (1..).map(Some).zip(&report.regions);
-    let levels = [(None::<u32>, &report.lines)].into_iter().chain(regions);
-    let mut lines: Vec<_> = levels.flat_map(|(region, lines)| lines.iter().map(move |line| (region, line))).collect();
+    let mut lines = Vec::new();
+    for line in &report.lines {
+        lines.push((None::<u32>, line));
+    }
+    for (number, region_lines) in (1..).zip(&report.regions) {
+        for line in region_lines {
+            lines.push((Some(number), line));
+        }
+    }
     lines.sort_by_key(|(_, (time, _))| *time);
     let mut timeline = Vec::new();
     for (region, (time, line)) in lines {
@@ -278,7 +283,7 @@ fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> 
     let cases = if explore.migration { generate::kills().count() as u64 } else { 1 };
     let first = explore.first + explore.seeds.start;
     let runs = (explore.seeds.end - explore.seeds.start) * cases;
-    let nth = |run: u64| (first + run / cases, explore.migration.then_some((run % cases) as usize + 1));
+    let seed_and_case = |run: u64| (first + run / cases, explore.migration.then_some((run % cases) as usize + 1));
     let started = Instant::now();
     let options = options(&explore.rule_off);
     let check = |(seed, case)| {
@@ -288,7 +293,7 @@ fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> 
         let report = agents::run(&generate_script(seed, case, explore.multi_region), &options);
         outcome(&report, report.coverage.counters())
     };
-    let run_nth = |_, run| match panic::catch_unwind(AssertUnwindSafe(|| check(nth(run)))) {
+    let run_nth = |_, run| match panic::catch_unwind(AssertUnwindSafe(|| check(seed_and_case(run)))) {
         Ok((counters, violation)) => Ok((counters, violation.map(|violation| (run, violation)))),
         Err(_) => Err(Failure::environment("a run panicked: report this as a bug")),
     };
@@ -301,19 +306,16 @@ fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> 
         run_nth,
         |(_, failure)| failure.is_some(),
         |(counters, failure)| {
-            coverage = sum(mem::take(&mut coverage), counters);
-            failures.extend(failure);
+            add_counters(&mut coverage, counters);
+            if let Some(failure) = failure {
+                failures.push(failure);
+            }
         },
     )?;
 
     if let Some((run, violation)) = failures.into_iter().min() {
-        let (seed, case) = nth(run);
-        let mut replay = format!("quorumscope federation run --seed {seed}");
-        replay.extend(case.map(|case| format!(" --kills {case}")));
-        replay.extend(explore.multi_region.then_some(" --multi-region"));
-        replay.extend(explore.sharded.then_some(" --sharded"));
-        replay.extend(explore.rule_off.iter().map(|rule| format!(" --rule-off {rule}")));
-        replay.push_str(" --shrink");
+        let (seed, case) = seed_and_case(run);
+        let replay = replay_command(explore, seed, case);
         let json = json!({ "first_failure": { "seed": seed, "violation": violation, "command": replay } });
         format.print(Output::new(json, format!("seed {seed} FAILED: {violation}\nreplay: {replay}")))?;
         return Ok(exit_code(true, false));
@@ -327,8 +329,31 @@ fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Adds two lists of the same counters element-wise. Either may be empty.
-fn sum(mut total: Vec<(String, u64)>, part: Vec<(String, u64)>) -> Vec<(String, u64)> {
-    total.iter_mut().zip(&part).for_each(|((_, total), (_, count))| *total += count);
-    if total.is_empty() { part } else { total }
+/// Returns the command line that reproduces and shrinks a failed run.
+fn replay_command(explore: &ExploreOptions, seed: u64, case: Option<usize>) -> String {
+    let mut command = format!("quorumscope federation run --seed {seed}");
+    if let Some(case) = case {
+        command += &format!(" --kills {case}");
+    }
+    if explore.multi_region {
+        command += " --multi-region";
+    }
+    if explore.sharded {
+        command += " --sharded";
+    }
+    for rule in &explore.rule_off {
+        command += &format!(" --rule-off {rule}");
+    }
+    command + " --shrink"
+}
+
+/// Adds a run's counters to `totals`, which is empty or lists the same counters.
+fn add_counters(totals: &mut Vec<(String, u64)>, counters: Vec<(String, u64)>) {
+    if totals.is_empty() {
+        *totals = counters;
+        return;
+    }
+    for ((_, total), (_, count)) in totals.iter_mut().zip(counters) {
+        *total += count;
+    }
 }

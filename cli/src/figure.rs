@@ -73,7 +73,8 @@ pub struct Arguments {
 /// Renders the figure, or lists the built-in scenarios.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let Some(name) = &arguments.scenario else { return scenario::print_names(Format { json: false }) };
-    if arguments.out.as_deref().and_then(Path::extension).is_some_and(|end| !end.eq_ignore_ascii_case("svg")) {
+    let extension = arguments.out.as_deref().and_then(Path::extension);
+    if extension.is_some_and(|extension| !extension.eq_ignore_ascii_case("svg")) {
         return Err(Failure::input("--out must be an .svg file; use rsvg-convert to convert it to PNG or PDF"));
     }
     let path = Path::new(name);
@@ -103,9 +104,9 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let at = until.or(at).unwrap_or(figure.script().poster());
     while !figure.prepare(at) {}
     if figure.known() < at {
-        let known = report::millis(figure.known());
+        let max_ms = report::millis(figure.known());
         return Err(Error::Option(format!(
-            "a figure is limited to {MAX_RECORDS} records: choose a time up to {known}ms"
+            "a figure is limited to {MAX_RECORDS} records: choose a time up to {max_ms}ms"
         )));
     }
     for skipped in figure.skipped() {
@@ -113,13 +114,17 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     }
 
     let at = until.or(arguments.at).unwrap_or_else(|| figure.opening());
-    let panels = arguments.panels.iter().copied().chain(logs.then_some(Panel::Logs)).collect();
-    let (width, height) = (arguments.width.into(), arguments.height.map(f64::from));
+    let mut panels = arguments.panels.clone();
+    if logs {
+        panels.push(Panel::Logs);
+    }
+    let width = arguments.width.into();
+    let height = arguments.height.map(f64::from);
     let frame_options = FrameOptions { width, height, panels, theme, ..FrameOptions::default() };
     if lanes {
-        let half = figure.lanes_span(&frame_options) as u64 / 2;
-        let around = (Time(at.0.saturating_sub(half)), Time(at.0.max(half) + half));
-        let window = Some(from.zip(until).unwrap_or(around));
+        let half_span = figure.lanes_span(&frame_options) as u64 / 2;
+        let default_window = (Time(at.0.saturating_sub(half_span)), Time(at.0.max(half_span) + half_span));
+        let window = Some(from.zip(until).unwrap_or(default_window));
         return Ok(figure.frame(at, &FrameOptions { panels: vec![Panel::Lanes], window, ..frame_options }));
     }
     let Some(from) = from else { return Ok(figure.frame(at, &frame_options)) };

@@ -32,16 +32,20 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let located = |error: &Error| format!("{}:{}: {}", arguments.file.display(), error.line, error.message);
     let lesson = Lesson::read(&read_text(&arguments.file)?).map_err(|error| Failure::input(located(&error)))?;
-    let (mut text, mut failed) = (format!("{}\n", lesson.file.name), false);
+    let mut text = format!("{}\n", lesson.file.name);
+    let mut failed = false;
     let mut pages = Vec::new();
     // Writing to a string cannot fail.
     for (number, (page, checked)) in (1..).zip(lesson.file.pages.iter().zip(lesson.check())) {
-        let (ask, verdict) = (plain(&page.question.text), page.verdict(None, checked.answer));
-        let _ = writeln!(text, "page {number}, up to {} ms: {ask} {verdict}", report::millis(checked.end));
+        let question = plain(&page.question.text);
+        let verdict = page.verdict(None, checked.answer);
+        let _ = writeln!(text, "page {number}, up to {} ms: {question} {verdict}", report::millis(checked.end));
         let mut events = Vec::new();
-        for (at, line) in checked.lines.iter().filter(|_| arguments.events) {
-            events.push(json!({ "at_ms": report::millis(*at), "text": line }));
-            let _ = writeln!(text, "{:>12.3} ms  {line}", report::millis(*at));
+        if arguments.events {
+            for (at, line) in &checked.lines {
+                events.push(json!({ "at_ms": report::millis(*at), "text": line }));
+                let _ = writeln!(text, "{:>12.3} ms  {line}", report::millis(*at));
+            }
         }
         for problem in &checked.problems {
             let _ = writeln!(text, "  {}", located(problem));
@@ -49,7 +53,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         failed |= !checked.problems.is_empty();
         pages.push(json!({
             "end_ms": report::millis(checked.end),
-            "question": ask,
+            "question": question,
             "answer": checked.answer.and_then(|index| page.choices.get(index)).map(|choice| &choice.statement),
             "events": events,
             "problems": checked.problems.iter().map(located).collect::<Vec<_>>(),

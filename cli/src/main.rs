@@ -99,7 +99,7 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(code) => return code,
     };
-    let done = match &arguments.command {
+    let result = match &arguments.command {
         Command::Reference => reference::run(program()),
         Command::Serve(arguments) => Ok(serve::run(arguments)),
         Command::Relay(arguments) => relay::run(arguments),
@@ -118,5 +118,5 @@ fn main() -> ExitCode {
         Command::Native(command) => native::run(command),
         Command::Completions(arguments) => completions::run(arguments, &Arguments::command()),
     };
-    done.unwrap_or_else(|failure| failure.report())
+    result.unwrap_or_else(|failure| failure.report())
 }

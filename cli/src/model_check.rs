@@ -129,15 +129,15 @@ impl StopReason {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let bounds = validate(arguments).map_err(Failure::input)?;
     let mut search = Search::new(bounds).map_err(|error| Failure::input(format!("--{error}")))?;
-    let began = Instant::now();
-    let end = explore(&mut search, arguments, began);
-    let report = make_report(arguments.bounds, &mut search, end, began.elapsed());
+    let started = Instant::now();
+    let stop_reason = explore(&mut search, arguments, started);
+    let report = make_report(arguments.bounds, &mut search, stop_reason, started.elapsed());
     if arguments.json {
         report::print_json(&report)?;
     } else {
         report::print(&to_text(&report))?;
     }
-    Ok(report::exit_code(end == StopReason::Violated, end != StopReason::Exhausted))
+    Ok(report::exit_code(stop_reason == StopReason::Violated, stop_reason != StopReason::Exhausted))
 }
 
 fn validate(arguments: &Arguments) -> Result<Bounds, String> {
@@ -149,30 +149,30 @@ fn validate(arguments: &Arguments) -> Result<Bounds, String> {
     Ok(Bounds { nodes, terms, commands, crashes, lost_stores, in_flight, pending, batch, rules_off })
 }
 
-fn explore(search: &mut Search, arguments: &Arguments, began: Instant) -> StopReason {
+fn explore(search: &mut Search, arguments: &Arguments, started: Instant) -> StopReason {
     let bar = progress();
     let limit = arguments.max_seconds.map(Duration::from_secs);
-    let end = loop {
+    let stop_reason = loop {
         match search.advance(STATES_PER_CHECK) {
             SearchStatus::Exhausted => break StopReason::Exhausted,
             SearchStatus::Violated => break StopReason::Violated,
             SearchStatus::Running => {}
         }
-        let figures = search.stats();
-        bar.set_position(figures.states);
-        bar.set_message(format!("depth {}, {} queued, {} MB", figures.depth, figures.waiting, figures.bytes >> 20));
-        if arguments.max_states.is_some_and(|most| figures.states >= most) {
+        let stats = search.stats();
+        bar.set_position(stats.states);
+        bar.set_message(format!("depth {}, {} queued, {} MB", stats.depth, stats.waiting, stats.bytes >> 20));
+        if arguments.max_states.is_some_and(|max_states| stats.states >= max_states) {
             break StopReason::States;
         }
-        if limit.is_some_and(|limit| began.elapsed() >= limit) {
+        if limit.is_some_and(|limit| started.elapsed() >= limit) {
             break StopReason::Seconds;
         }
-        if figures.bytes >> 20 >= arguments.max_megabytes {
+        if stats.bytes >> 20 >= arguments.max_megabytes {
             break StopReason::Memory;
         }
     };
     bar.finish_and_clear();
-    end
+    stop_reason
 }
 
 /// Shows progress on standard error, if that is a terminal.
@@ -181,9 +181,9 @@ fn progress() -> ProgressBar {
     ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
 }
 
-fn make_report(bounds: BoundOptions, search: &mut Search, end: StopReason, took: Duration) -> Report {
+fn make_report(bounds: BoundOptions, search: &mut Search, stop_reason: StopReason, elapsed: Duration) -> Report {
     let SearchStats { states, transitions, depth, waiting, bytes, .. } = search.stats();
-    let seconds = took.as_secs_f64().max(1e-6);
+    let seconds = elapsed.as_secs_f64().max(1e-6);
     Report {
         bounds,
         rules_off: search.bounds().rules_off.iter().copied().map(Rule::name).collect(),
@@ -195,7 +195,7 @@ fn make_report(bounds: BoundOptions, search: &mut Search, end: StopReason, took:
         seconds,
         states_per_second: (states as f64 / seconds) as u64,
         megabytes: bytes >> 20,
-        ended: end.name(),
+        ended: stop_reason.name(),
         counterexample: search
             .counterexample()
             .map(|Counterexample { property, detail, steps }| CounterexampleReport { property, detail, steps }),
@@ -206,15 +206,15 @@ fn to_text(report: &Report) -> String {
     let mut text = String::new();
     // Writing to a string cannot fail.
     match &report.counterexample {
-        Some(found) => {
+        Some(counterexample) => {
             let _ = writeln!(
                 text,
                 "FAILED  {} after {} steps: {}",
-                report::violated(found.property),
-                found.steps.len(),
-                found.detail
+                report::violated(counterexample.property),
+                counterexample.steps.len(),
+                counterexample.detail
             );
-            for (step, number) in found.steps.iter().zip(1..) {
+            for (step, number) in counterexample.steps.iter().zip(1..) {
                 let _ = writeln!(text, "  {number:>3}  {step}");
             }
         }

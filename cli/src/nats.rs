@@ -12,7 +12,8 @@ pub struct Url(pub ServerAddr);
 impl Url {
     /// Parses the value of `--nats`.
     pub fn parse(text: &str) -> Result<Self, Failure> {
-        let address = text.parse::<ServerAddr>().ok().filter(|it| !it.is_websocket() && !it.host().is_empty());
+        let address =
+            text.parse::<ServerAddr>().ok().filter(|address| !address.is_websocket() && !address.host().is_empty());
         address.map(Self).ok_or_else(|| Failure::input("--nats: expected nats://HOST:PORT or tls://HOST:PORT"))
     }
 

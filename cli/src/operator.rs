@@ -39,23 +39,25 @@ const REJECTED: &str = "rejected";
 
 /// Whether `record` responds to an operator. `step` has all records of its step.
 pub fn is_response(record: &Record, step: &[Record]) -> bool {
-    OperatorOutcome::of(record).is_some_and(|what| !is_unprompted(what, record, step))
+    OperatorOutcome::of(record).is_some_and(|outcome| !is_unprompted(outcome, record, step))
 }
 
 /// Returns the responses to operator requests in chronological order. [`is_response`] selects the `records`.
 pub fn responses(records: &[Record], protocol: ProtocolName) -> Vec<ResponseReport> {
     let mut groups: Vec<OutcomeGroup<'_>> = Vec::new();
     for record in records {
-        let (Some(node), Some(what)) = (record.node, OperatorOutcome::of(record)) else { continue };
-        let same = |group: &&mut OutcomeGroup<'_>| match what {
+        let (Some(node), Some(outcome)) = (record.node, OperatorOutcome::of(record)) else { continue };
+        let is_same_outcome = |group: &&mut OutcomeGroup<'_>| match outcome {
             OperatorOutcome::NewDisk => group.response == OperatorOutcome::NewDisk && group.nodes.contains(&node),
-            _ => what == OperatorOutcome::Invalid && group.record.body == record.body && !group.nodes.contains(&node),
+            _ => {
+                outcome == OperatorOutcome::Invalid && group.record.body == record.body && !group.nodes.contains(&node)
+            }
         };
-        match groups.iter_mut().find(same) {
+        match groups.iter_mut().find(is_same_outcome) {
             // The node restarted from the same new disk; report it only once.
-            Some(_) if what == OperatorOutcome::NewDisk => {}
+            Some(_) if outcome == OperatorOutcome::NewDisk => {}
             Some(group) => group.nodes.push(node),
-            None => groups.push(OutcomeGroup { record, response: what, nodes: vec![node] }),
+            None => groups.push(OutcomeGroup { record, response: outcome, nodes: vec![node] }),
         }
     }
     groups.iter().map(|group| group.to_report(protocol)).collect()
@@ -63,10 +65,13 @@ pub fn responses(records: &[Record], protocol: ProtocolName) -> Vec<ResponseRepo
 
 /// Whether the leader initiated a transfer by itself (its disk hangs, or another zone is preferred). Such a transfer is
 /// triggered by a timer rather than by a request.
-fn is_unprompted(what: OperatorOutcome, record: &Record, records: &[Record]) -> bool {
-    let cause = |record: &Record| records.binary_search_by_key(&record.cause?, |cause| cause.id).ok();
-    matches!(what, OperatorOutcome::TransferBegan | OperatorOutcome::TransferRejected)
-        && cause(record).is_some_and(|at| records[at].body == Body::DeadlineReached)
+fn is_unprompted(outcome: OperatorOutcome, record: &Record, records: &[Record]) -> bool {
+    if !matches!(outcome, OperatorOutcome::TransferBegan | OperatorOutcome::TransferRejected) {
+        return false;
+    }
+    let Some(cause) = record.cause else { return false };
+    let position = records.binary_search_by_key(&cause, |record| record.id);
+    position.is_ok_and(|position| records[position].body == Body::DeadlineReached)
 }
 
 /// Returns the label of an outcome in reports.

@@ -32,7 +32,11 @@ pub fn sweep<T: Send, E: Send>(
             && number < end.load(Ordering::Relaxed)
         {
             let result = run(index, number);
-            if result.as_ref().map_or(true, &ends_sweep) {
+            let is_last = match &result {
+                Ok(value) => ends_sweep(value),
+                Err(_) => true,
+            };
+            if is_last {
                 end.fetch_min(number, Ordering::Relaxed);
             }
             if results.send(result).is_err() {
@@ -47,6 +51,9 @@ pub fn sweep<T: Send, E: Send>(
             scope.spawn(move || work(index, sender));
         }
         drop(sender);
-        results.into_iter().try_for_each(|result| result.map(&mut collect))
+        for result in results {
+            collect(result?);
+        }
+        Ok(())
     })
 }

@@ -22,26 +22,30 @@ pub fn run(mut program: clap::Command) -> Result<ExitCode, Failure> {
         "rules": ProtocolName::switchable().map(|rule| rule.name()).collect::<Vec<_>>(),
         "glossary": WORDS,
         "scenarios": scenarios::embeddable().map(scenario).collect::<Result<Vec<_>, _>>()?,
-        "lessons": lessons::all().map(|built| lesson(&built)).collect::<Vec<_>>(),
+        "lessons": lessons::all().map(|built_in| lesson(&built_in)).collect::<Vec<_>>(),
     }))?;
     Ok(ExitCode::SUCCESS)
 }
 
 fn commands(command: &mut clap::Command) -> Vec<Value> {
     let help = command.render_long_help().to_string();
-    let own = json!({ "name": command.get_bin_name().unwrap_or(command.get_name()), "help": help });
-    let below = command.get_subcommands_mut().filter(|below| !below.is_hide_set() && below.get_name() != "help");
-    [own].into_iter().chain(below.flat_map(commands)).collect()
+    let mut entries = vec![json!({ "name": command.get_bin_name().unwrap_or(command.get_name()), "help": help })];
+    for subcommand in command.get_subcommands_mut() {
+        if !subcommand.is_hide_set() && subcommand.get_name() != "help" {
+            entries.extend(commands(subcommand));
+        }
+    }
+    entries
 }
 
-fn scenario(built: &BuiltInScenario) -> Result<Value, Failure> {
-    let scenario = Scenario::from_toml(built.toml).map_err(|error| Failure::input(error.in_file(built.id)))?;
+fn scenario(built_in: &BuiltInScenario) -> Result<Value, Failure> {
+    let scenario = Scenario::from_toml(built_in.toml).map_err(|error| Failure::input(error.in_file(built_in.id)))?;
     Ok(json!({
-        "id": built.id,
-        "title": built.title,
+        "id": built_in.id,
+        "title": built_in.title,
         "about": plain(&scenario.about),
         "protocol": scenario.protocol.name(),
-        "toml": built.toml,
+        "toml": built_in.toml,
     }))
 }
 

@@ -54,9 +54,11 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 
 async fn serve(arguments: &Arguments) -> Result<(), Failure> {
     let token = serve::read_token(&arguments.relay_token_file).map_err(Failure::input)?;
-    let tls = arguments.tls_cert.as_deref().zip(arguments.tls_key.as_deref());
-    let tls = tls.map(|(chain, key)| quorumscope_server::tls::acceptor(chain, key)).transpose();
-    let tls = tls.map_err(|error| Failure::input(error.to_string()))?;
+    let mut tls = None;
+    if let (Some(chain), Some(key)) = (arguments.tls_cert.as_deref(), arguments.tls_key.as_deref()) {
+        tls = Some(quorumscope_server::tls::acceptor(chain, key).map_err(|error| Failure::input(error.to_string()))?);
+    }
+
     let page = Some(page::choose(arguments.web_dir.as_deref())).filter(|page| page.text("tab.html").is_some());
     match (&page, &arguments.web_dir) {
         (None, Some(dir)) => {
@@ -76,8 +78,8 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
     let relay = Relay::bind(settings).await.map_err(|error| Failure::environment(error.to_string()))?;
     println!("relay         {}://{}", if tls.is_some() { "https" } else { "http" }, serve::reachable(relay.address()));
     println!("Pass this address to `quorumscope serve --relay`. Stop with Ctrl-C.");
-    let served = relay.with_switch(switch).run_with(tls, shutdown_signal()).await;
-    served.map_err(|error| Failure::environment(error.to_string()))
+    let result = relay.with_switch(switch).run_with(tls, shutdown_signal()).await;
+    result.map_err(|error| Failure::environment(error.to_string()))
 }
 
 #[cfg_attr(not(feature = "nats"), allow(unused_variables, clippy::unused_async, reason = "only NATS needs them"))]

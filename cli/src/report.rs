@@ -75,12 +75,12 @@ pub struct ViolationReport {
 }
 
 impl From<&Violation> for ViolationReport {
-    fn from(found: &Violation) -> Self {
+    fn from(violation: &Violation) -> Self {
         Self {
-            property: found.property.clone(),
-            at_ms: millis(found.at),
-            node: found.node.map(|node| node.to_string()),
-            detail: found.detail.clone(),
+            property: violation.property.clone(),
+            at_ms: millis(violation.at),
+            node: violation.node.map(|node| node.to_string()),
+            detail: violation.detail.clone(),
         }
     }
 }
@@ -143,8 +143,8 @@ pub fn counters(coverage: &Coverage) -> BTreeMap<&'static str, u64> {
 /// # Errors
 /// Fails unless the scheme is `http`, `https` or `file`, because a browser could not open the link.
 pub fn page(text: &str) -> Result<String, String> {
-    let known = ["http://", "https://", "file://"].iter().any(|scheme| text.starts_with(scheme));
-    if known { Ok(text.to_owned()) } else { Err(format!("expected a full URL, such as {DEFAULT_BASE_URL}")) }
+    let has_scheme = ["http://", "https://", "file://"].iter().any(|scheme| text.starts_with(scheme));
+    if has_scheme { Ok(text.to_owned()) } else { Err(format!("expected a full URL, such as {DEFAULT_BASE_URL}")) }
 }
 
 /// Returns a link that opens the scenario in the page at time `cursor`.

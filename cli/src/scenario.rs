@@ -35,11 +35,11 @@ pub fn print_names(format: Format) -> Result<ExitCode, Failure> {
     let names: Vec<&str> = quorumscope_figure::names().chain(PAPER_RUNS.iter().map(|run| run.scenario.id)).collect();
     let width = names.iter().map(|name| name.len()).max().unwrap_or_default();
     let mut lines = Vec::new();
-    for (name, built) in names.iter().zip(scenarios::all()) {
-        let scenario = Scenario::from_toml(built.toml).map_err(|error| Failure::input(error.in_file(name)))?;
+    for (name, built_in) in names.iter().zip(scenarios::all()) {
+        let scenario = Scenario::from_toml(built_in.toml).map_err(|error| Failure::input(error.in_file(name)))?;
         let about = glossary::plain(&scenario.about).replace('\n', " ");
         let sentence = about.split_inclusive(". ").next().unwrap_or_default().trim_end();
-        lines.push(format!("{name:width$}  {:8}  {}. {sentence}", scenario.protocol.name(), built.title));
+        lines.push(format!("{name:width$}  {:8}  {}. {sentence}", scenario.protocol.name(), built_in.title));
     }
     format.print(Output::new(json!(names), lines.join("\n")))?;
     Ok(ExitCode::SUCCESS)

@@ -55,8 +55,8 @@ fn time(text: &str) -> Result<Time, String> {
 }
 
 fn kind(text: &str) -> Result<&'static str, String> {
-    let known = ProtocolName::all_kinds();
-    known.iter().copied().find(|kind| *kind == text).ok_or_else(|| unknown("message kind", text, known))
+    let kinds = ProtocolName::all_kinds();
+    kinds.iter().copied().find(|kind| *kind == text).ok_or_else(|| unknown("message kind", text, kinds))
 }
 
 /// A message's sender, recipient and content.
@@ -71,15 +71,16 @@ impl ShowOptions {
     /// # Errors
     /// Fails for an unknown node. The error lists the trace's nodes.
     pub fn check_nodes(&self, records: &BTreeMap<RecordId, Record>) -> Result<(), Failure> {
-        let of = |record: &Record| match &record.body {
+        let nodes_of = |record: &Record| match &record.body {
             Body::Began(began) => began.nodes.clone(),
             _ => record.node.into_iter().collect(),
         };
-        let nodes: BTreeSet<NodeId> = records.values().flat_map(of).collect();
+        let nodes: BTreeSet<NodeId> = records.values().flat_map(nodes_of).collect();
         match self.node.iter().find(|node| !nodes.contains(node)) {
             None => Ok(()),
             Some(node) => {
-                let (file, nodes) = (self.file.display(), comma_list(nodes));
+                let file = self.file.display();
+                let nodes = comma_list(nodes);
                 Err(Failure::input(format!("--node {node}: {file} has no such node; its nodes: {nodes}")))
             }
         }
@@ -92,9 +93,10 @@ impl ShowOptions {
             return format!("{} contains no records", self.file.display());
         };
         let messages: Vec<Message> = records.values().filter_map(message).collect();
-        let is_there = |kind: &&str| messages.iter().any(|message| is_kind(kind, &message.content));
-        let kinds = comma_list(ProtocolName::all_kinds().into_iter().filter(is_there));
-        let (first, last) = (report::millis(first), report::millis(last));
+        let occurs = |kind: &&str| messages.iter().any(|message| is_kind(kind, &message.content));
+        let kinds = comma_list(ProtocolName::all_kinds().into_iter().filter(occurs));
+        let first = report::millis(first);
+        let last = report::millis(last);
         let file = self.file.display();
         format!("nothing to show: {file} covers {first} to {last} ms; its message kinds: {kinds}")
     }
@@ -108,11 +110,11 @@ impl ShowOptions {
     ) -> String {
         let lookup = |id: RecordId| records.get(&id);
         let mut text = String::new();
-        let in_time = |record: &&Record| {
+        let is_in_range = |record: &&Record| {
             self.from.is_none_or(|from| record.at >= from) && self.until.is_none_or(|until| record.at <= until)
         };
-        for record in order.iter().filter_map(|id| records.get(id)).filter(in_time) {
-            let message = of_message(record).and_then(lookup).and_then(message);
+        for record in order.iter().filter_map(|id| records.get(id)).filter(is_in_range) {
+            let message = send_record_id(record).and_then(lookup).and_then(message);
             if !self.matches_filters(record, message.as_ref(), records) {
                 continue;
             }
@@ -154,25 +156,29 @@ impl ShowOptions {
         message: Option<&Message>,
         records: &BTreeMap<RecordId, Record>,
     ) -> bool {
-        let at = |node: &NodeId| {
-            let end = Endpoint::Node(*node);
-            record.node == Some(*node) || message.is_some_and(|message| message.ends.contains(&end))
+        let involves = |node: &NodeId| {
+            let endpoint = Endpoint::Node(*node);
+            record.node == Some(*node) || message.is_some_and(|message| message.ends.contains(&endpoint))
         };
-        if !self.node.is_empty() && !self.node.iter().any(at) {
+        if !self.node.is_empty() && !self.node.iter().any(involves) {
             return false;
         }
         if self.kind.is_empty() {
             return true;
         }
-        // The effects of a message have its delivery record as their cause.
-        let cause = || records.get(&record.cause?).filter(|cause| matches!(cause.body, Body::Delivered { .. }));
-        let caused = || message_of(records, of_message(cause()?)?);
-        let fits = |message: &Message| self.kind.iter().any(|kind| is_kind(kind, &message.content));
+        let has_selected_kind = |message: &Message| self.kind.iter().any(|kind| is_kind(kind, &message.content));
         match message {
-            Some(message) => fits(message),
-            None => caused().is_some_and(|message| fits(&message)),
+            Some(message) => has_selected_kind(message),
+            None => causing_message(record, records).is_some_and(|message| has_selected_kind(&message)),
         }
     }
+}
+
+/// Returns the message whose delivery caused `record`, if any.
+fn causing_message(record: &Record, records: &BTreeMap<RecordId, Record>) -> Option<Message> {
+    let cause = records.get(&record.cause?)?;
+    let Body::Delivered { message: id } = &cause.body else { return None };
+    message_of(records, *id)
 }
 
 /// Formats the rule's purpose, its source in the paper and its name.
@@ -192,7 +198,7 @@ fn message_of(records: &BTreeMap<RecordId, Record>, id: RecordId) -> Option<Mess
 }
 
 /// Returns the id of the send record for the message that `record` refers to.
-fn of_message(record: &Record) -> Option<RecordId> {
+fn send_record_id(record: &Record) -> Option<RecordId> {
     match &record.body {
         Body::Sent { .. } | Body::RequestSent { .. } | Body::ResponseSent { .. } => Some(record.id),
         Body::Delivered { message }

@@ -133,7 +133,10 @@ fn each_flag_has_one_value_name_and_meaning() {
         let Some(flag) = argument.get_long().filter(|flag| *flag != "help") else { continue };
         // An argument displays as `--flag <VALUE>`.
         value_names.entry(flag.into()).or_default().insert(argument.to_string());
-        help_texts.entry(flag.into()).or_default().extend(argument.get_help().map(ToString::to_string));
+        let texts = help_texts.entry(flag.into()).or_default();
+        if let Some(help) = argument.get_help() {
+            texts.insert(help.to_string());
+        }
     }
     value_names.retain(|_, names| names.len() > 1);
     assert!(value_names.is_empty(), "these flags have several value names: {value_names:#?}");

@@ -19,6 +19,8 @@ use crate::report::{self, Format, Output};
 use crate::run::{MAX_EVENTS, run_within};
 use crate::show::ShowOptions;
 
+const GZIP_MAGIC: [u8; 2] = [0x1F, 0x8B];
+
 /// Print or verify a recorded run, or convert another system's trace
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -52,11 +54,11 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     }
 }
 
-/// Reads a trace file line by line and passes each record to `take`.
-fn read(path: &Path, mut take: impl FnMut(Record)) -> Result<Summary, Failure> {
+/// Reads a trace file line by line and passes each record to `on_record`.
+fn read(path: &Path, mut on_record: impl FnMut(Record)) -> Result<Summary, Failure> {
     let file = File::open(path).map_err(|error| Failure::reading(path, &error))?;
     let mut lines = BufReader::new(file);
-    if lines.fill_buf().is_ok_and(|start| start.starts_with(&[0x1F, 0x8B])) {
+    if lines.fill_buf().is_ok_and(|start| start.starts_with(&GZIP_MAGIC)) {
         return Err(Failure::input(format!("{} is compressed: unpack it with gunzip first", path.display())));
     }
     if path.extension().is_some_and(|extension| extension == "toml") {
@@ -78,7 +80,7 @@ fn read(path: &Path, mut take: impl FnMut(Record)) -> Result<Summary, Failure> {
             return reader.finish().map_err(reject);
         }
         if let Some(record) = reader.line(&line).map_err(reject)? {
-            take(record);
+            on_record(record);
         }
     }
 }
@@ -104,7 +106,7 @@ fn verify(path: &Path, format: Format) -> Result<ExitCode, Failure> {
     let mut records = Vec::new();
     let summary = read(path, |record| records.push(record))?;
     let sealed = if summary.sealed { "complete and unmodified" } else { "readable; it was written without a seal" };
-    let (good, replayed) = match &summary.header.scenario {
+    let (is_valid, detail) = match &summary.header.scenario {
         Some(scenario) => match replay(path, &summary, scenario, &records, false)? {
             // The page, and `run` with a changed built-in scenario, skip the steps that fail.
             (false, _) => replay(path, &summary, scenario, &records, true)?,
@@ -112,10 +114,10 @@ fn verify(path: &Path, format: Format) -> Result<ExitCode, Failure> {
         },
         None => (true, "it contains no scenario, so its run cannot be replayed".into()),
     };
-    let json = json!({ "valid": good, "records": summary.records, "sealed": summary.sealed, "detail": replayed });
-    let text = format!("{}: {} records, {sealed}\n{replayed}", path.display(), summary.records);
+    let json = json!({ "valid": is_valid, "records": summary.records, "sealed": summary.sealed, "detail": detail });
+    let text = format!("{}: {} records, {sealed}\n{detail}", path.display(), summary.records);
     format.print(Output::new(json, text))?;
-    Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if is_valid { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Replays the file's scenario. Returns whether the runs match, and what was compared: the digest, or every record if
@@ -131,34 +133,35 @@ fn replay(
     let scenario = Scenario::from_toml(scenario).map_err(reject)?;
     let mut run = Run::new(&scenario).map_err(reject)?;
     run.set_lenient(lenient);
-    let (engine, file) = (&summary.header.engine, path.display().to_string());
-    if let Some(digest) = summary.header.digest.filter(|_| summary.sealed) {
+    let engine = &summary.header.engine;
+    let file = path.display().to_string();
+    if summary.sealed
+        && let Some(digest) = summary.header.digest
+    {
         run.set_recording(false);
         run_within(MAX_EVENTS, &mut run, scenario.until, &file, |_| Ok(()))?;
-        let found = run.simulation().digest();
-        return Ok(match found == digest {
-            true => (true, format!("its run replays with the same digest, {digest}")),
-            false => (
-                false,
-                format!(
-                    "its run replays with digest {found}, but the file records {digest} (written by engine {engine})"
-                ),
-            ),
-        });
+        let actual = run.simulation().digest();
+        if actual == digest {
+            return Ok((true, format!("its run replays with the same digest, {digest}")));
+        }
+        let detail =
+            format!("its run replays with digest {actual}, but the file records {digest} (written by engine {engine})");
+        return Ok((false, detail));
     }
     // A trace saved by the page skips steps that cannot be executed and may end early. For a very long run, it holds
     // only the records after a gap.
     run.set_lenient(true);
     let gap = records.iter().rposition(|record| matches!(record.body, Body::Gap { .. }));
-    let (left_out, held) = records.split_at(gap.map_or(0, |gap| gap + 1));
-    let first = held.first().map(|record| record.id);
-    let again = iter::from_fn(|| run.step().then(|| run.take_records())).flatten();
-    let again = again.skip_while(|record| Some(record.id) < first);
-    let same = left_out.len() + held.iter().zip(again).take_while(|(one, other)| *one == other).count();
-    Ok(match same == records.len() {
-        true => (true, "its run replays with the same records".into()),
-        false => {
-            (false, format!("its run diverges on replay at line {} of the file (written by engine {engine})", same + 2))
-        }
-    })
+    let (skipped, recorded) = records.split_at(gap.map_or(0, |gap| gap + 1));
+    let first_id = recorded.first().map(|record| record.id);
+    let steps = iter::from_fn(|| if run.step() { Some(run.take_records()) } else { None });
+    let replayed = steps.flatten().skip_while(|record| Some(record.id) < first_id);
+    let matching = recorded.iter().zip(replayed).take_while(|(expected, actual)| *expected == actual).count();
+    if matching == recorded.len() {
+        return Ok((true, "its run replays with the same records".into()));
+    }
+
+    // Lines count from 1, and the first is the header.
+    let line = skipped.len() + matching + 2;
+    Ok((false, format!("its run diverges on replay at line {line} of the file (written by engine {engine})")))
 }

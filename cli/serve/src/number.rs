@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use clap::Command;
+use clap::{Arg, Command};
 
 /// Returns a parser for integers in `range`.
 pub fn integer<N: TryFrom<u64> + 'static>(
@@ -18,9 +18,9 @@ pub fn integer<N: TryFrom<u64> + 'static>(
 
 /// Makes clap parse `-1` as an option's value rather than as an unknown flag, so that the error names the valid range.
 pub fn with_negative_numbers(command: Command) -> Command {
-    let command = command.mut_args(|option| match option.get_action().takes_values() {
-        true => option.allow_negative_numbers(true),
-        false => option,
-    });
-    command.mut_subcommands(with_negative_numbers)
+    command.mut_args(allow_negative_value).mut_subcommands(with_negative_numbers)
+}
+
+fn allow_negative_value(option: Arg) -> Arg {
+    if option.get_action().takes_values() { option.allow_negative_numbers(true) } else { option }
 }

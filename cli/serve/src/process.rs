@@ -23,12 +23,14 @@ pub async fn shutdown_signal() {
 
 /// Tries to raise the open-file limit for `wanted` connections. Returns how many of them the limit allows.
 pub fn raise_file_limit(wanted: usize) -> usize {
-    let (needed, limit) = (wanted as u64 + RESERVED_FILES, getrlimit(Resource::Nofile));
+    let needed = wanted as u64 + RESERVED_FILES;
+    let limit = getrlimit(Resource::Nofile);
     if limit.current.is_some_and(|current| current < needed) {
+        let raised = needed.min(limit.maximum.unwrap_or(needed));
         // Ignore errors: the limit is read again below.
-        let _ =
-            setrlimit(Resource::Nofile, Rlimit { current: Some(needed.min(limit.maximum.unwrap_or(needed))), ..limit });
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(raised), ..limit });
     }
+
     let files = getrlimit(Resource::Nofile).current.unwrap_or(needed).saturating_sub(RESERVED_FILES).max(1);
     usize::try_from(files).map_or(wanted, |files| files.min(wanted))
 }

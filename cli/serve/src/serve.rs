@@ -167,13 +167,7 @@ impl ServeError {
 
 /// Serves until SIGINT or SIGTERM.
 pub fn run(arguments: &Serve) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(ServeError::Runtime);
-    let served = runtime.and_then(|runtime| {
-        let served = runtime.block_on(serve(arguments));
-        runtime.shutdown_background();
-        served
-    });
-    match served {
+    match serve_on_new_runtime(arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("quorumscope serve: {error}");
@@ -182,17 +176,30 @@ pub fn run(arguments: &Serve) -> ExitCode {
     }
 }
 
+fn serve_on_new_runtime(arguments: &Serve) -> Result<(), ServeError> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(ServeError::Runtime)?;
+    let result = runtime.block_on(serve(arguments));
+    runtime.shutdown_background();
+    result
+}
+
 async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     arguments.check()?;
     let page = find_page(arguments.web_dir.as_deref())?;
     let watched = arguments.watch.as_ref().map(NodeConfig::load).transpose()?;
-    let node = watched.as_ref().map_or_else(|| Ok(random_token()?), token_of)?;
+    let node = match &watched {
+        Some(config) => token_of(config)?,
+        None => random_token()?,
+    };
     let tokens = Tokens { node, observer: random_token()?, controller: random_token()?, host: random_token()? };
-    let (options, data) = (&arguments.tabs, arguments.data.as_deref());
+    let options = &arguments.tabs;
+    let data = arguments.data.as_deref();
     let relay_token = relay_token(options, watched.as_ref().map(|config| (config, &tokens)))?;
-    let everywhere = options.class && options.relay.is_none();
+
+    let phones_connect_directly = options.class && options.relay.is_none();
+    let default_ip = if phones_connect_directly { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
     let settings = Settings {
-        listen: arguments.listen.unwrap_or(SocketAddr::from((if everywhere { [0; 4] } else { [127, 0, 0, 1] }, 8080))),
+        listen: arguments.listen.unwrap_or(SocketAddr::from((default_ip, 8080))),
         page: Some(page),
         allowed_hosts: arguments.allow_host.iter().cloned().chain(options.public_name()).collect(),
         rooms: vec![RoomSettings { name: ROOM.into(), tokens: tokens.clone() }],
@@ -212,13 +219,13 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     if !accepts_tabs(arguments.protocol) {
         let host = Host::start(settings)?;
         announce(address, &tokens, None, &startup_message(arguments));
-        let served = relay.with_presenter(PresenterChannels::default(), tokens).run(shutdown_signal()).await;
+        let result = relay.with_presenter(PresenterChannels::default(), tokens).run(shutdown_signal()).await;
         host.stop().await;
-        return Ok(served?);
+        return Ok(result?);
     }
     let tabs = Tabs::open(options.settings(arguments.protocol, relay.address(), data)?, relay_token)?;
     let switch = SwitchSettings { token: tabs.token(), max_connections: raise_file_limit(MAX_CONNECTIONS) };
-    let (what_runs, (host, presenter)) = match watched {
+    let (description, (host, presenter)) = match watched {
         Some((cluster, config)) => {
             let key: String = tabs.key().0.iter().map(|byte| format!("{byte:02x}")).collect();
             let text = format!("{watching}\nA node accepts tabs if its [relay] has tabs_host = \"{key}\".");
@@ -227,14 +234,14 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
         None if options.class => (options.startup_message(arguments.protocol), Host::start_with(settings, tabs)?),
         None => (startup_message(arguments), Host::start_with(settings, tabs)?),
     };
-    let Presenter { link, overview, commands: wishes, mut error } = presenter;
+    let Presenter { link, overview, commands, mut error } = presenter;
     if options.class {
         print!("{}", tabs::terminal_qr_code(&link));
     }
-    announce(address, &tokens, Some(&link), &what_runs);
+    announce(address, &tokens, Some(&link), &description);
     let (stopping, is_stopping) = tokio::sync::watch::channel(false);
     // This task ends when the host stops.
-    let mut troubles = tokio::spawn(async move {
+    let mut error_reporter = tokio::spawn(async move {
         while error.changed().await.is_ok() {
             match error.borrow_and_update().as_deref() {
                 // The relay disconnects the host during a normal shutdown.
@@ -245,15 +252,15 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
         }
     });
     let relay = relay
-        .with_presenter(PresenterChannels { overview, commands: wishes }, tokens)
+        .with_presenter(PresenterChannels { overview, commands }, tokens)
         .with_switch(Arc::new(Switch::new(switch)));
     let signal = shutdown_signal().map(move |()| _ = stopping.send_replace(true));
-    let served = tokio::select! {
-        served = relay.run(signal) => served.map_err(ServeError::from),
-        _ = &mut troubles => Err(ServeError::HostEnded),
+    let result = tokio::select! {
+        result = relay.run(signal) => result.map_err(ServeError::from),
+        _ = &mut error_reporter => Err(ServeError::HostEnded),
     };
     host.stop().await;
-    served
+    result
 }
 
 fn relay_on_stdin(settings: Settings) -> Result<Relay, ServeError> {
@@ -285,9 +292,10 @@ fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>)
 
 /// Builds the host settings. Class mode starts with one native node, which uses the same WAN timeouts as the phones.
 fn host_settings(arguments: &Serve, address: SocketAddr, tokens: &Tokens) -> HostSettings {
-    let (name, config) = match arguments.tabs.class {
-        true => ("a class".into(), config(Profile::Wan, 1)),
-        false => (native_nodes(arguments.nodes() + arguments.spares), config(arguments.profile, arguments.nodes())),
+    let (name, config) = if arguments.tabs.class {
+        ("a class".into(), config(Profile::Wan, 1))
+    } else {
+        (native_nodes(arguments.nodes() + arguments.spares), config(arguments.profile, arguments.nodes()))
     };
     HostSettings {
         name,
@@ -329,23 +337,23 @@ fn native_nodes(count: u32) -> String {
 fn startup_message(arguments: &Serve) -> String {
     let Serve { protocol, spares, profile, data, .. } = arguments;
     let nodes = native_nodes(arguments.nodes());
-    let waiting = match spares {
+    let spares = match spares {
         0 => String::new(),
         1 => " and 1 spare".into(),
         _ => format!(" and {spares} spares"),
     };
     let name = profile.name();
-    let kept = match data {
+    let storage = match data {
         Some(data) => format!("on disk in {}", data.display()),
         None => "in memory: data is lost on exit unless you pass --data DIR".into(),
     };
-    format!("{nodes}{waiting}, protocol {protocol}, profile {name}, {kept}.")
+    format!("{nodes}{spares}, protocol {protocol}, profile {name}, {storage}.")
 }
 
 /// Returns the page in the named directory. Without one, returns the embedded page, or else the page in `dist`.
-pub fn find_page(named: Option<&Path>) -> Result<Page, ServeError> {
-    let page = page::choose(named);
-    match (page.text("index.html"), named) {
+pub fn find_page(web_dir: Option<&Path>) -> Result<Page, ServeError> {
+    let page = page::choose(web_dir);
+    match (page.text("index.html"), web_dir) {
         (Some(_), _) => Ok(page),
         (None, Some(dir)) => Err(ServeError::NoPage(dir.into())),
         (None, None) => Err(ServeError::NotBuilt),
@@ -353,22 +361,22 @@ pub fn find_page(named: Option<&Path>) -> Result<Page, ServeError> {
 }
 
 /// Returns a locally reachable address for a listener, replacing an unspecified IP with loopback.
-pub fn reachable(listens: SocketAddr) -> SocketAddr {
-    let ip = match listens.ip() {
+pub fn reachable(listen_address: SocketAddr) -> SocketAddr {
+    let ip = match listen_address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
         ip => ip,
     };
-    SocketAddr::new(ip, listens.port())
+    SocketAddr::new(ip, listen_address.port())
 }
 
-fn announce(address: SocketAddr, tokens: &Tokens, invitation: Option<&str>, what_runs: &str) {
+fn announce(address: SocketAddr, tokens: &Tokens, invitation: Option<&str>, description: &str) {
     println!("page          http://{address}/");
     println!("live cluster  http://{address}/#live={ROOM}&token={}", tokens.controller);
     if let Some(link) = invitation {
         println!("invitation    {link}");
     }
-    println!("{what_runs} Stop with Ctrl-C.");
+    println!("{description} Stop with Ctrl-C.");
 }
 
 #[cfg(test)]
@@ -385,10 +393,10 @@ mod tests {
 
     #[test]
     fn every_profile_yields_valid_config() {
-        for known in Profile::ALL {
-            let config = config(known, 3);
+        for profile in Profile::ALL {
+            let config = config(profile, 3);
             assert_eq!((config.validate(), config.snapshots), (Ok(()), SNAPSHOTS));
-            assert_eq!(config.election_timeout, Config::of(known, vec![NodeId(1)], AllOn).election_timeout);
+            assert_eq!(config.election_timeout, Config::of(profile, vec![NodeId(1)], AllOn).election_timeout);
         }
     }
 

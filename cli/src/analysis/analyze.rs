@@ -58,8 +58,8 @@ fn history_start(text: &str) -> Result<Timestamp, &'static str> {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let wants_page = arguments.page.is_enabled()?;
     let (mut reader, problems) = input::read(&arguments.inputs)?;
-    if let Some(at) = arguments.history_start {
-        reader.start_history_at(at);
+    if let Some(start) = arguments.history_start {
+        reader.start_history_at(start);
     }
     let mut analysis = reader.finish();
     analysis.problems.extend(problems);
@@ -96,7 +96,9 @@ fn summarize_problems(problems: &[String]) -> Failure {
 }
 
 fn verdict(analysis: &Analysis) -> ExitCode {
-    let checks = || [analysis].into_iter().chain(&analysis.other_groups).flat_map(|group| &group.checks);
-    let any = |holds| checks().any(|check| check.holds == holds);
-    report::exit_code(any(Some(false)), any(None))
+    let groups = std::iter::once(analysis).chain(&analysis.other_groups);
+    let checks: Vec<_> = groups.flat_map(|group| &group.checks).collect();
+    let has_failed = checks.iter().any(|check| check.holds == Some(false));
+    let is_undecided = checks.iter().any(|check| check.holds.is_none());
+    report::exit_code(has_failed, is_undecided)
 }

@@ -40,7 +40,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         return Err(Failure::input(problems.join(" ")));
     }
     let converted = convert(reader, arguments.format).map_err(|error| Failure::input(error.to_string()))?;
-    converted.notes.iter().for_each(|note| eprintln!("quorumscope: {note}"));
+    for note in &converted.notes {
+        eprintln!("quorumscope: {note}");
+    }
     match &arguments.out {
         Some(path) => fs::write(path, converted.text).map_err(|error| Failure::writing(path, &error))?,
         None => report::print(&converted.text)?,

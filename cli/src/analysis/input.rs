@@ -77,9 +77,10 @@ impl Input {
     /// Reads a directory recursively. Follows symlinks, which Kubernetes uses for logs. Skips hidden entries, and
     /// pipes, which may never end.
     fn feed_dir(&mut self, dir: &Path) {
-        let is_shown = |entry: &DirEntry| entry.depth() == 0 || !entry.file_name().as_encoded_bytes().starts_with(b".");
+        let is_visible =
+            |entry: &DirEntry| entry.depth() == 0 || !entry.file_name().as_encoded_bytes().starts_with(b".");
         let mut is_empty = true;
-        for entry in WalkDir::new(dir).follow_links(true).sort_by_file_name().into_iter().filter_entry(is_shown) {
+        for entry in WalkDir::new(dir).follow_links(true).sort_by_file_name().into_iter().filter_entry(is_visible) {
             match entry {
                 Ok(entry) if !entry.file_type().is_file() => continue,
                 Ok(entry) => self.feed(&entry.path().display().to_string(), File::open(entry.path())),
@@ -96,19 +97,21 @@ impl Input {
     }
 
     fn feed(&mut self, name: &str, source: io::Result<impl Read>) {
-        let fed = source.and_then(|mut source| {
-            self.reader.begin_file(name);
-            loop {
-                match source.read(&mut self.chunk) {
-                    Ok(0) => return Ok(()),
-                    Ok(length) => self.reader.push(&self.chunk[..length]),
-                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                    Err(error) => return Err(error),
-                }
-            }
-        });
-        if let Err(error) = fed {
+        let result = source.and_then(|source| self.feed_chunks(name, source));
+        if let Err(error) = result {
             self.problems.push(format!("{name} cannot be read: {error}."));
+        }
+    }
+
+    fn feed_chunks(&mut self, name: &str, mut source: impl Read) -> io::Result<()> {
+        self.reader.begin_file(name);
+        loop {
+            match source.read(&mut self.chunk) {
+                Ok(0) => return Ok(()),
+                Ok(length) => self.reader.push(&self.chunk[..length]),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
         }
     }
 }

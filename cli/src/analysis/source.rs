@@ -44,14 +44,15 @@ impl TlsOptions {
         let Some(cacert) = &self.cacert else { return Ok(None) };
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(pem::<CertificateDer<'_>>(cacert, "certificate")?);
-        let unfit = |error| Failure::input(format!("--cert and --key cannot be used together: {error}"));
+        let invalid_pair = |error| Failure::input(format!("--cert and --key cannot be used together: {error}"));
         let builder = ClientConfig::builder_with_provider(quorumscope_server::tls::provider());
-        let builder = builder.with_safe_default_protocol_versions().map_err(unfit)?.with_root_certificates(roots);
+        let builder =
+            builder.with_safe_default_protocol_versions().map_err(invalid_pair)?.with_root_certificates(roots);
         let config = match self.cert.as_ref().zip(self.key.as_ref()) {
             None => builder.with_no_client_auth(),
             Some((cert, key)) => {
                 let key = pem::<PrivateKeyDer<'_>>(key, "private key")?.swap_remove(0);
-                builder.with_client_auth_cert(pem(cert, "certificate")?, key).map_err(unfit)?
+                builder.with_client_auth_cert(pem(cert, "certificate")?, key).map_err(invalid_pair)?
             }
         };
         Ok(Some(Arc::new(config).into()))
@@ -62,23 +63,30 @@ impl TlsOptions {
 fn pem<T: PemObject>(path: &Path, kind: &str) -> Result<Vec<T>, Failure> {
     let text = std::fs::read(path).map_err(|error| Failure::reading(path, &error))?;
     // Discard the parser's error, which could quote part of a private key.
-    let found: Vec<T> = T::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
-    if found.is_empty() {
+    let objects: Vec<T> = T::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
+    if objects.is_empty() {
         return Err(Failure::input(format!("{} contains no PEM {kind}", path.display())));
     }
-    Ok(found)
+    Ok(objects)
 }
 
 /// Adds a default scheme to an address and strips its credentials and query. Errors never quote the address.
 pub fn base_url(text: &str, has_tls: bool) -> Result<String, Failure> {
-    let (scheme, rest) = text.split_once("://").unwrap_or((if has_tls { "https" } else { "http" }, text));
-    let rest = rest.rsplit_once('@').map_or(rest, |(_, rest)| rest);
-    let url = format!("{scheme}://{rest}").parse::<Uri>().ok();
-    match (scheme, url.as_ref().and_then(|url| Some((url.authority()?, url.path().trim_end_matches('/'))))) {
-        ("https", _) if !has_tls => Err(Failure::input("https requires --cacert with the CA certificate")),
-        ("http" | "https", Some((host, path))) => Ok(format!("{scheme}://{host}{path}")),
-        _ => Err(Failure::input("each URL must be http://HOST:PORT or https://HOST:PORT")),
+    let default_scheme = if has_tls { "https" } else { "http" };
+    let (scheme, rest) = text.split_once("://").unwrap_or((default_scheme, text));
+    if scheme == "https" && !has_tls {
+        return Err(Failure::input("https requires --cacert with the CA certificate"));
     }
+
+    let without_credentials = rest.rsplit_once('@').map_or(rest, |(_, rest)| rest);
+    if matches!(scheme, "http" | "https")
+        && let Ok(url) = format!("{scheme}://{without_credentials}").parse::<Uri>()
+        && let Some(host) = url.authority()
+    {
+        let path = url.path().trim_end_matches('/');
+        return Ok(format!("{scheme}://{host}{path}"));
+    }
+    Err(Failure::input("each URL must be http://HOST:PORT or https://HOST:PORT"))
 }
 
 /// The Raft group to watch.
@@ -107,18 +115,18 @@ impl StatusClient {
 
     /// Fetches the server's status.
     pub async fn fetch_status(&mut self, group: &Group) -> Result<Status, String> {
-        let known = self.identity.take();
+        let cached_identity = self.identity.take();
         let (status, identity) = match group {
             Group::Etcd => {
                 let variables = self.call(Method::GET, "/debug/vars").await?;
-                let members = match known {
+                let members = match cached_identity {
                     Some(members) => members,
                     None => self.call(Method::POST, "/v3/cluster/member/list").await.unwrap_or_default(),
                 };
                 (etcd::status(&variables, &members), members)
             }
             Group::Nats(stream) => {
-                let varz = match known {
+                let varz = match cached_identity {
                     Some(varz) => varz,
                     None => self.call(Method::GET, "/varz").await?,
                 };
@@ -129,7 +137,9 @@ impl StatusClient {
                 (nats::status(stream.as_ref(), &varz, &jsz, &raftz), varz)
             }
         };
-        self.identity = status.is_ok().then_some(identity);
+        if status.is_ok() {
+            self.identity = Some(identity);
+        }
         status.map_err(|error| error.to_string())
     }
 
@@ -147,8 +157,9 @@ impl StatusClient {
             self.connection = Some(connection);
             Ok::<_, std::io::Error>(response)
         };
-        let late = |_| format!("no response within {} s", REQUEST_TIMEOUT.as_secs());
-        let response = timeout(REQUEST_TIMEOUT, exchange).await.map_err(late)?.map_err(|error| root_cause(&error))?;
+        let timeout_message = |_| format!("no response within {} s", REQUEST_TIMEOUT.as_secs());
+        let response =
+            timeout(REQUEST_TIMEOUT, exchange).await.map_err(timeout_message)?.map_err(|error| root_cause(&error))?;
         match response.status() {
             StatusCode::OK => Ok(response.into_body()),
             StatusCode::NOT_FOUND => Ok(Bytes::new()),

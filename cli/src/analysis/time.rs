@@ -7,6 +7,7 @@ const DAY_US: Timestamp = 86_400_000_000;
 
 /// The maximum number of days to search for a date (about 30 years).
 const MAX_DAYS: usize = 11_000;
+const DATE_TIME_LENGTH: usize = "2026-12-18 23:28:44".len();
 
 /// Parses `text` as a time within `analysis`. The error message states the valid range.
 pub fn read(analysis: &Analysis, text: &str) -> Result<Timestamp, String> {
@@ -17,7 +18,8 @@ pub fn read(analysis: &Analysis, text: &str) -> Result<Timestamp, String> {
         Axis::Step => text.trim_start_matches("step ").parse().ok(),
     };
     at.and_then(|at| within(analysis, at)).ok_or_else(|| {
-        let (begin, end) = (time::format(analysis.axis, analysis.begin), time::format(analysis.axis, analysis.end));
+        let begin = time::format(analysis.axis, analysis.begin);
+        let end = time::format(analysis.axis, analysis.end);
         format!("\"{text}\" is not a time in this analysis; expected a time from \"{begin}\" to \"{end}\", or \"end\"")
     })
 }
@@ -25,13 +27,14 @@ pub fn read(analysis: &Analysis, text: &str) -> Result<Timestamp, String> {
 /// Checks that `at` is in range. The report truncates to milliseconds, so allow up to 999 µs before the start.
 fn within(analysis: &Analysis, at: Timestamp) -> Option<Timestamp> {
     let slack = if analysis.axis == Axis::Step { 0 } else { 999 };
-    (analysis.begin.saturating_sub(slack)..=analysis.end).contains(&at).then_some(at.max(analysis.begin))
+    let earliest = analysis.begin.saturating_sub(slack);
+    if (earliest..=analysis.end).contains(&at) { Some(at.max(analysis.begin)) } else { None }
 }
 
 /// Parses a UTC time such as `2026-12-18 23:28:44.203`. A time without a date means its first occurrence in `analysis`.
 fn wall(analysis: &Analysis, text: &str) -> Option<Timestamp> {
     // A timestamp copied from a log line may have its own UTC offset.
-    if text.get(19..).is_some_and(|rest| rest.contains(['+', '-'])) {
+    if text.get(DATE_TIME_LENGTH..).is_some_and(|rest| rest.contains(['+', '-'])) {
         return time::wall_time(text);
     }
     let (date, clock) = text.trim_end_matches('Z').rsplit_once([' ', 'T']).unwrap_or(("", text.trim_end_matches('Z')));
@@ -39,9 +42,9 @@ fn wall(analysis: &Analysis, text: &str) -> Option<Timestamp> {
         return None;
     }
     // The seconds may be left out.
-    let of_day = time::wall_time(&format!("1970-01-01 {clock}:00"))?;
+    let time_of_day = time::wall_time(&format!("1970-01-01 {clock}:00"))?;
     let days = (analysis.begin.div_euclid(DAY_US)..=analysis.end.div_euclid(DAY_US)).take(MAX_DAYS);
-    days.filter_map(|day| within(analysis, day.checked_mul(DAY_US)?.checked_add(of_day)?))
+    days.filter_map(|day| within(analysis, day.checked_mul(DAY_US)?.checked_add(time_of_day)?))
         .find(|at| date.is_empty() || time::format(Axis::Wall, *at).split(' ').next() == Some(date))
 }
 

@@ -82,8 +82,11 @@ struct Options {
 }
 
 fn parse_interval(text: &str) -> Result<Duration, String> {
-    let every = Some(parse_duration(text)?).filter(|every| *every >= MIN_INTERVAL);
-    every.ok_or_else(|| format!("must be at least {}ms", MIN_INTERVAL.as_millis()))
+    let interval = parse_duration(text)?;
+    if interval < MIN_INTERVAL {
+        return Err(format!("must be at least {}ms", MIN_INTERVAL.as_millis()));
+    }
+    Ok(interval)
 }
 
 /// A member's index in the URL list, and its response.
@@ -116,7 +119,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         print(&first_lines);
         let publish = |recording: &Recording| {
             let json = json(&recording.analysis())?;
-            options.out.iter().try_for_each(|path| save(path, &json))?;
+            if let Some(path) = &options.out {
+                save(path, &json)?;
+            }
             page.send_modify(|published| published.json = json.into());
             Ok(())
         };
@@ -128,10 +133,10 @@ async fn poll(
     index: usize,
     mut source: StatusClient,
     group: Group,
-    every: Duration,
+    period: Duration,
     responses: mpsc::Sender<MemberResponse>,
 ) {
-    let mut ticks = ticks(every);
+    let mut ticks = ticks(period);
     loop {
         ticks.tick().await;
         if responses.send((index, source.fetch_status(&group).await)).await.is_err() {
@@ -168,15 +173,16 @@ async fn follow(
     mut responses: mpsc::Receiver<MemberResponse>,
     publish: impl Fn(&Recording) -> Result<(), Failure>,
 ) -> Result<ExitCode, Failure> {
-    let (stop, over) = (shutdown_signal(), sleep(options.lasting.unwrap_or(Duration::MAX)));
-    tokio::pin!(stop, over);
+    let shutdown = shutdown_signal();
+    let time_limit = sleep(options.lasting.unwrap_or(Duration::MAX));
+    tokio::pin!(shutdown, time_limit);
     let mut publishing = ticks(PUBLISH_INTERVAL);
     loop {
         tokio::select! {
             Some(response) = responses.recv() => if !print(&record(options, &mut recording, response)) { break },
             _ = publishing.tick() => publish(&recording)?,
-            () = &mut stop => break,
-            () = &mut over => break,
+            () = &mut shutdown => break,
+            () = &mut time_limit => break,
         }
     }
     publish(&recording).map(|()| ExitCode::SUCCESS)
@@ -212,8 +218,8 @@ fn save(path: &Path, json: &str) -> Result<(), Failure> {
     saved.map_err(|error| Failure::writing(path, &error))
 }
 
-fn ticks(every: Duration) -> Interval {
-    let mut ticks = interval(every);
+fn ticks(period: Duration) -> Interval {
+    let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks
 }

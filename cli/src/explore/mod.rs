@@ -106,7 +106,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     if arguments.idle.is_some() && !arguments.worker {
         return Err(Failure::input("--idle needs --worker"));
     }
-    if let Some(url) = arguments.nats.as_ref().filter(|_| arguments.worker) {
+    if arguments.worker
+        && let Some(url) = &arguments.nats
+    {
         return queue::work(url, threads, arguments.idle).map(|()| ExitCode::SUCCESS);
     }
     if !arguments.merge.is_empty() {
@@ -114,9 +116,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         for path in &arguments.merge {
             merge.add(&path.display().to_string(), &read(path)?).map_err(Failure::input)?;
         }
-        let shrinks = arguments.shrink || merge.was_shrunk();
+        let should_shrink = arguments.shrink || merge.was_shrunk();
         let (search_plan, sweep_result) = merge.finish().map_err(Failure::input)?;
-        return conclude(arguments, &search_plan, sweep_result, shrinks);
+        return conclude(arguments, &search_plan, sweep_result, should_shrink);
     }
     let search_plan = validate(&arguments.search).map_err(Failure::input)?;
     let sweep_result = match &arguments.nats {
@@ -137,16 +139,18 @@ fn conclude(
     arguments: &Arguments,
     search_plan: &SearchPlan,
     sweep_result: SweepResult,
-    shrinks: bool,
+    should_shrink: bool,
 ) -> Result<ExitCode, Failure> {
-    let SweepResult { tally, failure, elapsed: took } = sweep_result;
-    let first_failure =
-        tally.first_failed.map(|seed| describe(arguments, search_plan, seed, failure, shrinks)).transpose()?;
-    let report = make_report(search_plan, arguments.shard, tally, took, first_failure);
+    let SweepResult { tally, failure, elapsed } = sweep_result;
+    let first_failure = match tally.first_failed {
+        Some(seed) => Some(describe_failure(arguments, search_plan, seed, failure, should_shrink)?),
+        None => None,
+    };
+    let report = make_report(search_plan, arguments.shard, tally, elapsed, first_failure);
     if arguments.json {
         output::print_json(&report)?;
     } else {
-        output::print(&to_text(&report, took))?;
+        output::print(&to_text(&report, elapsed))?;
     }
     let failed = report.tally.seeds_failed > 0 || !report.not_covered.is_empty();
     Ok(output::exit_code(failed, report.tally.undecided > 0 || report.is_unchecked()))
@@ -154,55 +158,62 @@ fn conclude(
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(MAX_REPORT_BYTES + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| Failure::reading(path, &error))? as u64 > MAX_REPORT_BYTES {
-        let (path, mib) = (path.display(), MAX_REPORT_BYTES >> 20);
+    let length = File::open(path)
+        .and_then(|file| file.take(MAX_REPORT_BYTES + 1).read_to_end(&mut bytes))
+        .map_err(|error| Failure::reading(path, &error))?;
+    if length as u64 > MAX_REPORT_BYTES {
+        let path = path.display();
+        let mib = MAX_REPORT_BYTES >> 20;
         return Err(Failure::input(format!("{path} exceeds {mib} MiB; pass the output files of `explore --json`")));
     }
     Ok(bytes)
 }
 
 /// Describes the first failure, shrinking it if requested. A seed that ran in another process is replayed first.
-fn describe(
+fn describe_failure(
     arguments: &Arguments,
     search_plan: &SearchPlan,
     seed: u64,
     outcome: Option<Outcome>,
-    shrinks: bool,
+    should_shrink: bool,
 ) -> Result<FailureReport, Failure> {
-    let (mut scenario, mut shrunk) = (search_plan.scenario(seed), None);
-    let mut outcome =
-        outcome.map_or_else(|| explore(&scenario), Ok).map_err(|error| Failure::input(error.to_string()))?;
+    let mut scenario = search_plan.scenario(seed);
+    let mut outcome = match outcome {
+        Some(outcome) => outcome,
+        None => explore(&scenario).map_err(|error| Failure::input(error.to_string()))?,
+    };
     if !search_plan.is_failure(&outcome) {
         return Err(Failure::environment(format!(
             "seed {seed} is reported as failed, but it passes here; compare `{}` on both machines",
             command(search_plan, seed, false)
         )));
     }
-    let found = |outcome: &Outcome| match search_plan.property {
-        Some(property) => outcome.violations.iter().find(|found| found.property == property).cloned(),
+
+    let first_violation = |outcome: &Outcome| match search_plan.property {
+        Some(property) => outcome.violations.iter().find(|violation| violation.property == property).cloned(),
         None => outcome.violations.first().cloned(),
     };
     let spares = scenario.nodes.len().saturating_sub(search_plan.search.nodes as usize);
-    if let Some(finding) = found(&outcome).filter(|_| shrinks) {
-        let mut short = shrink(&scenario, &finding.property).scenario;
-        short.name = format!("{} (shrunk from seed {seed})", finding.property);
-        outcome = explore(&short).map_err(|error| Failure::input(error.to_string()))?;
-        shrunk = Some(short.to_toml());
-        scenario = short;
+    let mut shrunk = None;
+    if should_shrink && let Some(violation) = first_violation(&outcome) {
+        scenario = shrink(&scenario, &violation.property).scenario;
+        scenario.name = format!("{} (shrunk from seed {seed})", violation.property);
+        outcome = explore(&scenario).map_err(|error| Failure::input(error.to_string()))?;
+        shrunk = Some(scenario.to_toml());
     }
-    let cursor = found(&outcome).map_or(Time(0), |finding| finding.at);
+
+    let cursor = first_violation(&outcome).map_or(Time(0), |violation| violation.at);
     let mut violations: Vec<&Violation> = outcome.violations.iter().collect();
     if let Some(property) = search_plan.property {
         // List violations of the requested property first.
-        violations.sort_by_key(|found| found.property != property);
+        violations.sort_by_key(|violation| violation.property != property);
     }
     Ok(FailureReport {
         seed,
         spares,
         violations: violations.into_iter().map(Into::into).collect(),
         undecided: outcome.undecided,
-        command: command(search_plan, seed, shrinks),
+        command: command(search_plan, seed, should_shrink),
         replay: output::link(&arguments.base_url, &scenario, cursor, Some(outcome.digest)),
         shrunk,
     })

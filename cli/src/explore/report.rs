@@ -72,19 +72,21 @@ pub(super) fn make_report(
     search_plan: &SearchPlan,
     shard: Option<Shard>,
     tally: Tally,
-    took: Duration,
+    elapsed: Duration,
     first_failure: Option<FailureReport>,
 ) -> Report {
     let seeds = shard.unwrap_or_default().of(&search_plan.seeds);
     // Check coverage only for a whole sweep, because another shard may cover what this one misses.
-    let enough =
-        tally.runs >= COVERAGE_MIN_RUNS && search_plan.search.nodes >= COVERAGE_MIN_NODES && seeds == search_plan.seeds;
+    let is_whole_sweep = seeds == search_plan.seeds;
+    let is_large_enough = tally.runs >= COVERAGE_MIN_RUNS && search_plan.search.nodes >= COVERAGE_MIN_NODES;
     // With a fixed number of Byzantine nodes, runs may fail before they cover every fault.
-    let must = search_plan
-        .profile
-        .filter(|_| search_plan.rules_off.is_empty() && enough && search_plan.search.liars.is_none());
-    let must = must.filter(|_| search_plan.property.is_none());
-    let must = must.map(|profile| profile.must_cover(search_plan.protocol)).unwrap_or_default();
+    let is_targeted =
+        !search_plan.rules_off.is_empty() || search_plan.search.liars.is_some() || search_plan.property.is_some();
+    let required_counters = match search_plan.profile {
+        Some(profile) if is_whole_sweep && is_large_enough && !is_targeted => profile.must_cover(search_plan.protocol),
+        _ => Vec::new(),
+    };
+
     Report {
         engine: ENGINE,
         options: search_plan.search.clone(),
@@ -97,8 +99,8 @@ pub(super) fn make_report(
         also_off: search_plan.plan.rules_off.iter().map(|rule| rule.name()).collect(),
         property: search_plan.property.map(slug),
         first_failure,
-        events_per_second: (tally.events as f64 / took.as_secs_f64().max(1e-6)) as u64,
-        not_covered: must.iter().copied().filter(|name| count(&tally, name) == 0).collect(),
+        events_per_second: (tally.events as f64 / elapsed.as_secs_f64().max(1e-6)) as u64,
+        not_covered: required_counters.iter().copied().filter(|name| count(&tally, name) == 0).collect(),
         tally,
     }
 }
@@ -108,27 +110,27 @@ fn count(tally: &Tally, counter: &str) -> u64 {
 }
 
 /// Formats the report as human-readable text, beginning with its failures.
-pub(super) fn to_text(report: &Report, took: Duration) -> String {
-    failures(report) + &statistics(report, took)
+pub(super) fn to_text(report: &Report, elapsed: Duration) -> String {
+    failures(report) + &statistics(report, elapsed)
 }
 
 fn failures(report: &Report) -> String {
     let mut text = String::new();
     let runs = report.tally.runs;
     // Writing to a string cannot fail.
-    if let Some(failed) = &report.first_failure {
-        let nodes = output::nodes(report.nodes as usize, failed.spares);
-        let violations = output::first_of_each_property(&failed.violations);
+    if let Some(failure) = &report.first_failure {
+        let nodes = output::nodes(report.nodes as usize, failure.spares);
+        let violations = output::first_of_each_property(&failure.violations);
         let mut findings: Vec<String> = violations.into_iter().take(5).map(ViolationReport::line).collect();
-        if failed.undecided {
+        if failure.undecided {
             findings.push(format!("undecided: {UNDECIDED}"));
         }
-        let _ = writeln!(text, "FAILED  seed {} ({nodes}): {}", failed.seed, findings.join("\n  "));
-        if let Some(shrunk) = &failed.shrunk {
+        let _ = writeln!(text, "FAILED  seed {} ({nodes}): {}", failure.seed, findings.join("\n  "));
+        if let Some(shrunk) = &failure.shrunk {
             let _ = writeln!(text, "shrunk scenario with the same failure:\n\n{shrunk}");
         }
-        let _ = writeln!(text, "again:   {}", failed.command);
-        let _ = writeln!(text, "{}", output::view_line(&failed.replay));
+        let _ = writeln!(text, "again:   {}", failure.command);
+        let _ = writeln!(text, "{}", output::view_line(&failure.replay));
         if runs < report.runs_asked {
             let _ = writeln!(text, "stopped after {runs} of {} seeds; use --keep-going to continue", report.runs_asked);
         }
@@ -144,7 +146,7 @@ fn failures(report: &Report) -> String {
     text
 }
 
-fn statistics(report: &Report, took: Duration) -> String {
+fn statistics(report: &Report, elapsed: Duration) -> String {
     let tally = &report.tally;
     let mut text = report.shard.map(|shard| format!("shard {shard}: ")).unwrap_or_default();
     let spare = match tally.with_spare {
@@ -165,7 +167,7 @@ fn statistics(report: &Report, took: Duration) -> String {
         tally.seeds_failed,
         tally.undecided,
         tally.events,
-        took.as_secs_f64(),
+        elapsed.as_secs_f64(),
         report.events_per_second,
         tally.committed
     );
@@ -181,7 +183,7 @@ fn statistics(report: &Report, took: Duration) -> String {
     // The counters show what a sweep without a failure has tested. They would scroll a failure off the screen.
     if report.first_failure.is_none() {
         let coverage = || Coverage::NAMES.iter().map(|name| (name, count(tally, name)));
-        let never = coverage().filter(|(_, count)| *count == 0).count();
+        let unused_counters = coverage().filter(|(_, count)| *count == 0).count();
         for (name, count) in coverage().filter(|(_, count)| *count > 0) {
             let _ = writeln!(
                 text,
@@ -190,7 +192,7 @@ fn statistics(report: &Report, took: Duration) -> String {
                 count.saturating_mul(10) / runs % 10
             );
         }
-        let _ = writeln!(text, "  never hit: {never} other counters (--json lists them)");
+        let _ = writeln!(text, "  never hit: {unused_counters} other counters (--json lists them)");
         let _ = writeln!(text, "  runs with faults that last to the end: {}", tally.with_lasting_faults);
     }
     if tally.seeds_failed == 0 && !report.rules_off.is_empty() {
@@ -203,13 +205,13 @@ fn statistics(report: &Report, took: Duration) -> String {
     // Per-property counts are meaningless if the sweep stopped at its first failure.
     if tally.runs == report.runs_asked || report.property.is_some() {
         for ViolationCount { property, runs, first_seed } in &tally.broken {
-            let times = if *runs == 1 { "run" } else { "runs" };
-            let _ = writeln!(text, "broken  {property} in {runs} {times}, first with seed {first_seed}");
+            let unit = if *runs == 1 { "run" } else { "runs" };
+            let _ = writeln!(text, "broken  {property} in {runs} {unit}, first with seed {first_seed}");
         }
     }
     for (reason, UncheckedCount { runs, first_seed }) in &tally.progress_unchecked {
-        let times = if *runs == 1 { "run" } else { "runs" };
-        let _ = writeln!(text, "progress not checked in {runs} {times}, first with seed {first_seed}: {reason}");
+        let unit = if *runs == 1 { "run" } else { "runs" };
+        let _ = writeln!(text, "progress not checked in {runs} {unit}, first with seed {first_seed}: {reason}");
     }
     if let Some(seed) = tally.first_undecided {
         let _ = writeln!(text, "undecided, first with seed {seed}: {UNDECIDED}");

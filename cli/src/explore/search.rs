@@ -82,12 +82,15 @@ impl SearchPlan {
 
     /// Whether the run violates the requested property or, without `--property`, failed in any way.
     pub(super) fn is_failure(&self, outcome: &Outcome) -> bool {
-        self.property.map_or_else(|| outcome.failed(), |property| outcome.violates(property))
+        match self.property {
+            Some(property) => outcome.violates(property),
+            None => outcome.failed(),
+        }
     }
 
     /// Returns the first option that differs, formatted for `self` and for `other`.
     pub(super) fn difference(&self, other: &Self) -> Option<(String, String)> {
-        self.options().into_iter().zip(other.options()).find(|(own, other)| own != other)
+        self.options().into_iter().zip(other.options()).find(|(option, other)| option != other)
     }
 
     /// Formats every option canonically, so that equivalent values compare equal.
@@ -210,8 +213,8 @@ fn settings(name: &str) -> Result<raft::Profile, String> {
 pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
     let reject = || format!("--seeds {text}: expected a range such as 0..100 (end exclusive), or a count");
     let (first, end) = text.split_once("..").unwrap_or(("0", text));
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    if !digits(first) || !digits(end) {
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_number(first) || !is_number(end) {
         return Err(reject());
     }
     // Saturate on overflow; the checks below reject the value.

@@ -30,9 +30,9 @@ pub(super) struct Shard {
 impl Shard {
     /// Returns this shard's part of `seeds`. Shards are contiguous, and their sizes differ by at most one.
     pub(super) fn of(self, seeds: &Range<u64>) -> Range<u64> {
-        let all = u128::from(seeds.end - seeds.start);
-        let border = |index: u64| seeds.start + (all * u128::from(index)).div_ceil(self.count.into()) as u64;
-        border(self.index - 1)..border(self.index)
+        let seed_count = u128::from(seeds.end - seeds.start);
+        let boundary = |index: u64| seeds.start + (seed_count * u128::from(index)).div_ceil(self.count.into()) as u64;
+        boundary(self.index - 1)..boundary(self.index)
     }
 }
 
@@ -47,11 +47,14 @@ impl FromStr for Shard {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let numbers = text.split_once('/').and_then(|(index, count)| Some((index.parse().ok()?, count.parse().ok()?)));
-        match numbers {
-            Some((index, count)) if (1..=count).contains(&index) && count <= MAX_SHARDS => Ok(Self { index, count }),
-            _ => Err(format!("expected I/N, such as 2/4, with I from 1 to N and N at most {MAX_SHARDS}")),
+        if let Some((index, count)) = text.split_once('/')
+            && let (Ok(index), Ok(count)) = (index.parse::<u64>(), count.parse::<u64>())
+            && (1..=count).contains(&index)
+            && count <= MAX_SHARDS
+        {
+            return Ok(Self { index, count });
         }
+        Err(format!("expected I/N, such as 2/4, with I from 1 to N and N at most {MAX_SHARDS}"))
     }
 }
 
@@ -103,9 +106,12 @@ impl Merge {
             return Err(format!("{file} is empty; run its shard again"));
         }
         for report in serde_json::Deserializer::from_slice(bytes).into_iter() {
-            let report = report.map_err(|error| match error.is_eof() {
-                true => format!("{file} is truncated; run its shard again"),
-                false => format!("{file} is not JSON ({error}); run the shards with --json"),
+            let report = report.map_err(|error| {
+                if error.is_eof() {
+                    format!("{file} is truncated; run its shard again")
+                } else {
+                    format!("{file} is not JSON ({error}); run the shards with --json")
+                }
             })?;
             self.add_report(file, &report)?;
         }
@@ -113,8 +119,9 @@ impl Merge {
     }
 
     fn add_report(&mut self, file: &str, report: &Value) -> Result<(), String> {
-        let no_report = |why: &str| format!("{file} is not a report from `explore --shard I/N --json`: {why}");
-        let engine = report["engine"].as_str().ok_or_else(|| no_report("the engine field is missing"))?;
+        let invalid_report =
+            |reason: &str| format!("{file} is not a report from `explore --shard I/N --json`: {reason}");
+        let engine = report["engine"].as_str().ok_or_else(|| invalid_report("the engine field is missing"))?;
         if engine != ENGINE {
             return Err(format!(
                 "{file} comes from engine {}, but this binary has {ENGINE}; \
@@ -122,16 +129,16 @@ impl Merge {
                 engine.escape_debug()
             ));
         }
-        let part = ShardReport::deserialize(report).map_err(|error| no_report(&error.to_string()))?;
-        let search_plan = validate(&part.options).map_err(|error| no_report(&error))?;
+        let part = ShardReport::deserialize(report).map_err(|error| invalid_report(&error.to_string()))?;
+        let search_plan = validate(&part.options).map_err(|error| invalid_report(&error))?;
         let shard = part.shard.unwrap_or_default();
-        let (first_file, first_plans, first_shard) = match &self.first {
+        let (first_file, first_plan, first_shard) = match &self.first {
             Some((file, search_plan, shard)) => (file.as_str(), search_plan, *shard),
             None => (file, &search_plan, shard),
         };
-        if let Some((own, other)) = search_plan.difference(first_plans) {
+        if let Some((option, other)) = search_plan.difference(first_plan) {
             return Err(format!(
-                "{file} has {own}, but {first_file} has {other}; run all shards with the same options"
+                "{file} has {option}, but {first_file} has {other}; run all shards with the same options"
             ));
         }
         if shard.count != first_shard.count {
@@ -163,11 +170,12 @@ impl Merge {
     /// Returns the merged sweep, or an error if a shard is missing.
     pub(super) fn finish(self) -> Result<(SearchPlan, SweepResult), String> {
         let (_, search_plan, Shard { count, .. }) = self.first.ok_or("pass the report of each shard")?;
-        let missing = count - self.files.len() as u64;
+        let missing_count = count - self.files.len() as u64;
         let absent = (1..=count).filter(|index| !self.files.contains_key(index));
-        let named: Vec<String> = absent.take(MAX_LISTED).map(|index| Shard { index, count }.into()).collect();
-        let (list, others) = (named.join(", "), missing - named.len() as u64);
-        match (missing, others) {
+        let listed: Vec<String> = absent.take(MAX_LISTED).map(|index| Shard { index, count }.into()).collect();
+        let list = listed.join(", ");
+        let others = missing_count - listed.len() as u64;
+        match (missing_count, others) {
             (0, _) => Ok((search_plan, self.result)),
             (1, _) => Err(format!("shard {list} is missing; run it, and pass its report too")),
             (_, 0) => Err(format!("shards {list} are missing; run them, and pass their reports too")),
@@ -184,11 +192,15 @@ mod tests {
     fn shards_partition_seeds_evenly() {
         for seeds in [0..1, 7..10, 5..105, 3..1 << 53] {
             for count in [1, 2, 3, 7, 1_000] {
-                let (mut next, least) = (seeds.start, (seeds.end - seeds.start) / count);
+                let mut next = seeds.start;
+                let min_size = (seeds.end - seeds.start) / count;
                 for index in 1..=count {
                     let part = Shard { index, count }.of(&seeds);
                     assert_eq!(part.start, next);
-                    assert!((least..=least + 1).contains(&(part.end - part.start)), "{index}/{count} of {seeds:?}");
+                    assert!(
+                        (min_size..=min_size + 1).contains(&(part.end - part.start)),
+                        "{index}/{count} of {seeds:?}"
+                    );
                     next = part.end;
                 }
                 assert_eq!(next, seeds.end);

@@ -24,7 +24,7 @@ pub(super) struct SweepResult {
 
 /// Explores all seeds of the range, or up to the first that fails.
 pub(super) fn sweep(search_plan: &SearchPlan, seeds: Range<u64>, threads: usize) -> Result<SweepResult, ScenarioError> {
-    let began = Instant::now();
+    let started = Instant::now();
     let bar = progress(seeds.end - seeds.start);
     let run = |_, seed| {
         let scenario = search_plan.scenario(seed);
@@ -35,17 +35,19 @@ pub(super) fn sweep(search_plan: &SearchPlan, seeds: Range<u64>, threads: usize)
     };
     let ends_sweep = |(tally, _): &(Tally, Outcome)| tally.seeds_failed > 0 && !search_plan.search.keep_going;
     let mut result = SweepResult::default();
-    let swept = parallel::sweep(seeds, threads, run, ends_sweep, |(tally, outcome)| {
-        let failed = tally.first_failed;
+    let status = parallel::sweep(seeds, threads, run, ends_sweep, |(tally, outcome)| {
+        let failed_seed = tally.first_failed;
         result.tally.add(tally);
-        if let Some(seed) = failed.filter(|_| result.tally.first_failed == failed) {
+        if let Some(seed) = failed_seed
+            && result.tally.first_failed == Some(seed)
+        {
             bar.set_message(format!("seed {seed} failed"));
             result.failure = Some(outcome);
         }
         bar.inc(1);
     });
     bar.finish_and_clear();
-    swept.map(|()| SweepResult { elapsed: began.elapsed(), ..result })
+    status.map(|()| SweepResult { elapsed: started.elapsed(), ..result })
 }
 
 /// Creates a progress bar on standard error, hidden unless that is a terminal.

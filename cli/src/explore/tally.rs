@@ -49,7 +49,8 @@ pub(super) struct ViolationCount {
 impl Tally {
     /// The tally of one run.
     pub(super) fn of(seed: u64, outcome: &Outcome, has_spare: bool, failed: bool) -> Self {
-        let mut properties: Vec<String> = outcome.violations.iter().map(|found| slug(&found.property)).collect();
+        let mut properties: Vec<String> =
+            outcome.violations.iter().map(|violation| slug(&violation.property)).collect();
         properties.sort_unstable();
         properties.dedup();
         let unchecked =
@@ -76,8 +77,8 @@ impl Tally {
 
     /// Merges the tally of other seeds. Sums saturate, because the numbers may come from an untrusted file.
     pub(super) fn add(&mut self, other: Self) {
-        let add = |sum: &mut u64, more: u64| *sum = sum.saturating_add(more);
-        let lowest = |one: Option<u64>, other: Option<u64>| one.into_iter().chain(other).min();
+        let add = |sum: &mut u64, amount: u64| *sum = sum.saturating_add(amount);
+        let lowest = |left: Option<u64>, right: Option<u64>| left.into_iter().chain(right).min();
         add(&mut self.runs, other.runs);
         add(&mut self.with_spare, other.with_spare);
         add(&mut self.with_lasting_faults, other.with_lasting_faults);
@@ -92,16 +93,16 @@ impl Tally {
             add(self.coverage.entry(name).or_default(), count);
         }
         for (reason, count) in other.progress_unchecked {
-            let own = self.progress_unchecked.entry(reason).or_insert(UncheckedCount { runs: 0, ..count });
-            add(&mut own.runs, count.runs);
-            own.first_seed = own.first_seed.min(count.first_seed);
+            let total = self.progress_unchecked.entry(reason).or_insert(UncheckedCount { runs: 0, ..count });
+            add(&mut total.runs, count.runs);
+            total.first_seed = total.first_seed.min(count.first_seed);
         }
         for broken in other.broken {
-            match self.broken.binary_search_by(|own| own.property.cmp(&broken.property)) {
+            match self.broken.binary_search_by(|total| total.property.cmp(&broken.property)) {
                 Ok(index) => {
-                    let own = &mut self.broken[index];
-                    add(&mut own.runs, broken.runs);
-                    own.first_seed = own.first_seed.min(broken.first_seed);
+                    let total = &mut self.broken[index];
+                    add(&mut total.runs, broken.runs);
+                    total.first_seed = total.first_seed.min(broken.first_seed);
                 }
                 Err(index) => self.broken.insert(index, broken),
             }
@@ -110,13 +111,13 @@ impl Tally {
 
     /// Whether this tally is consistent with a finished sweep of `seeds`.
     pub(super) fn is_consistent(&self, seeds: &std::ops::Range<u64>, keep_going: bool) -> bool {
-        let all = seeds.end - seeds.start;
+        let seed_count = seeds.end - seeds.start;
         match self.first_failed {
-            None => self.seeds_failed == 0 && self.runs == all,
+            None => self.seeds_failed == 0 && self.runs == seed_count,
             Some(seed) if !seeds.contains(&seed) => false,
             Some(seed) => {
-                let least = if keep_going { all } else { seed - seeds.start + 1 };
-                (least..=all).contains(&self.runs) && (1..=self.runs).contains(&self.seeds_failed)
+                let min_runs = if keep_going { seed_count } else { seed - seeds.start + 1 };
+                (min_runs..=seed_count).contains(&self.runs) && (1..=self.runs).contains(&self.seeds_failed)
             }
         }
     }

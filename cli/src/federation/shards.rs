@@ -12,7 +12,11 @@ use crate::report::{Format, exit_code};
 /// Returns the script selected by `run`, if it is a shard script.
 pub fn script(run: &RunOptions) -> Option<shards::Script> {
     let seed = run.seed.unwrap_or(1);
-    let script = run.script.as_deref().map_or_else(|| run.sharded.then(|| shards::heavy(seed)), shards::named)?;
+    let script = match run.script.as_deref() {
+        Some(name) => shards::named(name)?,
+        None if run.sharded => shards::heavy(seed),
+        None => return None,
+    };
     Some(disable_rules(shards::Script { seed, ..script }, &run.rule_off))
 }
 

@@ -119,15 +119,13 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
                 change(&mut client, "observe", *node).await?
             }
             Command::Add { observer: true, .. } => return Err(Failure::input("an observer needs no --ca-key")),
-            Command::Add { node, replaces, key, .. } => {
-                add_or_remove(&mut client, (Some(*node), *replaces), key).await?
-            }
+            Command::Add { node, replaces, key, .. } => add_or_remove(&mut client, Some(*node), *replaces, key).await?,
             Command::Promote { node } => match voters::status(&mut client).await {
-                Some(now) if voters::has_vote(&now, &node.to_string()) => members(&now),
+                Some(status) if voters::has_vote(&status, &node.to_string()) => members(&status),
                 Some(_) => return Err(Failure::input(format!("this cluster has no learners; use `admin add {node}`"))),
                 None => change(&mut client, "promote", *node).await?,
             },
-            Command::Remove { node, key } => add_or_remove(&mut client, (None, Some(*node)), key).await?,
+            Command::Remove { node, key } => add_or_remove(&mut client, None, Some(*node), key).await?,
             Command::Transfer { node } => {
                 let response = client.post("/raft/transfer", &json!({ "to": node.to_string() })).await?;
                 let text = format!("{node} is the leader in term {}", response["term"]);
@@ -149,25 +147,26 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     })
 }
 
-/// Changes the membership. `nodes` is the pair (node to add, node to remove).
+/// Adds a node, removes a node, or replaces one with the other.
 async fn add_or_remove(
     client: &mut Client,
-    nodes: (Option<NodeId>, Option<NodeId>),
+    added: Option<NodeId>,
+    removed: Option<NodeId>,
     key: &KeyOptions,
 ) -> Result<Output, Failure> {
-    let Some(now) = voters::status(client).await else {
-        return match (nodes, &key.file) {
-            ((Some(node), None), None) => change(client, "add", node).await,
-            ((None, Some(node)), None) => change(client, "remove", node).await,
+    let Some(status) = voters::status(client).await else {
+        return match (added, removed, &key.file) {
+            (Some(node), None, None) => change(client, "add", node).await,
+            (None, Some(node), None) => change(client, "remove", node).await,
             _ => Err(Failure::input(
                 "--replaces and --ca-key require pbft, hotstuff or hybrid, but no such voter responded; \
                  for other clusters, use `admin add` and `admin remove`",
             )),
         };
     };
-    let beside = client.ca().map(|ca| ca.with_file_name("ca.key"));
-    let file = key.file.clone().or(beside).unwrap_or_else(|| "ca.key".into());
-    let response = voters::change(client, now, nodes, &file).await?;
+    let default_key_file = client.ca().map(|ca| ca.with_file_name("ca.key"));
+    let key_file = key.file.clone().or(default_key_file).unwrap_or_else(|| "ca.key".into());
+    let response = voters::change(client, status, added, removed, &key_file).await?;
     if quorum::max_faulty(names(&response["voters"]).count() as u32) == 0 {
         eprintln!("warning: fewer than four voters cannot tolerate a Byzantine node");
     }
@@ -179,10 +178,15 @@ async fn change(client: &mut Client, action: &str, node: NodeId) -> Result<Outpu
 }
 
 fn members(response: &Value) -> Output {
-    let groups = KINDS.iter().map(|kind| (kind, names(&response[kind]).collect::<Vec<_>>().join(", ")));
-    let groups = groups.filter(|(_, nodes)| !nodes.is_empty()).map(|(kind, nodes)| format!("{kind}: {nodes}"));
+    let mut lists = Vec::new();
+    for kind in KINDS {
+        let nodes = names(&response[kind]).collect::<Vec<_>>().join(", ");
+        if !nodes.is_empty() {
+            lists.push(format!("{kind}: {nodes}"));
+        }
+    }
     let json = KINDS.into_iter().map(|kind| (kind, names(&response[kind]).collect::<Value>())).collect();
-    Output::new(json, groups.collect::<Vec<_>>().join("; "))
+    Output::new(json, lists.join("; "))
 }
 
 const KINDS: [&str; 3] = ["voters", "learners", "observers"];
@@ -197,12 +201,15 @@ async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<Ou
     }
     let bytes = client.backup().await?;
     let unusable = |error: backup::BackupError| Failure::environment(error.to_string());
-    let mut saved = GroupsBackup::decode(&bytes).map_err(unusable)?;
+    let mut groups_backup = GroupsBackup::decode(&bytes).map_err(unusable)?;
     verify(client, &bytes)?;
-    groups::complete(client, &mut saved, skipped).await?;
-    let (content, bytes) = match saved {
-        Some(saved) => (saved.to_string(), saved.encode()),
-        None => (format!("the state at index {}", backup::decode(&bytes).map_err(unusable)?.1.meta.index), bytes),
+    groups::complete(client, &mut groups_backup, skipped).await?;
+    let (content, bytes) = match groups_backup {
+        Some(groups_backup) => (groups_backup.to_string(), groups_backup.encode()),
+        None => {
+            let (_, snapshot) = backup::decode(&bytes).map_err(unusable)?;
+            (format!("the state at index {}", snapshot.meta.index), bytes)
+        }
     };
     write_durably(file, &bytes).map_err(|error| Failure::writing(file, &error))?;
     let json = json!({ "file": file.to_string_lossy(), "content": content, "bytes": bytes.len() });
@@ -212,12 +219,12 @@ async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<Ou
 /// Verifies a signed backup. The replica that produced it may be Byzantine, and a forgery should be detected now rather
 /// than at restore time.
 fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
-    if !backup::kind(bytes).is_ok_and(ClusterKind::is_byzantine)
-        && trusted(client).is_none_or(|it| !it.cluster.protocol.is_byzantine())
-    {
+    let is_signed = backup::kind(bytes).is_ok_and(ClusterKind::is_byzantine)
+        || trust_anchor(client).is_some_and(|trust| trust.cluster.protocol.is_byzantine());
+    if !is_signed {
         return Ok(());
     }
-    let Some(trust) = trusted(client) else {
+    let Some(trust) = trust_anchor(client) else {
         eprintln!("warning: signatures not verified: there is no cluster.toml next to the cluster's ca.crt");
         return Ok(());
     };
@@ -225,7 +232,7 @@ fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
     backup::verify(bytes, Some(&trust)).map(drop).map_err(forged)
 }
 
-fn trusted(client: &Client) -> Option<backup::TrustAnchor> {
+fn trust_anchor(client: &Client) -> Option<backup::TrustAnchor> {
     backup::TrustAnchor::load(&client.ca()?.with_file_name("cluster.toml")).ok()
 }
 
@@ -240,7 +247,8 @@ fn write_durably(file: &Path, bytes: &[u8]) -> io::Result<()> {
         drop(fs::remove_file(&partial));
         return Err(error);
     }
-    File::open(file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+    let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    File::open(dir)?.sync_all()
 }
 
 /// One endpoint's status response.
@@ -259,8 +267,27 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
         let reasons = rows.iter().filter_map(|row| Some(format!("{}: {}", row.endpoint, row.status.as_ref().err()?)));
         return Err(Failure::environment(format!("no node responded ({})", reasons.collect::<Vec<_>>().join("; "))));
     };
-    let mut complete = responses().any(|it| it["leader"].is_string() && roles::member(&newest, &it["node"]).is_some());
-    let mut missing = Vec::new();
+    let has_leader =
+        responses().any(|status| status["leader"].is_string() && roles::member(&newest, &status["node"]).is_some());
+
+    let all_responded = query_missing_members(client, &newest, &mut rows).await;
+    let mut rows: Vec<_> = rows.into_iter().map(StatusRow::into_json).collect();
+    let has_losses = mark_non_members_and_losses(&newest, &mut rows);
+
+    let unchecked =
+        rows.iter_mut().filter(|row| row["error"].is_null() && roles::member(&newest, &row["node"]).is_some());
+    let readiness = join_all(unchecked.map(|row| check_ready(client, row))).await;
+    let all_ready = !readiness.contains(&false);
+
+    rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));
+    format.print(Output::new(json!(rows), status_table(&rows)))?;
+    let is_healthy = has_leader && all_responded && !has_losses && all_ready;
+    Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Adds a row for each member in the status `newest` that has not responded yet. Returns whether all of them respond.
+async fn query_missing_members(client: &Client, newest: &Value, rows: &mut Vec<StatusRow>) -> bool {
+    let mut queries = Vec::new();
     for member in KINDS.iter().flat_map(|kind| names(&newest[kind])) {
         let is_member = |row: &StatusRow| row.status.as_ref().is_ok_and(|status| status["node"] == member);
         if rows.iter().any(is_member) {
@@ -268,10 +295,10 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
         }
         let peer = items(&newest["peers"]).find(|peer| peer["node"] == member);
         let endpoint = peer.and_then(|peer| peer["api"].as_str());
-        let known = rows.iter().position(|row| Some(&*row.endpoint) == endpoint && row.status.is_err());
-        let known = known.map(|known| rows.remove(known));
-        missing.push(async move {
-            let status = match (known, endpoint) {
+        let failed_position = rows.iter().position(|row| Some(&*row.endpoint) == endpoint && row.status.is_err());
+        let failed_row = failed_position.map(|position| rows.remove(position));
+        queries.push(async move {
+            let status = match (failed_row, endpoint) {
                 (Some(row), _) => row.status,
                 (None, Some(endpoint)) => client.status_of(endpoint).await,
                 (None, None) => Err("its address is unknown".into()),
@@ -279,27 +306,35 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
             (member, endpoint, status)
         });
     }
-    for (member, endpoint, status) in join_all(missing).await {
-        complete &= status.is_ok();
-        let status = status.or_else(|error| Ok(json!({ "node": member, "role": "unreachable", "error": error })));
-        rows.push(StatusRow { endpoint: endpoint.unwrap_or("-").into(), status });
+
+    let mut all_responded = true;
+    for (member, endpoint, status) in join_all(queries).await {
+        all_responded &= status.is_ok();
+        let status = status.unwrap_or_else(|error| json!({ "node": member, "role": "unreachable", "error": error }));
+        rows.push(StatusRow { endpoint: endpoint.unwrap_or("-").into(), status: Ok(status) });
     }
-    let mut rows: Vec<_> = rows.into_iter().map(StatusRow::into_json).collect();
-    let losses_of = |row: &Value| Vec::from_iter(items(&row["lost"]).map(|loss| (text(&row["node"]), loss.clone())));
-    let lost = Vec::from_iter(rows.iter().flat_map(losses_of));
-    for row in rows.iter_mut().filter(|row| row["node"].is_string()) {
-        if roles::member(&newest, &row["node"]).is_none() {
-            row["role"] = roles::non_member(row).into();
-        } else if let Some((witness, loss)) = lost.iter().find(|(_, loss)| loss["node"] == row["node"]) {
-            (complete, row["error"]) = (false, format!("{witness} reports: {}", text(&loss["detail"])).into());
+    all_responded
+}
+
+/// Sets the role of each non-member, and the error of each member that has lost entries. Returns whether one has.
+fn mark_non_members_and_losses(newest: &Value, rows: &mut [Value]) -> bool {
+    let mut losses = Vec::new();
+    for row in rows.iter() {
+        for loss in items(&row["lost"]) {
+            losses.push((text(&row["node"]), loss.clone()));
         }
     }
-    let unchecked =
-        rows.iter_mut().filter(|row| row["error"].is_null() && roles::member(&newest, &row["node"]).is_some());
-    complete &= join_all(unchecked.map(|row| check_ready(client, row))).await.into_iter().all(|is_ready| is_ready);
-    rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));
-    format.print(Output::new(json!(rows), status_table(&rows)))?;
-    Ok(if complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+
+    let mut has_losses = false;
+    for row in rows.iter_mut().filter(|row| row["node"].is_string()) {
+        if roles::member(newest, &row["node"]).is_none() {
+            row["role"] = roles::non_member(row).into();
+        } else if let Some((witness, loss)) = losses.iter().find(|(_, loss)| loss["node"] == row["node"]) {
+            has_losses = true;
+            row["error"] = format!("{witness} reports: {}", text(&loss["detail"])).into();
+        }
+    }
+    has_losses
 }
 
 /// Returns whether the row's node is ready. If it is not, sets the row's `error` to the reason.
@@ -319,9 +354,11 @@ async fn check_ready(client: &Client, row: &mut Value) -> bool {
 
 impl StatusRow {
     fn into_json(self) -> Value {
-        let status =
-            self.status.and_then(|status| if status.is_object() { Ok(status) } else { Err("not a node".into()) });
-        let mut row = status.unwrap_or_else(|error| json!({ "role": "unreachable", "error": error }));
+        let mut row = match self.status {
+            Ok(status) if status.is_object() => status,
+            Ok(_) => json!({ "role": "unreachable", "error": "not a node" }),
+            Err(error) => json!({ "role": "unreachable", "error": error }),
+        };
         row["endpoint"] = self.endpoint.into();
         row
     }

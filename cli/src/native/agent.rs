@@ -21,6 +21,8 @@ use super::members::{items, table, text};
 use crate::failure::Failure;
 use crate::report::{Format, Output};
 
+/// The number of digits that are enough to distinguish the digests of programs.
+const DIGEST_DIGITS: usize = 12;
 /// How often `migrate` polls for completion. The cluster aborts a migration after 30 s.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -155,7 +157,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             Command::Call(request) => call(&mut client, request).await?,
             Command::List { global } => {
                 let list = client.request(Method::GET, &with_level("/federation/agents", *global), "").await?;
-                rows(list)
+                format_agents(list)
             }
             Command::Mailboxes => mailboxes(client.request(Method::GET, "/federation/mailboxes", "").await?),
             Command::Migrate { agent, to, stop_start } => {
@@ -201,25 +203,31 @@ async fn upload_if_file(client: &mut Client, program: &str, global: bool) -> Res
     if !program.contains(['.', '/']) {
         return Ok(program.into());
     }
-    let (file, mut bytes) = (Path::new(program), Vec::new());
-    let read = File::open(file).and_then(|file| file.take(MAX_PROGRAM_BYTES as u64 + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| Failure::reading(file, &error))? > MAX_PROGRAM_BYTES {
+    let file = Path::new(program);
+    let mut bytes = Vec::new();
+    let length = File::open(file)
+        .and_then(|file| file.take(MAX_PROGRAM_BYTES as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|error| Failure::reading(file, &error))?;
+    if length > MAX_PROGRAM_BYTES {
         return Err(Failure::input(format!("{} exceeds the size limit of 1 MiB", file.display())));
     }
-    Ok(text(&client.request(Method::POST, &with_level("/federation/programs", global), bytes).await?["program"]))
+    let response = client.request(Method::POST, &with_level("/federation/programs", global), bytes).await?;
+    Ok(text(&response["program"]))
 }
 
 async fn upgrade(client: &mut Client, agent: &str, program: &str) -> Result<Output, Failure> {
     let id = text(&client.request(Method::GET, &path(agent, ""), "").await?["id"]);
-    let request = json!({ "program": upload_if_file(client, program, id.starts_with('g')).await? });
-    let now = client.request(Method::POST, &path(&id, "/upgrade"), request.to_string()).await?;
-    let program: String = text(&now["program"]).chars().take(12).collect();
-    let line = format!("{id} runs {program}, epoch {}", now["epoch"]);
-    Ok(Output::new(now, line))
+    let is_global = id.starts_with('g');
+    let request = json!({ "program": upload_if_file(client, program, is_global).await? });
+    let status = client.request(Method::POST, &path(&id, "/upgrade"), request.to_string()).await?;
+    let program: String = text(&status["program"]).chars().take(DIGEST_DIGITS).collect();
+    let line = format!("{id} runs {program}, epoch {}", status["epoch"]);
+    Ok(Output::new(status, line))
 }
 
 async fn start(client: &mut Client, run: &RunOptions) -> Result<Output, Failure> {
-    let (file, program) = (Path::new(&run.program), upload_if_file(client, &run.program, run.global).await?);
+    let file = Path::new(&run.program);
+    let program = upload_if_file(client, &run.program, run.global).await?;
     let spawn = json!({
         "name": run.name.clone().unwrap_or_else(|| file.file_stem().unwrap_or_default().to_string_lossy().into()),
         "program": program,
@@ -231,7 +239,9 @@ async fn start(client: &mut Client, run: &RunOptions) -> Result<Output, Failure>
         "data": run.data_node.iter().map(NodeId::to_string).collect::<Vec<_>>(),
         "beside": run.beside,
     });
-    Ok(rows(client.request(Method::POST, &with_level("/federation/agents", run.global), spawn.to_string()).await?))
+    let response =
+        client.request(Method::POST, &with_level("/federation/agents", run.global), spawn.to_string()).await?;
+    Ok(format_agents(response))
 }
 
 async fn call(client: &mut Client, call: &CallOptions) -> Result<Output, Failure> {
@@ -250,8 +260,8 @@ async fn call(client: &mut Client, call: &CallOptions) -> Result<Output, Failure
         }
         (response, _) => response?,
     };
-    let shown = ["text", "number", "base64"].into_iter().map(|form| &response[form]).find(|form| !form.is_null());
-    let text = shown.map_or_else(|| response.to_string(), text) + "\n";
+    let result = ["text", "number", "base64"].into_iter().map(|form| &response[form]).find(|form| !form.is_null());
+    let text = result.map_or_else(|| response.to_string(), text) + "\n";
     Ok(Output { json: response, text })
 }
 
@@ -263,41 +273,51 @@ async fn migrate(
     format: Format,
 ) -> Result<ExitCode, Failure> {
     let request = json!({ "to": to, "stop_start": stop_start });
-    let begun = client.post(&path(agent, "/migrate"), &request).await?;
-    let mut now = begun.clone();
-    while now["state"] == "moving" && now["epoch"] == begun["epoch"] {
+    let initial_status = client.post(&path(agent, "/migrate"), &request).await?;
+    let mut status = initial_status.clone();
+    while status["state"] == "moving" && status["epoch"] == initial_status["epoch"] {
         tokio::time::sleep(POLL_INTERVAL).await;
-        now = client.request(Method::GET, &path(agent, ""), "").await?;
+        status = client.request(Method::GET, &path(agent, ""), "").await?;
     }
-    let (id, source, target) = (text(&now["id"]), text(&begun["host"]), text(&begun["target"]));
-    if now["host"] != begun["target"] {
+    let id = text(&status["id"]);
+    let source = text(&initial_status["host"]);
+    let target = text(&initial_status["target"]);
+    if status["host"] != initial_status["target"] {
         eprintln!("quorumscope: {id} did not reach {target}; run `quorumscope agent why {id}` to see why");
         return Ok(ExitCode::FAILURE);
     }
-    let line = format!("{id} has moved from {source} to {target}, epoch {}", now["epoch"]);
-    format.print(Output::new(now, line)).map(|()| ExitCode::SUCCESS)
+    let line = format!("{id} has moved from {source} to {target}, epoch {}", status["epoch"]);
+    format.print(Output::new(status, line)).map(|()| ExitCode::SUCCESS)
 }
 
-fn rows(list: Value) -> Output {
-    let row = |agent: &Value| {
-        let mut cells =
-            ["id", "name", "program", "state", "epoch", "host", "standbys", "mailbox"].map(|key| text(&agent[key]));
-        cells[7] = format_backlog(&agent["mailbox"]);
-        // The name may be empty, because only the global group stores a global agent's name.
-        cells[1] = if cells[1].is_empty() { "-".into() } else { cells[1].clone() };
-        cells[4] = agent["epoch"].as_u64().map(|epoch| Epoch(epoch).number()).unwrap_or_default();
-        // Twelve digits are enough to distinguish digests.
-        cells[2] = cells[2].chars().take(12).collect();
-        cells
-    };
+fn format_agents(list: Value) -> Output {
     let head = ["ID", "NAME", "PROGRAM", "STATE", "EPOCH", "HOST", "STANDBYS", "MAILBOX"];
-    let text = table(head, items(&list["agents"]).map(row));
+    let text = table(head, items(&list["agents"]).map(agent_row));
     Output::new(list, text)
 }
 
+fn agent_row(agent: &Value) -> [String; 8] {
+    let cell = |key: &str| text(&agent[key]);
+    // The name may be empty, because only the global group stores a global agent's name.
+    let mut name = cell("name");
+    if name.is_empty() {
+        name = "-".into();
+    }
+    let program = cell("program").chars().take(DIGEST_DIGITS).collect();
+    let epoch = agent["epoch"].as_u64().map(|epoch| Epoch(epoch).number()).unwrap_or_default();
+    let backlog = format_backlog(&agent["mailbox"]);
+    [cell("id"), name, program, cell("state"), epoch, cell("host"), cell("standbys"), backlog]
+}
+
 fn mailboxes(list: Value) -> Output {
-    let row = |it: &Value| {
-        [text(&it["name"]), text(&it["agent"]), text(&it["bytes"]), format_backlog(it), text(&it["fault"])]
+    let row = |mailbox: &Value| {
+        [
+            text(&mailbox["name"]),
+            text(&mailbox["agent"]),
+            text(&mailbox["bytes"]),
+            format_backlog(mailbox),
+            text(&mailbox["fault"]),
+        ]
     };
     let text = table(["NAME", "AGENT", "BYTES", "MESSAGES", "LAST-FAULT"], items(&list["mailboxes"]).map(row));
     Output::new(list, text)
@@ -305,13 +325,19 @@ fn mailboxes(list: Value) -> Output {
 
 /// Formats a mailbox's number of pending messages and any problems.
 fn format_backlog(mailbox: &Value) -> String {
-    let parts = [
-        Some(text(&mailbox["waiting"])),
-        (mailbox["full"] == true).then(|| "full".into()),
-        mailbox["waits_for"].as_str().map(|name| format!("waits for {name}")),
-        mailbox["failed"].as_u64().filter(|failed| *failed > 0).map(|failed| format!("{failed} failed")),
-    ];
-    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+    let mut parts = vec![text(&mailbox["waiting"])];
+    if mailbox["full"] == true {
+        parts.push("full".into());
+    }
+    if let Some(name) = mailbox["waits_for"].as_str() {
+        parts.push(format!("waits for {name}"));
+    }
+    if let Some(failed) = mailbox["failed"].as_u64()
+        && failed > 0
+    {
+        parts.push(format!("{failed} failed"));
+    }
+    parts.join(", ")
 }
 
 fn format_placement(placement: Value) -> Output {

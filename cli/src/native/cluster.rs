@@ -96,7 +96,8 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 
 /// Returns the nodes' configuration files, and whether the cluster already existed.
 fn find_or_create(arguments: &Arguments) -> Result<(Vec<PathBuf>, bool), Failure> {
-    let (dir, exists) = (&arguments.dir, arguments.dir.join("cluster.toml").exists());
+    let dir = &arguments.dir;
+    let exists = arguments.dir.join("cluster.toml").exists();
     if exists {
         if arguments.shape.backup.is_some() {
             return Err(Failure::input(format!(
@@ -108,15 +109,16 @@ fn find_or_create(arguments: &Arguments) -> Result<(Vec<PathBuf>, bool), Failure
         print_line(&format!("Starting the existing cluster in {}, with its own settings.", dir.display()));
     } else {
         // Format only a new cluster. A node that lost its data directory must not vote again under its old id.
-        let (plan, is_ours) = (arguments.shape.plan()?, !dir.exists());
+        let plan = arguments.shape.plan()?;
+        let is_new_dir = !dir.exists();
         preflight::check_ports(&plan)?;
         let files = generate(dir, &plan)?;
-        let formatted = files.iter().try_for_each(|file| format(file, arguments.shape.backup.as_deref()));
-        if formatted.is_err() && is_ours {
+        let result = files.iter().try_for_each(|file| format_data_dir(file, arguments.shape.backup.as_deref()));
+        if result.is_err() && is_new_dir {
             // Clean up, or the next attempt would mistake the partial cluster for an existing one.
             drop(std::fs::remove_dir_all(dir));
         }
-        formatted?;
+        result?;
     }
     let files = keys::node_files(dir).map_err(failure)?;
     if files.is_empty() {
@@ -139,7 +141,7 @@ impl Processes {
         }
         // Keep going if a node fails to start: the operator needs the others to replace a node that lost its disk.
         for mut process in std::mem::take(&mut self.0) {
-            match process.listening().await {
+            match process.wait_until_listening().await {
                 Ok(()) => self.0.push(process),
                 Err(failure) => print_line(&failure.to_string()),
             }
@@ -148,14 +150,13 @@ impl Processes {
         // Wait for readiness, because an agent started before all nodes are up would be placed poorly.
         drop(tokio::time::timeout(GRACE_PERIOD, await_ready(federation)).await);
         // Query the current roles: membership changes are recorded in the log, not in the configuration files.
-        let (mut current, deadline) = (Vec::new(), tokio::time::Instant::now() + GRACE_PERIOD);
-        for process in self.0.iter().filter(|_| has_run) {
-            current.push(tokio::time::timeout_at(deadline, roles::current(&process.config)).await.ok().flatten());
-        }
+        let current_roles = if has_run { self.query_roles().await } else { Vec::new() };
         if !self.0.is_empty() {
-            self.announce(dir, &current);
+            self.announce(dir, &current_roles);
         }
-        if let Some(view) = view.filter(|_| !self.0.is_empty()) {
+        if !self.0.is_empty()
+            && let Some(view) = view
+        {
             print_line(&format!("\nlive cluster  {}", view.link));
             self.serve_page(view, &files).await;
         }
@@ -166,9 +167,24 @@ impl Processes {
         Err(Failure::environment("all nodes have stopped; see their logs"))
     }
 
+    /// Returns each node's current role, or `None` if it is not known in time.
+    async fn query_roles(&self) -> Vec<Option<&'static str>> {
+        let deadline = tokio::time::Instant::now() + GRACE_PERIOD;
+        let mut current_roles = Vec::new();
+        for process in &self.0 {
+            let role = tokio::time::timeout_at(deadline, roles::current(&process.config)).await;
+            current_roles.push(role.ok().flatten());
+        }
+        current_roles
+    }
+
     /// Reports and forgets the processes that have exited.
     fn reap(&mut self) {
-        self.0.retain_mut(|process| process.exit_message().inspect(|message| print_line(message)).is_none());
+        self.0.retain_mut(|process| {
+            let Some(message) = process.exit_message() else { return true };
+            print_line(&message);
+            false
+        });
     }
 
     /// Kills and starts nodes for the page. It continues while all nodes are down, because the page can restart them.
@@ -196,39 +212,49 @@ impl Processes {
         if self.0.iter().any(|process| process.config.node.id == node) {
             return Err(Failure::input(format!("{node} is already running")));
         }
-        let found = files.iter().find(|(id, _)| *id == node);
-        let (_, file) = found.ok_or_else(|| Failure::input(format!("{node} has no directory in this cluster")))?;
+        let entry = files.iter().find(|(id, _)| *id == node);
+        let (_, file) = entry.ok_or_else(|| Failure::input(format!("{node} has no directory in this cluster")))?;
         let process = Process::spawn(file, prepare(file)?, Some(view))?;
         print_line(&format!("{node} restarted  pid {}", process.child.id()));
         self.0.push(process);
         Ok(())
     }
 
-    /// Prints the nodes and example commands. `current` holds each node's role, and is empty for a new cluster.
-    fn announce(&self, dir: &Path, current: &[Option<&str>]) {
-        for (at, Process { config, log, child }) in self.0.iter().enumerate() {
+    /// Prints the nodes and example commands. `current_roles` is empty for a new cluster.
+    fn announce(&self, dir: &Path, current_roles: &[Option<&str>]) {
+        for (index, Process { config, log, child }) in self.0.iter().enumerate() {
             let Some(member) = config.cluster.member(config.node.id) else { continue };
             let zone = member.zone.as_ref().map(|zone| format!("  zone {zone}")).unwrap_or_default();
             let regions = &config.cluster.regions;
             let region = regions.name_of(member.id).map(|region| format!("  region {region}")).unwrap_or_default();
-            let role = current.get(at).map_or(member.role.name(), |role| role.unwrap_or("unknown"));
+            let role = match current_roles.get(index) {
+                Some(role) => role.unwrap_or("unknown"),
+                None => member.role.name(),
+            };
             let (role, zone) = if regions.is_gateway(member.id) { ("gateway", "") } else { (role, &*zone) };
-            let (node, api, pid) = (member.id, &member.api, child.id());
+            let node = member.id;
+            let api = &member.api;
+            let pid = child.id();
             print_line(&format!("{node}  {api}  {role:8}{region}{zone}  pid {pid}  log {}", log.display()));
         }
         let regions = self.0.first().map(|process| process.config.cluster.regions.clone()).unwrap_or_default();
         for region in &regions.0 {
-            let own = self.0.iter().filter(|process| regions.name_of(process.config.node.id) == Some(region));
-            let pids: String = own.map(|process| format!(" {}", process.child.id())).collect();
+            let members = self.0.iter().filter(|process| regions.name_of(process.config.node.id) == Some(region));
+            let pids: String = members.map(|process| format!(" {}", process.child.id())).collect();
             print_line(&format!("To fail the region {region}: kill -9{pids}"));
         }
         let client = dir.join("client.toml");
         let client = client.display();
-        let [first, second] = match self.0.iter().any(|process| process.config.cluster.agents.is_some()) {
-            true if !regions.0.is_empty() => ["agent run counter --global", "federation status"],
-            true => ["agent run counter --replicas 3", "federation status"],
-            false if self.0.iter().any(|it| it.config.cluster.shards.is_some()) => ["kv set x 1", "shards show"],
-            false => ["kv set x 1", "admin status"],
+        let has_agents = self.0.iter().any(|process| process.config.cluster.agents.is_some());
+        let has_shards = self.0.iter().any(|process| process.config.cluster.shards.is_some());
+        let [first, second] = if has_agents && !regions.0.is_empty() {
+            ["agent run counter --global", "federation status"]
+        } else if has_agents {
+            ["agent run counter --replicas 3", "federation status"]
+        } else if has_shards {
+            ["kv set x 1", "shards show"]
+        } else {
+            ["kv set x 1", "admin status"]
         };
         print_line(&format!("\nTry, in another terminal:\n  quorumscope {first} --client {client}"));
         print_line(&format!("  quorumscope {second} --client {client}\nCtrl-C stops the nodes and keeps their data."));
@@ -237,7 +263,9 @@ impl Processes {
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        self.0.iter_mut().for_each(|process| drop(process.child.stdin.take()));
+        for process in &mut self.0 {
+            drop(process.child.stdin.take());
+        }
         let deadline = Instant::now() + GRACE_PERIOD;
         for Process { child, .. } in &mut self.0 {
             while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
@@ -254,15 +282,17 @@ impl Process {
         let log = file.with_file_name("node.log");
         let output = OpenOptions::new().create(true).append(true).open(&log);
         let output = output.map_err(|error| Failure::writing(&log, &error))?;
-        let mut command = node(file)?;
-        command.envs(view.into_iter().flat_map(|view| view.environment.clone()));
+        let mut command = node_command(file)?;
+        if let Some(view) = view {
+            command.envs(view.environment.clone());
+        }
         command.stdout(output.try_clone().map_err(environment)?).stderr(output);
         // Use a separate process group, so that the node is stopped once, through the pipe, and not also by Ctrl-C.
         let child = command.env(SUPERVISED, "1").stdin(Stdio::piped()).process_group(0).spawn().map_err(environment)?;
         Ok(Self { config, log, child })
     }
 
-    async fn listening(&mut self) -> Result<(), Failure> {
+    async fn wait_until_listening(&mut self) -> Result<(), Failure> {
         while TcpStream::connect(self.config.node.listen_api).await.is_err() {
             if let Some(message) = self.exit_message() {
                 return Err(Failure::environment(message));
@@ -275,8 +305,11 @@ impl Process {
     /// Returns a description of the process's exit, or `None` if it is still running.
     fn exit_message(&mut self) -> Option<String> {
         let status = self.child.try_wait().ok()??;
-        let log = if status.code().is_some_and(|code| code != 0) { std::fs::read(&self.log).ok() } else { None };
-        let reason = log.map(|log| format!(": {}", last_line(&log))).unwrap_or_default();
+        let has_failed = status.code().is_some_and(|code| code != 0);
+        let mut reason = String::new();
+        if has_failed && let Ok(log) = std::fs::read(&self.log) {
+            reason = format!(": {}", last_line(&log));
+        }
         Some(format!("{} stopped ({status}){reason}; see {}", self.config.node.id, self.log.display()))
     }
 }
@@ -287,7 +320,11 @@ async fn await_ready(processes: impl Iterator<Item = &Process>) {
         let Ok(mut node) = Connection::open(&format!("http://{}", process.config.node.listen_api), None).await else {
             continue;
         };
-        while node.send(Request::get("/ready"), Default::default(), 1 << 10).await.is_ok_and(|it| it.status() != 200) {
+        while node
+            .send(Request::get("/ready"), Default::default(), 1 << 10)
+            .await
+            .is_ok_and(|response| response.status() != 200)
+        {
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -305,8 +342,8 @@ fn prepare(file: &Path) -> Result<NodeConfig, Failure> {
     Ok(config)
 }
 
-fn format(file: &Path, backup: Option<&Path>) -> Result<(), Failure> {
-    let mut command = node(file)?;
+fn format_data_dir(file: &Path, backup: Option<&Path>) -> Result<(), Failure> {
+    let mut command = node_command(file)?;
     match backup {
         Some(backup) => command.arg("--restore").arg(backup),
         None => command.arg("--init"),
@@ -318,7 +355,7 @@ fn format(file: &Path, backup: Option<&Path>) -> Result<(), Failure> {
     Err(Failure::environment(format!("cannot format the data of {}: {}", file.display(), last_line(&output.stderr))))
 }
 
-fn node(file: &Path) -> Result<Command, Failure> {
+fn node_command(file: &Path) -> Result<Command, Failure> {
     let mut command = Command::new(std::env::current_exe().map_err(environment)?);
     command.args(["node", "--config"]).arg(file);
     Ok(command)

@@ -144,11 +144,14 @@ pub struct ClusterOptions {
 impl ClusterOptions {
     /// The plan for this cluster on the loopback address.
     pub fn plan(&self) -> Result<ClusterPlan, Failure> {
-        let (observers, latency) = (self.observers.unwrap_or(0), self.latency);
-        let (protocol, port) = (self.protocol.unwrap_or_default(), self.port.unwrap_or(ClusterPlan::default().port));
+        let observers = self.observers.unwrap_or(0);
+        let latency = self.latency;
+        let protocol = self.protocol.unwrap_or_default();
+        let port = self.port.unwrap_or(ClusterPlan::default().port);
         // Four nodes is the smallest cluster that tolerates one Byzantine node.
         let nodes = self.nodes.unwrap_or(if protocol.is_byzantine() { 4 } else { 3 });
-        let (cpu_milli, memory_mib) = (self.cpu_milli.unwrap_or(4_000), self.memory_mib.unwrap_or(4_096));
+        let cpu_milli = self.cpu_milli.unwrap_or(4_000);
+        let memory_mib = self.memory_mib.unwrap_or(4_096);
         let agents = self.federation.then_some(Capacity { cpu_milli, memory_mib });
         let plan = ClusterPlan {
             nodes,
@@ -173,14 +176,18 @@ impl ClusterOptions {
         let to_failure = |error| Failure::input(format!("{}: {error}", file.display()));
         backup::check_kind(&bytes, kind).map_err(to_failure)?;
         if let Some(saved) = GroupsBackup::decode(&bytes).map_err(to_failure)? {
-            let fits = saved.check_shape(self.shards, &Regions(self.regions.clone()));
-            fits.map_err(|problem| Failure::input(format!("{}: {problem}", file.display())))?;
+            saved
+                .check_shape(self.shards, &Regions(self.regions.clone()))
+                .map_err(|problem| Failure::input(format!("{}: {problem}", file.display())))?;
             eprintln!("{} contains {saved}", file.display());
         }
-        let trust = self.trust.as_deref().map(TrustAnchor::load).transpose();
-        let voters = (!self.voters.is_empty()).then(|| self.voters.clone());
-        let trust =
-            trust.map_err(|error| Failure::input(error.to_string()))?.map(|trust| TrustAnchor { voters, ..trust });
+
+        let mut trust = None;
+        if let Some(path) = self.trust.as_deref() {
+            let anchor = TrustAnchor::load(path).map_err(|error| Failure::input(error.to_string()))?;
+            let voters = if self.voters.is_empty() { None } else { Some(self.voters.clone()) };
+            trust = Some(TrustAnchor { voters, ..anchor });
+        }
         if let Some(VerifiedBackup { voters, signers }) = backup::verify(&bytes, trust.as_ref()).map_err(to_failure)? {
             let [voters, signers] =
                 [voters, signers].map(|nodes| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "));
@@ -196,12 +203,12 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         Command::Generate { dir, shape, host, hosts } => {
             let hosts = if hosts.is_empty() { vec![host.clone()] } else { hosts.clone() };
             let files = generate(dir, &ClusterPlan { hosts, ..shape.plan()? })?;
-            let starts: String = files.iter().map(|file| start(file, shape.backup.as_deref())).collect();
+            let commands: String = files.iter().map(|file| start_commands(file, shape.backup.as_deref())).collect();
             let credential =
                 if shape.protocol.is_some_and(ProtocolKind::is_byzantine) { ", admin.credential" } else { "" };
             let text = format!(
                 "Wrote {}. Keep ca.key, token.key{credential} and admin.token secret.\n\
-                 Copy each node's directory to its machine. Format its data directory once, then start it:\n{starts}",
+                 Copy each node's directory to its machine. Format its data directory once, then start it:\n{commands}",
                 dir.display()
             );
             let configs: Vec<_> = files.iter().map(|file| file.to_string_lossy()).collect();
@@ -237,8 +244,8 @@ pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, Failure>
 fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
     let NodeConfig { cluster, node, .. } =
         NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
-    let (node_dir, client) =
-        (file.parent().unwrap_or(file).display(), keys::client_file(dir, &cluster.regions, node.id));
+    let node_dir = file.parent().unwrap_or(file).display();
+    let client = keys::client_file(dir, &cluster.regions, node.id);
     let line = |command: &String| format!("  quorumscope {command} --client {}\n", client.display());
     let admission: String = advice::admission(cluster.kind(), node.id).iter().map(line).collect();
     if cluster.kind() == ClusterKind::Federation {
@@ -251,15 +258,15 @@ fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
             file = file.display()
         ));
     }
-    let start = start(file, None);
+    let start = start_commands(file, None);
     Ok(format!(
         "Wrote {node_dir}. Copy it to its machine, start the node, and add it to the cluster:\n{start}{admission}"
     ))
 }
 
-fn start(file: &Path, backup: Option<&Path>) -> String {
-    let first = backup.map_or("--init".into(), |backup| format!("--restore {}", backup.display()));
-    format!("  quorumscope node --config {0} {first} && quorumscope node --config {0}\n", file.display())
+fn start_commands(file: &Path, backup: Option<&Path>) -> String {
+    let init_option = backup.map_or("--init".into(), |backup| format!("--restore {}", backup.display()));
+    format!("  quorumscope node --config {0} {init_option} && quorumscope node --config {0}\n", file.display())
 }
 
 /// Converts a `KeysError` into a `Failure` with the appropriate exit code.

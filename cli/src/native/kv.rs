@@ -206,14 +206,16 @@ impl Target {
 
     fn config(&self) -> Result<ClientConfig, Failure> {
         let inherited = std::env::var_os("QUORUMSCOPE_CLIENT").filter(|path| !path.is_empty());
-        let file = self.client.clone().or(inherited.map(PathBuf::from)).map(ClientConfig::load).transpose();
-        let file = file.map_err(|error| Failure::input(error.to_string()))?.unwrap_or_default();
+        let file = match self.client.clone().or(inherited.map(PathBuf::from)) {
+            Some(path) => ClientConfig::load(path).map_err(|error| Failure::input(error.to_string()))?,
+            None => ClientConfig::default(),
+        };
         let config = ClientConfig {
             endpoints: if self.endpoint.is_empty() { file.endpoints } else { self.endpoint.clone() },
             token_file: self.token_file.clone().or(file.token_file),
             ca: self.cacert.clone().or(file.ca),
             // The file's credential may have more permissions than the token that was asked for.
-            credential_file: file.credential_file.filter(|_| self.token_file.is_none()),
+            credential_file: if self.token_file.is_some() { None } else { file.credential_file },
             trust: file.trust,
         };
         if config.endpoints.is_empty() {
@@ -251,10 +253,10 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     with_client(&config, arguments.target.timeout, async |client| {
         let mut client = client.with_one_off_writes();
         verification::warn_if_unverified(&config, &arguments.command);
-        let done = perform(&mut client, &arguments.command, arguments.format).await;
+        let result = perform(&mut client, &arguments.command, arguments.format).await;
         client.close().await;
         verification::report(&config, &client);
-        done
+        result
     })?;
     Ok(ExitCode::SUCCESS)
 }
@@ -263,7 +265,10 @@ async fn perform(client: &mut Client, command: &Command, format: Format) -> Resu
     let no_value = || Failure::with_code(NO_VALUE, "key not found");
     let output = match command {
         Command::Set { key, value, ttl, only, if_absent, show_revision } => {
-            let value = value.clone().map_or_else(standard_input, |value| Ok(value.into()))?;
+            let value = match value {
+                Some(value) => value.clone().into_bytes(),
+                None => standard_input()?,
+            };
             let condition = if *if_absent { Condition::Absent } else { only.condition() };
             let written = client.set_if(key, value, *ttl, condition).await?;
             let line = match (show_revision, written.revision) {
@@ -286,9 +291,9 @@ async fn perform(client: &mut Client, command: &Command, format: Format) -> Resu
         }
         Command::Delete { key, only } => {
             let written = client.delete_if(key, only.condition()).await?;
-            let what = if written.previous.is_some() { "deleted" } else { "already absent" };
+            let outcome = if written.previous.is_some() { "deleted" } else { "already absent" };
             let json = json!({ "key": key, "index": written.index, "deleted": written.previous.is_some() });
-            Output::new(json, format!("{what} at index {}", written.index))
+            Output::new(json, format!("{outcome} at index {}", written.index))
         }
         Command::Renew { key, ttl, if_revision } => {
             let condition = if_revision.map_or(Condition::Always, Condition::Revision);
@@ -330,16 +335,17 @@ async fn list(
     consistency: ReadConsistency,
     format: Format,
 ) -> Result<String, Failure> {
-    let (mut left, mut first) = (limit.map_or(u64::MAX, u64::from), None);
+    let mut remaining = limit.map_or(u64::MAX, u64::from);
+    let mut first_cursor = None;
     loop {
-        let limit = u32::try_from(left).unwrap_or(u32::MAX).min(MAX_PAGE_KEYS);
+        let limit = u32::try_from(remaining).unwrap_or(u32::MAX).min(MAX_PAGE_KEYS);
         let mut page = client.list(prefix, after.as_deref(), limit, consistency).await?;
-        let cursor = first.get_or_insert(page.cursor);
+        let cursor = first_cursor.get_or_insert(page.cursor);
         let text: String = page.entries.iter().map(|entry| format.render(lines::entry(entry))).collect();
-        let is_read = report::write(text.as_bytes())?;
-        left = left.saturating_sub(page.entries.len() as u64);
+        let is_stdout_open = report::write(text.as_bytes())?;
+        remaining = remaining.saturating_sub(page.entries.len() as u64);
         after = page.entries.pop().map(|entry| entry.key);
-        if !is_read || !page.more || left == 0 || after.is_none() {
+        if !is_stdout_open || !page.more || remaining == 0 || after.is_none() {
             return Ok(std::mem::take(cursor));
         }
     }
@@ -347,8 +353,8 @@ async fn list(
 
 fn standard_input() -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
-    let read = std::io::stdin().take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut bytes);
-    if read.map_err(|error| Failure::environment(format!("standard input: {error}")))? > MAX_VALUE_BYTES {
+    let length = std::io::stdin().take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut bytes);
+    if length.map_err(|error| Failure::environment(format!("standard input: {error}")))? > MAX_VALUE_BYTES {
         return Err(Failure::input(format!("the value exceeds the limit of {MAX_VALUE_BYTES} bytes")));
     }
     Ok(bytes)

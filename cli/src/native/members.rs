@@ -103,14 +103,15 @@ pub struct JoinOptions {
 
 /// Runs the command.
 pub fn run(command: &Command, format: Format) -> Result<ExitCode, Failure> {
-    let ask = |target: &Target, method, path, body: String| {
+    let send = |target: &Target, method, path, body: String| {
         target.with_client(async |mut client| Ok(client.request(method, path, body).await?))
     };
-    let named = |node: &NodeId| json!({ "node": node.to_string() }).to_string();
+    let node_body = |node: &NodeId| json!({ "node": node.to_string() }).to_string();
     let output = match command {
         Command::Status { target } => {
-            let response = ask(target, Method::GET, "/federation/status", String::new())?;
-            let text = match response["region"].as_str().filter(|_| !is_global(&response)) {
+            let response = send(target, Method::GET, "/federation/status", String::new())?;
+            let region = if is_global(&response) { None } else { response["region"].as_str() };
+            let text = match region {
                 None => status(&response),
                 // The JSON output is the regional status alone, so there is no need to query a gateway.
                 Some(_) if format.json => String::new(),
@@ -119,14 +120,14 @@ pub fn run(command: &Command, format: Format) -> Result<ExitCode, Failure> {
                 }
                 Some(region) => {
                     report::print(&format!("region {region}\n{}\n\n", status(&response)))?;
-                    status(&ask(target, Method::GET, "/federation/status?global=true", String::new())?)
+                    status(&send(target, Method::GET, "/federation/status?global=true", String::new())?)
                 }
             };
             Output::new(response, text)
         }
         Command::Invite { expires, no_host, target } => {
             let request = json!({ "expires_ms": expires.as_millis() as u64, "host": !no_host });
-            let response = ask(target, Method::POST, "/federation/invitations", request.to_string())?;
+            let response = send(target, Method::POST, "/federation/invitations", request.to_string())?;
             let invitation = text(&response["invitation"]);
             Output::new(response, invitation)
         }
@@ -140,11 +141,11 @@ pub fn run(command: &Command, format: Format) -> Result<ExitCode, Failure> {
             node_state(*node, "non-voter", format!("{node} is now a non-voter."))
         }
         Command::Leave { node, target } => {
-            ask(target, Method::POST, "/federation/leave", named(node))?;
+            send(target, Method::POST, "/federation/leave", node_body(node))?;
             node_state(*node, "leaving", format!("{node} is leaving. Its process exits once its agents have moved."))
         }
         Command::Quarantine { node, target } => {
-            ask(target, Method::POST, "/federation/quarantine", named(node))?;
+            send(target, Method::POST, "/federation/quarantine", node_body(node))?;
             let text = format!("{node} is quarantined. Its agents restart on other nodes when its lease expires.");
             node_state(*node, "quarantined", text)
         }
@@ -159,12 +160,13 @@ fn node_state(node: NodeId, state: &str, text: String) -> Output {
 
 /// Requests a promotion or demotion, and polls the status until the node's `vote` field equals `wanted`.
 fn change_vote(target: &Target, path: &str, node: NodeId, wanted: &str) -> Result<(), Failure> {
-    let (name, deadline) = (node.to_string(), Instant::now() + target.timeout);
+    let name = node.to_string();
+    let deadline = Instant::now() + target.timeout;
     target.with_client(async |mut client| {
         client.request(Method::POST, path, json!({ "node": name }).to_string()).await?;
         loop {
             let status = client.request(Method::GET, "/federation/status", String::new()).await?;
-            if items(&status["nodes"]).any(|it| it["node"] == name && it["vote"] == wanted) {
+            if items(&status["nodes"]).any(|member| member["node"] == name && member["vote"] == wanted) {
                 return Ok(());
             }
             if Instant::now() >= deadline {
@@ -182,14 +184,15 @@ fn join(join: &JoinOptions) -> Result<Output, Failure> {
         return Err(Failure::input(format!("{}: no such file; {fix}", join.config.display())));
     }
     let config = NodeConfig::load(&join.config).map_err(|error| Failure::input(error.to_string()))?;
-    let (node, cluster) = (config.node.id, &config.cluster);
-    let (Some(member), Some(usual)) = (cluster.member(node).filter(|own| own.role == Role::Joining), cluster.agents)
-    else {
+    let node = config.node.id;
+    let cluster = &config.cluster;
+    let joining_member = cluster.member(node).filter(|member| member.role == Role::Joining);
+    let (Some(member), Some(default_capacity)) = (joining_member, cluster.agents) else {
         return Err(Failure::input(format!("{} is not a new node of a federation; {fix}", join.config.display())));
     };
     let capacity = Capacity {
-        cpu_milli: join.cpu_milli.unwrap_or(usual.cpu_milli),
-        memory_mib: join.memory_mib.unwrap_or(usual.memory_mib),
+        cpu_milli: join.cpu_milli.unwrap_or(default_capacity.cpu_milli),
+        memory_mib: join.memory_mib.unwrap_or(default_capacity.memory_mib),
     };
     let permissions = Permissions { host: !join.no_host, invite: false };
     let request = json!({ "application": invitation(&join.invitation)?.join_request(member, capacity, permissions) });
@@ -221,7 +224,7 @@ fn is_global(status: &Value) -> bool {
 fn status(status: &Value) -> String {
     let row = |node: &Value| {
         let groups = ["cluster", "data", "programs"].into_iter();
-        let leads: Value = groups.filter(|group| status["leaders"][group] == node["node"]).collect();
+        let led_groups: Value = groups.filter(|group| status["leaders"][group] == node["node"]).collect();
         let free = |resource: &str| format!("{}/{}", node["free"][resource], node["capacity"][resource]);
         let [name, zone, health, agents, copies] =
             ["node", "zone", "health", "agents", "copies"].map(|key| text(&node[key]));
@@ -230,17 +233,15 @@ fn status(status: &Value) -> String {
             Some("none") | None => "no",
             Some(changing) => changing,
         };
-        [name, zone, votes.into(), health, agents, copies, free("cpu_milli"), free("memory_mib"), text(&leads)]
+        [name, zone, votes.into(), health, agents, copies, free("cpu_milli"), free("memory_mib"), text(&led_groups)]
     };
     let (node, zone) = if is_global(status) { ("GATEWAY", "REGION") } else { ("NODE", "ZONE") };
     let head = [node, zone, "VOTES", "HEALTH", "AGENTS", "COPIES", "FREE-CPU", "FREE-MIB", "LEADS"];
-    let warning = match status["leaders"]["cluster"].is_null() {
-        true => format!(
-            "\n{} has no known leader, so this status may be stale. Start a majority of the voters.",
-            text(&status["node"])
-        ),
-        false => String::new(),
-    };
+    let mut warning = String::new();
+    if status["leaders"]["cluster"].is_null() {
+        let node = text(&status["node"]);
+        warning = format!("\n{node} has no known leader, so this status may be stale. Start a majority of the voters.");
+    }
     format!(
         "{}agents: {}, pending: {}{warning}",
         table(head, items(&status["nodes"]).map(row)),

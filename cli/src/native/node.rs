@@ -44,18 +44,19 @@ pub struct Arguments {
 
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let config = NodeConfig::load(&arguments.config).map_err(|error| Failure::input(error.to_string()))?;
-    let (node, data) = (config.node.id, config.node.data.clone());
-    let failed = |error| failure(&config, &error);
+    let node = config.node.id;
+    let data = config.node.data.clone();
+    let to_failure = |error| failure(&config, &error);
     if arguments.init {
         let init = if has_groups(&config) { GroupDaemon::init } else { Daemon::init };
-        init(&config).map_err(failed)?;
+        init(&config).map_err(to_failure)?;
         println!("formatted {} for {node}", data.display());
     } else if let Some(file) = &arguments.restore {
         let backup = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
         let restore = if has_groups(&config) { GroupDaemon::restore } else { Daemon::restore };
         restore(&config, &backup).map_err(|error| match error {
             NodeError::Input(problem) => Failure::input(format!("{}: {problem}", file.display())),
-            other => failed(other),
+            other => to_failure(other),
         })?;
         println!("restored {} into {} for {node}", file.display(), data.display());
     } else if let Some(file) = &arguments.retire {
@@ -76,18 +77,18 @@ fn has_groups(config: &NodeConfig) -> bool {
 ///
 /// The first signal starts a graceful shutdown. A second one exits immediately, in case the disk hangs.
 async fn serve(config: NodeConfig) -> Result<(), Failure> {
-    let own = config.clone();
-    let stopped = |fact: String| Failure::environment(format!("the node stopped: {fact}"));
+    let startup_config = config.clone();
+    let stopped = |reason: String| Failure::environment(format!("the node stopped: {reason}"));
     let mut stop = std::pin::pin!(shutdown_signal());
     if has_groups(&config) {
         let mut daemon = tokio::select! {
             biased;
             () = &mut stop => return Ok(()),
-            started = GroupDaemon::start(config) => started.map_err(|error| failure(&own, &error))?,
+            started = GroupDaemon::start(config) => started.map_err(|error| failure(&startup_config, &error))?,
         };
         tokio::select! {
             () = stop => {}
-            fact = daemon.failure() => return Err(stopped(fact)),
+            reason = daemon.failure() => return Err(stopped(reason)),
         }
         tokio::select! { () = daemon.stop() => {}, () = shutdown_signal() => {} }
         return Ok(());
@@ -95,11 +96,11 @@ async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let mut daemon = tokio::select! {
         biased;
         () = &mut stop => return Ok(()),
-        started = Daemon::start(config) => started.map_err(|error| failure(&own, &error))?,
+        started = Daemon::start(config) => started.map_err(|error| failure(&startup_config, &error))?,
     };
     tokio::select! {
         () = stop => {}
-        fact = daemon.failure() => return Err(stopped(fact)),
+        reason = daemon.failure() => return Err(stopped(reason)),
     }
     tokio::select! { () = daemon.stop() => {}, () = shutdown_signal() => {} }
     Ok(())

@@ -24,7 +24,8 @@ pub fn check_ports(plan: &ClusterPlan) -> Result<(), Failure> {
 pub fn check_options(shape: &ClusterOptions, dir: &Path, files: &[PathBuf]) -> Result<(), Failure> {
     let Some(file) = files.first() else { return Ok(()) };
     let config = NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
-    let (cluster, regions) = (&config.cluster, &config.cluster.regions);
+    let cluster = &config.cluster;
+    let regions = &config.cluster.regions;
     let mut founders = Vec::from_iter(cluster.members.iter().chain(&cluster.others));
     founders.retain(|member| member.role != Role::Joining && !regions.is_gateway(member.id));
     founders.sort_by_key(|member| member.id);
@@ -44,10 +45,16 @@ pub fn check_options(shape: &ClusterOptions, dir: &Path, files: &[PathBuf]) -> R
         ("--shards", shape.shards.is_none() || shape.shards == cluster.shards),
         ("--federation", !shape.federation || cluster.agents.is_some()),
         ("--regions", shape.regions.is_empty() || shape.regions == regions.0),
-        ("--cpu-milli", shape.cpu_milli.is_none() || shape.cpu_milli == cluster.agents.map(|it| it.cpu_milli)),
-        ("--memory-mib", shape.memory_mib.is_none() || shape.memory_mib == cluster.agents.map(|it| it.memory_mib)),
+        (
+            "--cpu-milli",
+            shape.cpu_milli.is_none() || shape.cpu_milli == cluster.agents.map(|capacity| capacity.cpu_milli),
+        ),
+        (
+            "--memory-mib",
+            shape.memory_mib.is_none() || shape.memory_mib == cluster.agents.map(|capacity| capacity.memory_mib),
+        ),
     ];
-    let Some((option, _)) = options.into_iter().find(|(_, fits)| !fits) else { return Ok(()) };
+    let Some((option, _)) = options.into_iter().find(|(_, matches)| !matches) else { return Ok(()) };
     let fix = "remove the option, or choose a new --dir";
     Err(Failure::input(format!("{} already contains a cluster, which {option} cannot change; {fix}", dir.display())))
 }

@@ -6,21 +6,26 @@ use quorumscope_server::api::client::Client;
 use quorumscope_server::config::{ClientConfig, NodeConfig, Role};
 use serde_json::Value;
 
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The member lists in a status response, each with the role of its nodes.
 const LISTS: [(&str, &str); 3] = [("voters", "voter"), ("learners", "learner"), ("observers", "observer")];
 
 /// The role of `node` according to `status`, if it is a member.
 pub fn member(status: &Value, node: &Value) -> Option<&'static str> {
-    LISTS.iter().find(|(list, _)| status[list].as_array().is_some_and(|all| all.contains(node))).map(|(_, role)| *role)
+    for (list, role) in LISTS {
+        if status[list].as_array().is_some_and(|nodes| nodes.contains(node)) {
+            return Some(role);
+        }
+    }
+    None
 }
 
 /// Returns the role of a non-member, based on its own status. A federation's hosts need not be members.
-pub fn non_member(own: &Value) -> &'static str {
-    match own["applied"].as_u64() {
+pub fn non_member(status: &Value) -> &'static str {
+    match status["applied"].as_u64() {
         None => "host",
-        Some(0) if member(own, &own["node"]).is_none() => "joining",
+        Some(0) if member(status, &status["node"]).is_none() => "joining",
         Some(_) => "removed",
     }
 }
@@ -29,19 +34,20 @@ pub fn non_member(own: &Value) -> &'static str {
 pub async fn current(config: &NodeConfig) -> Option<&'static str> {
     let endpoints = config.cluster.members.iter().map(|member| member.api.clone()).collect();
     let target = ClientConfig { endpoints, ca: Some(config.federation.tls.ca.clone()), ..ClientConfig::default() };
-    let (client, own) = (Client::new(&target, Duration::MAX).ok()?, config.cluster.member(config.node.id)?);
+    let client = Client::new(&target, Duration::MAX).ok()?;
+    let local_member = config.cluster.member(config.node.id)?;
     loop {
         for endpoint in client.endpoints() {
             let Ok(status) = client.status_of(endpoint).await else { continue };
             if status["caught_up"] != true || !status["leader"].is_string() {
                 continue;
             }
-            return match member(&status, &own.id.to_string().into()) {
+            return match member(&status, &local_member.id.to_string().into()) {
                 None if config.cluster.agents.is_some() => Some(Role::Observer.name()),
-                None => client.status_of(&own.api).await.ok().as_ref().map(non_member),
+                None => client.status_of(&local_member.api).await.ok().as_ref().map(non_member),
                 role => role,
             };
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -24,12 +24,12 @@ const MAX_ATTEMPTS: u32 = 3;
 ///
 /// The client's next request starts at the first voter that has responded, so it waits for no hung node again.
 pub async fn status(client: &mut Client) -> Option<Value> {
-    let mut all = statuses_with_epoch(client).await;
-    all.retain(|(_, status)| has_vote(status, status["node"].as_str().unwrap_or_default()));
-    all.sort_by_key(|(position, status)| (std::cmp::Reverse(status["epoch"].as_u64()), *position));
-    let byzantine = quorum::max_faulty(all.len() as u32);
-    let (_, status) = all.get(byzantine as usize)?;
-    let first = all.iter().map(|(position, _)| *position).min()?;
+    let mut statuses = statuses_with_epoch(client).await;
+    statuses.retain(|(_, status)| has_vote(status, status["node"].as_str().unwrap_or_default()));
+    statuses.sort_by_key(|(position, status)| (std::cmp::Reverse(status["epoch"].as_u64()), *position));
+    let max_faulty = quorum::max_faulty(statuses.len() as u32);
+    let (_, status) = statuses.get(max_faulty as usize)?;
+    let first = statuses.iter().map(|(position, _)| *position).min()?;
     let endpoint = client.endpoints()[first].clone();
     client.set_target(&endpoint);
     Some(status.clone())
@@ -39,17 +39,17 @@ pub async fn status(client: &mut Client) -> Option<Value> {
 async fn statuses_with_epoch(client: &Client) -> Vec<(usize, Value)> {
     let query = async |position: usize| (position, client.status_of(&client.endpoints()[position]).await);
     let mut responses: FuturesUnordered<_> = (0..client.endpoints().len()).map(query).collect();
-    let mut all = Vec::new();
+    let mut statuses = Vec::new();
     while let Some((position, response)) = responses.next().await {
         let Ok(status) = response else { continue };
-        let is_byzantine = !all.is_empty() || client.trusted_voters().is_some();
+        let is_byzantine = !statuses.is_empty() || client.trusted_voters().is_some();
         if status["epoch"].is_u64() {
-            all.push((position, status));
+            statuses.push((position, status));
         } else if !is_byzantine && matches!(status["protocol"].as_str(), Some("raft" | "paxos")) {
             break;
         }
     }
-    all
+    statuses
 }
 
 /// Whether `status` lists `node` as a voter.
@@ -60,27 +60,34 @@ pub fn has_vote(status: &Value, node: &str) -> bool {
 /// Signs and submits a membership change with the key in `key_file`, and returns the new membership.
 pub async fn change(
     client: &mut Client,
-    mut now: Value,
-    (add, remove): (Option<NodeId>, Option<NodeId>),
+    mut current_status: Value,
+    add: Option<NodeId>,
+    remove: Option<NodeId>,
     key_file: &Path,
 ) -> Result<Value, Failure> {
     let key = SecretKey::read(key_file).map_err(|error| {
         Failure::input(format!("{error}; a BFT membership change requires the cluster's ca.key; pass it with --ca-key"))
     })?;
-    let mut attempts = 1..MAX_ATTEMPTS;
+    let mut attempt = 1;
     loop {
-        let cluster = now["cluster"].as_str().and_then(|id| u64::from_str_radix(id, 16).ok()).unwrap_or_default();
-        let (add, remove) = (add.into_iter().collect(), remove.into_iter().collect());
-        let change =
-            VoterChange { add, remove, epoch: now["epoch"].as_u64().unwrap_or_default(), number: unix_now_us() };
-        match client.post("/raft/members", &change.signed(cluster, &key)).await {
-            Err(ClientError::Rejected { status: 409, .. })
-                if attempts.next().is_some()
-                    && let Some(later) = status(client).await.filter(|later| later["epoch"] != now["epoch"]) =>
-            {
-                now = later;
-            }
-            response => return Ok(response?),
+        let cluster =
+            current_status["cluster"].as_str().and_then(|id| u64::from_str_radix(id, 16).ok()).unwrap_or_default();
+        let change = VoterChange {
+            add: add.into_iter().collect(),
+            remove: remove.into_iter().collect(),
+            epoch: current_status["epoch"].as_u64().unwrap_or_default(),
+            number: unix_now_us(),
+        };
+        let response = client.post("/raft/members", &change.signed(cluster, &key)).await;
+
+        let is_conflict = matches!(response, Err(ClientError::Rejected { status: 409, .. }));
+        if !is_conflict || attempt >= MAX_ATTEMPTS {
+            return Ok(response?);
         }
+        match status(client).await {
+            Some(new_status) if new_status["epoch"] != current_status["epoch"] => current_status = new_status,
+            _ => return Ok(response?),
+        }
+        attempt += 1;
     }
 }

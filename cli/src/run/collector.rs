@@ -58,7 +58,7 @@ impl Collector {
 impl TraceWriter {
     /// Prepares a trace. `path` stays untouched until [`Self::finish`].
     pub fn new(path: &Path) -> Result<Self, Failure> {
-        let is_special = fs::symlink_metadata(path).is_ok_and(|found| !found.is_file());
+        let is_special = fs::symlink_metadata(path).is_ok_and(|metadata| !metadata.is_file());
         // The system's temporary directory may be in memory.
         let file = if is_special { tempfile::tempfile() } else { tempfile::tempfile_in(path.with_file_name(".")) };
         let file = file.map_err(|error| buffering_failure(path, is_special, &error))?;

@@ -142,7 +142,8 @@ impl From<VoterEvent> for VotersReport {
 
 impl From<&ExpectationResult> for ExpectationReport {
     fn from(result: &ExpectationResult) -> Self {
-        let (held, undecided) = (result.held == Some(true), result.is_undecided());
+        let held = result.held == Some(true);
+        let undecided = result.is_undecided();
         let detail = if result.settled.is_some() { &result.detail } else { NOT_EVALUATED };
         Self {
             text: result.text.clone(),
@@ -171,13 +172,13 @@ pub fn read_text(path: &Path) -> Result<String, Failure> {
     Ok(text)
 }
 
-/// Runs the simulation up to `until`, processing at most `most` events. The limit is checked after each event, because
-/// with zero latency any number of events can share one timestamp. Calls `after_step` after each event.
+/// Runs the simulation up to `until`, processing at most `max_events` events. The limit is checked after each event,
+/// because with zero latency any number of events can share one timestamp. Calls `after_step` after each event.
 ///
 /// # Errors
-/// Fails if the run exceeds `most` events, or if `after_step` fails.
+/// Fails if the run exceeds `max_events` events, or if `after_step` fails.
 pub fn run_within(
-    most: u64,
+    max_events: u64,
     run: &mut Run,
     until: Time,
     file: &str,
@@ -186,10 +187,11 @@ pub fn run_within(
     while run.next_at().is_some_and(|at| at <= until) {
         run.step();
         after_step(run)?;
-        if run.simulation().events() > most {
-            let (now, end) = (report::millis(run.simulation().now()), report::millis(run.until()));
+        if run.simulation().events() > max_events {
+            let now = report::millis(run.simulation().now());
+            let end = report::millis(run.until());
             return Err(Failure::input(format!(
-                "{file}: the run exceeded the limit of {most} events after {now} of {end} ms: \
+                "{file}: the run exceeded the limit of {max_events} events after {now} of {end} ms: \
                  use longer timers, fewer clients, or an earlier \"until\""
             )));
         }
@@ -210,7 +212,7 @@ fn run_monitored(run: &mut Run, file: &str, collector: &mut Collector) -> Result
     collector.collect(run)?;
     // The liveness check assumes that the faults end and requests follow. Only generated runs guarantee that.
     if progress.unchecked.is_some() {
-        progress.violations.retain(|found| property::RECOVERY.contains(&found.property.as_str()));
+        progress.violations.retain(|violation| property::RECOVERY.contains(&violation.property.as_str()));
     }
     Ok(progress)
 }
@@ -240,10 +242,10 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let expects_violation = original.expect.iter().flat_map(|expect| &expect.facts).any(is_violation);
     let expects_live = scenario.expect.iter().flat_map(|expect| &expect.facts).any(|fact| *fact == Fact::Live);
     let requires_progress = expects_live || run.expectations().is_empty();
-    let failed = run.error().is_some()
-        || run.expectations().iter().any(|result| result.held == Some(false))
-        || !violations.is_empty() && !expects_violation
-        || !progress.violations.is_empty() && requires_progress;
+    let has_failed_expectation = run.expectations().iter().any(|result| result.held == Some(false));
+    let has_unexpected_violation = !violations.is_empty() && !expects_violation;
+    let lacks_progress = !progress.violations.is_empty() && requires_progress;
+    let failed = run.error().is_some() || has_failed_expectation || has_unexpected_violation || lacks_progress;
     let undecided = undecided || run.expectations().iter().any(ExpectationResult::is_undecided);
     let voters = voters::changes(&collector.voters);
     let responses = responses(&collector.responses, scenario.protocol);
@@ -302,9 +304,11 @@ fn notable_events(
 
 /// Returns a link by name, if `scenario` is an unchanged built-in one.
 fn short_link(scenario: &Scenario, page: &str) -> Option<String> {
-    let built = scenarios::by_name(&scenario.name)?;
-    let is_unchanged = Scenario::from_toml(built.toml).as_ref() == Ok(scenario);
-    is_unchanged.then(|| format!("{}#scenario={}", page.trim_end_matches('#'), built.id))
+    let built_in = scenarios::by_name(&scenario.name)?;
+    if Scenario::from_toml(built_in.toml).as_ref() != Ok(scenario) {
+        return None;
+    }
+    Some(format!("{}#scenario={}", page.trim_end_matches('#'), built_in.id))
 }
 
 fn is_violation(fact: &Fact) -> bool {
@@ -334,7 +338,7 @@ fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, p
         expectations.push((&ExpectationResult::of_error(error, simulation.now())).into());
     }
     let scenario = run.scenario();
-    let cursor = violations.first().map_or(Time(0), |found| found.at);
+    let cursor = violations.first().map_or(Time(0), |violation| violation.at);
     Report {
         name: scenario.name.clone(),
         failed: false,

@@ -53,9 +53,15 @@ impl Overrides {
     /// Returns the command that repeats the run of `file`.
     pub fn command(&self, file: &str) -> String {
         let mut command = format!("quorumscope run {}", shlex::try_quote(file).unwrap_or(file.into()));
-        command.extend(self.protocol.map(|protocol| format!(" --protocol {}", protocol.name())));
-        command.extend(self.nodes.map(|nodes| format!(" --nodes {nodes}")));
-        command.extend(self.seed.map(|seed| format!(" --seed {seed}")));
+        if let Some(protocol) = self.protocol {
+            command += &format!(" --protocol {}", protocol.name());
+        }
+        if let Some(nodes) = self.nodes {
+            command += &format!(" --nodes {nodes}");
+        }
+        if let Some(seed) = self.seed {
+            command += &format!(" --seed {seed}");
+        }
         command
     }
 }

@@ -47,18 +47,37 @@ impl Drop for Scratch {
 ///
 /// Other directories stay relative. An argument such as `--data-dir data` must not make the nodes share their state.
 pub fn resolve_paths(command: &[String]) -> Vec<String> {
-    let absolute = |word: &str| path::absolute(word).map_or_else(|_| word.to_owned(), |it| it.display().to_string());
-    let resolve = |(index, word): (usize, &String)| match word.split_once('=') {
-        _ if index == 0 && word.contains('/') => absolute(word),
-        _ if index == 0 => word.clone(),
-        _ if SEARCH_PATH_OPTIONS.contains(&command[index - 1].as_str()) => {
-            word.split(':').map(absolute).collect::<Vec<_>>().join(":")
+    let mut resolved = Vec::new();
+    for (index, word) in command.iter().enumerate() {
+        if index > 0 {
+            resolved.push(resolve_argument(&command[index - 1], word));
+        } else if word.contains('/') {
+            resolved.push(absolute(word));
+        } else {
+            resolved.push(word.clone());
         }
-        _ if Path::new(word).is_file() => absolute(word),
+    }
+    resolved
+}
+
+fn resolve_argument(previous: &str, argument: &str) -> String {
+    if SEARCH_PATH_OPTIONS.contains(&previous) {
+        return argument.split(':').map(absolute).collect::<Vec<_>>().join(":");
+    }
+    if Path::new(argument).is_file() {
+        return absolute(argument);
+    }
+    match argument.split_once('=') {
         Some((option, value)) if Path::new(value).is_file() => format!("{option}={}", absolute(value)),
-        _ => word.clone(),
-    };
-    command.iter().enumerate().map(resolve).collect()
+        _ => argument.to_owned(),
+    }
+}
+
+fn absolute(word: &str) -> String {
+    match path::absolute(word) {
+        Ok(path) => path.display().to_string(),
+        Err(_) => word.to_owned(),
+    }
 }
 
 /// Returns the files that `resolve_paths` makes all nodes share, with their modification times.

@@ -139,8 +139,8 @@ impl Arguments {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let file = arguments.scenario.as_deref().map(|path| read_toml(path, Scenario::from_toml)).transpose()?;
     let fields = arguments.fields.as_deref().map(|path| read_toml(path, FieldMap::from_toml)).transpose()?;
-    let alone = file.as_ref().map(|file| file.seed).or(arguments.seed);
-    let seeds = alone.map_or(arguments.seeds.clone(), |seed| seed..seed + 1);
+    let single_seed = file.as_ref().map(|file| file.seed).or(arguments.seed);
+    let seeds = single_seed.map_or(arguments.seeds.clone(), |seed| seed..seed + 1);
     let runner = Runner::new(arguments, fields.unwrap_or_default())?;
     let run_seed = |seed| match &file {
         Some(file) => runner.run(file, FaultSource::Replay),
@@ -149,22 +149,24 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         }
     };
     let jobs = parallel::threads(arguments.jobs);
-    let swept = sweep::sweep(&runner, seeds, jobs, arguments.keep_going, &run_seed)?;
-    let mut report = Report::new(&swept, runner.is_virtual());
-    if let Some(checked) = &swept.reported {
+    let sweep_result = sweep::sweep(&runner, seeds, jobs, arguments.keep_going, &run_seed)?;
+    let mut report = Report::new(&sweep_result, runner.is_virtual());
+    if let Some(checked) = &sweep_result.reported {
         let seed = checked.run.scenario.seed;
         let name = if file.is_some() { "scenario".into() } else { format!("seed-{seed}") };
         // Print the failure first, so that the user sees it during shrinking and even if writing a file fails.
-        if let Some(finding) = checked.verdict.failure.as_ref().filter(|_| !arguments.json) {
+        if !arguments.json
+            && let Some(finding) = &checked.verdict.failure
+        {
             crate::report::print(&finding.to_string())?;
         }
         let journal = write(arguments, &format!("{name}.jsonl"), &checked.run.journal.to_string())?;
         if let Some(finding) = &checked.verdict.failure {
             runner.pin_thread(0);
             let repeats = runner.is_virtual() && run_seed(seed)?.run.digest() == checked.run.digest();
-            let shrinks = repeats && arguments.shrink_timeout() > TimeDelta(0);
+            let should_shrink = repeats && arguments.shrink_timeout() > TimeDelta(0);
             let mut shrunk = None;
-            if shrinks && let Some(scenario) = shrink::shrink(arguments, &runner, &checked.run, finding) {
+            if should_shrink && let Some(scenario) = shrink::shrink(arguments, &runner, &checked.run, finding) {
                 let file = write(arguments, &format!("{name}.toml"), &scenario.to_toml())?;
                 shrunk = Some(ShrinkReport::new(&scenario, &file, command(arguments, Some(&file), seed)));
             }
@@ -173,8 +175,13 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         }
         report.journal = Some(journal.display().to_string());
     }
-    if arguments.json { crate::report::print_json(&report) } else { crate::report::print(&report.to_text()) }?;
-    Ok(crate::report::exit_code(swept.seeds_failed > 0, swept.seeds_undecided > 0))
+
+    if arguments.json {
+        crate::report::print_json(&report)?;
+    } else {
+        crate::report::print(&report.to_text())?;
+    }
+    Ok(crate::report::exit_code(sweep_result.seeds_failed > 0, sweep_result.seeds_undecided > 0))
 }
 
 fn read_toml<T>(path: &Path, parse: fn(&str) -> Result<T, ScenarioError>) -> Result<T, Failure> {
@@ -183,8 +190,9 @@ fn read_toml<T>(path: &Path, parse: fn(&str) -> Result<T, ScenarioError>) -> Res
 
 fn write(arguments: &Arguments, name: &str, text: &str) -> Result<PathBuf, Failure> {
     let path = arguments.out_dir.join(name);
-    let written = fs::create_dir_all(&arguments.out_dir).and_then(|()| fs::write(&path, text));
-    written.map_err(|error| Failure::writing(&path, &error))?;
+    fs::create_dir_all(&arguments.out_dir)
+        .and_then(|()| fs::write(&path, text))
+        .map_err(|error| Failure::writing(&path, &error))?;
     Ok(path)
 }
 
@@ -203,9 +211,15 @@ fn command(arguments: &Arguments, scenario: Option<&Path>, seed: u64) -> String 
         }
         options.push(format!("--seed {seed}"));
     }
-    options.extend(arguments.fields.as_deref().map(|file| format!("--fields {}", path(file))));
-    options.extend(arguments.max_messages.map(|limit| format!("--max-messages {limit}")));
-    options.extend(arguments.real_time.then(|| "--real-time".into()));
+    if let Some(file) = &arguments.fields {
+        options.push(format!("--fields {}", path(file)));
+    }
+    if let Some(limit) = arguments.max_messages {
+        options.push(format!("--max-messages {limit}"));
+    }
+    if arguments.real_time {
+        options.push("--real-time".into());
+    }
     let program: Vec<_> = arguments.command.iter().map(|word| report::quoted(word)).collect();
     format!("quorumscope test {} -- {}", options.join(" "), program.join(" "))
 }

@@ -18,8 +18,9 @@ const POLL_INTERVAL: TimeDelta = TimeDelta::from_millis(1);
 /// How long to wait for remaining output after a node has exited or its stdin was closed.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The buffer limit per output stream: (number of chunks, bytes per chunk). When it is full, the node's writes block.
-const CHUNKS: (usize, usize) = (64, 64 << 10);
+/// The number of chunks that each output stream buffers. When the buffer is full, the node's writes block.
+const MAX_CHUNKS: usize = 64;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// A shell script that leads the node's process group and kills the group when its stdin closes. The node therefore
 /// dies with this command, even after SIGKILL. SIGHUP is ignored because the kernel sends it, with SIGCONT, to a
@@ -39,28 +40,27 @@ pub struct RealTimeNode {
 
 impl RealTimeNode {
     /// Starts the program in `dir`.
-    pub fn start(command: &[String], dir: &Path, began: Instant) -> io::Result<Self> {
+    pub fn start(command: &[String], dir: &Path, started: Instant) -> io::Result<Self> {
         let (program, arguments) = command.split_first().ok_or(io::ErrorKind::NotFound)?;
-        let mut keeper = Command::new("/bin/sh");
-        keeper.args(["-c", REAPER_SCRIPT]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        let keeper = keeper.process_group(0).spawn()?;
+        let mut reaper = Command::new("/bin/sh");
+        reaper.args(["-c", REAPER_SCRIPT]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        let reaper = reaper.process_group(0).spawn()?;
         let mut node = Command::new(program);
-        node.args(arguments).current_dir(dir).env("PWD", dir).process_group(keeper.id().cast_signed());
+        node.args(arguments).current_dir(dir).env("PWD", dir).process_group(reaper.id().cast_signed());
         let mut node = node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let (Some(mut pipe), Some(stdout), Some(stderr)) = (node.stdin.take(), node.stdout.take(), node.stderr.take())
         else {
             return Err(io::Error::other("the node has no pipes"));
         };
         let (stdin, lines) = mpsc::channel::<String>();
-        thread::Builder::new().spawn(move || lines.iter().try_for_each(|line| pipe.write_all(line.as_bytes())))?;
-        Ok(Self {
-            reaper: keeper,
-            node,
-            started: began,
-            stdin: Some(stdin),
-            stdout: chunks(stdout)?,
-            stderr: chunks(stderr)?,
-        })
+        thread::Builder::new().spawn(move || {
+            for line in lines {
+                if pipe.write_all(line.as_bytes()).is_err() {
+                    return;
+                }
+            }
+        })?;
+        Ok(Self { reaper, node, started, stdin: Some(stdin), stdout: chunks(stdout)?, stderr: chunks(stderr)? })
     }
 
     fn signal(&self, signal: Signal) {
@@ -83,7 +83,7 @@ impl NodeUnderTest for RealTimeNode {
         });
         let timeout = if failure.is_some() || self.stdin.is_none() { DRAIN_TIMEOUT } else { Duration::ZERO };
         let take = |stream: &Receiver<Vec<u8>>| {
-            std::iter::from_fn(|| stream.recv_timeout(timeout).ok()).take(CHUNKS.0).collect::<Vec<_>>().concat()
+            std::iter::from_fn(|| stream.recv_timeout(timeout).ok()).take(MAX_CHUNKS).collect::<Vec<_>>().concat()
         };
         Output {
             stdout: take(&self.stdout),
@@ -103,18 +103,22 @@ impl Drop for RealTimeNode {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
         // Also kill the node directly, in case it left its process group.
-        let _ = (self.node.kill(), self.node.wait(), self.reaper.wait());
+        let _ = self.node.kill();
+        let _ = self.node.wait();
+        let _ = self.reaper.wait();
     }
 }
 
 /// Spawns a thread that reads `pipe` in chunks.
 fn chunks(mut pipe: impl Read + Send + 'static) -> io::Result<Receiver<Vec<u8>>> {
-    let (sender, receiver) = mpsc::sync_channel(CHUNKS.0);
+    let (sender, receiver) = mpsc::sync_channel(MAX_CHUNKS);
     thread::Builder::new().spawn(move || {
-        let mut buffer = vec![0; CHUNKS.1];
-        while let Ok(length @ 1..) = pipe.read(&mut buffer)
-            && sender.send(buffer[..length].to_vec()).is_ok()
-        {}
+        let mut buffer = vec![0; CHUNK_BYTES];
+        while let Ok(length @ 1..) = pipe.read(&mut buffer) {
+            if sender.send(buffer[..length].to_vec()).is_err() {
+                return;
+            }
+        }
     })?;
     Ok(receiver)
 }

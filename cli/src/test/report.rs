@@ -81,29 +81,41 @@ struct Size {
 }
 
 impl Report {
-    pub fn new(swept: &SweepResult, is_virtual: bool) -> Self {
-        let reported = swept.reported.as_ref();
-        let undecided = reported.and_then(|it| Some((it.run.scenario.seed, it.verdict.undecided.as_ref()?)));
-        let check_report =
-            |it: &Coverage| CheckReport { check: it.check, compared: it.compared, detail: it.describe() };
+    pub fn new(sweep: &SweepResult, is_virtual: bool) -> Self {
+        let reported = sweep.reported.as_ref();
+        let undecided =
+            reported.and_then(|checked| Some((checked.run.scenario.seed, checked.verdict.undecided.as_ref()?)));
+        let check_report = |coverage: &Coverage| CheckReport {
+            check: coverage.check,
+            compared: coverage.compared,
+            detail: coverage.describe(),
+        };
         Self {
             time: if is_virtual { "virtual" } else { "real" },
-            runs: swept.runs,
-            seeds_failed: swept.seeds_failed,
-            seeds_undecided: swept.seeds_undecided,
+            runs: sweep.runs,
+            seeds_failed: sweep.seeds_failed,
+            seeds_undecided: sweep.seeds_undecided,
             undecided: undecided.map(|(seed, reason)| format!("Seed {seed}: {reason}")),
-            nodes: swept.cluster_sizes.iter().copied().collect(),
-            checks: swept.coverage.iter().filter(|it| it.compared > 0).map(|it| it.check).collect(),
-            coverage: swept.coverage.iter().map(check_report).collect(),
-            requests: swept.requests,
-            requests_served: swept.served,
-            cas_requests: swept.cas_requests,
-            cas_succeeded: swept.cas_succeeded,
-            seeds_with_traceback: swept.seeds_with_traceback,
-            traceback: swept.traceback.clone(),
-            failed_at_start: reported.is_some_and(|it| symptoms::failed_at_start(&it.run.journal)),
-            simulated_ms: millis(swept.simulated),
-            digest: reported.filter(|_| is_virtual).map(|kept| kept.run.digest().to_string()),
+            nodes: sweep.cluster_sizes.iter().copied().collect(),
+            checks: sweep
+                .coverage
+                .iter()
+                .filter(|coverage| coverage.compared > 0)
+                .map(|coverage| coverage.check)
+                .collect(),
+            coverage: sweep.coverage.iter().map(check_report).collect(),
+            requests: sweep.requests,
+            requests_served: sweep.served,
+            cas_requests: sweep.cas_requests,
+            cas_succeeded: sweep.cas_succeeded,
+            seeds_with_traceback: sweep.seeds_with_traceback,
+            traceback: sweep.traceback.clone(),
+            failed_at_start: reported.is_some_and(|checked| symptoms::failed_at_start(&checked.run.journal)),
+            simulated_ms: millis(sweep.simulated),
+            digest: match reported {
+                Some(checked) if is_virtual => Some(checked.run.digest().to_string()),
+                _ => None,
+            },
             journal: None,
             first_failure: None,
         }
@@ -114,12 +126,20 @@ impl Report {
         if self.first_failure.is_none() {
             lines.extend(self.coverage_table());
         }
-        lines.extend(self.quoted_traceback());
-        lines.extend(self.first_failure.iter().map(|failed| self.repetition(failed)));
-        lines.extend(self.journal.iter().map(|file| format!("to see:  quorumscope analyze {} --web", quoted(file))));
-        if let Some(failed) = &self.first_failure {
-            lines.extend(failed.shrunk.iter().map(|shrunk| format!("shrunk:  {}", shrunk.command)));
-            lines.push(format!("again:   {}", failed.command));
+        if let Some(traceback) = self.quoted_traceback() {
+            lines.push(traceback);
+        }
+        if let Some(failure) = &self.first_failure {
+            lines.push(self.repetition(failure));
+        }
+        if let Some(file) = &self.journal {
+            lines.push(format!("to see:  quorumscope analyze {} --web", quoted(file)));
+        }
+        if let Some(failure) = &self.first_failure {
+            if let Some(shrunk) = &failure.shrunk {
+                lines.push(format!("shrunk:  {}", shrunk.command));
+            }
+            lines.push(format!("again:   {}", failure.command));
         }
         lines.join("\n") + "\n"
     }
@@ -130,8 +150,8 @@ impl Report {
         let seconds = self.simulated_ms / 1_000.0;
         let sizes = self.nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ");
         let mut lines = vec![match (&self.first_failure, &self.undecided) {
-            (Some(failed), _) => {
-                format!("\n{seeds_failed} of {runs} failed. The report above is for seed {}.", failed.seed)
+            (Some(failure), _) => {
+                format!("\n{seeds_failed} of {runs} failed. The report above is for seed {}.", failure.seed)
             }
             (None, Some(reason)) => format!("{seeds_undecided} of {runs} cannot be judged.\n{reason}"),
             (None, None) => format!("No check failed in {runs} ({seconds:.0} s of {time} time; cluster size {sizes})."),
@@ -173,17 +193,18 @@ impl Report {
         ))
     }
 
-    fn repetition(&self, failed: &FailureReport) -> String {
+    fn repetition(&self, failure: &FailureReport) -> String {
         let Some(digest) = &self.digest else {
             return "This run used real time, so the same command will not reproduce it.".into();
         };
-        if !failed.repeats {
+        if !failure.repeats {
             return "A second run differed from the first, so the same command may not reproduce it. The program \
                     depends on something besides its input, such as a file outside its directory."
                 .into();
         }
-        let shrunk = failed.shrunk.as_ref().map(|shrunk| {
-            let (before, after) = (failed.size.describe(), shrunk.size.describe());
+        let shrunk = failure.shrunk.as_ref().map(|shrunk| {
+            let before = failure.size.describe();
+            let after = shrunk.size.describe();
             let rest =
                 if shrunk.size.requests == 0 { ", besides the write and the reads that end each run" } else { "" };
             format!("\nIt had {before}. The same check fails with {after}{rest}.")
@@ -200,7 +221,8 @@ impl FailureReport {
         command: String,
         shrunk: Option<ShrinkReport>,
     ) -> Self {
-        let (scenario, report) = (&checked.run.scenario, finding.to_string());
+        let scenario = &checked.run.scenario;
+        let report = finding.to_string();
         let Finding { check, at, .. } = finding.clone();
         Self {
             seed: scenario.seed,
@@ -231,8 +253,8 @@ impl Size {
     }
 }
 
-fn pluralize(count: u64, one: &str) -> String {
-    format!("{count} {one}{}", if count == 1 { "" } else { "s" })
+fn pluralize(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Quotes `word` for a POSIX shell.

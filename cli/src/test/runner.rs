@@ -83,11 +83,11 @@ impl<'a> Runner<'a> {
         let mut runner =
             Self { arguments, command: resolve_paths(&arguments.command), fields, scratch, is_virtual: false };
         if !arguments.real_time {
-            let probed = supervisor::probe(runner.cluster(1, 0, CrashMode::None)?.environment(NodeIndex(0), 0));
-            if let Err(reason) = &probed {
+            let support = supervisor::probe(runner.cluster(1, 0, CrashMode::None)?.environment(NodeIndex(0), 0));
+            if let Err(reason) = &support {
                 eprintln!("quorumscope: {reason}, so the nodes run in real time; runs cannot be repeated or shrunk");
             }
-            runner.is_virtual = probed.is_ok();
+            runner.is_virtual = support.is_ok();
         }
         Ok(runner)
     }
@@ -115,7 +115,8 @@ impl<'a> Runner<'a> {
         let options = RunOptions { faults, max_messages: self.arguments.max_messages, recognize: &recognize };
         let files_before = shared_files(&self.arguments.command);
         let result = quorumscope_maelstrom::run(header, scenario, options, &mut self.cluster(nodes, seed, crashes)?);
-        if let Some((file, _)) = shared_files(&self.arguments.command).iter().find(|it| !files_before.contains(it)) {
+        let files_after = shared_files(&self.arguments.command);
+        if let Some((file, _)) = files_after.iter().find(|file| !files_before.contains(file)) {
             return Err(Failure::input(format!(
                 "{file} changed during the run; all nodes share an argument that names an existing file, so remove it \
                  if it holds a node's state"
@@ -199,7 +200,7 @@ mod supervisor {
         }
 
         pub fn lose_power(&mut self, _: PowerLoss) -> io::Result<Vec<(String, u64)>> {
-            Err(absent())
+            Err(unsupported())
         }
     }
 
@@ -207,21 +208,21 @@ mod supervisor {
 
     impl SupervisedNode {
         pub fn start(_: &[String], _: Environment) -> io::Result<RealTimeNode> {
-            Err(absent())
+            Err(unsupported())
         }
     }
 
     pub fn probe(_: Environment) -> io::Result<()> {
-        Err(absent())
+        Err(unsupported())
     }
 
     pub fn become_node(_: &[String], _: bool) -> io::Result<Infallible> {
-        Err(absent())
+        Err(unsupported())
     }
 
     pub fn pin(_: usize) {}
 
-    fn absent() -> io::Error {
+    fn unsupported() -> io::Error {
         io::Error::other("virtual time needs Linux on x86-64")
     }
 }

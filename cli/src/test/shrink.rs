@@ -21,17 +21,17 @@ pub fn shrink(arguments: &Arguments, runner: &Runner<'_>, run: &FinishedRun, fin
     let started = Instant::now();
     let timeout = Duration::from_micros(arguments.shrink_timeout().0);
     let bar = ProgressBar::new_spinner();
-    let fails = |scenario: &Scenario, faults| -> Option<(Time, FinishedRun)> {
+    let try_reproduce = |scenario: &Scenario, faults| -> Option<(Time, FinishedRun)> {
         bar.tick();
         let CheckedRun { run, verdict } = runner.run(scenario, faults).ok()?;
-        verdict.failure.filter(|found| found.check == finding.check).map(|found| (found.at, run))
+        verdict.failure.filter(|failure| failure.check == finding.check).map(|failure| (failure.at, run))
     };
 
     let episodes = run.episodes.iter().rev().filter(|episode| episode.start <= finding.at);
     let seeds = (0..EPISODE_SEEDS).map(|offset| run.scenario.seed ^ offset);
     let attempts = seeds.flat_map(|seed| episodes.clone().map(move |episode| (seed, *episode)));
     let isolated = attempts.take_while(|_| started.elapsed() < timeout / 2).find_map(|(seed, episode)| {
-        fails(&arguments.load(run.scenario.nodes, seed), FaultSource::Episode(arguments.faults, episode))
+        try_reproduce(&arguments.load(run.scenario.nodes, seed), FaultSource::Episode(arguments.faults, episode))
     });
     let (failed_at, run) = isolated.as_ref().map_or((finding.at, run), |(at, run)| (*at, run));
 
@@ -40,12 +40,12 @@ pub fn shrink(arguments: &Arguments, runner: &Runner<'_>, run: &FinishedRun, fin
         if started.elapsed() >= timeout {
             return Trial::Stop;
         }
-        let Some((at, run)) = fails(candidate, FaultSource::Replay) else { return Trial::Passes };
+        let Some((at, run)) = try_reproduce(candidate, FaultSource::Replay) else { return Trial::Passes };
         bar.set_message(format!("shrinking: {} requests, {} faults", candidate.requests(), candidate.faults()));
         last_digest = run.digest();
         Trial::Fails(at)
     });
-    let repeats = fails(&scenario, FaultSource::Replay).is_some_and(|(_, run)| run.digest() == last_digest);
+    let repeats = try_reproduce(&scenario, FaultSource::Replay).is_some_and(|(_, run)| run.digest() == last_digest);
     bar.finish_and_clear();
     repeats.then_some(scenario)
 }

@@ -61,20 +61,24 @@ pub fn sweep(
         !keep_going && (checked.verdict.failure.is_some() || is_aborted)
     };
     let mut result = SweepResult::default();
-    let swept = parallel::sweep(seeds, jobs, run, ends_sweep, |checked| {
+    let status = parallel::sweep(seeds, jobs, run, ends_sweep, |checked| {
         result.add(checked, count == 1);
         bar.inc(1);
     });
     bar.finish_and_clear();
-    swept.map(|()| result)
+    status.map(|()| result)
 }
 
 impl SweepResult {
-    fn add(&mut self, checked: CheckedRun, is_alone: bool) {
+    fn add(&mut self, checked: CheckedRun, is_only_run: bool) {
         let CheckedRun { run, verdict } = &checked;
         self.runs += 1;
-        self.seeds_failed += u64::from(verdict.failure.is_some());
-        self.seeds_undecided += u64::from(verdict.undecided.is_some());
+        if verdict.failure.is_some() {
+            self.seeds_failed += 1;
+        }
+        if verdict.undecided.is_some() {
+            self.seeds_undecided += 1;
+        }
         self.cluster_sizes.insert(run.scenario.nodes);
         self.requests += verdict.requests;
         self.served += verdict.served;
@@ -92,11 +96,15 @@ impl SweepResult {
         }
         if let Some(traceback) = symptoms::traceback(&run.journal) {
             self.seeds_with_traceback += 1;
-            self.traceback = self.traceback.take().into_iter().chain([traceback]).min_by_key(|it| it.seed);
+            if self.traceback.as_ref().is_none_or(|first| traceback.seed < first.seed) {
+                self.traceback = Some(traceback);
+            }
         }
-        if is_alone || verdict.failure.is_some() || verdict.undecided.is_some() {
-            let candidates = self.reported.take().into_iter().chain([checked]);
-            self.reported = candidates.min_by_key(|it| (it.verdict.failure.is_none(), it.run.scenario.seed));
+
+        let is_reportable = is_only_run || verdict.failure.is_some() || verdict.undecided.is_some();
+        let rank = |candidate: &CheckedRun| (candidate.verdict.failure.is_none(), candidate.run.scenario.seed);
+        if is_reportable && self.reported.as_ref().is_none_or(|reported| rank(&checked) < rank(reported)) {
+            self.reported = Some(checked);
         }
     }
 }

@@ -51,8 +51,12 @@ pub fn traceback(journal: &Journal) -> Option<Traceback> {
         _ => None,
     });
     let (at, node, first) = stderr.clone().find(|(.., text)| is_marked(text))?;
-    let step: Vec<_> = stderr.filter(|line| line.0 == at && line.1 == node).map(|(.., text)| text).collect();
-    let start = step.iter().position(|text| *text == first)?.saturating_sub(is_frame(first).into());
+    let step: Vec<_> =
+        stderr.filter(|(time, writer, _)| *time == at && *writer == node).map(|(.., text)| text).collect();
+    let mut start = step.iter().position(|text| *text == first)?;
+    if is_frame(first) {
+        start = start.saturating_sub(1);
+    }
     let mut lines: Vec<_> = step[start..].iter().map(|text| text.replace(char::is_control, " ")).collect();
     if lines.len() > 2 * QUOTED_LINES {
         lines.splice(QUOTED_LINES..lines.len() - QUOTED_LINES, ["…".to_owned()]);

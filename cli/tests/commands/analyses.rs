@@ -13,7 +13,7 @@ fn sample(name: &str) -> String {
     format!("{}/../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
-fn open() -> Command {
+fn analyze() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
     command.arg("analyze");
     command
@@ -27,23 +27,25 @@ fn analysis(command: &mut Command) -> Value {
 
 #[test]
 fn analyze_reads_directories_recursively() {
-    let (root, logs) = (test_dir("analyze-dir"), ["e1", "e2", "e3"].map(|name| format!("etcd-server-{name}.log")));
-    for (log, below) in logs.iter().zip(["a", "b/c", "d"]) {
-        fs::create_dir_all(root.join(below)).unwrap();
-        fs::copy(sample(log), root.join(below).join(log)).unwrap();
+    let root = test_dir("analyze-dir");
+    let logs = ["e1", "e2", "e3"].map(|name| format!("etcd-server-{name}.log"));
+    for (log, subdir) in logs.iter().zip(["a", "b/c", "d"]) {
+        fs::create_dir_all(root.join(subdir)).unwrap();
+        fs::copy(sample(log), root.join(subdir).join(log)).unwrap();
     }
-    let (named, found) = (analysis(open().args(logs.map(|log| sample(&log)))), analysis(open().arg(&root)));
-    assert!(named["leaders"].as_array().unwrap().len() > 1);
-    assert_eq!(found["leaders"], named["leaders"]);
+    let from_files = analysis(analyze().args(logs.map(|log| sample(&log))));
+    let from_dir = analysis(analyze().arg(&root));
+    assert!(from_files["leaders"].as_array().unwrap().len() > 1);
+    assert_eq!(from_dir["leaders"], from_files["leaders"]);
 }
 
 #[test]
 fn analyze_reads_stdin_and_saved_json() {
-    let piped = analysis(open().stdin(File::open(sample("etcd-server-e1.log")).unwrap()));
+    let piped = analysis(analyze().stdin(File::open(sample("etcd-server-e1.log")).unwrap()));
     assert_eq!(piped["files"][0], "standard input");
     let saved = test_dir("open-saved").join("analysis.json");
     fs::write(&saved, piped.to_string()).unwrap();
-    assert_eq!(analysis(open().arg(saved))["leaders"], piped["leaders"]);
+    assert_eq!(analysis(analyze().arg(saved))["leaders"], piped["leaders"]);
 }
 
 #[test]
@@ -86,7 +88,7 @@ fn converted_file_can_be_analyzed() {
     let out = test_dir("convert").join("analysis.json").display().to_string();
     let log = sample("etcd-server-e1.log");
     assert_eq!(quorumscope(&["trace", "convert", &log, "--format", "analysis", "--out", &out]).status.code(), Some(0));
-    assert_eq!(analysis(open().arg(out))["leaders"], analysis(open().arg(&log))["leaders"]);
+    assert_eq!(analysis(analyze().arg(out))["leaders"], analysis(analyze().arg(&log))["leaders"]);
     assert!(expect_error(&["trace", "convert", &log, "--format", "itf"]).contains("cannot represent"));
 }
 
@@ -94,20 +96,22 @@ fn converted_file_can_be_analyzed() {
 fn web_server_rejects_foreign_host_header() {
     let page = test_dir("open-page");
     fs::write(page.join("analysis.html"), "").unwrap();
-    let mut server = open();
+    let mut server = analyze();
     server.args([&sample("etcd-server-e1.log"), "--web", "--web-dir"]).arg(page);
     let mut server = server.stdout(Stdio::piped()).spawn().unwrap();
     let line = BufReader::new(server.stdout.take().unwrap()).lines().next().unwrap().unwrap();
     let address = line.trim_start_matches("page  http://").trim_end_matches("/analysis.html#analysis.json");
-    let ask = |host: &str| -> std::io::Result<String> {
-        let (mut stream, mut response) = (TcpStream::connect(address)?, String::new());
+    let get_analysis = |host: &str| -> std::io::Result<String> {
+        let mut stream = TcpStream::connect(address)?;
+        let mut response = String::new();
         write!(stream, "GET /analysis.json HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")?;
         stream.read_to_string(&mut response).map(|_| response)
     };
-    let (own, foreign) = (ask(address), ask("rebound.example"));
+    let local_response = get_analysis(address);
+    let foreign_response = get_analysis("rebound.example");
     server.kill().and_then(|()| server.wait()).unwrap();
-    assert!(own.unwrap().contains("\"leaders\""));
-    assert!(foreign.unwrap().starts_with("HTTP/1.1 403"));
+    assert!(local_response.unwrap().contains("\"leaders\""));
+    assert!(foreign_response.unwrap().starts_with("HTTP/1.1 403"));
 }
 
 #[test]

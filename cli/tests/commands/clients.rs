@@ -17,7 +17,8 @@ fn kv_and_admin_output_and_exit_codes() {
     let mut config = NodeConfig::load_with(&files[0], []).unwrap();
     config.node.listen_api.set_port(0);
     config.node.listen_peer.set_port(0);
-    (config.node.segment_bytes, config.consensus.request_timeout) = (Some(1 << 20), Some(Duration::from_secs(60)));
+    config.node.segment_bytes = Some(1 << 20);
+    config.consensus.request_timeout = Some(Duration::from_secs(60));
     Daemon::init(&config).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let daemon = runtime.block_on(Daemon::start(config)).unwrap();
@@ -79,14 +80,14 @@ fn admin_status_names_node_that_is_not_ready() {
 
 fn conditions_lists_and_watches(run: impl Fn(&[&str], i32) -> String) {
     let kv = |words: &str, code| run(&["kv"].into_iter().chain(words.split(' ')).collect::<Vec<_>>(), code);
-    let held = kv("set lock a\tb --if-absent --ttl 1h --show-revision", 0).trim().to_owned();
-    assert_eq!(kv("get lock --show-revision --raw", 0), format!("{held} a\tb"));
+    let revision = kv("set lock a\tb --if-absent --ttl 1h --show-revision", 0).trim().to_owned();
+    assert_eq!(kv("get lock --show-revision --raw", 0), format!("{revision} a\tb"));
     let listed = kv("list lo --show-cursor", 0);
-    let cursor = listed.strip_prefix(&format!("lock\t{held}\ta\\tb\n")).expect(&listed).trim();
+    let cursor = listed.strip_prefix(&format!("lock\t{revision}\ta\\tb\n")).expect(&listed).trim();
     for (words, code) in [("set lock b --if-absent", 4), ("delete lock --if-revision 1", 4), ("renew no --ttl 1s", 1)] {
         assert_eq!(kv(words, code), "");
     }
-    kv(&format!("renew lock --ttl 1ms --if-revision {held}"), 0);
+    kv(&format!("renew lock --ttl 1ms --if-revision {revision}"), 0);
     assert!(kv(&format!("watch lo --after {cursor} --limit 1"), 0).starts_with("expire\tlock\t"));
     kv("watch --after x", 2);
 }

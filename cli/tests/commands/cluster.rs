@@ -52,24 +52,25 @@ fn ports(base: u16) -> impl Iterator<Item = (&'static str, u16)> {
 
 /// Finds a free base port. The range is below the ephemeral ports, and no other test uses it.
 fn free_base() -> u16 {
-    let bases = (0..20).map(|step| 9_400 + 4 * ((std::process::id() + step) % 20) as u16);
-    bases.into_iter().find(|base| ports(*base).all(|address| TcpListener::bind(address).is_ok())).expect("free ports")
+    let mut bases = (0..20).map(|step| 9_400 + 4 * ((std::process::id() + step) % 20) as u16);
+    bases.find(|base| ports(*base).all(|address| TcpListener::bind(address).is_ok())).expect("free ports")
 }
 
-fn eventually(what: &str, holds: impl Fn() -> bool) {
-    let tries = (0..600).find(|_| {
-        holds() || {
-            std::thread::sleep(Duration::from_millis(100));
-            false
+fn eventually(description: &str, holds: impl Fn() -> bool) {
+    for _ in 0..600 {
+        if holds() {
+            return;
         }
-    });
-    assert!(tries.is_some(), "{what}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    panic!("{description}");
 }
 
 /// The cluster keeps its data and membership, survives the loss of a node, and stops with its supervisor.
 #[test]
 fn cluster_survives_restarts_and_leaves_no_orphans() {
-    let (dir, port) = (test_dir("cluster").display().to_string(), free_base());
+    let dir = test_dir("cluster").display().to_string();
+    let port = free_base();
     let client = format!("{dir}/client.toml");
     let stopped = || ports(port).all(|address| TcpStream::connect(address).is_err());
 
@@ -90,32 +91,33 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("a live process");
     assert!(cluster.child.wait().expect("the process exits").success() && stopped());
 
-    let has =
+    let has_role =
         |table: &str, node: &str, role: &str| table.lines().any(|line| line.starts_with(node) && line.contains(role));
     let admin = |words: &[&str]| text(&quorumscope(&[&["admin"], words, &["--client", &client]].concat()).stdout);
     let mut cluster = Cluster::start(&dir, port);
-    let lists = |list: &str, node: &str| {
+    let is_listed = |list: &str, node: &str| {
         let rows: serde_json::Value = serde_json::from_str(&admin(&["status", "--json"])).unwrap_or_default();
         rows[0][list].as_array().is_some_and(|nodes| nodes.contains(&node.into()))
     };
     let change = |words: [&str; 2], is_done: &dyn Fn() -> bool| {
         eventually(words[0], || !admin(&words).is_empty() || is_done());
     };
-    change(["add", "n4"], &|| lists("learners", "n4"));
-    change(["promote", "n4"], &|| lists("voters", "n4"));
-    change(["remove", "n3"], &|| has(&admin(&["status"]), "n3", "removed"));
-    eventually("the status calls n3 removed", || has(&admin(&["status"]), "n3", "removed"));
+    change(["add", "n4"], &|| is_listed("learners", "n4"));
+    change(["promote", "n4"], &|| is_listed("voters", "n4"));
+    change(["remove", "n3"], &|| has_role(&admin(&["status"]), "n3", "removed"));
+    eventually("the status calls n3 removed", || has_role(&admin(&["status"]), "n3", "removed"));
     kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("a live process");
     assert!(cluster.child.wait().expect("the process exits").success());
 
     let mut cluster = Cluster::start(&dir, port);
-    let report_text = &cluster.announcement;
+    let announcement = &cluster.announcement;
     // On an overloaded machine, the command may time out waiting for a leader and print "unknown".
     assert!(
-        has(report_text, "n4", "voter") && has(report_text, "n3", "removed") || report_text.contains("unknown"),
-        "{report_text}"
+        has_role(announcement, "n4", "voter") && has_role(announcement, "n3", "removed")
+            || announcement.contains("unknown"),
+        "{announcement}"
     );
-    eventually("n3 is still removed", || has(&admin(&["status"]), "n3", "removed"));
+    eventually("n3 is still removed", || has_role(&admin(&["status"]), "n3", "removed"));
     kill_process(cluster.nodes[0], Signal::KILL).expect("a live process");
     cluster.read_until("n1 stopped");
     eventually("two nodes answer", || {
@@ -133,9 +135,9 @@ fn config_validates_input_and_prints_token() {
     assert!(expect_error(&["config", "generate", "--dir", &dir, "--hosts", "a,b"]).contains("got 2 hosts for 3 nodes"));
     assert!(expect_error(&["cluster", "--dir", &dir, "--latency", "40ms"]).contains("add --zones"));
 
-    let weak = test_dir("weak").display().to_string();
-    let warned = quorumscope(&["config", "generate", "--dir", &weak, "--protocol", "pbft", "--nodes", "3"]);
-    assert!(warned.status.success() && text(&warned.stderr).contains("tolerates no fault"), "{warned:?}");
+    let small_cluster = test_dir("weak").display().to_string();
+    let output = quorumscope(&["config", "generate", "--dir", &small_cluster, "--protocol", "pbft", "--nodes", "3"]);
+    assert!(output.status.success() && text(&output.stderr).contains("tolerates no fault"), "{output:?}");
     let generated = quorumscope(&["config", "generate", "--dir", &dir, "--protocol", "pbft"]);
     assert!(generated.status.success() && generated.stderr.is_empty(), "{generated:?}");
     assert!(expect_error(&["config", "generate", "--dir", &dir]).contains("never overwritten"));

@@ -53,7 +53,8 @@ fn figure_rejects_invalid_input() {
 fn documented_figures_are_up_to_date() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
     let read = |name: &str| fs::read_to_string(docs.join(name)).expect(name);
-    let (page, mut compared) = (read("how-to/figures.md"), 0);
+    let page = read("how-to/figures.md");
+    let mut compared = 0;
     for command in page.lines().filter_map(|line| line.strip_prefix("quorumscope figure ")) {
         let (arguments, file) = command.split_once(" --out ").expect("the command names a file");
         let svg = figure(arguments);

@@ -7,10 +7,10 @@ use super::{expect_error, quorumscope, sweep, test_dir, text};
 
 #[test]
 fn bash_completion_omits_hidden_commands() {
-    let ask = r#"eval "$("$0" completions bash)"; COMP_WORDS=(quorumscope "$@"); COMP_CWORD=$#
+    let script = r#"eval "$("$0" completions bash)"; COMP_WORDS=(quorumscope "$@"); COMP_CWORD=$#
         _quorumscope quorumscope "${COMP_WORDS[$#]}" "${COMP_WORDS[$# - 1]}"; echo "${COMPREPLY[@]}""#;
     for (typed, offered) in [(&["co"][..], "config completions"), (&["serve", "--no"], "--nodes"), (&["ref"], "")] {
-        let output = Command::new("bash").args(["-c", ask, env!("CARGO_BIN_EXE_quorumscope")]).args(typed).output();
+        let output = Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_quorumscope")]).args(typed).output();
         assert_eq!(text(&output.expect("bash starts").stdout).trim(), offered);
     }
 }

@@ -86,8 +86,8 @@ fn explore_and_serve_share_network_profiles() {
     let line = expect_error(&["serve", "--profile", "wam"]);
     assert!(line.contains("a similar value exists: 'wan'"), "{line}");
     assert!(expect_error(&["serve", "--spares", "17"]).contains("--spares"));
-    let hunt = ["explore", "--protocol", "raft", "--rule-off", "raft.majority-quorum", "--profile", "wan"];
-    assert!(expect_error(&hunt).contains("also pass --faults"));
+    let targeted_search = ["explore", "--protocol", "raft", "--rule-off", "raft.majority-quorum", "--profile", "wan"];
+    assert!(expect_error(&targeted_search).contains("also pass --faults"));
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn failed_expectation_exits_with_1() {
     assert!(text(&output.stdout).contains("again:   quorumscope run "));
 }
 
-/// Clients write few values again and again, some hundred at once: more orders than the search can try.
+/// Hundreds of concurrent writes of a few values allow more orders than the linearizability search can try.
 #[test]
 fn undecided_run_exits_with_4() {
     let mut values = Rng::new(1, 1);
@@ -178,7 +178,7 @@ fn undecided_run_exits_with_4() {
     );
 }
 
-/// Timers of a microsecond would fill any memory, and so would a file without an end.
+/// Without a size limit, an endless file would exhaust the memory.
 #[test]
 fn oversized_input_files_are_rejected() {
     let dir = test_dir("endless");
@@ -237,8 +237,8 @@ fn run_warns_when_removal_exceeds_fault_bound() {
         "{report_text}"
     );
     let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
-    let warns = |at: usize| report["voters"][at]["warning"].as_bool();
-    assert_eq!((warns(0), warns(1), warns(2)), (Some(false), Some(true), None), "{report}");
+    let is_warning = |index: usize| report["voters"][index]["warning"].as_bool();
+    assert_eq!((is_warning(0), is_warning(1), is_warning(2)), (Some(false), Some(true), None), "{report}");
 }
 
 #[test]
@@ -330,7 +330,7 @@ fn scenario_errors_give_location_and_suggestion() {
 
 #[test]
 fn invalid_arguments_print_one_line_hint() {
-    let explore = |more: &[&str]| expect_error(&[&["explore"], more].concat());
+    let explore = |options: &[&str]| expect_error(&[&["explore"], options].concat());
     for (line, expected) in [
         (expect_error(&["run", "/nonexistent/x.toml"]), "no such file"),
         (expect_error(&["run"]), "SCENARIO"),
@@ -391,7 +391,7 @@ fn explore_json_reports_success_and_coverage() {
     assert_eq!(report["runs"], runs);
     assert!(report["first_failure"].is_null());
     let count = |name: &str| report["coverage"][name].as_u64().unwrap_or_default();
-    for (name, a_run) in [
+    for (name, min_per_run) in [
         ("crashes", 3),
         ("restarts", 3),
         ("lost unsynced writes", 3),
@@ -402,7 +402,7 @@ fn explore_json_reports_success_and_coverage() {
         ("disk faults", 1),
         ("messages duplicated", 1),
     ] {
-        assert!(count(name) >= runs * a_run || !sweep::is_whole(), "{name}: {} in {runs} runs", count(name));
+        assert!(count(name) >= runs * min_per_run || !sweep::is_whole(), "{name}: {} in {runs} runs", count(name));
     }
 }
 
@@ -423,10 +423,10 @@ fn explore_failure_replays_from_link_and_command() {
     assert_eq!(Some(link.cursor), outcome.first().map(|finding| finding.at));
 
     let command = failure["command"].as_str().expect("a command");
-    let again: Vec<&str> = command.split(' ').skip(1).collect();
-    let again = quorumscope(&again);
-    assert_eq!(again.status.code(), Some(1));
-    assert!(text(&again.stdout).contains("FAILED  seed"));
+    let arguments: Vec<&str> = command.split(' ').skip(1).collect();
+    let replay = quorumscope(&arguments);
+    assert_eq!(replay.status.code(), Some(1));
+    assert!(text(&replay.stdout).contains("FAILED  seed"));
 }
 
 #[test]
@@ -465,11 +465,11 @@ fn model_check_reports_rules_without_effect() {
         let small = ["model-check", "--terms", "1", "--commands", "0", "--rule-off", rule];
         text(&quorumscope(&small).stdout)
     };
-    let outside = "has no effect within these bounds";
+    let no_effect = "has no effect within these bounds";
     for rule in ["session.exactly-once", "raft.lease-from-send", "raft.check-quorum"] {
-        assert!(report_text(rule).contains(&format!("{rule} {outside}")), "{rule}");
+        assert!(report_text(rule).contains(&format!("{rule} {no_effect}")), "{rule}");
     }
-    assert!(!report_text("raft.commit-own-term-only").contains(outside));
+    assert!(!report_text("raft.commit-own-term-only").contains(no_effect));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{expect_error, quorumscope, test_dir, text};
 
-/// Where voters change by epochs, whoever executes a request finds that nothing comes of it.
+/// Under a Byzantine protocol, each replica that executes an invalid membership change reports why it has no effect.
 #[test]
 fn run_explains_rejected_bft_membership_changes() {
     let step = |at: &str, rest: &str| format!("[[step]]\nat = \"{at}\"\nmembers = {{ {rest} }}\n");
@@ -49,26 +49,26 @@ fn run_explains_rejected_bft_membership_changes() {
 #[test]
 fn explore_targets_one_property_and_counts_others() {
     let byzantine = ["explore", "--protocol", "hotstuff", "--nodes", "4", "--faults", "byzantine", "--liars", "2"];
-    let explore_with = |more: &[&str]| quorumscope(&[&byzantine[..], &["--seeds", "64..72"], more].concat());
+    let explore_with = |options: &[&str]| quorumscope(&[&byzantine[..], &["--seeds", "64..72"], options].concat());
     let report: Value = serde_json::from_slice(&explore_with(&["--json"]).stdout).expect("JSON");
     assert_eq!(report["first_failure"]["violations"][0]["property"], "Liveness after calm");
     let output = explore_with(&["--json", "--property", "agreement"]);
     assert_eq!(output.status.code(), Some(1));
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    let found = &report["first_failure"];
-    assert_eq!(found["violations"][0]["property"], "Agreement", "{report}");
-    let command = found["command"].as_str().expect("a command");
+    let failure = &report["first_failure"];
+    assert_eq!(failure["violations"][0]["property"], "Agreement", "{report}");
+    let command = failure["command"].as_str().expect("a command");
     assert!(command.ends_with(" --property agreement"), "{command}");
-    let again: Vec<&str> = command.split(' ').skip(1).collect();
-    assert!(text(&quorumscope(&again).stdout).contains("“Agreement” was violated at"));
-    let none = explore_with(&["--property", "validity"]);
-    assert_eq!(none.status.code(), Some(0), "{}", text(&none.stdout));
-    assert!(text(&none.stdout).contains("broken  liveness-after-calm in "), "{}", text(&none.stdout));
-    // One misspelt, one of Raft alone.
+    let arguments: Vec<&str> = command.split(' ').skip(1).collect();
+    assert!(text(&quorumscope(&arguments).stdout).contains("“Agreement” was violated at"));
+    let output = explore_with(&["--property", "validity"]);
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+    assert!(text(&output.stdout).contains("broken  liveness-after-calm in "), "{}", text(&output.stdout));
+    // The first name is misspelt, and only Raft has the second property.
     for word in ["agreemnt", "election-safety"] {
         let line = expect_error(&[&byzantine[..], &["--property", word]].concat());
-        let report_text = format!("--property {word}: hotstuff has no such property; available: ");
-        assert!(line.contains(&report_text) && line.contains("agreement, ") && !line.contains("leader-"), "{line}");
+        let expected = format!("--property {word}: hotstuff has no such property; available: ");
+        assert!(line.contains(&expected) && line.contains("agreement, ") && !line.contains("leader-"), "{line}");
     }
 }
 
@@ -78,20 +78,22 @@ fn keep_going_counts_violations_per_property() {
     let output = quorumscope(&[&sweep[..], &["--seeds", "0..8", "--keep-going", "--json"]].concat());
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     for broken in report["broken"].as_array().expect("a list") {
-        let (name, runs, first) = (&broken["property"], broken["runs"].as_u64(), broken["first_seed"].as_u64());
-        let breaks = |seed: u64| {
+        let name = &broken["property"];
+        let runs = broken["runs"].as_u64();
+        let first = broken["first_seed"].as_u64();
+        let violates = |seed: u64| {
             let seeds = format!("{seed}..{}", seed + 1);
-            let one = quorumscope(&[&sweep[..], &["--seeds", &seeds, "--json"]].concat());
-            let one: Value = serde_json::from_slice(&one.stdout).expect("JSON");
-            one["broken"].as_array().is_some_and(|list| list.iter().any(|other| other["property"] == *name))
+            let single_run = quorumscope(&[&sweep[..], &["--seeds", &seeds, "--json"]].concat());
+            let single_run: Value = serde_json::from_slice(&single_run.stdout).expect("JSON");
+            single_run["broken"].as_array().is_some_and(|list| list.iter().any(|other| other["property"] == *name))
         };
-        let seeds: Vec<u64> = (0..8).filter(|seed| breaks(*seed)).collect();
+        let seeds: Vec<u64> = (0..8).filter(|seed| violates(*seed)).collect();
         assert_eq!((runs, first), (Some(seeds.len() as u64), seeds.first().copied()), "{name}");
     }
     assert!(report["broken"].as_array().is_some_and(|list| list.len() >= 2), "{report}");
 }
 
-/// What the manual shows: two honest nodes hold different requests at one place.
+/// The tutorial's example makes two honest nodes decide different requests at the same index.
 #[test]
 fn documented_byzantine_example_violates_agreement() {
     let manual = include_str!("../../../docs/tutorials/command-line.md");
@@ -103,7 +105,7 @@ fn documented_byzantine_example_violates_agreement() {
     let detail = report["first_failure"]["violations"][0]["detail"].as_str().expect("the violation has a detail");
     let decided: Vec<&str> = detail.split(" decided ").skip(1).filter_map(|rest| rest.split(" (").next()).collect();
     assert!(matches!(decided.as_slice(), [one, other] if one != other && one.starts_with('c')), "{detail}");
-    // The page at the link marks both: there two honest nodes hold entries that look different.
+    // At the link's cursor, the page shows the conflicting entries of two honest nodes.
     let (_, link) = report["first_failure"]["replay"].as_str().and_then(|link| link.split_once('#')).expect("a link");
     let link = share::decode(link).expect("the input is readable");
     let mut run = Run::new(&link.scenario).expect("valid scenario");

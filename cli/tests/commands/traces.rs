@@ -45,7 +45,7 @@ fn trace_is_written_shown_and_verified() {
     expect_error(&["trace", "verify", "/nonexistent/trace.jsonl"]);
 }
 
-/// The page writes no digest, and as much of a run as it has computed.
+/// A trace that the page saves has no digest, and covers only the part of the run that it has computed.
 #[test]
 fn verify_compares_records_without_digest() {
     let scenario = fs::read_to_string(shipped("leader-lost.toml")).expect("the scenario");
@@ -54,20 +54,21 @@ fn verify_compares_records_without_digest() {
     run.command(Command::Crash(NodeId(1))).expect("the node can crash");
     run.run_until(Time(1_400_000));
     let records = run.take_records();
-    let mut late = records[200..].to_vec();
-    (late[0].cause, late[0].body) = (None, Body::Gap { missing: Some(200) });
+    let mut after_gap = records[200..].to_vec();
+    after_gap[0].cause = None;
+    after_gap[0].body = Body::Gap { missing: Some(200) };
     let path = test_dir("saved").join("saved.qs-trace");
-    let verified = |scenario: String, records: &[Record]| {
+    let verify = |scenario: String, records: &[Record]| {
         let header = Header { scenario: Some(scenario), ..Header::recording("raft", "A run") };
         fs::write(&path, trace::write(header, records)).expect("the file is writable");
         let output = quorumscope(&["trace", "verify", &path.display().to_string()]);
         (output.status.code(), text(&output.stdout))
     };
-    for records in [&records, &late] {
-        let (code, report_text) = verified(run.scenario().to_toml(), records);
+    for records in [&records, &after_gap] {
+        let (code, report_text) = verify(run.scenario().to_toml(), records);
         assert!(code == Some(0) && report_text.contains("its run replays with the same records"), "{report_text}");
     }
-    let (code, report_text) = verified(scenario, &records);
+    let (code, report_text) = verify(scenario, &records);
     assert!(code == Some(1) && report_text.contains("its run diverges on replay at line "), "{report_text}");
 }
 
@@ -75,22 +76,22 @@ fn verify_compares_records_without_digest() {
 fn trace_show_applies_filters_and_options() {
     let trace = test_dir("shown").join("run.jsonl").display().to_string();
     assert!(quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]).status.success());
-    let shown = |options: &[&str]| {
+    let show = |options: &[&str]| {
         let output = quorumscope(&[&["trace", "show", &trace], options].concat());
         assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
         text(&output.stdout)
     };
-    let plain = shown(&[]);
+    let plain = show(&[]);
     assert!(!plain.contains("reached") && !plain.contains("[Raft"));
-    let votes = shown(&["--kind", "request-vote", "--node", "n2", "--reasons"]);
+    let votes = show(&["--kind", "request-vote", "--node", "n2", "--reasons"]);
     assert!(votes.contains("RequestVote") && votes.contains(" reached n"), "{votes}");
     assert!(votes.contains("voted for") && votes.contains("[Raft §5.2"), "the votes and their reasons: {votes}");
     assert!(!votes.contains("AppendEntries"), "{votes}");
-    let arrivals = shown(&["--arrivals", "--until", "500ms"]);
+    let arrivals = show(&["--arrivals", "--until", "500ms"]);
     assert!(arrivals.contains(" reached n") && arrivals.contains(" reached c1") && !arrivals.contains(" n0"));
-    let late =
+    let is_late =
         |line: &str| line.split_whitespace().next().and_then(|at| at.parse().ok()).is_none_or(|at: f64| at > 500.0);
-    assert!(!arrivals.lines().any(late), "{arrivals}");
+    assert!(!arrivals.lines().any(is_late), "{arrivals}");
     let line = expect_error(&["trace", "show", &trace, "--kind", "hartbeat"]);
     assert!(line.contains("--kind") && line.contains("did you mean \"heartbeat\"?"), "{line}");
     assert!(expect_error(&["trace", "show", &trace, "--node", "two"]).contains("--node"));
@@ -98,7 +99,8 @@ fn trace_show_applies_filters_and_options() {
     assert!(line.contains("--node n9: ") && line.contains("no such node; its nodes: n1, n2, n3, n4, n5"), "{line}");
     for nothing in [&["--kind", "prepare"][..], &["--from", "9s"], &["--from", "2s", "--until", "1s"]] {
         let output = quorumscope(&[&["trace", "show", &trace], nothing].concat());
-        let (report_text, printed) = (text(&output.stdout), text(&output.stderr));
+        let report_text = text(&output.stdout);
+        let printed = text(&output.stderr);
         assert!(output.status.success() && report_text.is_empty(), "{report_text}");
         assert!(printed.contains("nothing to show: ") && printed.contains(" covers 0 to 39"), "{printed}");
         assert!(printed.contains("message kinds: pre-vote, ") && !printed.contains("prepare"), "{printed}");
@@ -149,17 +151,18 @@ fn trace_and_scenario_files_are_distinguished() {
     assert!(line.contains("is a scenario: quorumscope run "), "{line}");
 }
 
-/// A device is the same to it: who writes a trace to one must not replace it by a file.
+/// Writing a trace must not replace a symbolic link, or a device, with a regular file.
 #[cfg(unix)]
 #[test]
 fn trace_write_follows_symlink() {
     let dir = test_dir("link");
-    let (link, there) = (dir.join("link"), dir.join("there"));
-    std::os::unix::fs::symlink(&there, &link).expect("a link");
+    let link = dir.join("link");
+    let target = dir.join("there");
+    std::os::unix::fs::symlink(&target, &link).expect("a link");
     let name = link.display().to_string();
     assert!(quorumscope(&["run", &shipped("first-election.toml"), "--trace", &name]).status.success());
     assert!(fs::symlink_metadata(&link).expect("the link").is_symlink());
-    assert!(fs::read_to_string(&there).expect("the trace").starts_with("{\"quorumscope_trace\""));
+    assert!(fs::read_to_string(&target).expect("the trace").starts_with("{\"quorumscope_trace\""));
     let line = expect_error(&["run", &shipped("first-election.toml"), "--trace", &dir.display().to_string()]);
     assert!(line.contains("is a directory; expected a file"), "{line}");
 }

@@ -20,22 +20,20 @@ fn first_line_and_exit_code_give_verdict() {
     let status = |name, meta| file(name, itf.replace(r#""status": "violation""#, meta));
     let apalache = r#""description": "Created by Apalache""#;
     let json = r#"[{"process": 0, "type": "invoke", "value": [["append", 1, 2], ["r", 1, null]]}]"#;
-    let (found, unchecked) = (
-        "This is a counterexample: the model checker found a violation",
-        "Undecided: linearizability. The history was not checked",
-    );
+    let counterexample = "This is a counterexample: the model checker found a violation";
+    let unchecked = "Undecided: linearizability. The history was not checked";
     for (path, code, start) in [
         (sample("pasted/unchecked.edn"), 4, unchecked),
         (sample("pasted/refused-txn.edn"), 4, unchecked),
         (file("txn.json", json), 4, unchecked),
         (sample("jepsen-etcd-register.edn"), 0, "Holds: linearizability."),
         (sample("porcupine-data.json"), 1, "Violated: linearizability."),
-        (sample("pasted/counterexample.itf.json"), 1, found),
-        (sample("tlc-lasso.json"), 1, found),
-        (status("violation1.itf.json", apalache), 1, found),
+        (sample("pasted/counterexample.itf.json"), 1, counterexample),
+        (sample("tlc-lasso.json"), 1, counterexample),
+        (status("violation1.itf.json", apalache), 1, counterexample),
         (status("example1.itf.json", apalache), 4, "Undecided: the model's property. The file does not say whether"),
         (status("ok.itf.json", r#""status": "ok""#), 0, "Holds: election safety, the model's property."),
-        (status("failed.itf.json", r#""status": "failed""#), 1, found),
+        (status("failed.itf.json", r#""status": "failed""#), 1, counterexample),
         (status("passed.itf.json", r#""status": "passed""#), 0, "Holds: "),
         (status("observed.itf.json", r#""status": "observed""#), 0, "Holds: "),
         (status("odd.itf.json", r#""status": "odd""#), 4, "Undecided: the model's property. The status \"odd\""),

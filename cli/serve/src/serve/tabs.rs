@@ -13,11 +13,16 @@ use quorumscope_server::{TabSettings, qr_code};
 use super::{ServeError, reachable};
 use crate::number::integer;
 
-/// The default and maximum number of tabs outside class mode. These are small because the live view draws every tab.
-const MAX_TABS: (usize, usize) = (8, 32);
+/// The default and maximum of `--max-tabs`.
+struct TabLimits {
+    default: usize,
+    max: usize,
+}
 
-/// The default and maximum number of phones in class mode. A phone that is the leader must send to all others.
-const MAX_CLASS_TABS: (usize, usize) = (100, 200);
+/// The limits outside class mode. These are small because the live view draws every tab.
+const TAB_LIMITS: TabLimits = TabLimits { default: 8, max: 32 };
+/// The limits in class mode. A phone that is the leader must send to all others.
+const CLASS_TAB_LIMITS: TabLimits = TabLimits { default: 100, max: 200 };
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Browser tabs")]
@@ -29,7 +34,7 @@ pub struct Options {
     #[arg(long, value_name = "N", requires = "class", value_parser = integer::<usize>(1..=9))]
     seats: Option<usize>,
     /// Maximum number of tabs that are nodes [default: 8, or 100 with --class]
-    #[arg(long, alias = "places", value_name = "N", value_parser = integer::<usize>(1..=MAX_CLASS_TABS.1 as u64))]
+    #[arg(long, alias = "places", value_name = "N", value_parser = integer::<usize>(1..=CLASS_TAB_LIMITS.max as u64))]
     max_tabs: Option<usize>,
     /// How long an invitation is valid [default: 2h]
     #[arg(long, value_name = "DURATION", value_parser = parse_lifetime)]
@@ -49,19 +54,27 @@ pub struct Options {
 }
 
 fn parse_lifetime(text: &str) -> Result<TimeDelta, String> {
-    let span = text.parse::<TimeDelta>().map_err(|error| error.to_string())?;
-    if span >= TimeDelta::from_secs(1) { Ok(span) } else { Err("must be at least 1s".into()) }
+    let lifetime = text.parse::<TimeDelta>().map_err(|error| error.to_string())?;
+    if lifetime >= TimeDelta::from_secs(1) { Ok(lifetime) } else { Err("must be at least 1s".into()) }
 }
 
 /// Parses an HTTP or HTTPS origin (a URL without a path).
 fn origin(text: &str) -> Result<String, &'static str> {
-    let origin = text.parse::<Uri>().ok().and_then(|uri| {
-        let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
-        Some(format!("{scheme}://{}{}", uri.host()?, uri.port_u16().map(|port| format!(":{port}")).unwrap_or_default()))
-    });
     // Compare with the input, because the parser silently drops a fragment, user info and an out-of-range port.
-    let origin = origin.filter(|origin| origin.eq_ignore_ascii_case(text.trim_end_matches('/')));
-    origin.ok_or("expected a URL without a path, such as https://relay.example.org or http://192.168.1.7:8081")
+    match http_origin_of(text) {
+        Some(origin) if origin.eq_ignore_ascii_case(text.trim_end_matches('/')) => Ok(origin),
+        _ => Err("expected a URL without a path, such as https://relay.example.org or http://192.168.1.7:8081"),
+    }
+}
+
+fn http_origin_of(url: &str) -> Option<String> {
+    let uri = url.parse::<Uri>().ok()?;
+    let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
+    let host = uri.host()?;
+    match uri.port_u16() {
+        Some(port) => Some(format!("{scheme}://{host}:{port}")),
+        None => Some(format!("{scheme}://{host}")),
+    }
 }
 
 impl Options {
@@ -84,17 +97,17 @@ impl Options {
     pub fn settings(
         &self,
         protocol: ProtocolKind,
-        listens: SocketAddr,
+        listen_address: SocketAddr,
         data: Option<&Path>,
     ) -> Result<TabSettings, ServeError> {
-        let (usual, most) = if self.class { MAX_CLASS_TABS } else { MAX_TABS };
-        let places = self.max_tabs.unwrap_or(usual);
-        if places > most {
+        let TabLimits { default, max } = if self.class { CLASS_TAB_LIMITS } else { TAB_LIMITS };
+        let max_tabs = self.max_tabs.unwrap_or(default);
+        if max_tabs > max {
             return Err(ServeError::Input(format!(
-                "the live view draws at most {most} tabs; lower --max-tabs, or use --class"
+                "the live view draws at most {max} tabs; lower --max-tabs, or use --class"
             )));
         }
-        if self.class && places <= self.seats(protocol) {
+        if self.class && max_tabs <= self.seats(protocol) {
             return Err(ServeError::Input(format!(
                 "{} seats need one extra tab for swapping voters; raise --max-tabs",
                 self.seats(protocol)
@@ -102,28 +115,27 @@ impl Options {
         }
         let public_relay = match self.public_url.clone().or_else(|| self.relay.clone()) {
             Some(url) => url,
-            None => format!("http://{}", self.lan_address(listens)?),
+            None => format!("http://{}", self.lan_address(listen_address)?),
         };
         Ok(TabSettings {
             mode: if self.class { Mode::Class { seats: self.seats(protocol) } } else { Mode::Natives },
-            max_tabs: places,
+            max_tabs,
             invitation_ttl: self.invitation_lasts.unwrap_or(TimeDelta::from_secs(120 * 60)),
-            relay: self.relay.clone().unwrap_or_else(|| format!("http://{}", reachable(listens))),
+            relay: self.relay.clone().unwrap_or_else(|| format!("http://{}", reachable(listen_address))),
             public_relay,
             file: self.tabs.clone().or_else(|| data.map(|data| data.join("tabs.json"))),
         })
     }
 
-    /// Returns this machine's LAN address. Connecting a UDP socket consults the routing table without sending a packet.
-    fn lan_address(&self, listens: SocketAddr) -> Result<SocketAddr, ServeError> {
-        let routed = || {
-            let socket = UdpSocket::bind("0.0.0.0:0").ok()?;
-            socket.connect("198.51.100.1:9").and_then(|()| socket.local_addr()).ok()
-        };
-        match listens.ip().is_unspecified().then(routed) {
-            Some(Some(own)) => Ok(SocketAddr::new(own.ip(), listens.port())),
-            Some(None) if self.class => Err(ServeError::NoNetwork),
-            Some(None) | None => Ok(reachable(listens)),
+    /// Returns the address at which other machines reach the server.
+    fn lan_address(&self, listen_address: SocketAddr) -> Result<SocketAddr, ServeError> {
+        if !listen_address.ip().is_unspecified() {
+            return Ok(reachable(listen_address));
+        }
+        match outbound_address() {
+            Some(address) => Ok(SocketAddr::new(address.ip(), listen_address.port())),
+            None if self.class => Err(ServeError::NoNetwork),
+            None => Ok(reachable(listen_address)),
         }
     }
 
@@ -136,22 +148,43 @@ impl Options {
     }
 }
 
+/// Returns this machine's LAN address. Connecting a UDP socket consults the routing table without sending a packet.
+fn outbound_address() -> Option<SocketAddr> {
+    let socket = UdpSocket::bind("0.0.0.0:0").ok()?;
+    socket.connect("198.51.100.1:9").ok()?;
+    socket.local_addr().ok()
+}
+
 /// Renders a link as a QR code for the terminal, two module rows per line. Scanners need dark modules on a light
 /// background with a margin.
 pub fn terminal_qr_code(link: &str) -> String {
     const MARGIN: usize = 2;
     let rows = qr_code(link);
     let is_dark = |x: usize, y: usize| {
-        let module = y.checked_sub(MARGIN).zip(x.checked_sub(MARGIN)).and_then(|(y, x)| rows.get(y)?.as_bytes().get(x));
-        module == Some(&b'1')
+        if x < MARGIN || y < MARGIN {
+            return false;
+        }
+        let Some(row) = rows.get(y - MARGIN) else { return false };
+        row.as_bytes().get(x - MARGIN) == Some(&b'1')
     };
     let (black_on_white, reset) = if std::io::stdout().is_terminal() { ("\x1b[30;107m", "\x1b[0m") } else { ("", "") };
     let size = rows.len() + 2 * MARGIN;
-    let line = |y| {
-        let cell = |x| [' ', '▄', '▀', '█'][2 * usize::from(is_dark(x, y)) + usize::from(is_dark(x, y + 1))];
-        format!("{black_on_white}{}{reset}\n", (0..size).map(cell).collect::<String>())
-    };
-    (0..size).step_by(2).map(line).collect()
+
+    let mut text = String::new();
+    for y in (0..size).step_by(2) {
+        text.push_str(black_on_white);
+        for x in 0..size {
+            text.push(match (is_dark(x, y), is_dark(x, y + 1)) {
+                (false, false) => ' ',
+                (false, true) => '▄',
+                (true, false) => '▀',
+                (true, true) => '█',
+            });
+        }
+        text.push_str(reset);
+        text.push('\n');
+    }
+    text
 }
 
 #[cfg(test)]
@@ -171,12 +204,12 @@ mod tests {
     #[test]
     fn printed_qr_code_matches_modules() {
         let link = "http://192.168.1.7:8080/tab.html#join=abc";
-        let (rows, printed) =
-            (qr_code(link), terminal_qr_code(link).replace("\x1b[30;107m", "").replace("\x1b[0m", ""));
+        let rows = qr_code(link);
+        let printed = terminal_qr_code(link).replace("\x1b[30;107m", "").replace("\x1b[0m", "");
         let half = |line: &str, dark: char| {
             line.chars().map(|cell| if cell == '█' || cell == dark { '1' } else { '0' }).collect()
         };
-        let read: Vec<String> = printed.lines().flat_map(|line| [half(line, '▀'), half(line, '▄')]).collect();
-        assert_eq!(read[2..2 + rows.len()], rows.iter().map(|row| format!("00{row}00")).collect::<Vec<_>>());
+        let scanned_rows: Vec<String> = printed.lines().flat_map(|line| [half(line, '▀'), half(line, '▄')]).collect();
+        assert_eq!(scanned_rows[2..2 + rows.len()], rows.iter().map(|row| format!("00{row}00")).collect::<Vec<_>>());
     }
 }

@@ -20,7 +20,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 struct Coordinator<'a> {
     server: Server,
-    plans: &'a SearchPlan,
+    search_plan: &'a SearchPlan,
     ledger: Ledger,
     /// The NATS subject for this sweep's jobs.
     subject: String,
@@ -30,7 +30,7 @@ struct Coordinator<'a> {
 /// Distributes all seeds to workers and waits for the results.
 pub(in crate::explore) fn coordinate(url: &str, search_plan: &SearchPlan) -> Result<SweepResult, Failure> {
     block_on(async {
-        let began = Instant::now();
+        let started = Instant::now();
         let server = Server::connect(url).await?;
         let queue = server.queue().await?;
         let id: String = server.client.new_inbox().chars().filter(char::is_ascii_alphanumeric).collect();
@@ -39,7 +39,7 @@ pub(in crate::explore) fn coordinate(url: &str, search_plan: &SearchPlan) -> Res
             subject: format!("{JOBS}{id}"),
             bar: progress(search_plan.seeds.end - search_plan.seeds.start),
             server,
-            plans: search_plan,
+            search_plan,
         };
         let outcome = coordinator.serve(format!("{COORDINATORS}{id}")).await;
         coordinator.bar.finish_and_clear();
@@ -48,7 +48,7 @@ pub(in crate::explore) fn coordinate(url: &str, search_plan: &SearchPlan) -> Res
         outcome.map(|()| SweepResult {
             tally: coordinator.ledger.tally().clone(),
             failure: None,
-            elapsed: began.elapsed(),
+            elapsed: started.elapsed(),
         })
     })
 }
@@ -62,7 +62,9 @@ impl Coordinator<'_> {
             self.publish(seeds).await?;
         }
         let name = &self.server.name;
-        self.note(&format!("waiting for workers; start `quorumscope explore --worker --nats {name}` on each machine"));
+        self.print_note(&format!(
+            "waiting for workers; start `quorumscope explore --worker --nats {name}` on each machine"
+        ));
         let mut checks = interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while !self.ledger.is_finished() {
@@ -73,7 +75,7 @@ impl Coordinator<'_> {
             tokio::select! {
                 Some(message) = requests.next() => {
                     let (Ok(request), Some(reply)) = (serde_json::from_slice(&message.payload), message.reply) else {
-                        self.note("cannot parse a worker's request; build all workers from this commit");
+                        self.print_note("cannot parse a worker's request; build all workers from this commit");
                         continue;
                     };
                     let response = self.on_request(request)?;
@@ -89,11 +91,11 @@ impl Coordinator<'_> {
     fn on_request(&mut self, request: Request) -> Result<CoordinatorResponse, Failure> {
         match request {
             Request::Claim(Job { engine, .. }) if engine != ENGINE => {
-                self.note(&format!("rejected a worker with engine {}; expected {ENGINE}", engine.escape_debug()));
+                self.print_note(&format!("rejected a worker with engine {}; expected {ENGINE}", engine.escape_debug()));
                 Ok(CoordinatorResponse::OtherEngine)
             }
             Request::Claim(Job { seeds, .. }) => match self.ledger.claim(&seeds) {
-                ClaimOutcome::Granted => Ok(CoordinatorResponse::Run(Box::new(self.plans.search.clone()))),
+                ClaimOutcome::Granted => Ok(CoordinatorResponse::Run(Box::new(self.search_plan.search.clone()))),
                 ClaimOutcome::NotNeeded => Ok(CoordinatorResponse::Done),
                 ClaimOutcome::TooManyClaims => Err(Failure::environment(format!(
                     "workers claimed seeds {seeds:?} {MAX_CLAIMS} times without returning a result; \
@@ -131,7 +133,7 @@ impl Coordinator<'_> {
         stored.await.map(drop).map_err(|error| self.server.queue_error(&error))
     }
 
-    fn note(&self, text: &str) {
+    fn print_note(&self, text: &str) {
         self.bar.suspend(|| eprintln!("quorumscope: {text}"));
     }
 }

@@ -60,16 +60,19 @@ impl Ledger {
 
     /// Returns the next job to enqueue, or `None` if no seeds are left or enough jobs are unclaimed.
     pub(super) fn next_job(&mut self) -> Option<Range<u64>> {
-        if self.unassigned.is_empty() || self.open.values().filter(|job| job.claims == 0).count() >= WAITING_JOBS {
+        let unclaimed_jobs = self.open.values().filter(|job| job.claims == 0).count();
+        if self.unassigned.is_empty() || unclaimed_jobs >= WAITING_JOBS {
             return None;
         }
-        let left = self.unassigned.end - self.unassigned.start;
-        let by_speed = match self.tally.runs {
+        let remaining = self.unassigned.end - self.unassigned.start;
+        let size_by_speed = match self.tally.runs {
             0 => SMALL_JOB_SEEDS,
             runs => (runs as f64 * JOB_DURATION.div_duration_f64(self.work_time)) as u64,
         };
         // Jobs shrink towards the end, so that the workers finish together.
-        let size = by_speed.min((left / (2 * WAITING_JOBS as u64)).max(SMALL_JOB_SEEDS)).clamp(1, left);
+        let max_size = (remaining / (2 * WAITING_JOBS as u64)).max(SMALL_JOB_SEEDS);
+        let size = size_by_speed.min(max_size).clamp(1, remaining);
+
         let job = self.unassigned.start..self.unassigned.start + size;
         self.unassigned.start = job.end;
         self.open.insert(job.start, OpenJob { end: job.end, claims: 0 });
@@ -84,17 +87,19 @@ impl Ledger {
     }
 
     /// Counts the first complete result of a job, and ignores all others.
-    pub(super) fn record_result(&mut self, seeds: &Range<u64>, tally: Tally, took: Duration) {
+    pub(super) fn record_result(&mut self, seeds: &Range<u64>, tally: Tally, elapsed: Duration) {
         if self.job(seeds).is_none() || !tally.is_consistent(seeds, self.keep_going) {
             return;
         }
         self.open.remove(&seeds.start);
         self.tally.add(tally);
-        self.work_time = self.work_time.saturating_add(took);
+        self.work_time = self.work_time.saturating_add(elapsed);
         // Lower ranges stay open, because one of them may hold the first failure.
-        if let Some(failed) = self.tally.first_failed.filter(|_| !self.keep_going) {
+        if !self.keep_going
+            && let Some(failed_seed) = self.tally.first_failed
+        {
             self.unassigned.end = self.unassigned.start;
-            self.open.retain(|first, _| *first < failed);
+            self.open.retain(|first, _| *first < failed_seed);
         }
     }
 
@@ -140,8 +145,10 @@ mod tests {
     #[test]
     fn ledger_tolerates_duplicate_late_and_lost_results() {
         for (round, keep_going) in (0..100).zip([true, false].into_iter().cycle()) {
-            let (mut random, seeds) = (Rng::new(round, 1), 3..2_000);
-            let (mut ledger, mut queue) = (Ledger::new(seeds.clone(), keep_going), Vec::new());
+            let mut random = Rng::new(round, 1);
+            let seeds = 3..2_000;
+            let mut ledger = Ledger::new(seeds.clone(), keep_going);
+            let mut queue = Vec::new();
             while !ledger.is_finished() {
                 queue.extend(std::iter::from_fn(|| ledger.next_job()));
                 if queue.is_empty() {
@@ -153,9 +160,9 @@ mod tests {
                     ledger.record_result(&job, result(&job, keep_going), Duration::from_millis(random.below(3_000)));
                 }
             }
-            let alone = result(&seeds, keep_going);
-            assert_eq!(ledger.tally().first_failed, alone.first_failed);
-            assert!(!keep_going || *ledger.tally() == alone, "round {round}");
+            let expected = result(&seeds, keep_going);
+            assert_eq!(ledger.tally().first_failed, expected.first_failed);
+            assert!(!keep_going || *ledger.tally() == expected, "round {round}");
         }
     }
 
@@ -179,7 +186,9 @@ mod tests {
     fn claim_fails_after_max_claims() {
         let mut ledger = Ledger::new(0..8, true);
         let job = ledger.next_job().unwrap();
-        (0..MAX_CLAIMS).for_each(|_| assert_eq!(ledger.claim(&job), ClaimOutcome::Granted));
+        for _ in 0..MAX_CLAIMS {
+            assert_eq!(ledger.claim(&job), ClaimOutcome::Granted);
+        }
         assert_eq!(ledger.claim(&job), ClaimOutcome::TooManyClaims);
     }
 }

@@ -86,11 +86,12 @@ impl Server {
     /// Connects to the server. Fails if the first attempt fails; after that, the client reconnects indefinitely.
     async fn connect(url: &str) -> Result<Self, Failure> {
         let url = Url::parse(url)?;
-        let (name, options) = (url.name(), url.options());
-        let lost = format!("quorumscope: lost the connection to {name}; work resumes after reconnecting");
+        let name = url.name();
+        let options = url.options();
+        let disconnect_message = format!("quorumscope: lost the connection to {name}; work resumes after reconnecting");
         let options = options.name("quorumscope explore").ping_interval(PING_INTERVAL).event_callback(move |event| {
             if event == Event::Disconnected {
-                eprintln!("{lost}");
+                eprintln!("{disconnect_message}");
             }
             async {}
         });

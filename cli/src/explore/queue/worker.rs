@@ -34,7 +34,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 pub(in crate::explore) fn work(url: &str, threads: usize, idle: Option<Duration>) -> Result<(), Failure> {
     block_on(async {
         let server = Server::connect(url).await?;
-        let mut jobs = Some(consumer(&server).await?);
+        let mut cached_consumer = Some(consumer(&server).await?);
         report::print(&format!("waiting for jobs from {}, with engine {ENGINE}\n", server.name))?;
         let mut last_job = Instant::now();
         while idle.is_none_or(|idle| last_job.elapsed() < idle) {
@@ -43,14 +43,18 @@ pub(in crate::explore) fn work(url: &str, threads: usize, idle: Option<Duration>
                 continue;
             }
             // Recreate the consumer after an empty fetch, because the server may have lost it.
-            let known = if jobs.is_some() { jobs.take() } else { consumer(&server).await.ok() };
+            let jobs = match cached_consumer.take() {
+                Some(jobs) => Some(jobs),
+                None => consumer(&server).await.ok(),
+            };
             let pause = sleep(FETCH_TIMEOUT);
-            let Some(message) = fetch(known.as_ref()).await else {
+            let Some(message) = fetch(jobs.as_ref()).await else {
                 pause.await;
                 continue;
             };
             run(&server, &message, threads).await?;
-            (jobs, last_job) = (known, Instant::now());
+            cached_consumer = jobs;
+            last_job = Instant::now();
         }
         // The last acknowledgement may still be in the client's buffer.
         let _ = timeout(FETCH_TIMEOUT, server.client.flush()).await;
@@ -71,7 +75,8 @@ async fn consumer(server: &Server) -> Result<PullConsumer, Failure> {
 
 /// Fetches a single job. A message stream would prefetch jobs, which would then time out in the local buffer.
 async fn fetch(jobs: Option<&PullConsumer>) -> Option<Message> {
-    jobs?.batch().max_messages(1).expires(FETCH_TIMEOUT).messages().await.ok()?.next().await?.ok()
+    let mut batch = jobs?.batch().max_messages(1).expires(FETCH_TIMEOUT).messages().await.ok()?;
+    batch.next().await?.ok()
 }
 
 /// Runs one job. An unacknowledged job is redelivered after [`ACK_WAIT`], so lost messages need no extra handling.
@@ -82,23 +87,27 @@ async fn run(server: &Server, message: &Message, threads: usize) -> Result<(), F
         return Ok(());
     };
     let coordinator = message.subject.replacen(JOBS, COORDINATORS, 1);
-    let ask = async |request| match server.client.request(coordinator.clone(), encode(&request).into()).await {
+    let send_request = async |request| match server.client.request(coordinator.clone(), encode(&request).into()).await {
         Ok(response) => serde_json::from_slice(&response.payload).ok(),
         // No responders means that the coordinator has exited. If it was only disconnected, it republishes the job.
-        Err(error) => (error.kind() == RequestErrorKind::NoResponders).then_some(CoordinatorResponse::Done),
+        Err(error) if error.kind() == RequestErrorKind::NoResponders => Some(CoordinatorResponse::Done),
+        Err(_) => None,
     };
-    let mut response = ask(Request::Claim(Job { engine: ENGINE.into(), seeds: seeds.clone() })).await;
+    let mut response = send_request(Request::Claim(Job { engine: ENGINE.into(), seeds: seeds.clone() })).await;
     if let Some(CoordinatorResponse::Run(search)) = response {
         report::print(&format!("running seeds {seeds:?}\n"))?;
-        let (began, range) = (Instant::now(), seeds.clone());
-        let mut running = spawn_blocking(move || tally(&search, range, threads));
+        let started = Instant::now();
+        let range = seeds.clone();
+        let mut task = spawn_blocking(move || tally(&search, range, threads));
         let tally = loop {
-            match timeout(PROGRESS_INTERVAL, &mut running).await {
-                Ok(ended) => break ended.map_err(|error| Failure::environment(format!("seeds {seeds:?}: {error}")))?,
+            match timeout(PROGRESS_INTERVAL, &mut task).await {
+                Ok(result) => {
+                    break result.map_err(|error| Failure::environment(format!("seeds {seeds:?}: {error}")))?;
+                }
                 Err(_) => drop(message.ack_with(AckKind::Progress).await),
             }
         };
-        response = ask(Request::Result { seeds, tally, took: began.elapsed() }).await;
+        response = send_request(Request::Result { seeds, tally, took: started.elapsed() }).await;
     }
     match response {
         Some(CoordinatorResponse::Done) => drop(message.ack().await),

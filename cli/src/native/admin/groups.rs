@@ -30,10 +30,10 @@ pub(super) async fn change(client: &mut Client, change: &Value) -> Result<Value,
 /// Adds each region's backup to a gateway's backup, except for the `skipped` regions.
 pub(super) async fn complete(
     client: &Client,
-    saved: &mut Option<GroupsBackup>,
+    backup: &mut Option<GroupsBackup>,
     skipped: &[String],
 ) -> Result<(), Failure> {
-    let (parts, lacking) = match saved {
+    let (parts, lacking) = match backup {
         Some(GroupsBackup::Federation { parts, lacking }) => (parts, lacking),
         Some(GroupsBackup::Shards { .. }) | None => (&mut Vec::new(), &mut Vec::new()),
     };
@@ -41,20 +41,20 @@ pub(super) async fn complete(
         return Err(Failure::input(format!("{name} is not another region in this backup; remove --skip-region")));
     }
     for (name, endpoints) in lacking.extract_if(.., |(name, _)| !skipped.contains(name)).collect::<Vec<_>>() {
-        let failed = |reason: &dyn std::fmt::Display| {
+        let region_failure = |reason: &dyn std::fmt::Display| {
             let advice = format!("start its voters, or pass --skip-region {name}");
             Failure::environment(format!("cannot back up region {name} ({reason}); {advice}"))
         };
         let mut region =
-            client.with_endpoints(endpoints).ok_or_else(|| failed(&"the gateway knows none of its nodes"))?;
-        let bytes = region.backup().await.map_err(|error| failed(&error))?;
-        match GroupsBackup::decode(&bytes).map_err(|error| failed(&error))? {
-            Some(GroupsBackup::Federation { parts: own, .. })
-                if own.iter().all(|it| it.level == Level::Region(name.clone())) =>
+            client.with_endpoints(endpoints).ok_or_else(|| region_failure(&"the gateway knows none of its nodes"))?;
+        let bytes = region.backup().await.map_err(|error| region_failure(&error))?;
+        match GroupsBackup::decode(&bytes).map_err(|error| region_failure(&error))? {
+            Some(GroupsBackup::Federation { parts: region_parts, .. })
+                if region_parts.iter().all(|part| part.level == Level::Region(name.clone())) =>
             {
-                parts.extend(own);
+                parts.extend(region_parts);
             }
-            Some(_) | None => return Err(failed(&"a different cluster responded")),
+            Some(_) | None => return Err(region_failure(&"a different cluster responded")),
         }
     }
     Ok(())

@@ -25,7 +25,9 @@ impl Options {
             return Ok(ClientConfig { trust: None, credential_file: None, ..config });
         }
         // The file's token may have more permissions than the credential that was asked for.
-        if let Some(request) = unverified(command).filter(|_| self.credential_file.is_some()) {
+        if self.credential_file.is_some()
+            && let Some(request) = unverified(command)
+        {
             return Err(Failure::input(format!(
                 "{request} needs a token; use --token-file instead of --credential-file"
             )));
@@ -46,7 +48,9 @@ fn unverified(command: &Command) -> Option<&'static str> {
 
 /// Warns if a verifying client cannot verify the results of `command`.
 pub(super) fn warn_if_unverified(config: &ClientConfig, command: &Command) {
-    if let Some(request) = unverified(command).filter(|_| config.trust.is_some()) {
+    if config.trust.is_some()
+        && let Some(request) = unverified(command)
+    {
         eprintln!("quorumscope: warning: {request} is not verified: it sends the token to one replica and trusts it");
     }
 }

@@ -93,9 +93,9 @@ impl Disk {
         for entry in WalkDir::new(&self.dir).follow_root_links(false).same_file_system(true).sort_by_file_name() {
             let entry = entry?;
             let metadata = entry.metadata()?;
-            let seen = links.entry(metadata.ino()).or_default();
-            *seen += 1;
-            if metadata.is_file() && *seen == metadata.nlink() {
+            let link_count = links.entry(metadata.ino()).or_default();
+            *link_count += 1;
+            if metadata.is_file() && *link_count == metadata.nlink() {
                 paths.push(entry.into_path());
             }
         }
@@ -124,7 +124,10 @@ impl Disk {
 
     fn track(&mut self, path: &Path) -> io::Result<&mut TrackedFile> {
         self.files.retain(|_, tracked| tracked.file.metadata().is_ok_and(|metadata| metadata.nlink() > 0));
-        let images = self.files.values().flat_map(|it| it.syncing.iter().map(|(_, image)| image).chain([&it.durable]));
+        let images = self
+            .files
+            .values()
+            .flat_map(|tracked| tracked.syncing.iter().map(|(_, image)| image).chain([&tracked.durable]));
         check_size(images.map(|image| image.chunks.len()).sum())?;
         let file = File::open(path)?;
         let entry = self.files.entry(file.metadata()?.ino());
@@ -149,11 +152,11 @@ impl Image {
 
     fn copy_range(&mut self, file: &File, mut range: Range<u64>) -> io::Result<()> {
         while !range.is_empty() {
-            let skipped = range.start as usize % CHUNK_BYTES;
-            let offset = range.start - skipped as u64;
+            let start = range.start as usize % CHUNK_BYTES;
+            let offset = range.start - start as u64;
             let end = CHUNK_BYTES.min((range.end - offset) as usize);
             let mut chunk = self.chunks.remove(&offset).unwrap_or_else(|| ZEROS.to_vec());
-            file.read_exact_at(&mut chunk[skipped..end], range.start)?;
+            file.read_exact_at(&mut chunk[start..end], range.start)?;
             if chunk != ZEROS {
                 self.chunks.insert(offset, chunk);
                 check_size(self.chunks.len())?;

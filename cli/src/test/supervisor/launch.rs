@@ -4,6 +4,7 @@
 //! installs the seccomp filter and execs the program. No code runs between fork and exec, so nothing here is `unsafe`.
 //! The kernel kills every tracee when the supervisor exits, even on SIGKILL. A launcher that receives no byte exits.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -38,12 +39,17 @@ pub struct Launcher {
 /// Starts the launcher and attaches to it.
 pub fn launch(command: &[String], disk: &Disk) -> io::Result<Launcher> {
     let mut launcher = Command::new(OWN_BINARY);
-    launcher.arg("become-node").args((disk.mode == CrashMode::Power).then_some("--trap-writes"));
+    launcher.arg("become-node");
+    if disk.mode == CrashMode::Power {
+        launcher.arg("--trap-writes");
+    }
     launcher.arg("--").args(command).current_dir(&disk.dir).env("PWD", &disk.dir).process_group(0);
     let mut child = launcher.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let root = Pid::from_raw(child.id().cast_signed());
     // `spawn` returns during the launcher's exec. Wait for its first byte, so that the next exec is the program's.
-    child.stdout.as_mut().map(|stdout| stdout.read_exact(&mut [0])).transpose()?;
+    if let Some(stdout) = &mut child.stdout {
+        stdout.read_exact(&mut [0])?;
+    }
     let options = Options::PTRACE_O_TRACESECCOMP
         | Options::PTRACE_O_TRACECLONE
         | Options::PTRACE_O_TRACEFORK
@@ -81,8 +87,15 @@ fn filter(traps_writes: bool) -> Result<BpfProgram, seccompiler::BackendError> {
     // Most writes go to stdout and stderr, and trapping those would only cost time.
     let is_other_descriptor =
         SeccompRule::new(vec![SeccompCondition::new(0, SeccompCmpArgLen::Dword, SeccompCmpOp::Gt, 2)?])?;
-    let writes = WRITES.iter().filter(|_| traps_writes).map(|call| (*call, vec![is_other_descriptor.clone()]));
-    let rules = TRAPPED.iter().map(|call| (*call, Vec::new())).chain(writes).collect();
+    let mut rules = BTreeMap::new();
+    for call in TRAPPED {
+        rules.insert(*call, Vec::new());
+    }
+    if traps_writes {
+        for call in WRITES {
+            rules.insert(call, vec![is_other_descriptor.clone()]);
+        }
+    }
     SeccompFilter::new(rules, SeccompAction::Allow, SeccompAction::Trace(0), TargetArch::x86_64)?.try_into()
 }
 
@@ -95,12 +108,14 @@ pub fn probe(environment: Environment) -> io::Result<()> {
 ///
 /// This avoids a cross-core wake-up for each ptrace stop, and the program sees one core on every machine.
 pub fn pin(offset: usize) {
-    static FIRST: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
+    static FIRST_CORE: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
     let Ok(allowed) = sched_getaffinity(None) else { return };
-    let first = *FIRST.get_or_init(sched_getcpu);
+    let first = *FIRST_CORE.get_or_init(sched_getcpu);
     let cores = (first..CpuSet::MAX_CPU).chain(0..first).filter(|core| allowed.is_set(*core));
-    let mut one = CpuSet::new();
-    cores.cycle().skip(offset).take(1).for_each(|core| one.set(core));
+    let mut affinity = CpuSet::new();
+    if let Some(core) = cores.cycle().nth(offset) {
+        affinity.set(core);
+    }
     // Ignore errors: an unpinned run is only slower.
-    let _ = sched_setaffinity(None, &one);
+    let _ = sched_setaffinity(None, &affinity);
 }

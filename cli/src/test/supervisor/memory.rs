@@ -10,12 +10,14 @@ use nix::unistd::Pid;
 #[derive(Clone, Copy)]
 pub struct Memory(pub Pid);
 
+const NS_PER_SECOND: u64 = 1_000_000_000;
+
 impl Memory {
     pub fn read<const N: usize>(self, address: u64) -> nix::Result<[u8; N]> {
         let mut bytes = [0; N];
         let remote = [RemoteIoVec { base: address as usize, len: N }];
-        let read = process_vm_readv(self.0, &mut [IoSliceMut::new(&mut bytes)], &remote)?;
-        if read == N { Ok(bytes) } else { Err(Errno::EFAULT) }
+        let length = process_vm_readv(self.0, &mut [IoSliceMut::new(&mut bytes)], &remote)?;
+        if length == N { Ok(bytes) } else { Err(Errno::EFAULT) }
     }
 
     pub fn write(self, address: u64, bytes: &[u8]) -> nix::Result<()> {
@@ -29,13 +31,14 @@ impl Memory {
 
     /// Reads a `timespec` or a `timeval` as nanoseconds. `unit_ns` is the unit of its second field.
     pub fn time_ns(self, address: u64, unit_ns: u64) -> nix::Result<u64> {
-        let (seconds, fraction) = (self.word(address)?, self.word(address.wrapping_add(8))?);
-        Ok(seconds.saturating_mul(1_000_000_000).saturating_add(fraction.saturating_mul(unit_ns)))
+        let seconds = self.word(address)?;
+        let fraction = self.word(address.wrapping_add(8))?;
+        Ok(seconds.saturating_mul(NS_PER_SECOND).saturating_add(fraction.saturating_mul(unit_ns)))
     }
 
     /// Writes a `timespec` or a `timeval`.
     pub fn write_time(self, address: u64, time_ns: u64, unit_ns: u64) -> nix::Result<()> {
-        let fields = [time_ns / 1_000_000_000, time_ns % 1_000_000_000 / unit_ns];
+        let fields = [time_ns / NS_PER_SECOND, time_ns % NS_PER_SECOND / unit_ns];
         self.write(address, fields.map(u64::to_ne_bytes).as_flattened())
     }
 }

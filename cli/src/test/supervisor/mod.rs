@@ -54,7 +54,10 @@ impl SupervisedNode {
 
     /// Writes pending input to the pipe. Returns whether any bytes were written.
     fn feed(&mut self) -> bool {
-        let Some(stdin) = self.stdin.as_mut().filter(|_| !self.unsent.is_empty()) else { return false };
+        if self.unsent.is_empty() {
+            return false;
+        }
+        let Some(stdin) = &mut self.stdin else { return false };
         let written = stdin.write(self.unsent.make_contiguous()).unwrap_or(0);
         self.unsent.drain(..written);
         written > 0

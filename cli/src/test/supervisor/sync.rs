@@ -34,14 +34,16 @@ pub struct SyncWrite {
 impl ProcessTree {
     /// Handles `fsync` and `fdatasync`.
     pub fn fsync(&mut self, thread: &Thread) -> Reply {
-        let path = descriptor_path(thread);
-        self.bypass(&path).unwrap_or_else(|| self.sync_files(Ok(vec![path])))
+        self.sync_file(descriptor_path(thread))
     }
 
     /// Handles `msync`. The whole file becomes durable, which can hide a bug but cannot fail a correct program.
     pub fn msync(&mut self, thread: &Thread, address: u64, flags: i32) -> Reply {
-        match mapped_file(thread, address).filter(|_| flags & libc::MS_SYNC != 0) {
-            Some(path) => self.bypass(&path).unwrap_or_else(|| self.sync_files(Ok(vec![path]))),
+        if flags & libc::MS_SYNC == 0 {
+            return Reply::Pass;
+        }
+        match mapped_file(thread, address) {
+            Some(path) => self.sync_file(path),
             None => Reply::Pass,
         }
     }
@@ -81,8 +83,8 @@ impl ProcessTree {
             let length_of = |index: u64| thread.memory().word(registers.rsi.wrapping_add(16 * index + 8)).ok();
             (0..registers.rdx).try_fold(0_u64, |sum, index| sum.checked_add(length_of(index)?))?
         };
-        let start = if fcntl_getfl(&file).ok()?.contains(OFlags::APPEND) || write_flags(thread) & libc::RWF_APPEND != 0
-        {
+        let appends = fcntl_getfl(&file).ok()?.contains(OFlags::APPEND) || write_flags(thread) & libc::RWF_APPEND != 0;
+        let start = if appends {
             fstat(&file).ok()?.st_size.cast_unsigned()
         } else if matches!(call, libc::SYS_write | libc::SYS_writev) || registers.r10 == u64::MAX {
             tell(&file).ok()?
@@ -119,6 +121,13 @@ impl ProcessTree {
         }
     }
 
+    fn sync_file(&mut self, path: PathBuf) -> Reply {
+        match self.bypass(&path) {
+            Some(reply) => reply,
+            None => self.sync_files(Ok(vec![path])),
+        }
+    }
+
     fn sync_files(&mut self, paths: io::Result<Vec<PathBuf>>) -> Reply {
         let mut disk = self.disk.borrow_mut();
         let copied = match disk.mode {
@@ -129,7 +138,10 @@ impl ProcessTree {
             }
         };
         self.began_sync = true;
-        copied.map_or_else(|error| Reply::Fail(cannot_copy(&error)), |()| Reply::Wait(Wait::Sync, Some(SYNC_NS)))
+        match copied {
+            Ok(()) => Reply::Wait(Wait::Sync, Some(SYNC_NS)),
+            Err(error) => Reply::Fail(cannot_copy(&error)),
+        }
     }
 }
 

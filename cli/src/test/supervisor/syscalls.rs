@@ -102,7 +102,7 @@ impl ProcessTree {
                 return Ok(Scheduling::Switch);
             }
             Reply::Wait(wait, timeout_ns) => return Ok(self.park(thread, wait, timeout_ns)),
-            Reply::Unsupported(what) => return Err(NodeFailure::Unsupported(what)),
+            Reply::Unsupported(description) => return Err(NodeFailure::Unsupported(description)),
         }
         Ok(Scheduling::Continue)
     }
@@ -121,30 +121,36 @@ impl ProcessTree {
             }
             timeout_ns = Some(SPIN_NS);
         }
-        (thread.empty_polls, thread.clock_reads) = (0, 0);
+        thread.empty_polls = 0;
+        thread.clock_reads = 0;
         let deadline_ns = timeout_ns.and_then(|timeout_ns| self.now_ns.checked_add(timeout_ns));
         thread.deadline_ns = deadline_ns.and_then(|deadline_ns| deadline_ns.checked_next_multiple_of(GRANULARITY_NS));
         Scheduling::Switch
     }
 
     fn reply(&mut self, thread: &mut Thread) -> nix::Result<Reply> {
-        let (memory, process, r) = (thread.memory(), thread.process, thread.registers);
-        let [first, second, third, fourth, fifth] = [r.rdi, r.rsi, r.rdx, r.r10, r.r8];
-        let timeout = |address, unit_ns| (address != 0).then(|| memory.time_ns(address, unit_ns)).transpose();
-        let millis = |count: u64| u64::try_from(count as i32).ok().map(|count| count * 1_000_000);
-        let child = |id: u64| Wait::Child((id as i32 > 0).then(|| nix::unistd::Pid::from_raw(id as i32)));
-        let blocks = |options: u64| options as i32 & libc::WNOHANG == 0;
-        Ok(match r.orig_rax.cast_signed() {
+        let memory = thread.memory();
+        let process = thread.process;
+        let registers = thread.registers;
+        // The arguments of the call, in the order of the x86-64 system call ABI.
+        let [first, second, third, fourth, fifth] =
+            [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8];
+        let timeout = |address, unit_ns| read_timeout_ns(memory, address, unit_ns);
+
+        Ok(match registers.orig_rax.cast_signed() {
             libc::SYS_clock_gettime => self.read_clock(thread, self.start_of(first), second, 1)?,
             libc::SYS_gettimeofday => self.read_clock(thread, self.wall_ns, first, 1_000)?,
             libc::SYS_time => {
                 let seconds = (self.wall_ns + self.now_ns) / 1_000_000_000;
-                (first != 0).then(|| memory.write(first, &seconds.to_ne_bytes())).transpose()?;
+                if first != 0 {
+                    memory.write(first, &seconds.to_ne_bytes())?;
+                }
                 Reply::Return(seconds.cast_signed())
             }
             libc::SYS_nanosleep => Reply::Wait(Wait::Sleep, Some(memory.time_ns(first, 1)?.max(1))),
             libc::SYS_clock_nanosleep => {
-                let start_ns = (second as i32 & libc::TIMER_ABSTIME != 0).then(|| self.start_of(first));
+                let is_absolute = second as i32 & libc::TIMER_ABSTIME != 0;
+                let start_ns = if is_absolute { Some(self.start_of(first)) } else { None };
                 Reply::Wait(Wait::Sleep, Some(self.relative(memory.time_ns(third, 1)?, start_ns).max(1)))
             }
             libc::SYS_pause => Reply::Wait(Wait::Sleep, None),
@@ -159,12 +165,12 @@ impl ProcessTree {
             libc::SYS_alarm | libc::SYS_setitimer => Reply::Unsupported("sets a timer that sends a signal".into()),
             libc::SYS_read => self.read(thread, first, Some((second, third)))?,
             libc::SYS_readv => self.read(thread, first, None)?,
-            libc::SYS_poll => self.poll(thread, first, second, millis(third))?,
+            libc::SYS_poll => self.poll(thread, first, second, millis_to_timeout_ns(third))?,
             libc::SYS_ppoll => self.poll(thread, first, second, timeout(third, 1)?)?,
             libc::SYS_select => self.select(thread, first, [second, third, fourth], timeout(fifth, 1_000)?)?,
             libc::SYS_pselect6 => self.select(thread, first, [second, third, fourth], timeout(fifth, 1)?)?,
             libc::SYS_epoll_wait | libc::SYS_epoll_pwait => {
-                until_readable(self.copy_descriptor(process, first as i32)?, millis(fourth))
+                until_readable(self.copy_descriptor(process, first as i32)?, millis_to_timeout_ns(fourth))
             }
             libc::SYS_epoll_pwait2 => until_readable(self.copy_descriptor(process, first as i32)?, timeout(fourth, 1)?),
             libc::SYS_fsync | libc::SYS_fdatasync => self.fsync(thread),
@@ -176,7 +182,7 @@ impl ProcessTree {
             libc::SYS_getrandom => Reply::Return(self.fill_random(memory, first, second)?),
             libc::SYS_getpid => Reply::Return(self.processes.get(&process).ok_or(Errno::ESRCH)?.virtual_pid.into()),
             libc::SYS_kill | libc::SYS_tgkill => {
-                if let Some((id, _)) = self.processes.iter().find(|(_, known)| known.virtual_pid == first as i32) {
+                if let Some((id, _)) = self.processes.iter().find(|(_, target)| target.virtual_pid == first as i32) {
                     thread.registers.rdi = id.as_raw() as u64;
                     thread.store_registers();
                 }
@@ -184,9 +190,9 @@ impl ProcessTree {
             }
             // Keep all of a node's processes in one process group, which the supervisor waits on and kills.
             libc::SYS_setsid | libc::SYS_setpgid => Reply::Return(0),
-            libc::SYS_wait4 if blocks(third) => Reply::Wait(child(first), None),
-            libc::SYS_waitid if blocks(fourth) => {
-                Reply::Wait(child(if first as u32 == libc::P_PID { second } else { 0 }), None)
+            libc::SYS_wait4 if is_blocking_wait(third) => Reply::Wait(child_wait(first), None),
+            libc::SYS_waitid if is_blocking_wait(fourth) => {
+                Reply::Wait(child_wait(if first as u32 == libc::P_PID { second } else { 0 }), None)
             }
             // Shells use this call to wait for SIGCHLD.
             libc::SYS_rt_sigsuspend => Reply::Wait(Wait::Child(None), None),
@@ -233,7 +239,8 @@ impl ProcessTree {
     }
 
     fn futex(&mut self, thread: &Thread, address: u64, flags: i32, number: u32, timeout: u64) -> nix::Result<Reply> {
-        let (operation, memory) = (flags & libc::FUTEX_CMD_MASK, thread.memory());
+        let operation = flags & libc::FUTEX_CMD_MASK;
+        let memory = thread.memory();
         Ok(match operation {
             libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => {
                 let value = number.to_ne_bytes();
@@ -242,7 +249,7 @@ impl ProcessTree {
                 }
                 let clock_ns = if flags & libc::FUTEX_CLOCK_REALTIME == 0 { MONOTONIC_NS } else { self.wall_ns };
                 let start_ns = (operation == libc::FUTEX_WAIT_BITSET).then_some(clock_ns);
-                let time_ns = (timeout != 0).then(|| memory.time_ns(timeout, 1)).transpose()?;
+                let time_ns = read_timeout_ns(memory, timeout, 1)?;
                 let timeout_ns = time_ns.map(|time_ns| self.relative(time_ns, start_ns).max(1));
                 Reply::Wait(Wait::Futex { address, value }, timeout_ns)
             }
@@ -253,12 +260,13 @@ impl ProcessTree {
         })
     }
 
-    fn wake_futex(&mut self, waker: &Thread, at: u64, most: u32) -> Reply {
+    fn wake_futex(&mut self, waker: &Thread, futex_address: u64, max_waiters: u32) -> Reply {
         let waiters = self.threads.iter_mut().filter(|thread| {
-            thread.process == waker.process && matches!(thread.wait, Wait::Futex { address, .. } if address == at)
+            thread.process == waker.process
+                && matches!(thread.wait, Wait::Futex { address, .. } if address == futex_address)
         });
         let mut woken = 0;
-        for thread in waiters.take(most as usize) {
+        for thread in waiters.take(max_waiters as usize) {
             thread.set_result(0);
             thread.wake();
             woken += 1;
@@ -269,10 +277,11 @@ impl ProcessTree {
     fn read(&mut self, thread: &Thread, descriptor: u64, buffer: Option<(u64, u64)>) -> nix::Result<Reply> {
         let copy = self.copy_descriptor(thread.process, descriptor as i32)?;
         let (Ok(status), Ok(flags)) = (fstat(&copy), fcntl_getfl(&copy)) else { return Ok(Reply::Pass) };
-        let is_random = FileType::from_raw_mode(status.st_mode) == FileType::CharacterDevice
+        // `/dev/random` and `/dev/urandom` have the major number 1 and the minor numbers 8 and 9.
+        let is_random_device = FileType::from_raw_mode(status.st_mode) == FileType::CharacterDevice
             && matches!((major(status.st_rdev), minor(status.st_rdev)), (1, 8 | 9));
         Ok(match buffer {
-            Some((address, length)) if is_random => {
+            Some((address, length)) if is_random_device => {
                 Reply::Return(self.fill_random(thread.memory(), address, length)?)
             }
             _ if flags.contains(OFlags::NONBLOCK) => Reply::Pass,
@@ -281,11 +290,13 @@ impl ProcessTree {
     }
 
     fn poll(&self, thread: &Thread, list: u64, count: u64, timeout_ns: Option<u64>) -> nix::Result<Reply> {
-        let (mut copies, mut results) = (Vec::new(), Vec::new());
+        let mut copies = Vec::new();
+        let mut results = Vec::new();
         for entry in (list..).step_by(8).take(count.min(MAX_DESCRIPTORS) as usize) {
             // The layout of `pollfd`: `fd` (4 bytes), `events` (2) and `revents` (2).
             let word = thread.memory().word(entry)?;
-            let (descriptor, events) = (word as i32, PollFlags::from_bits_truncate((word >> 32) as u16));
+            let descriptor = word as i32;
+            let events = PollFlags::from_bits_truncate((word >> 32) as u16);
             results.push((entry + 6, 2));
             if descriptor >= 0 {
                 let Ok(copy) = self.copy_descriptor(thread.process, descriptor) else { return Ok(Reply::Pass) };
@@ -296,7 +307,8 @@ impl ProcessTree {
     }
 
     fn select(&self, thread: &Thread, count: u64, sets: [u64; 3], timeout_ns: Option<u64>) -> nix::Result<Reply> {
-        let (mut copies, mut results) = (Vec::new(), Vec::new());
+        let mut copies = Vec::new();
+        let mut results = Vec::new();
         let count = u64::from(count as u32).min(MAX_DESCRIPTORS);
         let sets = sets.into_iter().zip([PollFlags::IN, PollFlags::OUT, PollFlags::PRI]).filter(|(set, _)| *set != 0);
         for (set, events) in sets {
@@ -315,8 +327,10 @@ impl ProcessTree {
     /// Records a `timerfd`'s virtual deadline and disarms the kernel timer. The clock of an absolute time is inferred
     /// from its magnitude.
     fn set_timer(&mut self, thread: &Thread, descriptor: u64, flags: u64, setting: u64) -> nix::Result<Reply> {
-        let (memory, owner) = (thread.memory(), (thread.process, descriptor));
-        let (interval_ns, time_ns) = (memory.time_ns(setting, 1)?, memory.time_ns(setting.wrapping_add(16), 1)?);
+        let memory = thread.memory();
+        let owner = (thread.process, descriptor);
+        let interval_ns = memory.time_ns(setting, 1)?;
+        let time_ns = memory.time_ns(setting.wrapping_add(16), 1)?;
         let copy = self.copy_descriptor(thread.process, descriptor as i32)?;
         arm(&copy, 0).map_err(|_| Errno::EINVAL)?;
         self.timers.retain(|timer| timer.owner != owner);
@@ -343,6 +357,30 @@ impl ProcessTree {
             timer.interval_ns > 0
         });
     }
+}
+
+/// Reads a timeout from `address`. A null pointer means no timeout.
+fn read_timeout_ns(memory: Memory, address: u64, unit_ns: u64) -> nix::Result<Option<u64>> {
+    if address == 0 {
+        return Ok(None);
+    }
+    memory.time_ns(address, unit_ns).map(Some)
+}
+
+/// Converts a timeout argument in milliseconds. A negative value means no timeout.
+fn millis_to_timeout_ns(argument: u64) -> Option<u64> {
+    let millis = u64::try_from(argument as i32).ok()?;
+    Some(millis * 1_000_000)
+}
+
+/// Converts the `pid` argument of a wait call. A value that is not positive selects any child.
+fn child_wait(argument: u64) -> Wait {
+    let id = argument as i32;
+    Wait::Child(if id > 0 { Some(nix::unistd::Pid::from_raw(id)) } else { None })
+}
+
+fn is_blocking_wait(options: u64) -> bool {
+    options as i32 & libc::WNOHANG == 0
 }
 
 fn until_readable(copy: OwnedFd, timeout_ns: Option<u64>) -> Reply {

@@ -47,7 +47,7 @@ pub struct ProcessTree {
     /// Exited processes, as (child, parent) pairs.
     exited: Vec<(Pid, Pid)>,
     /// New threads whose first stop was reported before their parent's clone event.
-    early: Vec<Pid>,
+    unannounced_threads: Vec<Pid>,
     pub timers: Vec<Timer>,
     /// The virtual time since the start of the run. Each clock read advances it slightly.
     pub now_ns: u64,
@@ -82,7 +82,7 @@ impl ProcessTree {
             threads: VecDeque::new(),
             processes: BTreeMap::new(),
             exited: Vec::new(),
-            early: Vec::new(),
+            unannounced_threads: Vec::new(),
             timers: Vec::new(),
             now_ns: 0,
             wall_ns: WALL_NS + clock_offset_ns,
@@ -125,11 +125,12 @@ impl ProcessTree {
 
     /// Runs threads until all are blocked. Returns the earliest deadline.
     pub fn run_until_idle(&mut self, now: Time) -> Result<Option<Time>, NodeFailure> {
-        (self.now_ns, self.stops) = (self.now_ns.max(now.0 * 1_000), 0);
+        self.now_ns = self.now_ns.max(now.0 * 1_000);
+        self.stops = 0;
         while let Some(thread) = self.next_thread() {
-            let ran = self.run(thread);
+            let result = self.run(thread);
             self.heartbeat.idle();
-            ran?;
+            result?;
             if Instant::now() > self.run_deadline {
                 let text = "was still running when the run reached its time limit. Wait for input instead of polling, \
                             shorten --until, or raise --run-timeout";
@@ -148,10 +149,10 @@ impl ProcessTree {
             return self.threads.remove(index);
         }
         self.fire_timers();
-        let is_late = |thread: &Thread| thread.deadline_ns.is_some_and(|deadline| deadline <= self.now_ns);
+        let is_expired = |thread: &Thread| thread.deadline_ns.is_some_and(|deadline| deadline <= self.now_ns);
         let (index, is_ready) = self.threads.iter().enumerate().find_map(|(index, thread)| {
             let is_ready = self.is_ready(thread.process, &thread.wait);
-            (is_ready || is_late(thread)).then_some((index, is_ready))
+            (is_ready || is_expired(thread)).then_some((index, is_ready))
         })?;
         let mut thread = self.threads.remove(index)?;
         match thread.wait {
@@ -176,10 +177,13 @@ impl ProcessTree {
             Wait::Sleep | Wait::Sync | Wait::SyncWrite | Wait::Futex { .. } | Wait::Vfork(_) => false,
             Wait::Descriptors { copies, .. } => is_any_ready(copies),
             Wait::Child(wanted) => {
-                let is_meant = |child: &Pid, parent| parent == Some(process) && wanted.is_none_or(|id| id == *child);
+                let is_awaited = |child: &Pid, parent| parent == Some(process) && wanted.is_none_or(|id| id == *child);
                 // An exited child remains a zombie until its parent reaps it.
-                self.exited.iter().any(|(child, parent)| is_meant(child, Some(*parent)) && kill(*child, None).is_ok())
-                    || !self.processes.iter().any(|(child, known)| is_meant(child, known.parent))
+                let has_zombie = self
+                    .exited
+                    .iter()
+                    .any(|(child, parent)| is_awaited(child, Some(*parent)) && kill(*child, None).is_ok());
+                has_zombie || !self.processes.iter().any(|(child, state)| is_awaited(child, state.parent))
             }
         }
     }
@@ -199,17 +203,17 @@ impl ProcessTree {
             if let Some(write) = self.sync_write.take() {
                 self.complete_sync_write(write)?;
             }
-            let turn = match stop {
+            let scheduling = match stop {
                 None => return Ok(()),
                 Some(WaitStatus::PtraceEvent(_, _, event)) => self.on_event(&mut thread, event)?,
-                Some(WaitStatus::Stopped(_, sent)) => {
-                    let is_handled = sent == Signal::SIGSEGV && self.emulate_rdtsc(thread.id).unwrap_or(false);
-                    signal = Some(sent).filter(|_| !is_handled);
+                Some(WaitStatus::Stopped(_, received)) => {
+                    let is_handled = received == Signal::SIGSEGV && self.emulate_rdtsc(thread.id).unwrap_or(false);
+                    signal = if is_handled { None } else { Some(received) };
                     Scheduling::Continue
                 }
                 Some(_) => Scheduling::Continue,
             };
-            if turn == Scheduling::Switch {
+            if scheduling == Scheduling::Switch {
                 self.threads.push_back(thread);
                 return Ok(());
             }
@@ -228,7 +232,9 @@ impl ProcessTree {
                 WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_EXEC) => return Ok(Some(status)),
                 _ if status.pid() == Some(thread.id) => return Ok(Some(status)),
                 _ => {
-                    self.early.extend(status.pid());
+                    if let Some(id) = status.pid() {
+                        self.unannounced_threads.push(id);
+                    }
                     continue;
                 }
             };
@@ -259,7 +265,9 @@ impl ProcessTree {
             libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => {
                 let Ok(child) = ptrace::getevent(thread.id) else { return Ok(Scheduling::Continue) };
                 let child = Pid::from_raw(child as i32);
-                if self.early.extract_if(.., |id| *id == child).count() == 0 {
+                let has_stopped = self.unannounced_threads.contains(&child);
+                self.unannounced_threads.retain(|id| *id != child);
+                if !has_stopped {
                     let _ = waitpid(child, Some(WaitPidFlag::__WALL));
                 }
                 let is_thread = event == libc::PTRACE_EVENT_CLONE;
@@ -278,21 +286,25 @@ impl ProcessTree {
     }
 
     fn add_thread(&mut self, id: Pid, process: Pid) {
-        self.threads.extend(ptrace::getregs(id).map(|registers| Thread::new(id, process, registers)));
+        if let Ok(registers) = ptrace::getregs(id) {
+            self.threads.push_back(Thread::new(id, process, registers));
+        }
     }
 
     fn add_process(&mut self, id: Pid, parent: Option<Pid>) {
-        let alias = PID_LIMIT + self.rng.below(1 << 28) as i32;
+        let virtual_pid = PID_LIMIT + self.rng.below(1 << 28) as i32;
         let handle =
             rustix::process::Pid::from_raw(id.as_raw()).and_then(|id| pidfd_open(id, PidfdFlags::empty()).ok());
-        self.processes.insert(id, Process { parent, virtual_pid: alias, handle });
+        self.processes.insert(id, Process { parent, virtual_pid, handle });
     }
 
     fn on_exit(&mut self, id: Pid) {
         self.threads.retain(|thread| thread.id != id);
         if let Some(process) = self.processes.remove(&id) {
             self.exited.retain(|(child, _)| kill(*child, None).is_ok());
-            self.exited.extend(process.parent.map(|parent| (id, parent)));
+            if let Some(parent) = process.parent {
+                self.exited.push((id, parent));
+            }
             self.end_vfork(id);
         }
         // When a thread exits, the kernel clears its TID word and wakes its joiners. Do the same for our emulated
@@ -306,8 +318,11 @@ impl ProcessTree {
     }
 
     fn end_vfork(&mut self, child: Pid) {
-        let parents = self.threads.iter_mut().filter(|thread| matches!(thread.wait, Wait::Vfork(id) if id == child));
-        parents.for_each(Thread::wake);
+        for thread in &mut self.threads {
+            if matches!(thread.wait, Wait::Vfork(id) if id == child) {
+                thread.wake();
+            }
+        }
     }
 
     /// Duplicates one of `process`'s file descriptors into the supervisor.
@@ -319,7 +334,8 @@ impl ProcessTree {
     /// Patches a new program's auxiliary vector: hides the vDSO, so that clock reads are system calls, and seeds
     /// `AT_RANDOM`.
     fn prepare_program(&mut self, id: Pid) -> nix::Result<()> {
-        let (memory, stack) = (Memory(id), ptrace::getregs(id)?.rsp);
+        let memory = Memory(id);
+        let stack = ptrace::getregs(id)?.rsp;
         // The stack holds `argc`, `argv`, `envp` and the auxiliary vector. Each list is null-terminated.
         let mut address = stack + 8 * (memory.word(stack)? + 2);
         while memory.word(address)? != 0 {
@@ -342,12 +358,16 @@ impl ProcessTree {
         let mut registers = ptrace::getregs(id)?;
         match Memory(id).read(registers.rip)? {
             [0x0F, 0x31, _] => registers.rip += 2,
-            [0x0F, 0x01, 0xF9] => (registers.rip, registers.rcx) = (registers.rip + 3, 0),
+            [0x0F, 0x01, 0xF9] => {
+                registers.rip += 3;
+                registers.rcx = 0;
+            }
             _ => return Ok(false),
         }
         self.now_ns += 1;
         let count = self.now_ns + self.wall_ns - WALL_NS;
-        (registers.rax, registers.rdx) = (count & 0xFFFF_FFFF, count >> 32);
+        registers.rax = count & 0xFFFF_FFFF;
+        registers.rdx = count >> 32;
         ptrace::setregs(id, registers).map(|()| true)
     }
 }

@@ -70,7 +70,8 @@ impl Thread {
 
     /// Unblocks the thread. The kernel executes the system call unless `set_result` has skipped it.
     pub fn wake(&mut self) {
-        (self.wait, self.deadline_ns) = (Wait::Runnable, None);
+        self.wait = Wait::Runnable;
+        self.deadline_ns = None;
     }
 
     /// Unblocks the thread and completes its system call as timed out.

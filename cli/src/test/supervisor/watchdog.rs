@@ -80,7 +80,9 @@ impl Watchdog {
             {
                 let mut shared = lock(&watched);
                 shared.drain();
-                shared.verdict = shared.verdict.take().or_else(|| stall.tick(&heartbeat));
+                if shared.verdict.is_none() {
+                    shared.verdict = stall.tick(&heartbeat);
+                }
                 if shared.verdict.is_some() {
                     let _ = killpg(group, Signal::SIGKILL);
                     return;
@@ -131,7 +133,8 @@ struct Stall {
 
 impl Stall {
     fn tick(&mut self, heartbeat: &Heartbeat) -> Option<NodeFailure> {
-        let (beats, thread) = (heartbeat.beats.load(Relaxed), heartbeat.running.load(Relaxed));
+        let beats = heartbeat.beats.load(Relaxed);
+        let thread = heartbeat.running.load(Relaxed);
         if beats != self.beats || thread == 0 {
             *self = Self { beats, ..Self::default() };
         }
@@ -143,14 +146,20 @@ impl Stall {
         let stat = fs::read_to_string(format!("/proc/{thread}/task/{thread}/stat")).ok()?;
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
         let cpu: u64 = fields.get(11..13)?.iter().filter_map(|field| field.parse::<u64>().ok()).sum();
-        if cpu.saturating_sub(*self.first_cpu.get_or_insert(cpu)) >= LOOP_SECONDS * 100 {
+        let first_cpu = *self.first_cpu.get_or_insert(cpu);
+        if cpu.saturating_sub(first_cpu) >= LOOP_SECONDS * 100 {
             return Some(NodeFailure::Loops(LOOP_SECONDS));
         }
-        self.seconds_asleep += u64::from(fields.first() == Some(&"S"));
-        (self.seconds_asleep >= BLOCKED_SECONDS).then(|| {
-            let call = fs::read_to_string(format!("/proc/{thread}/syscall")).unwrap_or_default();
-            let number = call.split_whitespace().next().unwrap_or("?");
-            NodeFailure::Unsupported(format!("blocked for {BLOCKED_SECONDS} s in system call {number}"))
-        })
+
+        let is_asleep = fields.first() == Some(&"S");
+        if is_asleep {
+            self.seconds_asleep += 1;
+        }
+        if self.seconds_asleep < BLOCKED_SECONDS {
+            return None;
+        }
+        let call = fs::read_to_string(format!("/proc/{thread}/syscall")).unwrap_or_default();
+        let number = call.split_whitespace().next().unwrap_or("?");
+        Some(NodeFailure::Unsupported(format!("blocked for {BLOCKED_SECONDS} s in system call {number}")))
     }
 }

@@ -37,24 +37,26 @@ fn shard(dir: &Path, name: &str, command: &str) -> String {
 
 #[test]
 fn merged_shards_match_single_run() {
-    let (dir, sweep) = (test_dir("shards"), format!("{BYZANTINE} --seeds 0..9 --keep-going"));
+    let dir = test_dir("shards");
+    let sweep = format!("{BYZANTINE} --seeds 0..9 --keep-going");
     let parts = [3, 1, 4, 2].map(|n| shard(&dir, &format!("{n}.json"), &format!("{sweep} --shard {n}/4")));
     let merge = [&["explore", "--merge"][..], &parts.each_ref().map(String::as_str)].concat();
-    let alone = result(&quorumscope(&words(&format!("{sweep} --json"))));
-    assert_eq!(result(&quorumscope(&[&merge[..], &["--json"]].concat())), alone);
-    assert_eq!((alone.0, &alone.1["runs"]), (Some(1), &9.into()));
+    let (code, expected) = result(&quorumscope(&words(&format!("{sweep} --json"))));
+    assert_eq!(result(&quorumscope(&[&merge[..], &["--json"]].concat())), (code, expected.clone()));
+    assert_eq!((code, &expected["runs"]), (Some(1), &9.into()));
+
     let report_text = text(&quorumscope(&merge).stdout);
     assert!(report_text.contains("9 runs of hotstuff"), "{report_text}");
-    assert!(report_text.starts_with(&format!("FAILED  seed {} ", alone.1["first_failure"]["seed"])), "{report_text}");
+    assert!(report_text.starts_with(&format!("FAILED  seed {} ", expected["first_failure"]["seed"])), "{report_text}");
 }
 
 #[test]
 fn merge_accepts_concatenated_reports_and_empty_shards() {
     let all = test_dir("shards-in-one").join("all.json");
     // Spelling out the default faults or using another time unit must count as the same options.
-    let hunt = "explore --protocol raft --nodes 1 --seeds 0..2 --json --shard";
+    let command = "explore --protocol raft --nodes 1 --seeds 0..2 --json --shard";
     let parts = ["1/3", "2/3 --faults swarm", "3/3 --until 30000ms"];
-    fs::write(&all, parts.map(|part| quorumscope(&words(&format!("{hunt} {part}"))).stdout).concat()).unwrap();
+    fs::write(&all, parts.map(|part| quorumscope(&words(&format!("{command} {part}"))).stdout).concat()).unwrap();
     let (code, report) = result(&quorumscope(&["explore", "--json", "--merge", &all.display().to_string()]));
     assert_eq!((code, &report["runs"]), (Some(0), &2.into()));
 }
@@ -62,36 +64,37 @@ fn merge_accepts_concatenated_reports_and_empty_shards() {
 #[test]
 fn merge_rejects_inconsistent_reports() {
     let dir = test_dir("shards-rejected");
-    let part = |name: &str, more: &str| shard(&dir, name, &format!("{QUIET} {more}"));
-    let (one, two) = (part("one", "--seeds 0..4 --shard 1/4"), part("two", "--seeds 0..4 --shard 2/4"));
-    let whole = fs::read_to_string(&two).unwrap();
-    let changed = |name: &str, content: &str| {
+    let part = |name: &str, options: &str| shard(&dir, name, &format!("{QUIET} {options}"));
+    let first_part = part("one", "--seeds 0..4 --shard 1/4");
+    let second_part = part("two", "--seeds 0..4 --shard 2/4");
+    let report = fs::read_to_string(&second_part).unwrap();
+    let write_file = |name: &str, content: &str| {
         fs::write(dir.join(name), content).unwrap();
         dir.join(name).display().to_string()
     };
     for (other, words) in [
-        (two.clone(), "shards 3/4, 4/4 are missing"),
-        (one.clone(), "shard 1/4 appears twice"),
+        (second_part.clone(), "shards 3/4, 4/4 are missing"),
+        (first_part.clone(), "shard 1/4 appears twice"),
         (part("seeds", "--seeds 0..5 --shard 2/4"), "has --seeds 0..5, but "),
         (part("going", "--seeds 0..4 --shard 2/4 --keep-going"), "has no --keep-going"),
         (part("count", "--seeds 0..4 --shard 2/3"), "the same N"),
-        (changed("engine", &whole.replace(r#""engine":""#, r#""engine":"9"#)), "comes from engine 9"),
-        (changed("runs", &whole.replace(r#""runs":1"#, r#""runs":0"#)), "do not match its seeds 1..2"),
-        (changed("nodes", &whole.replace(r#""nodes":1"#, r#""nodes":0"#)), "--nodes 0"),
-        (changed("cut", &whole[..whole.len() / 2]), "is truncated"),
-        (changed("empty", ""), "is empty"),
-        (changed("words", "shard 2/4: 1 run of raft"), "with --json"),
-        (changed("other", "[1]"), "is not a report"),
+        (write_file("engine", &report.replace(r#""engine":""#, r#""engine":"9"#)), "comes from engine 9"),
+        (write_file("runs", &report.replace(r#""runs":1"#, r#""runs":0"#)), "do not match its seeds 1..2"),
+        (write_file("nodes", &report.replace(r#""nodes":1"#, r#""nodes":0"#)), "--nodes 0"),
+        (write_file("cut", &report[..report.len() / 2]), "is truncated"),
+        (write_file("empty", ""), "is empty"),
+        (write_file("words", "shard 2/4: 1 run of raft"), "with --json"),
+        (write_file("other", "[1]"), "is not a report"),
         ("nowhere.json".into(), "no such file"),
     ] {
-        let line = expect_error(&["explore", "--merge", &one, &other]);
+        let line = expect_error(&["explore", "--merge", &first_part, &other]);
         assert!(line.contains(words), "{words}: {line}");
     }
 }
 
 #[test]
 fn explore_rejects_invalid_option_combinations() {
-    for (command, named) in [
+    for (command, expected) in [
         ("explore --merge a.json --seeds 0..5", "--seeds"),
         ("explore --merge a.json --jobs 2", "--jobs"),
         ("explore --worker", "--nats"),
@@ -105,6 +108,6 @@ fn explore_rejects_invalid_option_combinations() {
         ("explore --shard 1/4", "--protocol"),
     ] {
         let line = expect_error(&words(command));
-        assert!(line.contains(named), "{command}: {line}");
+        assert!(line.contains(expected), "{command}: {line}");
     }
 }

@@ -24,7 +24,11 @@ impl Process {
         fn lines(pipe: impl Read + Send + 'static) -> Receiver<String> {
             let (sender, receiver) = channel();
             thread::spawn(move || {
-                BufReader::new(pipe).lines().map_while(Result::ok).try_for_each(|it| sender.send(it))
+                for line in BufReader::new(pipe).lines().map_while(Result::ok) {
+                    if sender.send(line).is_err() {
+                        return;
+                    }
+                }
             });
             receiver
         }
@@ -34,15 +38,18 @@ impl Process {
 
     /// Waits until the process ends by itself.
     fn output(mut self) -> Output {
-        let rest = |lines: &Receiver<String>| {
+        let read_to_end = |lines: &Receiver<String>| {
             std::iter::from_fn(|| lines.recv_timeout(TIMEOUT).ok()).collect::<Vec<_>>().join("\n").into_bytes()
         };
-        let (stdout, stderr) = (rest(&self.stdout), rest(&self.stderr));
-        let ended = (0..TIMEOUT.as_millis() / 10).find_map(|_| {
+        let stdout = read_to_end(&self.stdout);
+        let stderr = read_to_end(&self.stderr);
+        for _ in 0..TIMEOUT.as_millis() / 10 {
             thread::sleep(Duration::from_millis(10));
-            self.child.try_wait().unwrap()
-        });
-        Output { status: ended.expect("the process ends"), stdout, stderr }
+            if let Some(status) = self.child.try_wait().unwrap() {
+                return Output { status, stdout, stderr };
+            }
+        }
+        panic!("the process did not end");
     }
 }
 
@@ -82,7 +89,7 @@ impl RawClient {
 
 /// Waits for a line that contains `words`, and returns the text after them.
 #[track_caller]
-fn after(lines: &Receiver<String>, words: &str) -> String {
+fn wait_for_line(lines: &Receiver<String>, words: &str) -> String {
     loop {
         if let Some((_, rest)) = lines.recv_timeout(TIMEOUT).expect(words).split_once(words) {
             return rest.to_owned();
@@ -94,10 +101,11 @@ fn after(lines: &Receiver<String>, words: &str) -> String {
 fn server(port: &str, options: &[&str]) -> (Process, String) {
     let arguments = [&["-a", "127.0.0.1", "-p", port], options].concat();
     // Debian installs it outside an ordinary user's PATH.
-    let server = ["nats-server", "/usr/sbin/nats-server"].iter().find_map(|it| Process::start(it, &arguments).ok());
+    let server =
+        ["nats-server", "/usr/sbin/nats-server"].iter().find_map(|program| Process::start(program, &arguments).ok());
     let server = server.expect("nats-server is installed; `./test all` installs it");
-    let address = after(&server.stderr, "Listening for client connections on ");
-    after(&server.stderr, "Server is ready");
+    let address = wait_for_line(&server.stderr, "Listening for client connections on ");
+    wait_for_line(&server.stderr, "Server is ready");
     (server, address)
 }
 
@@ -120,12 +128,12 @@ fn sweep_survives_killed_worker() {
     let sweep = format!("{BYZANTINE} --seeds 0..20 --keep-going --json");
     let coordinator = start(&format!("{sweep} --nats {address}"));
     let victim = worker(&address);
-    assert_eq!(after(&victim.stdout, "running seeds "), "0..8");
+    assert_eq!(wait_for_line(&victim.stdout, "running seeds "), "0..8");
     drop(victim);
     let _workers = [worker(&address), worker(&address)];
-    let alone = result(&quorumscope(&words(&sweep)));
-    assert_eq!(result(&coordinator.output()), alone);
-    assert_eq!((alone.0, &alone.1["runs"]), (Some(1), &20.into()));
+    let (code, expected) = result(&quorumscope(&words(&sweep)));
+    assert_eq!(result(&coordinator.output()), (code, expected.clone()));
+    assert_eq!((code, &expected["runs"]), (Some(1), &20.into()));
 }
 
 /// A distributed sweep stops at its first failure, and its worker then serves another sweep.
@@ -144,9 +152,9 @@ fn sweep_survives_server_data_loss() {
     let (first, address) = jetstream("nats-store-1", "-1");
     let sweep = format!("{QUIET} --seeds 0..20 --json");
     let coordinator = start(&format!("{sweep} --nats {address}"));
-    after(&coordinator.stderr, "waiting for workers");
+    wait_for_line(&coordinator.stderr, "waiting for workers");
     let worker = worker(&address);
-    after(&worker.stdout, "running seeds ");
+    wait_for_line(&worker.stdout, "running seeds ");
     drop(first);
     let _second = jetstream("nats-store-2", address.rsplit(':').next().unwrap());
     assert_eq!(result(&coordinator.output()), result(&quorumscope(&words(&sweep))));
@@ -156,7 +164,7 @@ fn sweep_survives_server_data_loss() {
 fn worker_drops_orphaned_jobs_and_exits_when_idle() {
     let (_server, address) = jetstream("nats-orphans", "-1");
     let coordinator = start(&format!("{QUIET} --nats {address}"));
-    after(&coordinator.stderr, "waiting for workers");
+    wait_for_line(&coordinator.stderr, "waiting for workers");
     drop(coordinator);
     let output = start(&format!("explore --worker --idle 1s --nats {address}")).output();
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
@@ -176,7 +184,7 @@ fn worker_retries_rejected_queue_creation() {
     let worker = worker(&address);
     while !client.line("{").contains("overlap") {}
     client.publish("$JS.API.STREAM.DELETE.X _INBOX.test", "");
-    after(&worker.stdout, "waiting for jobs");
+    wait_for_line(&worker.stdout, "waiting for jobs");
 }
 
 /// The test speaks the NATS protocol directly, first as a worker and then as a coordinator with a different engine.
@@ -193,7 +201,7 @@ fn engine_mismatch_is_rejected_by_both_sides() {
     client.publish(&format!("{subject} answer"), &format!(r#"{{"claim":{job}}}"#));
     let response = client.line("\"");
     assert_eq!(response, r#""other_engine""#);
-    after(&coordinator.stderr, "rejected a worker with engine other");
+    wait_for_line(&coordinator.stderr, "rejected a worker with engine other");
     drop(coordinator);
 
     client.send("SUB quorumscope.explore.coordinators.other 3");

@@ -40,7 +40,8 @@ fn power_loss_keeps_exactly_the_synced_data() {
     assert!(outcomes.contains(&synced), "{outcomes:?}");
     assert_eq!(written["unsynced"], "nn");
     assert!(outcomes.iter().any(|files| files["unsynced"] == "on" || files["unsynced"] == "no"), "{outcomes:?}");
-    for (name, sectors) in synced.as_object().into_iter().flatten().filter(|(name, it)| written[name] == **it) {
+    for (name, sectors) in synced.as_object().into_iter().flatten().filter(|(name, sectors)| written[name] == **sectors)
+    {
         assert!(outcomes.iter().all(|files| files[name] == *sectors), "{name}: {outcomes:?}");
     }
 }

@@ -53,8 +53,8 @@ fn threaded_and_wrapped_nodes_run_deterministically() {
     for command in [[PYTHON.as_str(), &node("threads.py")], ["sh", &node("wrapper.sh")]] {
         let runs = [1, 1, 2].map(|seed| test("own-repeat", &format!("--nodes 2 --until 2s --seed {seed}"), &command));
         assert!(runs.iter().all(|(code, _)| *code == Some(0)), "{runs:?}");
-        let [first, again, other] = runs.map(|(_, report)| report);
-        assert_eq!(first["digest"], again["digest"]);
+        let [first, repeated, other] = runs.map(|(_, report)| report);
+        assert_eq!(first["digest"], repeated["digest"]);
         assert_eq!(first["digest"] != other["digest"], first["time"] == "virtual");
     }
 }
@@ -62,35 +62,36 @@ fn threaded_and_wrapped_nodes_run_deterministically() {
 #[test]
 fn correct_raft_passes_and_bug_is_shrunk() {
     let raft = node("raft.py");
-    let (code, sound) = test("own-sound", "--until 5s --seeds 0..2", &[PYTHON.as_str(), &raft]);
-    assert_eq!((code, &sound["runs"]), (Some(0), &2.into()), "{sound}");
-    if sound["time"] == "real" {
+    let (code, correct_report) = test("own-sound", "--until 5s --seeds 0..2", &[PYTHON.as_str(), &raft]);
+    assert_eq!((code, &correct_report["runs"]), (Some(0), &2.into()), "{correct_report}");
+    if correct_report["time"] == "real" {
         return quorumscope_testing::skip("this system forbids virtual time, so no failure can be shrunk");
     }
     let buggy = [PYTHON.as_str(), &raft, "answer-early"];
     let (code, report) = test("own-bug", "--until 10s --shrink-timeout 2s", &buggy);
     assert_eq!((code, &report["first_failure"]["repeats"]), (Some(1), &true.into()), "{report}");
     let file = report["first_failure"]["shrunk"]["file"].as_str().expect("a shrunk scenario");
-    let again = |command: &[&str]| {
+    let replay = |command: &[&str]| {
         let out = test_dir("own-again").display().to_string();
         quorumscope(&[&["test", "--out-dir", &out, "--scenario", file, "--"], command].concat())
     };
-    let failed = text(&again(&buggy).stdout);
+    let failed = text(&replay(&buggy).stdout);
     assert!(failed.starts_with("Violated: ") && failed.contains("\nagain:   quorumscope test --scenario"), "{failed}");
-    assert_eq!(again(&buggy[..2]).status.code(), Some(0));
+    assert_eq!(replay(&buggy[..2]).status.code(), Some(0));
 }
 
 #[test]
 fn starter_passes_alone_but_fails_in_cluster() {
     let file = |name| format!("{}/../docs/tutorials/own-raft/{name}", env!("CARGO_MANIFEST_DIR"));
     let starter = [PYTHON.as_str(), &file("starter.py")];
-    let (code, alone) = test("own-starter", "--nodes 1 --until 1s --seed 0", &starter);
-    assert_eq!((code, &alone["checks"]), (Some(0), &json!(["linearizability", "progress"])), "{alone}");
+    let (code, single_node) = test("own-starter", "--nodes 1 --until 1s --seed 0", &starter);
+    assert_eq!((code, &single_node["checks"]), (Some(0), &json!(["linearizability", "progress"])), "{single_node}");
     let (_, cluster) = test("own-starter", "--faults none --until 2s --seed 0 --shrink-timeout 0s", &starter);
     assert_eq!(cluster["first_failure"]["check"], "linearizability", "{cluster}");
     if cluster["time"] == "virtual" {
         let homework = |command: &[&str]| {
-            let (out, stage) = (test_dir("own-starter").display().to_string(), file("replicate.toml"));
+            let out = test_dir("own-starter").display().to_string();
+            let stage = file("replicate.toml");
             quorumscope(&[&["test", "--out-dir", &out, "--scenario", &stage, "--"], command].concat()).status.code()
         };
         assert_eq!((homework(&starter), homework(&[PYTHON.as_str(), &node("raft.py")])), (Some(1), Some(0)));

@@ -146,7 +146,7 @@ fn exhausted_budget_prevents_a_pass() {
     }
     for (options, reason) in [("--faults none", "type \"again\""), ("--run-timeout 0s", "time limit")] {
         let (code, report) = variant(&format!("--seed 0 --until 1s {options}"), "storm");
-        assert!(code == Some(4) && report["undecided"].as_str().is_some_and(|it| it.contains(reason)), "{report}");
+        assert!(code == Some(4) && report["undecided"].as_str().is_some_and(|text| text.contains(reason)), "{report}");
     }
 }
 
