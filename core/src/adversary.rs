@@ -23,9 +23,9 @@ pub struct Forger<'a> {
 }
 
 impl Forger<'_> {
-    /// Signs `statement` as node `of` if the attacker has that key. Otherwise returns random bytes.
-    pub fn signature(&mut self, of: NodeId, statement: &Statement) -> Signature {
-        if let Some((_, signer)) = self.signers.iter().find(|(node, _)| *node == of) {
+    /// Signs `statement` as node `voter` if the attacker has that key. Otherwise returns random bytes.
+    pub fn signature(&mut self, voter: NodeId, statement: &Statement) -> Signature {
+        if let Some((_, signer)) = self.signers.iter().find(|(node, _)| *node == voter) {
             return signer.sign(statement);
         }
         let mut bytes = [0; 64];
@@ -37,11 +37,11 @@ impl Forger<'_> {
 
     /// Forges a quorum certificate. `statement` returns the statement that a given voter allegedly signed.
     pub fn certificate(&mut self, statement: &dyn Fn(NodeId) -> Statement) -> Certificate {
-        let mut signed = Vec::new();
+        let mut signatures = Vec::new();
         for node in self.quorum.voters() {
-            signed.push((*node, self.signature(*node, &statement(*node))));
+            signatures.push((*node, self.signature(*node, &statement(*node))));
         }
-        Certificate::of(signed.into_iter(), self.quorum.needed())
+        Certificate::of(signatures.into_iter(), self.quorum.needed())
     }
 
     /// Forges a quorum of PBFT commit votes for the null request, in the view and at the sequence number of `slot`.

@@ -43,8 +43,8 @@ macro_rules! any_event {
 crate::with_protocols!(any_event);
 
 impl<E: Into<Self>> From<ReplicaEvent<E>> for Event {
-    fn from(note: ReplicaEvent<E>) -> Self {
-        match note {
+    fn from(event: ReplicaEvent<E>) -> Self {
+        match event {
             ReplicaEvent::Own(event) => event.into(),
             ReplicaEvent::Evidence(event) => Self::Evidence(event),
             ReplicaEvent::Epoch(event) => Self::Epoch(event),

@@ -18,7 +18,9 @@
 //! use quorumscope_core::storage::DiskImage;
 //! use quorumscope_core::types::{ClientId, NodeId, Now, RequestNumber};
 //!
-//! let (id, seed, mut now) = (NodeId(1), 7, Now::default());
+//! let id = NodeId(1);
+//! let seed = 7;
+//! let mut now = Now::default();
 //! let mut disk = DiskImage::formatted(1, id, Membership::of(vec![id]));
 //! disk.incarnation.0 += 1;
 //! let config = Config::new(vec![id], AllOn);

@@ -64,7 +64,8 @@ impl Serialize for Record {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { id, cause, at, node, mono, body, evaluations } = self;
         let has_evaluations = !evaluations.is_empty() || !serializer.is_human_readable();
-        let mut fields = serializer.serialize_struct("Record", 6 + usize::from(has_evaluations))?;
+        let field_count = if has_evaluations { 7 } else { 6 };
+        let mut fields = serializer.serialize_struct("Record", field_count)?;
         fields.serialize_field("id", id)?;
         fields.serialize_field("cause", cause)?;
         fields.serialize_field("at", at)?;
@@ -86,7 +87,7 @@ const MAX_REPEATED_EVALUATIONS: usize = 512;
 /// Omits repetitions in a very long step.
 pub fn attach(unpublished: &mut [Record], first: RecordId, evaluation: Evaluation) {
     let Some(record) = unpublished.iter_mut().rfind(|record| record.id == first) else { return };
-    let is_alike = |known: &Evaluation| known.outcome == evaluation.outcome && known.rule == evaluation.rule;
+    let is_alike = |earlier: &Evaluation| earlier.outcome == evaluation.outcome && earlier.rule == evaluation.rule;
     if record.evaluations.len() < MAX_REPEATED_EVALUATIONS || !record.evaluations.iter().rev().any(is_alike) {
         record.evaluations.push(evaluation);
     }

@@ -106,37 +106,18 @@ impl Salvage {
     #[must_use]
     pub fn of_hybrid(image: &DiskImage<hybrid::HardState>, others: &[hybrid::HardState]) -> Self {
         let hard = &image.hard;
-        let same_era = others.iter().filter(|other| other.epoch.number == hard.epoch.number && other.era == hard.era);
-        // If only another survivor has switched to PBFT, both logs end at the switch, and later links were abandoned.
-        let switched = same_era.clone().find(|other| other.begun && !other.held);
-        let batches = if hard.held || hard.ended.is_some() {
-            None
-        } else if hard.begun || switched.is_some() {
-            let base = if hard.begun { Some(hard) } else { switched };
-            let peers: Vec<_> = same_era.filter_map(|other| other.bft.as_deref()).collect();
-            let bft = base.and_then(|base| base.bft.as_ref());
-            let mut batches = bft.map(|bft| pbft_batches(bft, &peers, image.last_index())).unwrap_or_default();
-            let quorum = ByzantineQuorum::of(&epoch_members(image, &hard.epoch).voters, false);
-            if let Some(last) = batches.iter().position(|batch| quorumscope_hybrid::ends_pbft(batch, &quorum)) {
-                batches.truncate(last + 1);
-            }
-            Some(batches)
-        } else {
-            let peers: Vec<_> = same_era.filter_map(|other| other.rounds.as_deref()).collect();
-            hard.rounds.as_ref().map(|rounds| rounds_batches(rounds, &peers, image.last_index()))
-        };
-        Self::of_epoch(image, &hard.epoch, &batches.unwrap_or_default())
+        Self::of_epoch(image, &hard.epoch, &hybrid_batches(image, others))
     }
 
-    /// Checks that `own` may be retired, and returns the other surviving voters. Lost nodes are indistinguishable from
-    /// partitioned ones, so the operator must name them.
+    /// Checks that `survivor` may be retired, and returns the other surviving voters. Lost nodes are indistinguishable
+    /// from partitioned ones, so the operator must name them.
     ///
     /// # Errors
     /// Fails if `lost` is invalid or leaves a quorum, or if the store is empty.
-    pub fn check_lost(&self, own: NodeId, lost: &[NodeId]) -> Result<Vec<NodeId>, RetireError> {
+    pub fn check_lost(&self, survivor: NodeId, lost: &[NodeId]) -> Result<Vec<NodeId>, RetireError> {
         let members = &self.members;
-        if let Some(wrong) = lost.iter().find(|node| **node == own || !members.contains(**node)) {
-            return Err(RetireError::NotAMember(*wrong));
+        if let Some(non_member) = lost.iter().find(|node| **node == survivor || !members.contains(**node)) {
+            return Err(RetireError::NotAMember(*non_member));
         }
         let survivors = || members.members().filter(|node| members.is_voter(*node) && !lost.contains(node));
         let has_quorum = if self.is_byzantine {
@@ -150,7 +131,7 @@ impl Salvage {
         if self.last.index == LogIndex::ZERO {
             return Err(RetireError::Empty);
         }
-        Ok(survivors().filter(|node| *node != own).collect())
+        Ok(survivors().filter(|node| *node != survivor).collect())
     }
 
     fn of_log<H: Hard>(image: &DiskImage<H>) -> Self {
@@ -206,9 +187,9 @@ impl Salvage {
 #[must_use]
 pub fn last_members<H>(image: &DiskImage<H>) -> Option<Membership> {
     let changes = image.log.iter().filter(|entry| entry.kind == EntryKind::Configuration);
-    let logged = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
-    let earlier = || image.snapshot.as_ref().map(|snapshot| &snapshot.meta.membership).or(image.initial_members());
-    logged.or_else(|| earlier().cloned())
+    let from_log = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
+    let before_log = || image.snapshot.as_ref().map(|snapshot| &snapshot.meta.membership).or(image.initial_members());
+    from_log.or_else(|| before_log().cloned())
 }
 
 fn epoch_members<H>(image: &DiskImage<H>, epoch: &epoch::HardState) -> Membership {
@@ -271,6 +252,31 @@ fn hotstuff_batches<'a>(
     let branch = core::iter::successors(tip, |block| descendants.get(&block.parent()).copied());
     let mut batches: Vec<_> = branch.map(|block| block.batch()).collect();
     batches.reverse();
+    batches
+}
+
+fn hybrid_batches<'a>(image: &'a DiskImage<hybrid::HardState>, others: &'a [hybrid::HardState]) -> Vec<&'a Batch> {
+    let hard = &image.hard;
+    if hard.held || hard.ended.is_some() {
+        return Vec::new();
+    }
+    let same_era = others.iter().filter(|other| other.epoch.number == hard.epoch.number && other.era == hard.era);
+
+    // If only another survivor has switched to PBFT, both logs end at the switch, and later links were abandoned.
+    let pbft_survivor = if hard.begun { Some(hard) } else { same_era.clone().find(|other| other.begun && !other.held) };
+    let Some(pbft_survivor) = pbft_survivor else {
+        let Some(rounds) = &hard.rounds else { return Vec::new() };
+        let peers: Vec<_> = same_era.filter_map(|other| other.rounds.as_deref()).collect();
+        return rounds_batches(rounds, &peers, image.last_index());
+    };
+
+    let Some(bft) = &pbft_survivor.bft else { return Vec::new() };
+    let peers: Vec<_> = same_era.filter_map(|other| other.bft.as_deref()).collect();
+    let mut batches = pbft_batches(bft, &peers, image.last_index());
+    let quorum = ByzantineQuorum::of(&epoch_members(image, &hard.epoch).voters, false);
+    if let Some(last) = batches.iter().position(|batch| quorumscope_hybrid::ends_pbft(batch, &quorum)) {
+        batches.truncate(last + 1);
+    }
     batches
 }
 

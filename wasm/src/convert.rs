@@ -15,6 +15,11 @@ use wasm_bindgen::{JsCast as _, JsValue};
 
 use crate::error::Error;
 
+/// 2^53. Below it, a JavaScript number represents every integer exactly.
+const INTEGER_LIMIT: f64 = 9_007_199_254_740_992.0;
+/// `INTEGER_LIMIT` microseconds, in whole milliseconds.
+const MILLISECONDS_LIMIT: f64 = 9_007_199_254_740.0;
+
 /// Options of the `Simulation` constructor.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -75,11 +80,11 @@ impl<'a> Properties<'a> {
     /// Converts a property with `read`. Returns `None` if it is `undefined` or `null`.
     fn read<T>(&self, name: &str, kind: &str, read: impl Fn(&JsValue) -> Option<T>) -> Result<Option<T>, String> {
         let Some(object) = self.0 else { return Ok(None) };
-        let member = Reflect::get(object, &name.into()).map_err(|_| format!("{name} cannot be read"))?;
-        if member.is_undefined() || member.is_null() {
+        let property = Reflect::get(object, &name.into()).map_err(|_| format!("{name} cannot be read"))?;
+        if property.is_undefined() || property.is_null() {
             return Ok(None);
         }
-        read(&member).map(Some).ok_or_else(|| format!("{name} is {}; expected a {kind}", describe_value(&member)))
+        read(&property).map(Some).ok_or_else(|| format!("{name} is {}; expected a {kind}", describe_value(&property)))
     }
 
     fn text(&self, name: &str) -> Result<Option<String>, String> {
@@ -101,14 +106,14 @@ impl<'a> Properties<'a> {
 /// An unknown option, or one of the wrong type.
 pub fn options(value: &JsValue) -> Result<Options, Error> {
     let read = || -> Result<Options, String> {
-        let members = Properties::of(value, &["scenario", "protocol", "nodes", "seed", "until", "records"])?;
+        let properties = Properties::of(value, &["scenario", "protocol", "nodes", "seed", "until", "records"])?;
         Ok(Options {
-            scenario: members.text("scenario")?,
-            protocol: members.text("protocol")?,
-            nodes: members.number("nodes")?,
-            seed: members.number("seed")?,
-            until: members.number("until")?,
-            records: members.boolean("records")?,
+            scenario: properties.text("scenario")?,
+            protocol: properties.text("protocol")?,
+            nodes: properties.number("nodes")?,
+            seed: properties.number("seed")?,
+            until: properties.number("until")?,
+            records: properties.boolean("records")?,
         })
     };
     read().map_err(Error::Options)
@@ -119,7 +124,7 @@ pub fn options(value: &JsValue) -> Result<Options, Error> {
 /// # Errors
 /// The number is fractional, negative or too large.
 pub fn whole(value: f64, what: &str) -> Result<u64, Error> {
-    if value.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&value) {
+    if value.fract() == 0.0 && (0.0..INTEGER_LIMIT).contains(&value) {
         Ok(value as u64)
     } else {
         Err(Error::Options(format!("{what} is {value}; expected a non-negative integer below 2^53")))
@@ -141,12 +146,12 @@ pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Er
             return AnyCommand::read(machine, &text);
         }
         let verb = |name| verbs.read(name, "object", |member| member.is_object().then(|| member.clone()));
-        let key = |of: &Properties<'_>| of.text("key")?.ok_or_else(|| String::from("the key is missing"));
+        let key = |object: &Properties<'_>| object.text("key")?.ok_or_else(|| String::from("the key is missing"));
         match (verb("set")?, verb("get")?, verb("delete")?) {
             (Some(set), None, None) => {
-                let members = Properties::of(&set, &["key", "value"])?;
-                let value = members.text("value")?.ok_or("the value is missing")?;
-                Ok(Operation::Set { key: key(&members)?, value }.into())
+                let properties = Properties::of(&set, &["key", "value"])?;
+                let value = properties.text("value")?.ok_or("the value is missing")?;
+                Ok(Operation::Set { key: key(&properties)?, value }.into())
             }
             (None, Some(get), None) => Ok(Operation::Get { key: key(&Properties::of(&get, &["key"])?)? }.into()),
             (None, None, Some(delete)) => {
@@ -164,13 +169,13 @@ pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Er
 /// # Errors
 /// The value is not an array of arrays of node IDs.
 pub fn groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
-    let shape =
+    let shape_error =
         || Error::Options("groups: expected an array of arrays of nodes, such as [[\"n1\"], [\"n2\", \"n3\"]]".into());
-    let outer: &Array = value.dyn_ref().ok_or_else(shape)?;
-    outer
+    let groups: &Array = value.dyn_ref().ok_or_else(shape_error)?;
+    groups
         .iter()
         .map(|group| {
-            let group: &Array = group.dyn_ref().ok_or_else(shape)?;
+            let group: &Array = group.dyn_ref().ok_or_else(shape_error)?;
             group.iter().map(|member| node(&member)).collect()
         })
         .collect()
@@ -202,11 +207,11 @@ pub fn node_count(value: f64) -> Result<u32, Error> {
 /// An option is unknown or has the wrong type, or `since` is not a record ID.
 pub fn records_options(value: &JsValue) -> Result<RecordsOptions, Error> {
     let read = || -> Result<RecordsOptions, String> {
-        let members = Properties::of(value, &["since", "lines"])?;
-        let since = members.read("since", "record id, such as \"17\"", |id| {
+        let properties = Properties::of(value, &["since", "lines"])?;
+        let since = properties.read("since", "record id, such as \"17\"", |id| {
             Some(RecordId { origin: NodeId(0), sequence: id.as_string()?.parse().ok()? })
         });
-        Ok(RecordsOptions { since: since?, lines: members.boolean("lines")?.unwrap_or(false) })
+        Ok(RecordsOptions { since: since?, lines: properties.boolean("lines")?.unwrap_or(false) })
     };
     read().map_err(Error::Options)
 }
@@ -216,7 +221,10 @@ pub fn records_options(value: &JsValue) -> Result<RecordsOptions, Error> {
 /// # Errors
 /// The value is not a number, or `milliseconds` rejects it.
 pub fn time(value: &JsValue) -> Result<Time, Error> {
-    value.as_f64().map_or_else(|| Err(Error::Time(describe_value(value))), milliseconds)
+    match value.as_f64() {
+        Some(number) => milliseconds(number),
+        None => Err(Error::Time(describe_value(value))),
+    }
 }
 
 /// Converts milliseconds to a `Time`, rounded to the nearest microsecond.
@@ -224,7 +232,7 @@ pub fn time(value: &JsValue) -> Result<Time, Error> {
 /// # Errors
 /// The value is NaN, negative, or not below 2^53 / 1000.
 pub fn milliseconds(value: f64) -> Result<Time, Error> {
-    if (0.0..9_007_199_254_740.0).contains(&value) {
+    if (0.0..MILLISECONDS_LIMIT).contains(&value) {
         Ok(Time((value * 1_000.0).round() as u64))
     } else {
         Err(Error::Time(value.to_string()))
@@ -233,7 +241,7 @@ pub fn milliseconds(value: f64) -> Result<Time, Error> {
 
 /// Formats an invalid value for an error message, truncated to 60 characters.
 fn describe_value(value: &JsValue) -> String {
-    const LONGEST: usize = 60;
+    const MAX_CHARACTERS: usize = 60;
     let text = match value.as_string() {
         Some(text) => format!("\"{text}\""),
         None => js_sys::JSON::stringify(value).ok().and_then(|json| json.as_string()).unwrap_or_else(|| {
@@ -241,7 +249,7 @@ fn describe_value(value: &JsValue) -> String {
             value.js_typeof().as_string().unwrap_or_default()
         }),
     };
-    text.chars().take(LONGEST).collect()
+    text.chars().take(MAX_CHARACTERS).collect()
 }
 
 /// Serializes a value to a plain JavaScript object. `None` becomes `undefined`.

@@ -28,7 +28,8 @@ impl History {
     }
 
     fn find(&self, id: RecordId) -> Option<&Record> {
-        self.0.binary_search_by_key(&id, |record| record.id).ok().and_then(|place| self.0.get(place))
+        let index = self.0.binary_search_by_key(&id, |record| record.id).ok()?;
+        self.0.get(index)
     }
 
     /// Converts the records after `since`, or all records, for JavaScript. `lines` adds their trace file lines.
@@ -49,19 +50,21 @@ pub struct ManualSteps(Vec<usize>);
 impl ManualSteps {
     /// Records that the last executed step was an API command.
     pub fn record(&mut self, steps_done: usize) {
-        self.0.extend(steps_done.checked_sub(1));
+        if steps_done > 0 {
+            self.0.push(steps_done - 1);
+        }
     }
 
     /// Forgets the commands issued after `time` and returns the scenario without them.
     #[must_use]
     pub fn drop_after(&mut self, time: Time, scenario: &Scenario) -> Scenario {
-        let mut kept = scenario.clone();
-        while let Some(place) = self.0.pop_if(|place| kept.steps.get(*place).is_none_or(|step| step.at > time)) {
-            if place < kept.steps.len() {
-                kept.steps.remove(place);
+        let mut rewound = scenario.clone();
+        while let Some(index) = self.0.pop_if(|index| rewound.steps.get(*index).is_none_or(|step| step.at > time)) {
+            if index < rewound.steps.len() {
+                rewound.steps.remove(index);
             }
         }
-        kept
+        rewound
     }
 }
 
@@ -76,15 +79,16 @@ mod tests {
     fn drop_after_removes_only_later_commands() {
         let document = "protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"150ms\"\ncrash = \"n3\"\n";
         let scenario = Scenario::from_toml(document).expect("a scenario");
-        let (mut run, mut by_hand) = (Run::new(&scenario).expect("it runs"), ManualSteps::default());
+        let mut run = Run::new(&scenario).expect("it runs");
+        let mut manual_steps = ManualSteps::default();
         for (ms, command) in [(100, Command::Crash(NodeId(1))), (200, Command::Restart(NodeId(1)))] {
             run.run_until(Time(ms * 1_000));
             run.command(command).expect("it can be done");
-            by_hand.record(run.steps_done());
+            manual_steps.record(run.steps_done());
         }
-        let back = by_hand.clone().drop_after(Time(199_000), run.scenario());
-        assert_eq!(back.steps.iter().map(|step| step.at).collect::<Vec<_>>(), [Time(100_000), Time(150_000)]);
-        assert_eq!(by_hand.drop_after(Time(0), run.scenario()), scenario);
+        let rewound = manual_steps.clone().drop_after(Time(199_000), run.scenario());
+        assert_eq!(rewound.steps.iter().map(|step| step.at).collect::<Vec<_>>(), [Time(100_000), Time(150_000)]);
+        assert_eq!(manual_steps.drop_after(Time(0), run.scenario()), scenario);
     }
 
     #[test]

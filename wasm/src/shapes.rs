@@ -149,14 +149,14 @@ impl RecordShape {
         lookup: impl Fn(RecordId) -> Option<&'a Record>,
         line: bool,
     ) -> Self {
-        let words = narrate::line(record, protocol, lookup);
+        let narration = narrate::line(record, protocol, lookup);
         Self {
             id: record.id.to_string(),
             cause: record.cause.map(|cause| cause.to_string()),
             at: millis(record.at),
             node: record.node.map(|node| node.to_string()),
-            headline: words.as_ref().is_some_and(|words| words.importance == Importance::Headline),
-            text: words.map(|words| words.text),
+            headline: narration.as_ref().is_some_and(|narration| narration.importance == Importance::Headline),
+            text: narration.map(|narration| narration.text),
             line: line.then(|| trace::record_line(record)),
         }
     }
@@ -207,7 +207,7 @@ fn endpoint(endpoint: Endpoint) -> String {
     endpoint.to_string()
 }
 
-fn own_clock(mono: MonoTime) -> f64 {
+fn mono_millis(mono: MonoTime) -> f64 {
     mono.0 as f64 / 1_000.0
 }
 
@@ -225,7 +225,7 @@ fn node_shape(id: String, node: &NodeView, view: &View) -> NodeShape {
         durable: node.durable.0,
         timer: status
             .timer
-            .map(|timer| TimerShape { armed: own_clock(timer.armed), deadline: own_clock(timer.deadline) }),
+            .map(|timer| TimerShape { armed: mono_millis(timer.armed), deadline: mono_millis(timer.deadline) }),
         snapshot: node.snapshot.as_ref().map(|snapshot| snapshot.index.0),
         compacted: node.base.index.0,
         log: node

@@ -22,7 +22,7 @@ use crate::shapes::{ExpectationShape, ViewShape, ViolationShape, millis};
 const DEFAULT_NODES: u32 = 5;
 
 /// The default end time of a run without a scenario, and the maximum for any run: one hour.
-const LONGEST: Time = Time(3_600_000_000);
+const MAX_END_TIME: Time = Time(3_600_000_000);
 
 /// The number of events between calls to `collect`. It bounds the simulator's record buffer.
 const EVENTS_PER_COLLECTION: u32 = 1_024;
@@ -36,7 +36,7 @@ const SLICE_MICROS: u64 = 250_000;
 #[derive(Clone)]
 pub struct Simulation {
     run: Run,
-    by_hand: ManualSteps,
+    manual_steps: ManualSteps,
     /// `None` if recording is off.
     history: Option<History>,
 }
@@ -57,7 +57,7 @@ impl Simulation {
         let run = Run::new(&scenario(&options)?)?;
         let mut simulation = Self {
             run,
-            by_hand: ManualSteps::default(),
+            manual_steps: ManualSteps::default(),
             history: options.records.unwrap_or(true).then(History::default),
         };
         simulation.run.set_recording(simulation.history.is_some());
@@ -168,9 +168,9 @@ impl Simulation {
         &self,
         #[wasm_bindgen(unchecked_optional_param_type = "RecordsOptions")] options: &JsValue,
     ) -> Result<JsValue, Error> {
-        let wanted = convert::records_options(options)?;
+        let selection = convert::records_options(options)?;
         let protocol = self.run.scenario().protocol;
-        let shapes = self.history.as_ref().map(|history| history.shapes(protocol, wanted.since, wanted.lines));
+        let shapes = self.history.as_ref().map(|history| history.shapes(protocol, selection.since, selection.lines));
         Ok(convert::object(&shapes.unwrap_or_default()))
     }
 
@@ -191,9 +191,9 @@ impl Simulation {
     #[wasm_bindgen(unchecked_return_type = "Expectation[]")]
     pub fn expectations(&self) -> JsValue {
         let now = self.run.simulation().now();
-        let failed = self.run.error().map(|error| ExpectationResult::of_error(error, now));
-        let all = self.run.expectations().iter().chain(&failed);
-        convert::object(&all.map(ExpectationShape::from).collect::<Vec<_>>())
+        let step_failure = self.run.error().map(|error| ExpectationResult::of_error(error, now));
+        let results = self.run.expectations().iter().chain(&step_failure);
+        convert::object(&results.map(ExpectationShape::from).collect::<Vec<_>>())
     }
 
     /// Seeks forward or backward to `ms`. Seeking backward replays the scenario with the commands issued up to that
@@ -204,7 +204,7 @@ impl Simulation {
     pub fn seek(&mut self, #[wasm_bindgen(unchecked_param_type = "number")] ms: &JsValue) -> Result<(), Error> {
         let to = convert::time(ms)?;
         if to < self.run.simulation().now() {
-            let scenario = self.by_hand.drop_after(to, self.run.scenario());
+            let scenario = self.manual_steps.drop_after(to, self.run.scenario());
             self.run = Run::new(&scenario)?;
             self.run.set_recording(self.history.is_some());
             if let Some(history) = &mut self.history {
@@ -290,7 +290,7 @@ impl Simulation {
             CommandError::UnknownNode(_) => Error::UnknownNode(error.to_string()),
             other => Error::Command(other.to_string()),
         })?;
-        self.by_hand.record(self.run.steps_done());
+        self.manual_steps.record(self.run.steps_done());
         self.collect();
         Ok(())
     }
@@ -311,10 +311,10 @@ fn scenario(options: &convert::Options) -> Result<Scenario, Error> {
         None => {
             let name = options.protocol.as_deref().map(protocol).transpose().map_err(Error::Options)?;
             let nodes = options.nodes.map_or(Ok(DEFAULT_NODES), convert::node_count)?;
-            Scenario { until: LONGEST, ..Scenario::new(name.unwrap_or(ProtocolName::Raft), nodes, 0) }
+            Scenario { until: MAX_END_TIME, ..Scenario::new(name.unwrap_or(ProtocolName::Raft), nodes, 0) }
         }
     };
     scenario.seed = seed.unwrap_or(scenario.seed);
-    scenario.end_at(until.unwrap_or(scenario.until).min(LONGEST));
+    scenario.end_at(until.unwrap_or(scenario.until).min(MAX_END_TIME));
     Ok(scenario)
 }

@@ -42,11 +42,11 @@ impl Storage {
         let bytes = fs::read(path)?;
         let (first, mut rest) = split_record(&bytes).ok_or_else(corrupt)?;
         let mut image: Image = postcard::from_bytes(first)?;
-        while let Some((record, after)) = split_record(rest) {
+        while let Some((record, remainder)) = split_record(rest) {
             for write in postcard::from_bytes::<Vec<Write<HardState>>>(record)? {
                 image.apply(&write)?;
             }
-            rest = after;
+            rest = remainder;
         }
         // If a valid record follows an invalid one, the invalid one had been synced.
         if (1..rest.len()).any(|offset| split_record(&rest[offset..]).is_some()) {

@@ -177,11 +177,11 @@ fn session_after_close_uses_next_id() {
 #[test]
 fn pending_requests_are_bounded() {
     let mut client = client();
-    let mut taken = 0;
+    let mut submitted = 0;
     while client.has_capacity() {
         client.submit(NOW, write());
-        taken += 1;
-        assert!(taken <= MAX_WAITING);
+        submitted += 1;
+        assert!(submitted <= MAX_WAITING);
     }
 }
 

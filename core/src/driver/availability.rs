@@ -23,10 +23,10 @@ impl Driver {
         if !sees_peers || next == cx.voters {
             return Ok(());
         }
-        let earlier = self.change_target.take().filter(|(since, _)| cx.now - *since < TARGET_TTL);
+        let earlier_target = self.change_target.take().filter(|(since, _)| cx.now - *since < TARGET_TTL);
         // Any Byzantine replica accepts a change, so this one may be the stalled voter.
-        let reported = self.reports.peers_commit(self.settings.node, cx.voters).unwrap_or_default();
-        let (since, target) = earlier.unwrap_or((cx.now, cx.status.commit.max(reported)));
+        let reported_commit = self.reports.peers_commit(self.settings.node, cx.voters).unwrap_or_default();
+        let (since, target) = earlier_target.unwrap_or((cx.now, cx.status.commit.max(reported_commit)));
 
         let size = next.len() as u32;
         // A live Byzantine quorum is not enough: HotStuff never commits if one in every three leaders is dead.

@@ -14,20 +14,27 @@ const LOAD_TTL: TimeDelta = TimeDelta::from_secs(1);
 /// A leader transfers leadership once a single call of its machine has blocked committed entries for this long.
 const HUNG_AFTER: TimeDelta = TimeDelta::from_secs(20);
 
+/// A leader's report of its machine's load.
+#[derive(Clone, Copy, Debug)]
+struct LoadAnnouncement {
+    leader: NodeId,
+    received_at: MonoTime,
+    load: MachineLoad,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct BackpressureState {
-    /// The last announcement, with its sender and its time of arrival.
-    announced: Option<(NodeId, MonoTime, MachineLoad)>,
+    last_announcement: Option<LoadAnnouncement>,
     /// Whether this leader's load was high at the last sweep.
     was_high: bool,
     /// The last sweep at which the node was not the leader. If all machines hang, it limits the rate of transfers.
-    followed: MonoTime,
+    last_follower_sweep: MonoTime,
 }
 
 impl Driver {
     pub(super) fn on_leader_load(&mut self, cx: &Context<'_>, from: NodeId, load: MachineLoad) {
         if cx.status.leader == Some(from) {
-            self.backpressure.announced = Some((from, cx.now, load));
+            self.backpressure.last_announcement = Some(LoadAnnouncement { leader: from, received_at: cx.now, load });
         }
     }
 
@@ -35,8 +42,12 @@ impl Driver {
     pub(super) fn update_window(&mut self, cx: &Context<'_>) {
         let Some(mut load) = cx.host.machine_load() else { return };
         if self.forwards() && !cx.is_leader() {
-            load = match self.backpressure.announced {
-                Some((from, at, announced)) if cx.status.leader == Some(from) && cx.now - at < LOAD_TTL => announced,
+            load = match self.backpressure.last_announcement {
+                Some(LoadAnnouncement { leader, received_at, load })
+                    if cx.status.leader == Some(leader) && cx.now - received_at < LOAD_TTL =>
+                {
+                    load
+                }
                 Some(_) | None => MachineLoad::default(),
             };
         }
@@ -48,7 +59,7 @@ impl Driver {
         self.update_window(cx);
         self.gateway.window.on_sweep();
         if !self.forwards() || !cx.is_leader() {
-            self.backpressure.followed = cx.now;
+            self.backpressure.last_follower_sweep = cx.now;
             return;
         }
         let was_high = std::mem::replace(&mut self.backpressure.was_high, load.is_high());
@@ -57,8 +68,8 @@ impl Driver {
                 self.send(peer, Packet::Load(load));
             }
         }
-        let blocked = load.busy.min(load.queue_wait).min(cx.now - self.backpressure.followed);
-        if blocked >= HUNG_AFTER {
+        let blocked_for = load.busy.min(load.queue_wait).min(cx.now - self.backpressure.last_follower_sweep);
+        if blocked_for >= HUNG_AFTER {
             let mut successors = cx.host.connected();
             successors.retain(|peer| cx.voters.contains(peer));
             self.yield_leadership(cx, &successors);

@@ -22,32 +22,39 @@ const TRANSFER_AFTER: TimeDelta = TimeDelta::from_secs(1);
 /// One node's view of disk pressure in the cluster. All drivers of a node share it.
 #[derive(Clone, Debug)]
 pub struct DiskPressure {
-    own: NodeId,
+    node_id: NodeId,
     /// When this node became low on space. `None` if it has enough.
-    since: Option<MonoTime>,
+    full_since: Option<MonoTime>,
     next_notice: MonoTime,
     /// The peers that are low on space, with the time of their last notice.
-    full: LiteMap<NodeId, MonoTime>,
+    last_notices: LiteMap<NodeId, MonoTime>,
     /// The connected peers. Only kept up to date while some node is low on space.
     connected: Vec<NodeId>,
 }
 
 impl DiskPressure {
-    /// Creates the view of node `own`, in which all disks have space.
+    /// Creates the view of node `node_id`, in which all disks have space.
     #[must_use]
-    pub fn new(own: NodeId) -> Self {
-        Self { own, since: None, next_notice: MonoTime(0), full: LiteMap::new(), connected: Vec::new() }
+    pub fn new(node_id: NodeId) -> Self {
+        Self {
+            node_id,
+            full_since: None,
+            next_notice: MonoTime(0),
+            last_notices: LiteMap::new(),
+            connected: Vec::new(),
+        }
     }
 
     /// Updates the state of the local disk. Returns the peers to notify now.
     pub fn poll(&mut self, now: MonoTime, has_space: bool, connected: impl FnOnce() -> Vec<NodeId>) -> &[NodeId] {
-        self.full.retain(|_, heard| now - *heard < NOTICE_TTL);
-        let changed = self.since.is_none() != has_space;
-        self.since = if has_space { None } else { self.since.or(Some(now)) };
-        if changed || self.is_any_full() {
+        self.last_notices.retain(|_, received_at| now - *received_at < NOTICE_TTL);
+        let has_changed = self.full_since.is_none() != has_space;
+        self.full_since = if has_space { None } else { self.full_since.or(Some(now)) };
+        if has_changed || self.is_any_full() {
             self.connected = connected();
         }
-        if changed || !has_space && now >= self.next_notice {
+        let is_notice_due = !has_space && now >= self.next_notice;
+        if has_changed || is_notice_due {
             self.next_notice = now + NOTICE_INTERVAL;
             return &self.connected;
         }
@@ -58,16 +65,16 @@ impl DiskPressure {
     pub fn on_notice(&mut self, now: MonoTime, from: NodeId, has_space: bool, connected: Vec<NodeId>) {
         self.connected = connected;
         if has_space {
-            self.full.remove(&from);
+            self.last_notices.remove(&from);
         } else {
-            self.full.insert(from, now);
+            self.last_notices.insert(from, now);
         }
     }
 
     /// The peers that are low on space.
     #[must_use]
     pub fn full_peers(&self) -> Vec<NodeId> {
-        self.full.keys().copied().collect()
+        self.last_notices.keys().copied().collect()
     }
 
     /// Whether full disks leave fewer than `quorum` usable voters. More data would then consume the
@@ -78,7 +85,7 @@ impl DiskPressure {
 
     /// The voters that could take over leadership. Empty if this node has enough space or no connected voter does.
     pub(super) fn successors(&self, now: MonoTime, voters: &[NodeId]) -> Vec<NodeId> {
-        if self.since.is_none_or(|since| now - since < TRANSFER_AFTER) {
+        if self.full_since.is_none_or(|since| now - since < TRANSFER_AFTER) {
             return Vec::new();
         }
         self.usable_voters(voters).collect()
@@ -87,32 +94,27 @@ impl DiskPressure {
     /// A group's leader preference order: `usual` without the full nodes, followed by the successors from `successors`.
     pub(super) fn leader_zones(&self, now: MonoTime, usual: &[Vec<NodeId>], voters: &[NodeId]) -> Vec<Vec<NodeId>> {
         let successors = self.successors(now, voters);
-        let may_lead = |node: &NodeId| if *node == self.own { successors.is_empty() } else { !self.is_full(*node) };
+        let may_lead = |node: &NodeId| if *node == self.node_id { successors.is_empty() } else { !self.is_full(*node) };
         let mut zones: Vec<Vec<_>> = usual.iter().map(|zone| zone.iter().copied().filter(may_lead).collect()).collect();
-        zones.push(
-            successors
-                .iter()
-                .copied()
-                .filter(|successor| !usual.iter().flatten().any(|node| node == successor))
-                .collect(),
-        );
+        let is_listed = |node: &NodeId| usual.iter().any(|zone| zone.contains(node));
+        zones.push(successors.iter().copied().filter(|successor| !is_listed(successor)).collect());
         zones.retain(|zone| !zone.is_empty());
         zones
     }
 
     fn usable_voters(&self, voters: &[NodeId]) -> impl Iterator<Item = NodeId> {
-        let is_here = |node: &NodeId| *node == self.own || self.connected.contains(node);
-        voters.iter().copied().filter(move |voter| is_here(voter) && !self.is_full(*voter))
+        let is_reachable = |node: &NodeId| *node == self.node_id || self.connected.contains(node);
+        voters.iter().copied().filter(move |voter| is_reachable(voter) && !self.is_full(*voter))
     }
 
     /// Whether `node`, which may be this node, is known to be low on space.
     #[must_use]
     pub fn is_full(&self, node: NodeId) -> bool {
-        if node == self.own { self.since.is_some() } else { self.full.contains_key(&node) }
+        if node == self.node_id { self.full_since.is_some() } else { self.last_notices.contains_key(&node) }
     }
 
     fn is_any_full(&self) -> bool {
-        self.since.is_some() || !self.full.is_empty()
+        self.full_since.is_some() || !self.last_notices.is_empty()
     }
 }
 
@@ -133,8 +135,8 @@ mod tests {
     #[test]
     fn notices_repeat_until_disk_space_recovers() {
         let mut pressure = DiskPressure::new(VOTERS[0]);
-        let looks = [(0, true), (100, false), (200, false), (400, false), (500, true), (900, true)];
-        assert_eq!(looks.map(|(ms, has_space)| pressure.poll(at(ms), has_space, peers).len()), [0, 2, 0, 2, 2, 0]);
+        let polls = [(0, true), (100, false), (200, false), (400, false), (500, true), (900, true)];
+        assert_eq!(polls.map(|(ms, has_space)| pressure.poll(at(ms), has_space, peers).len()), [0, 2, 0, 2, 2, 0]);
     }
 
     #[test]
@@ -152,7 +154,8 @@ mod tests {
 
     #[test]
     fn preferred_leader_is_skipped_while_full() {
-        let (mut pressure, usual) = (DiskPressure::new(VOTERS[0]), [vec![VOTERS[1]]]);
+        let mut pressure = DiskPressure::new(VOTERS[0]);
+        let usual = [vec![VOTERS[1]]];
         pressure.on_notice(at(0), VOTERS[1], false, peers());
         assert!(pressure.leader_zones(at(0), &usual, &VOTERS).is_empty());
         pressure.poll(at(3_000), true, peers);

@@ -51,7 +51,7 @@ impl Driver {
         let name = (proposal.client, proposal.number);
         if cx.is_draining || self.stopped.is_some() {
             self.respond_to_forwarder(cx, from, name, Outcome::NotLeader { leader: self.other_leader(cx) });
-        } else if cx.is_out_of_space() || adds_data && !self.admits_data(cx, pressure, proposal.payload.len()) {
+        } else if cx.is_out_of_space() || (adds_data && !self.admits_data(cx, pressure, proposal.payload.len())) {
             self.send(from, Packet::DiskFull(name));
         } else if !self.gateway.propose_for_peer(proposal) {
             self.respond_to_forwarder(cx, from, name, Outcome::Overloaded);

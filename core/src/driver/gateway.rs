@@ -38,9 +38,12 @@ const HEADER_BYTES: usize = 64;
 
 /// The top three bits of every client ID that a gateway generates. Random bits follow, then 16 bits of node ID.
 const CLIENT_MARK: u64 = 0b001;
+const MARK_SHIFT: u32 = 61;
+const NODE_BITS: u32 = 16;
+const NODE_MASK: u64 = (1 << NODE_BITS) - 1;
 
 /// Client ID bit that marks a session as having an owner.
-const OWNED: u64 = 0b010 << 61;
+const OWNED: u64 = 0b010 << MARK_SHIFT;
 
 /// Client ID bit that marks a gateway's internal session. Only that gateway's node may sign its requests. Otherwise a
 /// Byzantine voter could use the session's next request numbers, and the node would take their results for its own.
@@ -55,13 +58,20 @@ pub fn is_internal(client: ClientId) -> bool {
 /// Generates a client ID for the gateway of `node`.
 #[must_use]
 pub fn client_of(node: NodeId, random: u64) -> ClientId {
-    ClientId(CLIENT_MARK << 61 | (random >> 20) << 16 | u64::from(node.0 & 0xffff))
+    // Keep 44 random bits, which fit between the node ID and `INTERNAL`.
+    let random_bits = random >> 20;
+    let node_bits = u64::from(node.0) & NODE_MASK;
+    ClientId((CLIENT_MARK << MARK_SHIFT) | (random_bits << NODE_BITS) | node_bits)
 }
 
 /// Returns the node whose gateway generated this client ID, if any.
 #[must_use]
 pub fn gateway_of(client: ClientId) -> Option<NodeId> {
-    ((client.0 & !OWNED) >> 61 == CLIENT_MARK).then_some(NodeId((client.0 & 0xffff) as u32))
+    let mark = (client.0 & !OWNED) >> MARK_SHIFT;
+    if mark != CLIENT_MARK {
+        return None;
+    }
+    Some(NodeId((client.0 & NODE_MASK) as u32))
 }
 
 /// Identifies a request: its client ID and request number.
@@ -78,7 +88,7 @@ enum PendingRequest {
     /// Opens a session. The client ID is the one returned to the caller.
     Open(ClientId, RequestId),
     Close(RequestId),
-    OpenOwn,
+    OpenInternal,
     /// A proposal or read whose result the caller decodes.
     Raw(RequestId),
     /// A proposal or read of the node's extension, which receives the response as an event.
@@ -105,7 +115,7 @@ struct PendingEntry {
 impl PendingEntry {
     fn new(request: PendingRequest, since: MonoTime, timeout: Duration) -> Self {
         let deadline = deadline(since, timeout);
-        let attempt = Attempt::InFlight(since, None);
+        let attempt = Attempt::InFlight { sent_at: since, leader: None };
         Self { request, since, deadline, proposal: None, adds_data: false, attempt, turn: 0, is_in_doubt: false }
     }
 }
@@ -116,14 +126,14 @@ fn deadline(since: MonoTime, timeout: Duration) -> MonoTime {
 
 /// A command that waits for the internal session to open, or for space in its window.
 #[derive(Clone, Debug)]
-struct Queued {
+struct QueuedCommand {
     command: Command,
     caller: RequestId,
     since: MonoTime,
     deadline: MonoTime,
 }
 
-impl Queued {
+impl QueuedCommand {
     fn fits(&self, window: &CommandWindow) -> bool {
         self.command.is_barrier() || window.is_open()
     }
@@ -131,12 +141,12 @@ impl Queued {
 
 /// The number of barriers that precede all commands in `backlog`. They are kept there, so that a read does not wait
 /// behind the commands that a slow state machine holds back. If nothing limits commands, the backlog is a plain queue.
-fn reads_ahead(backlog: &VecDeque<Queued>, window: &CommandWindow) -> usize {
+fn reads_ahead(backlog: &VecDeque<QueuedCommand>, window: &CommandWindow) -> usize {
     if window.load.is_some() { backlog.partition_point(|queued| queued.command.is_barrier()) } else { 0 }
 }
 
 /// Removes the oldest request that fits the window. If reads always went first, they could starve the commands.
-fn pop_oldest(backlog: &mut VecDeque<Queued>, window: &CommandWindow) -> Option<Queued> {
+fn pop_oldest(backlog: &mut VecDeque<QueuedCommand>, window: &CommandWindow) -> Option<QueuedCommand> {
     let position = reads_ahead(backlog, window);
     let front_since = backlog.front()?.since;
     if backlog.get(position).is_some_and(|command| command.since < front_since && command.fits(window)) {
@@ -179,10 +189,10 @@ pub(super) struct Gateway {
     rng: Rng,
     /// Whether requests in the internal session are retried until their deadline.
     retries: bool,
-    own: Option<InternalSession>,
+    internal: Option<InternalSession>,
     /// The last name given to a request outside any session. Its client ID is marked as `INTERNAL` too.
     last_unnamed: RequestName,
-    backlog: VecDeque<Queued>,
+    backlog: VecDeque<QueuedCommand>,
     pub(super) window: CommandWindow,
     waiting: BTreeMap<RequestName, Box<PendingEntry>>,
     bytes: usize,
@@ -206,7 +216,7 @@ impl Gateway {
             last_unnamed: (ClientId(client_of(node, rng.bits()).0 | INTERNAL), RequestNumber(0)),
             rng,
             retries,
-            own: None,
+            internal: None,
             backlog: VecDeque::new(),
             window: CommandWindow::default(),
             waiting: BTreeMap::new(),
@@ -263,9 +273,12 @@ impl Gateway {
 
     /// Whether [`Self::take_proposals`] would return a proposal.
     pub fn has_unsubmitted(&self) -> bool {
-        let is_ready = |own: &InternalSession| own.opened.is_some() && own.completed.len() < WINDOW;
+        if !self.proposals.is_empty() {
+            return true;
+        }
+        let is_ready = |internal: &InternalSession| internal.opened.is_some() && internal.completed.len() < WINDOW;
         let has_next = self.backlog.front().is_some_and(|queued| queued.fits(&self.window));
-        !self.proposals.is_empty() || has_next && self.own.as_ref().is_none_or(is_ready)
+        has_next && self.internal.as_ref().is_none_or(is_ready)
     }
 
     pub fn execute(&mut self, now: MonoTime, command: Command, session: Option<SessionRequest>, caller: RequestId) {
@@ -278,11 +291,12 @@ impl Gateway {
             } else {
                 self.backlog.len()
             };
-            return self.backlog.insert(position, Queued { command, caller, since: now, deadline });
+            return self.backlog.insert(position, QueuedCommand { command, caller, since: now, deadline });
         };
         match self.waiting.get_mut(&(session.client, number)).map(Box::as_mut) {
             Some(PendingEntry { proposal, .. })
-                if owned::command_of(proposal.as_ref()).is_some_and(|it| it != command.bytes) =>
+                if owned::command_of(proposal.as_ref())
+                    .is_some_and(|pending_command| pending_command != command.bytes) =>
             {
                 self.respond(caller, Err(ProposeError::NumberReused));
             }
@@ -385,14 +399,15 @@ impl Gateway {
     /// Takes the proposals that have not been submitted yet, including as much of the backlog as the window allows.
     /// A command in the backlog is dropped if its caller has abandoned it.
     pub fn take_proposals(&mut self, now: MonoTime, is_abandoned: &dyn Fn(RequestId) -> bool) -> Vec<Proposal> {
-        if self.own.is_none() && !self.backlog.is_empty() {
+        if self.internal.is_none() && !self.backlog.is_empty() {
             let client = ClientId(self.new_client().0 | INTERNAL);
-            self.own = Some(InternalSession { client, opened: None, acknowledged: 1, completed: VecDeque::new() });
-            self.submit(now, Proposal::open_session(client, RequestNumber(1)), PendingRequest::OpenOwn);
+            self.internal = Some(InternalSession { client, opened: None, acknowledged: 1, completed: VecDeque::new() });
+            self.submit(now, Proposal::open_session(client, RequestNumber(1)), PendingRequest::OpenInternal);
         }
-        while let Some(InternalSession { client, opened: Some(opened), acknowledged, completed }) = &mut self.own
+        while let Some(InternalSession { client, opened: Some(opened), acknowledged, completed }) = &mut self.internal
             && completed.len() < WINDOW
-            && let Some(Queued { command, caller, since, deadline }) = pop_oldest(&mut self.backlog, &self.window)
+            && let Some(QueuedCommand { command, caller, since, deadline }) =
+                pop_oldest(&mut self.backlog, &self.window)
         {
             self.bytes -= command.bytes.len();
             if !caller.is_reserved() && is_abandoned(caller) {
@@ -405,8 +420,8 @@ impl Gateway {
                 }
                 completed.push_back(false);
                 let number = RequestNumber(*acknowledged + completed.len() as u64);
-                let low = RequestNumber(*acknowledged);
-                let proposal = Proposal::operation(*client, number, *opened, low, command.bytes.clone());
+                let last_acknowledged = RequestNumber(*acknowledged);
+                let proposal = Proposal::operation(*client, number, *opened, last_acknowledged, command.bytes.clone());
                 let Command { adds_data, timeout, .. } = command;
                 let pending = PendingEntry::new(PendingRequest::Anonymous(command, caller), since, timeout);
                 self.enqueue(proposal, PendingEntry { adds_data, ..pending });
@@ -431,7 +446,7 @@ impl Gateway {
             | PendingRequest::Open(_, caller)
             | PendingRequest::Close(caller)
             | PendingRequest::Raw(caller) => Some(caller),
-            PendingRequest::OpenOwn | PendingRequest::Extension | PendingRequest::Settled => None,
+            PendingRequest::OpenInternal | PendingRequest::Extension | PendingRequest::Settled => None,
         }
     }
 
@@ -441,16 +456,19 @@ impl Gateway {
         name: RequestName,
         result: Result<ProposeResponse, ProposeError>,
     ) -> Option<Completion> {
-        if result.as_ref().is_err_and(|error| self.keep_for_retry(name, error)) {
+        if let Err(error) = &result
+            && self.keep_for_retry(name, error)
+        {
             return Some(Completion::Other);
         }
         let pending = self.waiting.remove(&name)?;
         if result.is_ok() {
             self.resubmission.on_committed(pending.turn);
         }
-        if result.as_ref().is_ok_and(|placed| placed.result.is_none()) {
-            self.waiting
-                .insert(name, Box::new(PendingEntry::new(PendingRequest::Settled, pending.since, DEFAULT_TIMEOUT)));
+        let is_early_ack = result.as_ref().is_ok_and(|response| response.result.is_none());
+        if is_early_ack {
+            let settled = PendingEntry::new(PendingRequest::Settled, pending.since, DEFAULT_TIMEOUT);
+            self.waiting.insert(name, Box::new(settled));
         }
         Some(self.finish(name, *pending, result))
     }
@@ -463,11 +481,13 @@ impl Gateway {
     ) -> Completion {
         self.bytes -= proposal.as_ref().map_or(0, |proposal| proposal.payload.len());
         let result = match &request {
-            PendingRequest::InSession(_) => result.and_then(|placed| owned::own_result(placed, proposal.as_ref())),
+            PendingRequest::InSession(_) => {
+                result.and_then(|response| owned::verify_result(response, proposal.as_ref()))
+            }
             _ => result,
         };
         // An earlier attempt may still commit even if this one was rejected.
-        let unsure = |error: ProposeError| {
+        let account_for_earlier_attempts = |error: ProposeError| {
             if is_in_doubt && error.is_rejection() && error != ProposeError::NumberReused {
                 ProposeError::TimedOut
             } else {
@@ -476,29 +496,32 @@ impl Gateway {
         };
         let is_bookkeeping = matches!(
             request,
-            PendingRequest::Open(..) | PendingRequest::Close(_) | PendingRequest::OpenOwn | PendingRequest::Settled
+            PendingRequest::Open(..)
+                | PendingRequest::Close(_)
+                | PendingRequest::OpenInternal
+                | PendingRequest::Settled
         );
-        let finished = match (&result, &proposal) {
+        let completion = match (&result, &proposal) {
             _ if is_bookkeeping => Completion::Other,
             (Ok(_), None) => Completion::Read,
-            (Ok(placed), Some(_)) => Completion::Committed { since, index: placed.index },
+            (Ok(response), Some(_)) => Completion::Committed { since, index: response.index },
             (Err(error), Some(_)) if error.is_rejection() => Completion::Rejected,
             (Err(_), _) => Completion::Other,
         };
         match request {
             PendingRequest::Anonymous(command, caller) => {
-                let result = executed(result);
+                let result = decode_executed(result);
                 if !command.is_barrier() {
                     self.window.on_finished(result.is_ok());
                 }
                 if result == Err(ProposeError::NoSession) {
-                    self.own.take_if(|own| own.client == client);
+                    self.internal.take_if(|internal| internal.client == client);
                 }
-                match result.map_err(unsure) {
+                match result.map_err(account_for_earlier_attempts) {
                     Err(ProposeError::NoSession) => {
                         self.bytes += command.bytes.len();
                         let position = if command.is_barrier() { 0 } else { reads_ahead(&self.backlog, &self.window) };
-                        self.backlog.insert(position, Queued { command, caller, since, deadline });
+                        self.backlog.insert(position, QueuedCommand { command, caller, since, deadline });
                         return Completion::Other;
                     }
                     result => {
@@ -508,37 +531,38 @@ impl Gateway {
                 }
             }
             PendingRequest::InSession(caller) => {
-                self.respond(caller, executed(result.map_err(unsure)).map(Response::Command));
+                let result = decode_executed(result.map_err(account_for_earlier_attempts));
+                self.respond(caller, result.map(Response::Command));
             }
             PendingRequest::OneOff(caller) => {
-                let result = match executed(result.map_err(unsure)) {
+                let result = match decode_executed(result.map_err(account_for_earlier_attempts)) {
                     Err(ProposeError::Unacknowledged) => Err(ProposeError::Declined),
                     Err(ProposeError::Forgotten) => Err(ProposeError::Expired),
                     result => result,
                 };
                 self.respond(caller, result.map(Response::Command));
             }
-            PendingRequest::Read(caller) => self.respond(caller, executed(result).map(Response::Command)),
+            PendingRequest::Read(caller) => self.respond(caller, decode_executed(result).map(Response::Command)),
             PendingRequest::Open(client, caller) => {
-                self.respond(caller, opened(result).map(|opened| Response::Opened(Session { client, opened })));
+                self.respond(caller, decode_opened(result).map(|opened| Response::Opened(Session { client, opened })));
             }
-            PendingRequest::Close(caller) => self.respond(caller, result.and_then(owned::closed)),
-            PendingRequest::OpenOwn => self.on_opened(opened(result)),
+            PendingRequest::Close(caller) => self.respond(caller, result.and_then(owned::decode_closed)),
+            PendingRequest::OpenInternal => self.on_opened(decode_opened(result)),
             PendingRequest::Raw(caller) => self.respond(caller, result.map(Response::Proposal)),
             PendingRequest::Extension | PendingRequest::Settled => {}
         }
-        finished
+        completion
     }
 
     /// If the internal session fails to open, the backlog is rejected: none of its commands has reached the log. A
     /// gateway that retries opens another session instead, unless the failure is permanent.
     fn on_opened(&mut self, result: Result<LogIndex, ProposeError>) {
-        match (result, &mut self.own) {
-            (Ok(index), Some(own)) => own.opened = Some(index),
+        match (result, &mut self.internal) {
+            (Ok(index), Some(internal)) => internal.opened = Some(index),
             (Ok(_), None) => {}
-            (Err(error), _) if self.retries && error != ProposeError::DiskFull => self.own = None,
+            (Err(error), _) if self.retries && error != ProposeError::DiskFull => self.internal = None,
             (Err(error), _) => {
-                self.own = None;
+                self.internal = None;
                 let rejection = if error.is_rejection() { error } else { ProposeError::NotLeader { leader: None } };
                 let queued = std::mem::take(&mut self.backlog);
                 self.reject_queued(queued, &rejection);
@@ -547,21 +571,21 @@ impl Gateway {
     }
 
     /// Fails commands that were taken from the backlog.
-    fn reject_queued(&mut self, queued: VecDeque<Queued>, error: &ProposeError) {
-        for Queued { command, caller, .. } in queued {
+    fn reject_queued(&mut self, queued: VecDeque<QueuedCommand>, error: &ProposeError) {
+        for QueuedCommand { command, caller, .. } in queued {
             self.bytes -= command.bytes.len();
             self.respond(caller, Err(error.clone()));
         }
     }
 
     fn acknowledge(&mut self, client: ClientId, number: RequestNumber) {
-        let Some(own) = self.own.as_mut().filter(|own| own.client == client) else { return };
-        let offset = number.0.checked_sub(own.acknowledged + 1).and_then(|offset| usize::try_from(offset).ok());
-        if let Some(completed) = offset.and_then(|offset| own.completed.get_mut(offset)) {
+        let Some(internal) = self.internal.as_mut().filter(|internal| internal.client == client) else { return };
+        let offset = number.0.checked_sub(internal.acknowledged + 1).and_then(|offset| usize::try_from(offset).ok());
+        if let Some(completed) = offset.and_then(|offset| internal.completed.get_mut(offset)) {
             *completed = true;
         }
-        while own.completed.pop_front_if(|completed| *completed).is_some() {
-            own.acknowledged += 1;
+        while internal.completed.pop_front_if(|completed| *completed).is_some() {
+            internal.acknowledged += 1;
         }
     }
 
@@ -572,13 +596,14 @@ impl Gateway {
     fn enqueue(&mut self, proposal: Proposal, pending: PendingEntry) {
         self.bytes += proposal.payload.len();
         let name = (proposal.client, proposal.number);
-        self.waiting
-            .insert(name, Box::new(PendingEntry { proposal: Some(proposal.clone()), turn: self.turn, ..pending }));
+        let pending = PendingEntry { proposal: Some(proposal.clone()), turn: self.turn, ..pending };
+        self.waiting.insert(name, Box::new(pending));
         self.proposals.push(proposal);
     }
 
     fn next_name(&mut self) -> RequestName {
-        self.last_unnamed.1.0 += 1;
+        let (_, number) = &mut self.last_unnamed;
+        number.0 += 1;
         self.last_unnamed
     }
 
@@ -587,7 +612,7 @@ impl Gateway {
     /// A barrier would wait while the internal session is being opened. In that case, the request closes a session that
     /// does not exist.
     pub(super) fn no_op(&mut self) -> Request {
-        if self.own.as_ref().is_some_and(|own| own.opened.is_none()) {
+        if self.internal.as_ref().is_some_and(|internal| internal.opened.is_none()) {
             return Request::CloseSession(Session { client: self.new_client(), opened: LogIndex::ZERO });
         }
         Request::Execute(Command::barrier(), None)
@@ -598,7 +623,7 @@ impl Gateway {
     }
 }
 
-fn opened(result: Result<ProposeResponse, ProposeError>) -> Result<LogIndex, ProposeError> {
+fn decode_opened(result: Result<ProposeResponse, ProposeError>) -> Result<LogIndex, ProposeError> {
     match result?.result.as_deref().and_then(SessionResponse::decode) {
         Some(SessionResponse::Opened(index)) => Ok(index),
         Some(_) | None => Err(ProposeError::NoSession),
@@ -606,7 +631,7 @@ fn opened(result: Result<ProposeResponse, ProposeError>) -> Result<LogIndex, Pro
 }
 
 /// Unwraps the state machine's result from the session layer's response.
-pub(super) fn executed(result: Result<ProposeResponse, ProposeError>) -> Result<CommandResponse, ProposeError> {
+pub(super) fn decode_executed(result: Result<ProposeResponse, ProposeError>) -> Result<CommandResponse, ProposeError> {
     let ProposeResponse { index, term, result } = result?;
     match result.as_ref().and_then(SessionResponse::decode_shared) {
         Some(SessionResponse::Result(result)) => Ok(CommandResponse { index, term, result }),

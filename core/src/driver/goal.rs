@@ -26,7 +26,7 @@ impl MembershipGoal {
             remove: self.removed.iter().copied().filter(|node| members.contains(*node)).collect(),
             ..MembershipChange::default()
         };
-        (change != MembershipChange::default()).then_some(change)
+        if change == MembershipChange::default() { None } else { Some(change) }
     }
 
     /// Like [`Self::remaining`], but new voters first join as learners (Ongaro's thesis §4.2.1).

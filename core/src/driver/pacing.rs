@@ -60,7 +60,7 @@ impl Pacer {
             return rejected;
         };
         for proposal in proposals.drain(..) {
-            if self.waiting.iter().any(|known| known.client == proposal.client && known.number == proposal.number) {
+            if self.waiting.iter().any(|queued| queued.client == proposal.client && queued.number == proposal.number) {
                 continue;
             }
             if self.waiting_bytes >= MAX_WAITING_BYTES {

@@ -157,12 +157,12 @@ impl Driver {
         let status = cx.status;
         // A Byzantine replica derives its leader from the view number, so it has one even while it is partitioned.
         let is_connected = !self.is_byzantine() || self.reports.hears_quorum(cx.now, self.settings.node, cx.voters);
-        let is_led = status.leader.is_some() && is_connected;
+        let has_leader = status.leader.is_some() && is_connected;
         Sample {
             now: cx.now,
             applied: status.applied,
             commit: status.commit.max(self.tracker.catching_up_to(status.applied).unwrap_or_default()),
-            has_quorum: is_led || self.reports.peers_have_leader(cx.now, cx.voters),
+            has_quorum: has_leader || self.reports.peers_have_leader(cx.now, cx.voters),
             sees_peers: self.is_byzantine() || cx.is_leader(),
             disk_wait: cx.disk_wait,
             disputed: cx.host.disputed_checkpoint(),

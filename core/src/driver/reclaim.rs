@@ -58,20 +58,20 @@ pub(super) struct ReclaimState {
 impl ReclaimState {
     /// Updates `last_change` and `checkpoints` from the entries that were applied since the last call.
     fn track_changes(&mut self, cx: &Context<'_>) {
-        let saved = cx.snapshots.index;
-        let unseen = self.seen_applied.max(saved).next().0..=cx.applied.0;
+        let snapshot_index = cx.snapshots.index;
+        let unseen = self.seen_applied.max(snapshot_index).next().0..=cx.applied.0;
         let change = unseen.rev().filter_map(|index| cx.log.get(LogIndex(index))).find(|entry| !is_filler(*entry));
         // Entries compacted since the last check cannot be inspected, so assume that they changed the state.
-        let compacted = (self.seen_applied < saved).then_some(saved);
+        let compacted = (self.seen_applied < snapshot_index).then_some(snapshot_index);
         if let Some(index) = change.map(|entry| entry.index).or(compacted) {
             self.last_change = index;
             self.checkpoints = 0;
         }
-        if saved > self.seen_snapshot && saved >= self.last_change {
+        if snapshot_index > self.seen_snapshot && snapshot_index >= self.last_change {
             self.checkpoints = self.checkpoints.saturating_add(1);
         }
         self.seen_applied = cx.applied;
-        self.seen_snapshot = saved;
+        self.seen_snapshot = snapshot_index;
     }
 }
 
@@ -108,9 +108,10 @@ impl Driver {
         } else if cx.is_leader() {
             self.yield_leadership(cx, &pressure.successors(cx.now, cx.voters));
         }
-        let is_long = self.settings.log_limit_bytes.is_some_and(|limit| cx.log.bytes_after(cx.snapshots.index) > limit);
+        let is_log_too_long =
+            self.settings.log_limit_bytes.is_some_and(|limit| cx.log.bytes_after(cx.snapshots.index) > limit);
         // Only a snapshot frees log space and reveals that deletes have shrunk the state.
-        if self.needs_reclaim(cx) || is_long && !cx.snapshots.is_busy {
+        if self.needs_reclaim(cx) || (is_log_too_long && !cx.snapshots.is_busy) {
             self.reclaim.requested = Some(cx.now);
             self.outputs.push_back(Output::TakeSnapshot);
         }
@@ -147,12 +148,10 @@ impl Driver {
 
     /// Offers leadership to the next of `successors`, unless the last offer is recent.
     pub(super) fn yield_leadership(&mut self, cx: &Context<'_>, successors: &[NodeId]) {
-        if cx.now < self.reclaim.next_transfer {
+        if successors.is_empty() || cx.now < self.reclaim.next_transfer {
             return;
         }
-        let Some(successor) = successors.get(self.reclaim.transfers % successors.len().max(1)).copied() else {
-            return;
-        };
+        let successor = successors[self.reclaim.transfers % successors.len()];
         self.reclaim.transfers += 1;
         self.reclaim.next_transfer = cx.now + TRANSFER_INTERVAL;
         if self.settings.family == ProtocolFamily::Raft {
@@ -164,17 +163,17 @@ impl Driver {
 
     fn fill(&mut self, cx: &Context<'_>) {
         // A snapshot that does not fit is staged again and again, until a checkpoint after some deletes replaces it.
-        let retried = if cx.snapshots.is_busy { cx.snapshots.oversized } else { None };
+        let oversized_checkpoint = if cx.snapshots.is_busy { cx.snapshots.oversized } else { None };
         if self.needs_reclaim(cx) {
             self.outputs.push_back(Output::TakeSnapshot);
-        } else if retried.is_none() || cx.host.is_disk_blocked() {
+        } else if oversized_checkpoint.is_none() || cx.host.is_disk_blocked() {
             return;
         }
         if self.reclaim.has_filler || self.admit(cx, 0).is_err() {
             return;
         }
         self.reclaim.track_changes(cx);
-        let needs_checkpoint = match retried {
+        let needs_checkpoint = match oversized_checkpoint {
             // While no snapshot fits, the log only grows, so fillers stop at the first checkpoint after the last change.
             Some(checkpoint) => checkpoint < self.reclaim.last_change,
             None => self.reclaim.checkpoints < CHECKPOINTS,

@@ -81,35 +81,40 @@ impl ProgressReports {
     /// Ends an interval and updates the catch-up target. Returns whether the replica is behind and has not advanced.
     pub(super) fn update_target(
         &mut self,
-        own: NodeId,
+        node_id: NodeId,
         commit: LogIndex,
         voters: &[NodeId],
         tracker: &mut ProgressTracker,
     ) -> bool {
-        let reached = self.peers_commit(own, voters);
-        let (earlier_target, earlier_commit) = std::mem::replace(&mut self.earlier, (reached, commit));
-        let Some(target) = earlier_target.or(reached) else { return false };
+        let peers_commit = self.peers_commit(node_id, voters);
+        let (earlier_target, earlier_commit) = std::mem::replace(&mut self.earlier, (peers_commit, commit));
+        let Some(target) = earlier_target.or(peers_commit) else { return false };
         tracker.on_commit(target.max(commit), true, commit);
         target > commit && commit == earlier_commit
     }
 
     /// A commit index that an honest peer has reported. `None` until a quorum has reported.
-    pub(super) fn peers_commit(&self, own: NodeId, voters: &[NodeId]) -> Option<LogIndex> {
+    pub(super) fn peers_commit(&self, node_id: NodeId, voters: &[NodeId]) -> Option<LogIndex> {
         catch_up_target(voters, |voter| {
-            if voter == own { Some(LogIndex::ZERO) } else { self.latest.get(&voter).map(|(_, report)| report.commit) }
+            if voter == node_id {
+                Some(LogIndex::ZERO)
+            } else {
+                self.latest.get(&voter).map(|(_, report)| report.commit)
+            }
         })
     }
 
-    /// Whether `own` and the voters that have reported recently form a quorum.
-    pub(super) fn hears_quorum(&self, now: MonoTime, own: NodeId, voters: &[NodeId]) -> bool {
-        let heard = voters.iter().filter(|voter| **voter == own || self.recent(now, **voter).is_some());
-        is_quorum(heard.count(), voters)
+    /// Whether `node_id` and the voters that have reported recently form a quorum.
+    pub(super) fn hears_quorum(&self, now: MonoTime, node_id: NodeId, voters: &[NodeId]) -> bool {
+        let reachable_voters = voters.iter().filter(|voter| **voter == node_id || self.recent(now, **voter).is_some());
+        is_quorum(reachable_voters.count(), voters)
     }
 
     /// Whether a quorum of voters, not counting this replica, recently reported having a leader.
     pub(super) fn peers_have_leader(&self, now: MonoTime, voters: &[NodeId]) -> bool {
-        let led = voters.iter().filter(|voter| self.recent(now, **voter).is_some_and(|report| report.is_led));
-        is_quorum(led.count(), voters)
+        let voters_with_leader =
+            voters.iter().filter(|voter| self.recent(now, **voter).is_some_and(|report| report.is_led));
+        is_quorum(voters_with_leader.count(), voters)
     }
 
     /// The last committed index that `peer` has stored, if it has reported recently.
@@ -129,25 +134,25 @@ fn is_quorum(count: usize, voters: &[NodeId]) -> bool {
 
 /// The (f+1)-th highest commit index, which an honest voter has reached. `None` until a quorum has reported.
 fn catch_up_target(voters: &[NodeId], commit_of: impl Fn(NodeId) -> Option<LogIndex>) -> Option<LogIndex> {
-    let mut known: Vec<_> = voters.iter().copied().filter_map(commit_of).collect();
-    if !is_quorum(known.len(), voters) {
+    let mut commits: Vec<_> = voters.iter().copied().filter_map(commit_of).collect();
+    if !is_quorum(commits.len(), voters) {
         return None;
     }
-    small_sort::sort(&mut known, |a, b| a > b);
-    known.get(quorum::max_faulty(voters.len() as u32) as usize).copied()
+    small_sort::sort(&mut commits, |a, b| a > b);
+    commits.get(quorum::max_faulty(voters.len() as u32) as usize).copied()
 }
 
 #[cfg(test)]
 #[test]
 fn one_byzantine_report_cannot_move_catch_up_target() {
-    let goal = |commits: &[u64]| {
+    let target = |commits: &[u64]| {
         let commit_of = |voter: NodeId| commits.get(voter.0 as usize - 1).copied().map(LogIndex);
         catch_up_target(&[1, 2, 3, 4].map(NodeId), commit_of).map(|index| index.0)
     };
     assert_eq!(
-        [goal(&[0, 372]), goal(&[0, 0, 372, 372]), goal(&[0, u64::MAX, 372, 372])],
+        [target(&[0, 372]), target(&[0, 0, 372, 372]), target(&[0, u64::MAX, 372, 372])],
         [None, Some(372), Some(372)]
     );
-    assert_eq!(goal(&[0, 372, u64::MAX]), Some(372), "one voter is down");
-    assert_eq!(goal(&[0, 372, 372, 372, 0, 0]), Some(372), "only voters count");
+    assert_eq!(target(&[0, 372, u64::MAX]), Some(372), "one voter is down");
+    assert_eq!(target(&[0, 372, 372, 372, 0, 0]), Some(372), "only voters count");
 }

@@ -218,7 +218,7 @@ impl Driver {
         let term = cx.log.term_at(cx.applied).unwrap_or_default();
         let response = ProposeResponse { index: cx.applied, term, result: Some(cx.host.read(&query.bytes)) };
         self.outputs.push_back(Output::Completed(Completion::Read));
-        self.gateway.respond(id, gateway::executed(Ok(response)).map(Response::Command));
+        self.gateway.respond(id, gateway::decode_executed(Ok(response)).map(Response::Command));
     }
 
     /// Sends the requests again that the leader or a Byzantine protocol may have lost (PBFT §4.1).

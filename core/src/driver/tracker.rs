@@ -54,7 +54,7 @@ pub struct LogLoss {
 
 #[derive(Clone, Debug, Default)]
 struct Peer {
-    at: ResponseOrder,
+    order: ResponseOrder,
     acknowledged: LogIndex,
     loss: Option<LogLoss>,
 }
@@ -79,11 +79,11 @@ impl ProgressTracker {
                 self.on_commit(index, is_current, log.last_index());
             }
             ProgressHint::AtLeast(index) => self.on_commit(index, false, log.last_index()),
-            ProgressHint::Holds(at, index) => self.on_holds(from, at, index),
-            ProgressHint::HoldsAtMost(at, index) => return self.on_holds_at_most(from, at, index),
-            ProgressHint::HoldsExactly(at, index) => {
-                let loss = self.on_holds_at_most(from, at, index);
-                self.on_holds(from, at, index);
+            ProgressHint::Holds(order, index) => self.on_holds(from, order, index),
+            ProgressHint::HoldsAtMost(order, index) => return self.on_holds_at_most(from, order, index),
+            ProgressHint::HoldsExactly(order, index) => {
+                let loss = self.on_holds_at_most(from, order, index);
+                self.on_holds(from, order, index);
                 return loss;
             }
         }
@@ -105,27 +105,37 @@ impl ProgressTracker {
         }
     }
 
-    pub(super) fn on_holds(&mut self, node: NodeId, at: ResponseOrder, index: LogIndex) {
+    pub(super) fn on_holds(&mut self, node: NodeId, order: ResponseOrder, index: LogIndex) {
         let peer = self.peers.entry(node).or_default();
-        if at.term > peer.at.term {
-            (peer.at, peer.acknowledged) = (at, index);
-        } else if at.term == peer.at.term {
-            (peer.at.round, peer.acknowledged) = (peer.at.round.max(at.round), peer.acknowledged.max(index));
+        if order.term > peer.order.term {
+            peer.order = order;
+            peer.acknowledged = index;
+        } else if order.term == peer.order.term {
+            peer.order.round = peer.order.round.max(order.round);
+            peer.acknowledged = peer.acknowledged.max(index);
         }
         if let Some(loss) = &mut peer.loss {
             loss.is_missing &= index < loss.acknowledged;
         }
     }
 
-    pub(super) fn on_holds_at_most(&mut self, node: NodeId, at: ResponseOrder, held: LogIndex) -> Option<LogLoss> {
-        let peer = self.peers.get_mut(&node).filter(|peer| at.term == peer.at.term && at.round > peer.at.round)?;
-        let is_news = held < peer.acknowledged && peer.loss.is_none_or(|loss| !loss.is_missing);
-        is_news.then(|| *peer.loss.insert(LogLoss { node, acknowledged: peer.acknowledged, held, is_missing: true }))
+    pub(super) fn on_holds_at_most(&mut self, node: NodeId, order: ResponseOrder, held: LogIndex) -> Option<LogLoss> {
+        let peer = self.peers.get_mut(&node)?;
+        let is_later_response = order.term == peer.order.term && order.round > peer.order.round;
+        let is_already_reported = peer.loss.is_some_and(|loss| loss.is_missing);
+        if !is_later_response || held >= peer.acknowledged || is_already_reported {
+            return None;
+        }
+        peer.loss = Some(LogLoss { node, acknowledged: peer.acknowledged, held, is_missing: true });
+        peer.loss
     }
 
     /// The index that the replica must apply to catch up. May equal `applied` while the commit index is unknown.
     pub fn catching_up_to(&self, applied: LogIndex) -> Option<LogIndex> {
-        (!self.is_settled || applied < self.target).then_some(self.target.max(applied))
+        if self.is_settled && applied >= self.target {
+            return None;
+        }
+        Some(self.target.max(applied))
     }
 
     /// The last index that each peer acknowledged to this replica.
@@ -152,12 +162,12 @@ impl ProgressHint {
             raft::Message::Relayed(relayed) => commit(&relayed.append),
             raft::Message::InstallSnapshot(part) => Some(Self::AtLeast(part.meta.index)),
             raft::Message::AppendEntriesReply(reply) => {
-                let at = ResponseOrder { term: reply.term, round: reply.round };
+                let order = ResponseOrder { term: reply.term, round: reply.round };
                 match reply.outcome {
-                    raft::AppendOutcome::Matched(index) => Some(Self::Holds(at, index)),
+                    raft::AppendOutcome::Matched(index) => Some(Self::Holds(order, index)),
                     raft::AppendOutcome::Conflict { rejected, term, first } => {
                         let missing = if term.is_some() { rejected } else { first };
-                        Some(Self::HoldsAtMost(at, LogIndex(missing.0.saturating_sub(1))))
+                        Some(Self::HoldsAtMost(order, LogIndex(missing.0.saturating_sub(1))))
                     }
                     raft::AppendOutcome::StaleTerm | raft::AppendOutcome::OtherSubscription => None,
                 }

@@ -112,27 +112,33 @@ pub(super) struct Watchdog {
 }
 
 impl Watchdog {
-    pub(super) fn on_sample(&mut self, Sample { now, applied, commit, has_quorum, sees_peers, disputed, .. }: Sample) {
-        if commit > self.commits.back().map_or(self.overdue, |(_, index)| *index) {
+    pub(super) fn on_sample(&mut self, sample: Sample) {
+        let Sample { now, applied, commit, has_quorum, sees_peers, disputed, .. } = sample;
+        let last_commit = self.commits.back().map_or(self.overdue, |(_, index)| *index);
+        if commit > last_commit {
             self.commits.push_back((now, commit));
         }
         while let Some((_, index)) = self.commits.pop_front_if(|(at, _)| now - *at >= TIMEOUT) {
             self.overdue = index;
         }
-        if std::mem::replace(&mut self.applied, applied) != applied {
+        if self.applied != applied {
+            self.applied = applied;
             self.requests = None;
         }
         if self.disputed.map(|(index, _)| index) != disputed {
             self.disputed = disputed.map(|index| (index, now));
         }
-        self.isolated_since = (!has_quorum).then(|| self.isolated_since.unwrap_or(now));
-        self.sees_peers_since = sees_peers.then(|| self.sees_peers_since.unwrap_or(now));
+        self.isolated_since = if has_quorum { None } else { self.isolated_since.or(Some(now)) };
+        self.sees_peers_since = if sees_peers { self.sees_peers_since.or(Some(now)) } else { None };
     }
 
     /// Records that a request is waiting to be ordered.
     pub(super) fn on_request(&mut self, now: MonoTime) {
-        let related = self.requests.filter(|(_, last)| self.stuck_since().is_some() || now - *last <= PROBE_AFTER);
-        self.requests = Some((related.map_or(now, |(first, _)| first), now));
+        let first = match self.requests {
+            Some((first, last)) if self.stuck_since().is_some() || now - last <= PROBE_AFTER => first,
+            _ => now,
+        };
+        self.requests = Some((first, now));
     }
 
     /// Records that no request is waiting, or that this replica cannot tell.
@@ -162,14 +168,17 @@ impl Watchdog {
             Some(Stall::NoQuorum)
         } else if sample.applied < self.overdue {
             Some(Stall::Behind)
+        } else if sample.applied == self.applied && has_lasted(self.stuck_since()) {
+            Some(Stall::Ordering)
         } else {
-            (sample.applied == self.applied && has_lasted(self.stuck_since())).then_some(Stall::Ordering)
+            None
         }
     }
 
     /// The index that every voter should have stored by now. `None` until the peers have had time to report.
     pub(super) fn expected_of_peers(&self, now: MonoTime) -> Option<LogIndex> {
-        self.sees_peers_since.filter(|since| now - *since >= TIMEOUT).map(|_| self.overdue)
+        let since = self.sees_peers_since?;
+        if now - since >= TIMEOUT { Some(self.overdue) } else { None }
     }
 
     pub(super) fn usage(&self) -> BufferUsage {
@@ -179,7 +188,8 @@ impl Watchdog {
     }
 
     fn stuck_since(&self) -> Option<MonoTime> {
-        self.requests.filter(|(first, last)| *last - *first >= STUCK_AFTER).map(|(first, _)| first)
+        let (first, last) = self.requests?;
+        if last - first >= STUCK_AFTER { Some(first) } else { None }
     }
 }
 
@@ -192,7 +202,8 @@ mod tests {
     }
 
     fn sample(second: u64, applied: u64, commit: u64) -> Sample {
-        let (applied, commit) = (LogIndex(applied), LogIndex(commit));
+        let applied = LogIndex(applied);
+        let commit = LogIndex(commit);
         Sample { now: at(second), applied, commit, has_quorum: true, ..Sample::default() }
     }
 

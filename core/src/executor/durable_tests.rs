@@ -45,9 +45,9 @@ fn appending(entry: Entry) -> Write<HardState> {
 #[test]
 fn message_is_held_until_write_is_durable() {
     let mut node = start();
-    [(2, Some(1)), (3, None), (4, Some(2)), (5, Some(3))]
-        .into_iter()
-        .for_each(|(to, after)| send(&mut node, to, after));
+    for (to, after) in [(2, Some(1)), (3, None), (4, Some(2)), (5, Some(3))] {
+        send(&mut node, to, after);
+    }
     assert_eq!(receivers(&mut node), [3]);
     node.step(Now::default(), Input::Written(write_id(2)));
     assert_eq!(receivers(&mut node), [2, 4], "one completion covers both writes");
@@ -59,14 +59,16 @@ fn message_is_held_until_write_is_durable() {
 fn held_message_overflow_drops_oldest() {
     const MAX_HELD: u32 = 4_096;
     let mut node = start();
-    (0..=MAX_HELD).for_each(|to| send(&mut node, to, Some(1)));
+    for to in 0..=MAX_HELD {
+        send(&mut node, to, Some(1));
+    }
     node.step(Now::default(), Input::Written(write_id(1)));
     assert_eq!(receivers(&mut node), Vec::from_iter(1..=MAX_HELD));
 }
 
 #[test]
 fn invalid_effect_halts_node_immediately() {
-    let stops = |effect: &dyn Fn(&mut EffectsOf<Raft>), word: &str| {
+    let assert_halts = |effect: &dyn Fn(&mut EffectsOf<Raft>), word: &str| {
         let mut node = start();
         node.act(|_, effects| {
             effect(effects);
@@ -75,11 +77,12 @@ fn invalid_effect_halts_node_immediately() {
         assert!(node.stop_reason().is_some_and(|reason| reason.fault().contains(word)), "{:?}", node.stop_reason());
         assert!(node.outbox.responses.is_empty() && node.outbox.writes.is_empty() && node.next_deadline().is_none());
     };
-    let (first, read) = (LogIndex(1), ReadRequest::linearizable(ClientId(1), RequestNumber(1), ""));
-    stops(&|effects| effects.write(|| appending(entry(2, 1))), "gap");
-    stops(&|effects| effects.apply(first, first), "logged");
-    stops(&|effects| effects.restore(first), "snapshot");
-    stops(&|effects| effects.read(read.clone(), first, ReadConsistency::Index), "read");
+    let first = LogIndex(1);
+    let read = ReadRequest::linearizable(ClientId(1), RequestNumber(1), "");
+    assert_halts(&|effects| effects.write(|| appending(entry(2, 1))), "gap");
+    assert_halts(&|effects| effects.apply(first, first), "logged");
+    assert_halts(&|effects| effects.restore(first), "snapshot");
+    assert_halts(&|effects| effects.read(read.clone(), first, ReadConsistency::Index), "read");
 }
 
 /// The leader of a cluster of one, and the time of its election.

@@ -31,7 +31,9 @@ impl SharedBank {
 
 impl LogApplier for SharedBank {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        *self.0.lock().unwrap() += u8::from(entry.kind == EntryKind::Command);
+        if entry.kind == EntryKind::Command {
+            *self.0.lock().unwrap() += 1;
+        }
         None
     }
 

@@ -19,7 +19,7 @@ const VOTERS: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
 
 /// Commits nine requests, enough to trigger a snapshot. If `signed` is set, all replicas respond; otherwise only the
 /// leader does.
-fn runs<P: Protocol>(config: &P::Config, signed: bool) {
+fn assert_commits_and_halts<P: Protocol>(config: &P::Config, signed: bool) {
     let mut cluster = MemoryCluster::<P, _>::new(config, &VOTERS, &RecordingMachine::default());
     cluster.tick().unwrap();
     for number in 1..=9 {
@@ -30,8 +30,8 @@ fn runs<P: Protocol>(config: &P::Config, signed: bool) {
         };
         let outputs = VOTERS.iter().flat_map(|id| cluster.step(*id, input.clone()).unwrap());
         let responses = outputs.filter_map(|output| match output {
-            Output::Response(_, asked, Outcome::Replied(reply)) => Some((asked.0, Some(reply.by))),
-            Output::Response(_, asked, Outcome::Applied { .. }) => Some((asked.0, None)),
+            Output::Response(_, request_number, Outcome::Replied(reply)) => Some((request_number.0, Some(reply.by))),
+            Output::Response(_, request_number, Outcome::Applied { .. }) => Some((request_number.0, None)),
             _ => None,
         });
         let expected = if signed { VOTERS.map(|id| (number, Some(id))).to_vec() } else { vec![(number, None)] };
@@ -42,22 +42,30 @@ fn runs<P: Protocol>(config: &P::Config, signed: bool) {
     let first = &cluster.nodes()[0];
     assert!(cluster.nodes().iter().all(|node| node.machine() == first.machine()));
 
-    let (image, foreign, now) = (first.image().clone(), Sessions::<KeyValue>::default(), Now::default());
+    let image = first.image().clone();
+    let foreign = Sessions::<KeyValue>::default();
+    let now = Now::default();
     let mut node = Executor::<P, _>::recover(config, VOTERS[0], image, foreign, 1, now);
-    let stopped = Err(StopReason::InvalidSnapshot);
-    assert_eq!((node.step(now, Input::DeadlineReached, drop), node.next_deadline()), (stopped, None));
+    let expected_error = Err(StopReason::InvalidSnapshot);
+    assert_eq!((node.step(now, Input::DeadlineReached, drop), node.next_deadline()), (expected_error, None));
 }
 
 #[test]
 fn every_protocol_commits_and_halts_on_foreign_snapshot() {
-    runs::<raft::Raft>(&raft::Config::new(VOTERS.to_vec(), AllOn), false);
-    runs::<paxos::Paxos>(&paxos::Config { voters: VOTERS.to_vec(), settings: Default::default(), rules: AllOn }, false);
-    runs::<Epochs<pbft::Pbft<_>>>(&<pbft::Pbft<_> as TestProtocol>::config(settings(4), Switches::all_on()), true);
-    runs::<Epochs<hybrid::Hybrid<_>>>(
+    assert_commits_and_halts::<raft::Raft>(&raft::Config::new(VOTERS.to_vec(), AllOn), false);
+    assert_commits_and_halts::<paxos::Paxos>(
+        &paxos::Config { voters: VOTERS.to_vec(), settings: Default::default(), rules: AllOn },
+        false,
+    );
+    assert_commits_and_halts::<Epochs<pbft::Pbft<_>>>(
+        &<pbft::Pbft<_> as TestProtocol>::config(settings(4), Switches::all_on()),
+        true,
+    );
+    assert_commits_and_halts::<Epochs<hybrid::Hybrid<_>>>(
         &<hybrid::Hybrid<_> as TestProtocol>::config(settings(4), Switches::all_on()),
         true,
     );
     let mut config = hotstuff::Config::new(CLUSTER, VOTERS.to_vec(), Arc::new(TestKeys), Switches::all_on());
     config.settings.checkpoint_interval = 4;
-    runs::<Epochs<hotstuff::HotStuff<_>>>(&config, true);
+    assert_commits_and_halts::<Epochs<hotstuff::HotStuff<_>>>(&config, true);
 }

@@ -177,9 +177,10 @@ impl Detail {
         match self {
             Self::Pbft(replica) => replica.transfer,
             Self::HotStuff(replica) => replica.transfer,
-            Self::Hybrid(replica) => {
-                replica.bft.as_ref().map_or_else(|| replica.rounds.as_ref()?.transfer, |bft| bft.transfer)
-            }
+            Self::Hybrid(replica) => match &replica.bft {
+                Some(bft) => bft.transfer,
+                None => replica.rounds.as_ref()?.transfer,
+            },
             Self::Paxos(_) => None,
         }
     }

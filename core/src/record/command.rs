@@ -244,13 +244,15 @@ impl<A: Addressing> CommandOf<A> {
     ///
     /// # Errors
     /// Fails at the first target that cannot be translated.
-    pub fn translate<B: Addressing>(&self, with: &impl Translate<A, B>) -> Result<Vec<CommandOf<B>>, String> {
+    pub fn translate<B: Addressing>(&self, translator: &impl Translate<A, B>) -> Result<Vec<CommandOf<B>>, String> {
         use CommandOf as To;
-        let each = |nodes, make: &dyn Fn(B::Each) -> To<B>| Ok(with.each(nodes)?.into_iter().map(make).collect());
-        let links = |links, make: fn(B::Link) -> To<B>| Ok(with.links(links)?.into_iter().map(make).collect());
-        let messages = |which, make: fn(B::Message) -> To<B>| Ok(with.messages(which)?.into_iter().map(make).collect());
-        let asked = |to: &Option<A::Node>| to.as_ref().map(|to| with.node(to, "a request must be sent to")).transpose();
-        let one = match self {
+        let each = |nodes, make: &dyn Fn(B::Each) -> To<B>| Ok(translator.each(nodes)?.into_iter().map(make).collect());
+        let links = |links, make: fn(B::Link) -> To<B>| Ok(translator.links(links)?.into_iter().map(make).collect());
+        let messages =
+            |targets, make: fn(B::Message) -> To<B>| Ok(translator.messages(targets)?.into_iter().map(make).collect());
+        let recipient =
+            |to: &Option<A::Node>| to.as_ref().map(|to| translator.node(to, "a request must be sent to")).transpose();
+        let command = match self {
             Self::Crash(nodes) => return each(nodes, &To::Crash),
             Self::Restart(nodes) => return each(nodes, &To::Restart),
             Self::Pause(nodes) => return each(nodes, &To::Pause),
@@ -263,50 +265,50 @@ impl<A: Addressing> CommandOf<A> {
             Self::Jump { node, by, back } => return each(node, &|node| To::Jump { node, by: *by, back: *back }),
             Self::Drift { node, rate_ppm } => return each(node, &|node| To::Drift { node, rate_ppm: *rate_ppm }),
             Self::Disk { node, latency } => return each(node, &|node| To::Disk { node, latency: *latency }),
-            Self::Cut(which) => return links(which, To::Cut),
-            Self::HealLink(which) => return links(which, To::HealLink),
-            Self::Hold(which) => return messages(which, To::Hold),
-            Self::Drop(which) => return messages(which, To::Drop),
-            Self::Deliver(which) => return messages(which, To::Deliver),
-            Self::Duplicate(which) => return messages(which, To::Duplicate),
-            Self::Partition(groups) => To::Partition(with.groups(groups)?),
+            Self::Cut(targets) => return links(targets, To::Cut),
+            Self::HealLink(targets) => return links(targets, To::HealLink),
+            Self::Hold(targets) => return messages(targets, To::Hold),
+            Self::Drop(targets) => return messages(targets, To::Drop),
+            Self::Deliver(targets) => return messages(targets, To::Deliver),
+            Self::Duplicate(targets) => return messages(targets, To::Duplicate),
+            Self::Partition(groups) => To::Partition(translator.groups(groups)?),
             Self::Heal => To::Heal,
             Self::Loss { ppm } => To::Loss { ppm: *ppm },
             Self::Duplication { ppm } => To::Duplication { ppm: *ppm },
             Self::Latency { between } => To::Latency { between: *between },
-            Self::Propose { to, operation } => To::Propose { to: asked(to)?, operation: operation.clone() },
+            Self::Propose { to, operation } => To::Propose { to: recipient(to)?, operation: operation.clone() },
             Self::ProposeAs { to, operation, class } => {
-                To::ProposeAs { to: asked(to)?, operation: operation.clone(), class: *class }
+                To::ProposeAs { to: recipient(to)?, operation: operation.clone(), class: *class }
             }
             Self::Read { to, consistency, query } => {
-                To::Read { to: asked(to)?, consistency: *consistency, query: query.clone() }
+                To::Read { to: recipient(to)?, consistency: *consistency, query: query.clone() }
             }
             Self::Ask { client, to, operation, class, consistency } => To::Ask {
                 client: *client,
-                to: asked(to)?,
+                to: recipient(to)?,
                 operation: operation.clone(),
                 class: *class,
                 consistency: *consistency,
             },
             Self::Reconfigure { node, change } => To::Reconfigure {
-                change: with.change(change)?,
-                node: with.node(node, "a membership change must be sent to")?,
+                change: translator.change(change)?,
+                node: translator.node(node, "a membership change must be sent to")?,
             },
             Self::Subscribe { node, edges, keys } => To::Subscribe {
-                edges: with.nodes(edges)?,
-                node: with.node(node, "a subscription must be sent to")?,
+                edges: translator.nodes(edges)?,
+                node: translator.node(node, "a subscription must be sent to")?,
                 keys: keys.clone(),
             },
             Self::Transfer { from, to } => To::Transfer {
-                from: with.node(from, "leadership must be transferred from")?,
-                to: with.node(to, "leadership must be transferred to")?,
+                from: translator.node(from, "leadership must be transferred from")?,
+                to: translator.node(to, "leadership must be transferred to")?,
             },
             Self::Byzantine { nodes, attacks, against } => To::Byzantine {
-                nodes: with.nodes(nodes)?,
+                nodes: translator.nodes(nodes)?,
                 attacks: attacks.clone(),
-                against: with.ends(against, nodes)?,
+                against: translator.ends(against, nodes)?,
             },
         };
-        Ok(vec![one])
+        Ok(vec![command])
     }
 }

@@ -60,7 +60,7 @@ impl StatusChange {
     /// Adds the node's next change, so that this one has the effect of both.
     pub fn merge(&mut self, next: &Self) {
         next.apply_to(&mut self.status);
-        self.kept_from = self.kept_from.zip(next.kept_from).map(|(own, next)| own.max(next));
+        self.kept_from = self.kept_from.zip(next.kept_from).map(|(first, next)| first.max(next));
     }
 }
 
@@ -192,10 +192,10 @@ fn omit_known_rows<R: Row>(known: &[R], rows: &mut Vec<R>, extent: TableExtent) 
 fn restore_rows<R: Row>(known: &mut Vec<R>, rows: &mut Vec<R>, kept_from: u64) {
     let changed = mem::replace(rows, mem::take(known));
     for row in changed {
-        let at = position(rows, row.key());
-        match rows.get_mut(at) {
+        let index = position(rows, row.key());
+        match rows.get_mut(index) {
             Some(old) if old.key() == row.key() => *old = row,
-            Some(_) | None => rows.insert(at, row),
+            Some(_) | None => rows.insert(index, row),
         }
     }
     let dropped = position(rows, kept_from).max(rows.len().saturating_sub(MAX_ROWS));

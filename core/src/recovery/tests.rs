@@ -28,10 +28,14 @@ fn quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: Salvager<P::Har
             let mut holders = 0;
             for node in cluster.nodes.values() {
                 let salvaged = salvage(node.disk(), &[]);
-                holders += u32::from(salvaged.last.index >= *index);
+                if salvaged.last.index >= *index {
+                    holders += 1;
+                }
                 if let Some(entry) = salvaged.entries.iter().find(|entry| entry.index == *index) {
                     assert_eq!((&entry.payload, entry.log_time), (&applied.payload, applied.log_time));
-                    beyond_log += u32::from(node.disk().last_index() < *index);
+                    if node.disk().last_index() < *index {
+                        beyond_log += 1;
+                    }
                 }
             }
             assert!(holders >= 3, "{holders} nodes hold entry {index}");
@@ -91,7 +95,9 @@ fn survivors_combine_their_batches<P: EpochProtocol>(salvage: Salvager<P::Hard>)
                         let combined = salvage(disk, std::slice::from_ref(&other_disk.hard));
                         let expected = applied_through(alone).max(applied_through(other));
                         assert!(applied_through(&combined) >= expected, "seed {seed}, at {} µs", cluster.now);
-                        rescued += u32::from(applied_through(alone) < expected);
+                        if applied_through(alone) < expected {
+                            rescued += 1;
+                        }
                     }
                 }
             }
@@ -159,8 +165,11 @@ fn assert_salvage_stops<P: EpochProtocol>(
             let Some(end) = salvaged.entries.iter().find(|entry| is_end(entry)) else { return true };
             // Each batch has its own log time.
             assert!(salvaged.log_time == end.log_time || salvaged.last.index == disk.last_index(), "n{node}");
-            salvaged_ends += u32::from(end.index > disk.last_index());
-            end.index > disk.last_index()
+            let is_beyond_log = end.index > disk.last_index();
+            if is_beyond_log {
+                salvaged_ends += 1;
+            }
+            is_beyond_log
         });
         if running.is_empty() {
             break;

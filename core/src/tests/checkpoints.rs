@@ -182,7 +182,8 @@ fn assert_no_transfer<S: TestProtocol>(cluster: &Cluster<S>) {
 
 /// Submits one bundle that sets a key for each request number.
 fn submit<S: TestProtocol>(cluster: &mut Cluster<S>, numbers: Range<u64>) {
-    let (client, acknowledged) = (ClientId(1), RequestNumber(numbers.start.saturating_sub(4)));
+    let client = ClientId(1);
+    let acknowledged = RequestNumber(numbers.start.saturating_sub(4));
     let set = |number| {
         let set = Operation::Set { key: format!("k{}", number % KEYS), value: format!("{number:VALUE_BYTES$}") };
         Proposal::operation(client, RequestNumber(number), LogIndex(0), acknowledged, set.encode())
@@ -241,7 +242,8 @@ fn transfer_outlasts_checkpoints_under_load<S: Transfers>() {
     cluster.network.delay = (20_000, 25_000);
     cluster.restart(4);
     write(&mut cluster, 1_000..1_060);
-    let (behind, ahead) = (cluster.node(4).applied(), cluster.node(1).applied());
+    let behind = cluster.node(4).applied();
+    let ahead = cluster.node(1).applied();
     assert!(behind.0 + 4 >= ahead.0, "n4 has applied {behind} of {ahead}");
     let bytes = served(&mut cluster);
     assert!(bytes < 2 * KEYS as usize * VALUE_BYTES, "{bytes} bytes: verified items were fetched again");
@@ -253,7 +255,9 @@ fn transfer_completes_despite_forging_peer<S: Transfers>() {
     cluster.crash(4);
     let mut cluster = filled(cluster);
     cluster.tamper = Some(Box::new(|from, _, mut message| {
-        if let Some(chunk) = S::chunk(&mut message).filter(|_| from == n(1)) {
+        if from == n(1)
+            && let Some(chunk) = S::chunk(&mut message)
+        {
             chunk.data = chunk.data.iter().map(|byte| byte ^ 1).collect();
         }
         vec![message]
@@ -265,7 +269,7 @@ fn transfer_completes_despite_forging_peer<S: Transfers>() {
 }
 
 /// A cluster that stores a stable checkpoint only if the log takes `snapshot_log_bytes` and has outgrown the state.
-fn deferring<S: TestProtocol>(seed: u64, snapshot_log_bytes: u32) -> Cluster<S> {
+fn with_deferred_snapshots<S: TestProtocol>(seed: u64, snapshot_log_bytes: u32) -> Cluster<S> {
     Cluster::of(4, seed, S::config(TestSettings { snapshot_log_bytes, ..settings(4) }, Switches::all_on()))
 }
 
@@ -275,7 +279,7 @@ fn stored_index<S: TestProtocol>(cluster: &Cluster<S>) -> LogIndex {
 
 under_each_protocol!(snapshot_waits_until_log_outgrows_state);
 fn snapshot_waits_until_log_outgrows_state<S: Transfers>() {
-    let mut cluster = filled(deferring::<S>(1, 1));
+    let mut cluster = filled(with_deferred_snapshots::<S>(1, 1));
     let mut stored = Vec::new();
     for number in 1_000..1_060 {
         write(&mut cluster, number..number + 1);
@@ -288,7 +292,7 @@ fn snapshot_waits_until_log_outgrows_state<S: Transfers>() {
 
 under_each_protocol!(restarted_replicas_serve_checkpoint_that_was_not_stored);
 fn restarted_replicas_serve_checkpoint_that_was_not_stored<S: Transfers>() {
-    let mut cluster = deferring::<S>(1, u32::MAX);
+    let mut cluster = with_deferred_snapshots::<S>(1, u32::MAX);
     cluster.crash(4);
     let mut cluster = filled(cluster);
     cluster.run(100);
@@ -303,8 +307,8 @@ fn restarted_replicas_serve_checkpoint_that_was_not_stored<S: Transfers>() {
 
 under_each_protocol!(snapshot_that_does_not_fit_blocks_no_checkpoint);
 fn snapshot_that_does_not_fit_blocks_no_checkpoint<S: Transfers>() {
-    let mut cluster = filled(deferring::<S>(1, u32::MAX));
-    let when_full = cluster.node(1).applied();
+    let mut cluster = filled(with_deferred_snapshots::<S>(1, u32::MAX));
+    let applied_when_full = cluster.node(1).applied();
     cluster.are_disks_full = true;
     for node in 1..=4 {
         cluster.step(n(node), Input::TakeSnapshot);
@@ -314,20 +318,20 @@ fn snapshot_that_does_not_fit_blocks_no_checkpoint<S: Transfers>() {
     assert_eq!(stored_index(&cluster), LogIndex::ZERO);
     cluster.are_disks_full = false;
     cluster.run(10);
-    assert!(stored_index(&cluster) > when_full, "a later checkpoint is stored");
+    assert!(stored_index(&cluster) > applied_when_full, "a later checkpoint is stored");
 }
 
 under_each_protocol!(deferred_snapshots_survive_random_faults);
 fn deferred_snapshots_survive_random_faults<S: Transfers>() {
     for seed in costly_seeds(0..120) {
-        deferring::<S>(seed, 30_000).rough_run(50);
+        with_deferred_snapshots::<S>(seed, 30_000).rough_run(50);
     }
 }
 
 /// PBFT begins although the last checkpoint of the two-round protocol is not stored, and recovers from the log.
 #[test]
 fn snapshot_that_does_not_fit_blocks_no_switch() {
-    let mut cluster = deferring::<Hybrid<Switches>>(1, u32::MAX);
+    let mut cluster = with_deferred_snapshots::<Hybrid<Switches>>(1, u32::MAX);
     cluster.submit_to_all(1, 1);
     cluster.complete_all();
     write(&mut cluster, 2..11);

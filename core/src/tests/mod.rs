@@ -23,11 +23,12 @@ fn profiles_are_valid_and_appends_fit_frame() {
 
 #[test]
 fn every_hotstuff_rule_has_a_test() {
-    let ours = Rule::ALL.into_iter().filter(|rule| rule.name().starts_with("hotstuff."));
-    let (live, safe): (Vec<_>, Vec<_>) = ours.partition(|rule| rule.kind() == RuleKind::Liveness);
-    assert_eq!((safe.len(), live.len()), (9, 5));
+    let hotstuff_rules = Rule::ALL.into_iter().filter(|rule| rule.name().starts_with("hotstuff."));
+    let (liveness_rules, safety_rules): (Vec<_>, Vec<_>) =
+        hotstuff_rules.partition(|rule| rule.kind() == RuleKind::Liveness);
+    assert_eq!((safety_rules.len(), liveness_rules.len()), (9, 5));
     let tests = [include_str!("../../hotstuff/src/tests/paper.rs"), include_str!("timing.rs")].concat();
-    for rule in safe.iter().chain(&live) {
+    for rule in safety_rules.iter().chain(&liveness_rules) {
         assert!(tests.contains(&format!("Rule::{rule:?}")), "{rule:?}");
     }
 }

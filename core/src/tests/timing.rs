@@ -31,10 +31,10 @@ impl<S: TestProtocol> Cluster<S> {
         let mut waited_us = 0;
         self.retry_ms = Some(1_000);
         for _ in 0..count {
-            let began = self.now;
+            let started = self.now;
             self.submit_at(&to, 1, &[self.accepted_replies().len() as u64 + 1]);
             self.wait_for(30_000, Self::all_done);
-            waited_us += self.now - began;
+            waited_us += self.now - started;
             self.run(THINK_MS);
         }
         waited_us / count / 1_000
@@ -49,14 +49,14 @@ impl<S: TestProtocol> Cluster<S> {
 const ALL: &[u32] = &[1, 2, 3, 4];
 
 fn views_stop_changing_on_slow_links<S: TestProtocol>(rule: Rule) {
-    for on in [true, false] {
-        let mut cluster = Cluster::<S>::with(4, 1, switched(rule, on));
+    for is_rule_on in [true, false] {
+        let mut cluster = Cluster::<S>::with(4, 1, switched(rule, is_rule_on));
         cluster.network.delay = SLOW_LINKS;
         cluster.serve(ALL, 4);
         let settled = cluster.term();
         cluster.serve(ALL, 6);
         // Without its rule, the hybrid escapes to PBFT, whose terms are higher than any of the two-round protocol.
-        assert_eq!(cluster.term() == settled && settled < 8, on, "from term {settled} to {}", cluster.term());
+        assert_eq!(cluster.term() == settled && settled < 8, is_rule_on, "from term {settled} to {}", cluster.term());
     }
 }
 
@@ -72,13 +72,13 @@ fn hybrid_keeps_timeout_on_slow_links() {
 
 #[test]
 fn hotstuff_keeps_timeout_on_slow_links() {
-    for on in [true, false] {
-        let mut cluster = Cluster::<HotStuff<_>>::with(4, 1, switched(Rule::HotStuffKeepTimeout, on));
+    for is_rule_on in [true, false] {
+        let mut cluster = Cluster::<HotStuff<_>>::with(4, 1, switched(Rule::HotStuffKeepTimeout, is_rule_on));
         cluster.network.delay = SLOW_LINKS;
         cluster.serve(ALL, 4);
         cluster.sent.clear();
         cluster.serve(ALL, 4);
-        assert_eq!(cluster.messages().any(|message| matches!(message, hotstuff::Message::Timeout(_))), !on);
+        assert_eq!(cluster.messages().any(|message| matches!(message, hotstuff::Message::Timeout(_))), !is_rule_on);
     }
 }
 
@@ -101,13 +101,13 @@ fn pbft_timeout_shrinks_once_links_recover() {
 
 /// Only the leader gets the requests, and its delay is far below the timeout.
 fn slow_leader_is_replaced<S: TestProtocol>(rule: Rule) {
-    for on in [true, false] {
-        let mut cluster = Cluster::<S>::with(4, 1, switched(rule, on));
+    for is_rule_on in [true, false] {
+        let mut cluster = Cluster::<S>::with(4, 1, switched(rule, is_rule_on));
         cluster.delay_from(n(1), 60);
         cluster.serve(&[1], 25);
-        assert_eq!(cluster.term(), u64::from(on));
-        assert_eq!(cluster.serve(&[2], 25) < 30, on);
-        assert_eq!(cluster.term(), u64::from(on), "a slow backup changes nothing");
+        assert_eq!(cluster.term(), u64::from(is_rule_on));
+        assert_eq!(cluster.serve(&[2], 25) < 30, is_rule_on);
+        assert_eq!(cluster.term(), u64::from(is_rule_on), "a slow backup changes nothing");
     }
 }
 
@@ -125,13 +125,13 @@ fn hybrid_replaces_slow_leader() {
 #[test]
 fn pbft_replaces_primary_that_holds_requests() {
     let mut cluster = Cluster::<Pbft<_>>::new(4, 1);
-    let mut seen = Vec::new();
+    let mut dropped = Vec::new();
     cluster.tamper = Some(Box::new(move |from, to, message| {
         if let pbft::Message::Requests(relayed) = &message
             && to == n(1)
-            && !seen.contains(&(from, relayed.clone()))
+            && !dropped.contains(&(from, relayed.clone()))
         {
-            seen.push((from, relayed.clone()));
+            dropped.push((from, relayed.clone()));
             return Vec::new();
         }
         vec![message]
@@ -165,7 +165,9 @@ fn false_complaints_keep_healthy_leader<S: TestProtocol>(complaint: impl Fn(&Clu
         for _ in 0..30 {
             for from in cluster.byzantine.clone() {
                 let message = complaint(&cluster, from);
-                (1..=nodes - faulty).for_each(|to| cluster.post(from, n(to), message.clone()));
+                for to in 1..=nodes - faulty {
+                    cluster.post(from, n(to), message.clone());
+                }
             }
             cluster.serve(&[2], 1);
         }
@@ -190,7 +192,9 @@ fn false_wishes_cannot_depose_hybrid_leader() {
 #[test]
 fn replica_leaves_view_only_at_quorum_of_complaints() {
     let mut cluster = Cluster::<Pbft<_>>::new(7, 1);
-    (5..=7).for_each(|from| cluster.deliver(n(from), n(2), pbft::Message::Complaint(Term(0))));
+    for from in 5..=7 {
+        cluster.deliver(n(from), n(2), pbft::Message::Complaint(Term(0)));
+    }
     cluster.run(1_000);
     assert!(cluster.messages().any(|message| matches!(message, pbft::Message::Complaint(_))));
     assert_eq!(cluster.term(), 0);
@@ -201,7 +205,9 @@ fn replica_leaves_view_only_at_quorum_of_complaints() {
 fn probe_replies_are_rate_limited() {
     let mut cluster = Cluster::<Pbft<_>>::new(4, 1);
     let probe = pbft::Message::Probe(Probe::Request { sent: cluster.clock(0).mono, padding: u64::MAX });
-    (0..50).for_each(|_| cluster.deliver(n(4), n(1), probe.clone()));
+    for _ in 0..50 {
+        cluster.deliver(n(4), n(1), probe.clone());
+    }
     assert_eq!((cluster.node(1).outbox.writes.len(), cluster.sent.len()), (1, 0), "the reply waits for the write");
     cluster.run(10);
     assert_eq!(cluster.sent.len(), 2);
@@ -210,17 +216,17 @@ fn probe_replies_are_rate_limited() {
 /// All replicas become too slow for the timeout, as on overloaded machines. That is not an attack.
 #[test]
 fn hybrid_stays_in_two_rounds_under_overload() {
-    for on in [true, false] {
-        let mut cluster = Cluster::<Hybrid<_>>::with(4, 1, switched(Rule::HybridKeepTimeout, on));
+    for is_rule_on in [true, false] {
+        let mut cluster = Cluster::<Hybrid<_>>::with(4, 1, switched(Rule::HybridKeepTimeout, is_rule_on));
         cluster.serve(ALL, 2);
         cluster.network.delay = (100_000, 250_000);
         cluster.serve(ALL, 8);
-        assert_eq!((1..=4).all(|node| cluster.replica(node).phase() == Phase::Rounds), on);
+        assert_eq!((1..=4).all(|node| cluster.replica(node).phase() == Phase::Rounds), is_rule_on);
     }
 }
 
-fn hotstuff_latency(on: bool, fault: impl Fn(&mut Cluster<HotStuff<Switches>>)) -> u64 {
-    let mut cluster = Cluster::with(4, 1, switched(Rule::HotStuffSkipFaultyLeader, on));
+fn hotstuff_latency(is_rule_on: bool, fault: impl Fn(&mut Cluster<HotStuff<Switches>>)) -> u64 {
+    let mut cluster = Cluster::with(4, 1, switched(Rule::HotStuffSkipFaultyLeader, is_rule_on));
     fault(&mut cluster);
     cluster.serve(ALL, 15);
     cluster.serve(ALL, 5)
@@ -228,13 +234,14 @@ fn hotstuff_latency(on: bool, fault: impl Fn(&mut Cluster<HotStuff<Switches>>)) 
 
 #[test]
 fn hotstuff_skips_dead_leader() {
-    let [with, without] = [true, false].map(|on| hotstuff_latency(on, |cluster| cluster.crash(2)));
+    let [with, without] = [true, false].map(|is_rule_on| hotstuff_latency(is_rule_on, |cluster| cluster.crash(2)));
     assert!(with < 50 && without > 300, "{with} ms and {without} ms");
 }
 
 #[test]
 fn hotstuff_skips_slow_leader() {
-    let [with, without] = [true, false].map(|on| hotstuff_latency(on, |cluster| cluster.delay_from(n(2), 100)));
+    let [with, without] =
+        [true, false].map(|is_rule_on| hotstuff_latency(is_rule_on, |cluster| cluster.delay_from(n(2), 100)));
     assert!(with < 50 && without > 100, "{with} ms and {without} ms");
 }
 

@@ -15,6 +15,11 @@ use crate::entry::Proposal;
 use crate::record::{AnyMessage, Command, Record};
 use crate::types::Time;
 
+/// An upper bound on the session header around an operation.
+const SESSION_HEADER_BYTES: usize = 64;
+/// An upper bound on the version, kind, round, time and count that precede a batch of records.
+const BATCH_HEADER_BYTES: usize = 64;
+
 impl Frame {
     /// Encodes the frame as one binary message.
     #[must_use]
@@ -27,10 +32,14 @@ impl Frame {
     /// # Errors
     /// Fails if the frame is malformed, has another version, or exceeds a length limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        within_bytes(bytes, MAX_FRAME_BYTES)?;
+        check_frame_size(bytes, MAX_FRAME_BYTES)?;
         match bytes.split_first() {
             None => Err(WireError::Empty),
-            Some((&VERSION, body)) => decode_all::<Self>(body)?.checked(),
+            Some((&VERSION, body)) => {
+                let frame = decode_all::<Self>(body)?;
+                frame.check_lengths()?;
+                Ok(frame)
+            }
             Some((&found, _)) => Err(WireError::Version { found }),
         }
     }
@@ -40,30 +49,26 @@ impl Frame {
     /// # Errors
     /// Fails if the frame exceeds `limit` or cannot be decoded.
     pub fn decode_within(bytes: &[u8], limit: usize) -> Result<Self, WireError> {
-        within_bytes(bytes, limit)?;
+        check_frame_size(bytes, limit)?;
         Self::decode(bytes)
-    }
-
-    fn checked(self) -> Result<Self, WireError> {
-        self.check_lengths().map(|()| self)
     }
 
     fn check_lengths(&self) -> Result<(), WireError> {
         match self {
             Self::Hello(Hello { room, token, .. }) => {
-                within("a room name", room.len(), MAX_NAME_BYTES)?;
-                within("a token", token.len(), MAX_NAME_BYTES)
+                check_length("a room name", room.len(), MAX_NAME_BYTES)?;
+                check_length("a token", token.len(), MAX_NAME_BYTES)
             }
             Self::Cluster(cluster) => check_cluster(cluster),
             Self::Request(request) => check_proposal(&request.proposal),
             Self::Signed(request) => {
-                within("a bundle", request.bundle.proposals().len(), 1)?;
+                check_length("a bundle", request.bundle.proposals().len(), 1)?;
                 request.bundle.proposals().iter().try_for_each(check_proposal)
             }
-            Self::Read(question) => within("a query", question.request.query.len(), MAX_OPERATION_BYTES),
+            Self::Read(read) => check_length("a query", read.request.query.len(), MAX_OPERATION_BYTES),
             Self::Command { command, .. } => check_command(command),
             Self::Done { problem: Some(problem), .. } | Self::Problem(problem) => check_problem(problem),
-            Self::Links { cut } => within("a list of cut links", cut.len(), MAX_LINKS),
+            Self::Links { cut } => check_length("a list of cut links", cut.len(), MAX_LINKS),
             Self::Welcome(_)
             | Self::Peer(_)
             | Self::Answer(_)
@@ -77,62 +82,61 @@ impl Frame {
     }
 }
 
-fn within_bytes(bytes: &[u8], limit: usize) -> Result<(), WireError> {
+fn check_frame_size(bytes: &[u8], limit: usize) -> Result<(), WireError> {
     let found = bytes.len();
     if found > limit { Err(WireError::TooLarge { limit: limit as u64, found: found as u64 }) } else { Ok(()) }
 }
 
-fn within(part: &'static str, length: usize, limit: usize) -> Result<(), WireError> {
+fn check_length(part: &'static str, length: usize, limit: usize) -> Result<(), WireError> {
     if length > limit { Err(WireError::PartTooLarge { part }) } else { Ok(()) }
 }
 
 fn check_proposal(proposal: &Proposal) -> Result<(), WireError> {
-    // Allow for the session header around the operation.
-    within("a proposal", proposal.payload.len(), MAX_OPERATION_BYTES + 64)?;
-    within("a list of tags", proposal.tags.len(), MAX_MEMBERS)
+    check_length("a proposal", proposal.payload.len(), MAX_OPERATION_BYTES + SESSION_HEADER_BYTES)?;
+    check_length("a list of tags", proposal.tags.len(), MAX_MEMBERS)
 }
 
 fn check_cluster(cluster: &ClusterInfo) -> Result<(), WireError> {
-    within("a cluster name", cluster.name.len(), MAX_NAME_BYTES)?;
-    within("a protocol name", cluster.protocol.len(), MAX_NAME_BYTES)?;
-    within("a list of nodes", cluster.nodes.len(), MAX_MEMBERS)?;
-    within("a list of voters", cluster.voters.len(), MAX_MEMBERS)?;
-    within("a list of clients", cluster.clients.len(), MAX_MEMBERS)?;
-    within("a list of capabilities", cluster.abilities.len(), MAX_MEMBERS)
+    check_length("a cluster name", cluster.name.len(), MAX_NAME_BYTES)?;
+    check_length("a protocol name", cluster.protocol.len(), MAX_NAME_BYTES)?;
+    check_length("a list of nodes", cluster.nodes.len(), MAX_MEMBERS)?;
+    check_length("a list of voters", cluster.voters.len(), MAX_MEMBERS)?;
+    check_length("a list of clients", cluster.clients.len(), MAX_MEMBERS)?;
+    check_length("a list of capabilities", cluster.abilities.len(), MAX_MEMBERS)
 }
 
 fn check_command(command: &Command) -> Result<(), WireError> {
     match command {
         Command::Propose { operation, .. } | Command::ProposeAs { operation, .. } | Command::Ask { operation, .. } => {
-            within("an operation", operation.len(), MAX_OPERATION_BYTES)
+            check_length("an operation", operation.len(), MAX_OPERATION_BYTES)
         }
         Command::Partition(groups) => {
-            within("a list of groups", groups.len(), MAX_MEMBERS)?;
-            groups.iter().try_for_each(|group| within("a group", group.len(), MAX_MEMBERS))
+            check_length("a list of groups", groups.len(), MAX_MEMBERS)?;
+            groups.iter().try_for_each(|group| check_length("a group", group.len(), MAX_MEMBERS))
         }
         Command::Subscribe { edges, keys, .. } => {
-            within("a list of edges", edges.len(), MAX_MEMBERS)?;
-            within("a list of keys", keys.len(), MAX_RANGES)?;
-            keys.iter().try_for_each(|key| within("a key", key.len(), MAX_OPERATION_BYTES))
+            check_length("a list of edges", edges.len(), MAX_MEMBERS)?;
+            check_length("a list of keys", keys.len(), MAX_RANGES)?;
+            keys.iter().try_for_each(|key| check_length("a key", key.len(), MAX_OPERATION_BYTES))
         }
         Command::Byzantine { nodes, attacks, against } => {
-            within("a list of nodes", nodes.len(), MAX_MEMBERS)?;
-            within("a list of attacks", attacks.len(), MAX_MEMBERS)?;
-            within("a list of victims", against.len(), MAX_MEMBERS)?;
-            attacks.iter().try_for_each(|attack| within("an attack", attack.len(), MAX_NAME_BYTES))
+            check_length("a list of nodes", nodes.len(), MAX_MEMBERS)?;
+            check_length("a list of attacks", attacks.len(), MAX_MEMBERS)?;
+            check_length("a list of victims", against.len(), MAX_MEMBERS)?;
+            attacks.iter().try_for_each(|attack| check_length("an attack", attack.len(), MAX_NAME_BYTES))
         }
         Command::Reconfigure { change, .. } => {
             let lists = [&change.add, &change.promote, &change.remove, &change.observe, &change.demote];
-            lists.into_iter().try_for_each(|list| within("a list of nodes", list.len(), MAX_MEMBERS))
+            lists.into_iter().try_for_each(|list| check_length("a list of nodes", list.len(), MAX_MEMBERS))
         }
-        Command::Read { query, .. } => within("a query", query.len(), MAX_OPERATION_BYTES),
+        Command::Read { query, .. } => check_length("a query", query.len(), MAX_OPERATION_BYTES),
         // The others have a fixed size.
         _ => Ok(()),
     }
 }
 
 fn check_problem(problem: &Problem) -> Result<(), WireError> {
-    within("an error message", problem.text.len(), MAX_TEXT_BYTES)
+    check_length("an error message", problem.text.len(), MAX_TEXT_BYTES)
 }
 
 fn decode_all<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
@@ -180,7 +184,8 @@ impl RecordBatch {
     /// Encodes records in order, split into as many frames as the size limit requires.
     #[must_use]
     pub fn frames(records: impl IntoIterator<Item = Record>, at: Time) -> Vec<Bytes> {
-        let (mut frames, mut batch) = (Vec::new(), Self::default());
+        let mut frames = Vec::new();
+        let mut batch = Self::default();
         for record in records {
             let encoded = Self::encode(&record);
             if !batch.push(&encoded) {
@@ -196,8 +201,7 @@ impl RecordBatch {
 
     /// Adds an encoded record. Returns false and leaves the batch unchanged if the frame would become too large.
     pub fn push(&mut self, encoded: &[u8]) -> bool {
-        // Version, kind, round, time and count take less than 64 bytes.
-        let fits = self.bytes.len() + encoded.len() + 64 <= MAX_FRAME_BYTES;
+        let fits = self.bytes.len() + encoded.len() + BATCH_HEADER_BYTES <= MAX_FRAME_BYTES;
         if fits {
             self.count += 1;
             self.bytes.extend_from_slice(encoded);

@@ -109,7 +109,9 @@ fn frames() -> Vec<Frame> {
         tags: [].into_iter().collect(),
         payload: Bytes::from_static(b"payload"),
     };
-    let (client, number, consistency) = (ClientId(1), RequestNumber(3), ReadConsistency::Index);
+    let client = ClientId(1);
+    let number = RequestNumber(3);
+    let consistency = ReadConsistency::Index;
     let request = ReadRequest { client, number, consistency, query: Bytes::from_static(b"query") };
     let outcome = Outcome::Applied { index: LogIndex(4), result: Bytes::from_static(b"ok") };
     vec![
@@ -189,16 +191,16 @@ fn decode_rejects_trailing_bytes() {
 #[test]
 fn random_bytes_round_trip_or_fail() {
     let mut rng = Rng::new(1, 1);
-    let mut understood = 0;
+    let mut decoded_frames = 0;
     for _ in quorumscope_testing::sweep::seeds(0..200_000) {
         let mut bytes: Vec<u8> = (0..1 + rng.below(48)).map(|_| rng.bits() as u8).collect();
         bytes[0] = VERSION;
         if let Ok(frame) = Frame::decode(&bytes) {
-            understood += 1;
+            decoded_frames += 1;
             assert_eq!(Frame::decode(&frame.encode()), Ok(frame));
         }
     }
-    assert!(understood > 0, "random bytes never reached the other side of the decoder");
+    assert!(decoded_frames > 0, "no random input was a valid frame");
 }
 
 #[test]
@@ -222,9 +224,9 @@ fn corrupted_frames_round_trip_or_fail() {
 
 #[test]
 fn decode_rejects_length_exceeding_input() {
-    let claim = |kind: u8| [&[VERSION, kind], [0xFF; 4].as_slice(), &[0x0F, 1, 2, 3]].concat();
+    let oversized_frame = |kind: u8| [&[VERSION, kind], [0xFF; 4].as_slice(), &[0x0F, 1, 2, 3]].concat();
     for kind in 0..frames().len() as u8 {
-        assert!(Frame::decode(&claim(kind)).is_err());
+        assert!(Frame::decode(&oversized_frame(kind)).is_err());
     }
 }
 

@@ -36,16 +36,21 @@ impl Session {
 
 impl Gateway {
     pub fn open_session(&mut self, now: MonoTime, owner: Option<Owner>, caller: RequestId) {
-        let (drawn, number) = (self.new_client(), RequestNumber(1));
+        let random_id = self.new_client();
+        let number = RequestNumber(1);
         let Some(owner) = owner else {
-            return self.submit(now, Proposal::open_session(drawn, number), PendingRequest::Open(drawn, caller));
+            return self.submit(
+                now,
+                Proposal::open_session(random_id, number),
+                PendingRequest::Open(random_id, caller),
+            );
         };
-        let name = ClientId(drawn.0 | OWNED);
-        let client = Session { client: name, opened: LogIndex::ZERO }.of(owner).client;
+        let session_id = ClientId(random_id.0 | OWNED);
+        let client = Session { client: session_id, opened: LogIndex::ZERO }.of(owner).client;
         self.submit(
             now,
             Proposal::new(client, number, Payload::OpenFor { owner }.encode()),
-            PendingRequest::Open(name, caller),
+            PendingRequest::Open(session_id, caller),
         );
     }
 
@@ -71,23 +76,23 @@ pub(super) fn command_of(proposal: Option<&Proposal>) -> Option<Bytes> {
 
 /// Checks that the result belongs to this proposal's command. The gateway must do this, because a protocol may respond
 /// to a known request number without consulting the state machine.
-pub(super) fn own_result(
-    placed: ProposeResponse,
+pub(super) fn verify_result(
+    response: ProposeResponse,
     proposal: Option<&Proposal>,
 ) -> Result<ProposeResponse, ProposeError> {
     let Some(SessionResponse::Bound { request, result }) =
-        placed.result.as_ref().and_then(SessionResponse::decode_shared)
+        response.result.as_ref().and_then(SessionResponse::decode_shared)
     else {
-        return Ok(placed);
+        return Ok(response);
     };
     if command_of(proposal).is_none_or(|command| Fingerprint::of(&command) != request) {
         return Err(ProposeError::NumberReused);
     }
-    Ok(ProposeResponse { result: Some(SessionResponse::Result(result).encode()), ..placed })
+    Ok(ProposeResponse { result: Some(SessionResponse::Result(result).encode()), ..response })
 }
 
-pub(super) fn closed(placed: ProposeResponse) -> Result<Response, ProposeError> {
-    match placed.result.as_deref().and_then(SessionResponse::decode) {
+pub(super) fn decode_closed(response: ProposeResponse) -> Result<Response, ProposeError> {
+    match response.result.as_deref().and_then(SessionResponse::decode) {
         Some(SessionResponse::Closed) => Ok(Response::Closed),
         Some(_) | None => Err(ProposeError::NoSession),
     }

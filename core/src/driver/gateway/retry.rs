@@ -40,22 +40,22 @@ impl ResubmissionTimer {
 /// The state of a request's latest attempt.
 #[derive(Clone, Debug)]
 pub(super) enum Attempt {
-    /// Submitted at this time, to the local replica or to this leader.
-    InFlight(MonoTime, Option<NodeId>),
+    /// Submitted to `leader`, or to the local replica if that is `None`.
+    InFlight { sent_at: MonoTime, leader: Option<NodeId> },
     /// Failed with this error. The request waits for a new leader or for the next sweep.
     Failed(ProposeError),
 }
 
 impl PendingEntry {
     pub(super) fn is_retryable(&self) -> bool {
-        matches!(self.request, PendingRequest::Anonymous(..) | PendingRequest::OneOff(_) | PendingRequest::OpenOwn)
+        matches!(self.request, PendingRequest::Anonymous(..) | PendingRequest::OneOff(_) | PendingRequest::OpenInternal)
     }
 
     /// Returns the proposal for another attempt.
     fn retry(&mut self, now: MonoTime) -> Option<Proposal> {
         let proposal = self.proposal.clone()?;
-        self.is_in_doubt |= matches!(self.attempt, Attempt::InFlight(..));
-        self.attempt = Attempt::InFlight(now, None);
+        self.is_in_doubt |= matches!(self.attempt, Attempt::InFlight { .. });
+        self.attempt = Attempt::InFlight { sent_at: now, leader: None };
         Some(proposal)
     }
 }
@@ -64,7 +64,7 @@ impl Gateway {
     /// Records that a proposal was forwarded to `leader`. Returns whether it adds data.
     pub fn on_sent(&mut self, now: MonoTime, proposal: &Proposal, leader: NodeId) -> bool {
         let Some(pending) = self.waiting.get_mut(&(proposal.client, proposal.number)) else { return false };
-        pending.attempt = Attempt::InFlight(now, Some(leader));
+        pending.attempt = Attempt::InFlight { sent_at: now, leader: Some(leader) };
         pending.adds_data
     }
 
@@ -72,9 +72,13 @@ impl Gateway {
     pub(super) fn keep_for_retry(&mut self, name: RequestName, error: &ProposeError) -> bool {
         let is_temporary =
             matches!(error, ProposeError::NotLeader { .. } | ProposeError::LeadershipLost | ProposeError::Overloaded);
-        let pending =
-            self.waiting.get_mut(&name).filter(|pending| self.retries && is_temporary && pending.is_retryable());
-        let Some(pending) = pending else { return false };
+        if !self.retries || !is_temporary {
+            return false;
+        }
+        let Some(pending) = self.waiting.get_mut(&name) else { return false };
+        if !pending.is_retryable() {
+            return false;
+        }
         pending.is_in_doubt |= !error.is_rejection();
         pending.attempt = Attempt::Failed(error.clone());
         true
@@ -82,8 +86,10 @@ impl Gateway {
 
     /// Gives up on the attempts that went to a former leader, which may be dead, and retries at once.
     pub fn on_leader_change(&mut self, now: MonoTime, leader: Option<NodeId>) {
-        let is_lost =
-            |pending: &PendingEntry| matches!(pending.attempt, Attempt::InFlight(_, to @ Some(_)) if to != leader);
+        let is_lost = |pending: &PendingEntry| match pending.attempt {
+            Attempt::InFlight { leader: recipient, .. } => recipient.is_some() && recipient != leader,
+            Attempt::Failed(_) => false,
+        };
         let lost: Vec<_> = self.waiting.iter().filter(|(_, pending)| is_lost(pending)).map(|(name, _)| *name).collect();
         for name in lost {
             self.on_response(name, Err(ProposeError::LeadershipLost));
@@ -98,11 +104,14 @@ impl Gateway {
         let delay = self.window.response_delay();
         for pending in self.waiting.values_mut() {
             let is_due = match pending.attempt {
-                Attempt::InFlight(sent, to) => to.is_some() && sent + FORWARD_TIMEOUT + delay < now,
+                Attempt::InFlight { sent_at, leader } => leader.is_some() && sent_at + FORWARD_TIMEOUT + delay < now,
                 Attempt::Failed(_) => true,
             };
-            if is_due && pending.is_retryable() {
-                self.proposals.extend(pending.retry(now));
+            if is_due
+                && pending.is_retryable()
+                && let Some(proposal) = pending.retry(now)
+            {
+                self.proposals.push(proposal);
             }
         }
     }
@@ -117,12 +126,12 @@ impl Gateway {
         let submitted = self.waiting.values().filter(|pending| pending.proposal.is_some() && pending.turn < self.turn);
         let oldest = submitted.map(|pending| (pending.turn, pending.since)).min();
         let timer = &mut self.resubmission;
-        let polled = std::mem::replace(&mut timer.polled, now);
+        let previous_poll = std::mem::replace(&mut timer.polled, now);
         let Some((turn, since)) = oldest else { return Vec::new() };
         // A request that a later one has overtaken is lost, not queued, so it does not get a new interval.
         let is_overtaken = turn < timer.committed;
         if timer.turn.replace(turn) != Some(turn) {
-            timer.started = since.max(if is_overtaken { timer.started } else { polled });
+            timer.started = since.max(if is_overtaken { timer.started } else { previous_poll });
             timer.doublings = 0;
         }
         let waited = now - (timer.started + self.window.response_delay());
@@ -135,7 +144,8 @@ impl Gateway {
         let end = if is_overtaken && timer.doublings <= 1 { timer.committed } else { self.turn };
         let mut groups = LiteMap::<u64, Vec<Proposal>>::new();
         for pending in self.waiting.values_mut() {
-            let is_due = is_stalled && pending.turn < end || matches!(pending.attempt, Attempt::Failed(_));
+            let has_failed = matches!(pending.attempt, Attempt::Failed(_));
+            let is_due = has_failed || (is_stalled && pending.turn < end);
             if is_due && let Some(proposal) = pending.retry(now) {
                 groups.entry(pending.turn).or_default().push(proposal);
             }
@@ -146,12 +156,12 @@ impl Gateway {
     /// Fails the requests whose deadline has passed.
     pub fn expire(&mut self, now: MonoTime) {
         // A command in the backlog has not been submitted, so it is rejected.
-        let has_session = self.own.as_ref().is_some_and(|own| own.opened.is_some());
+        let has_session = self.internal.as_ref().is_some_and(|internal| internal.opened.is_some());
         let rejection = if has_session { ProposeError::Overloaded } else { ProposeError::NotLeader { leader: None } };
         if self.backlog.iter().any(|queued| queued.deadline < now) {
-            let (late, timely) = self.backlog.drain(..).partition(|queued| queued.deadline < now);
-            self.backlog = timely;
-            self.reject_queued(late, &rejection);
+            let (expired, remaining) = self.backlog.drain(..).partition(|queued| queued.deadline < now);
+            self.backlog = remaining;
+            self.reject_queued(expired, &rejection);
         }
         let due: Vec<_> =
             self.waiting.iter().filter(|(_, pending)| pending.deadline < now).map(|(name, _)| *name).collect();
@@ -159,7 +169,7 @@ impl Gateway {
             let Some(pending) = self.waiting.remove(&name) else { continue };
             let error = match &pending.attempt {
                 Attempt::Failed(error) if !pending.is_in_doubt => error.clone(),
-                Attempt::Failed(_) | Attempt::InFlight(..) => ProposeError::TimedOut,
+                Attempt::Failed(_) | Attempt::InFlight { .. } => ProposeError::TimedOut,
             };
             self.finish(name, *pending, Err(error));
         }

@@ -85,10 +85,10 @@ impl Cluster {
 #[test]
 fn requests_beyond_window_execute_in_order() {
     let mut cluster = Cluster::new();
-    let results: Vec<_> = (0..3 * WINDOW).map(|value| cluster.set(value, None)).collect();
+    let requests: Vec<_> = (0..3 * WINDOW).map(|value| cluster.set(value, None)).collect();
     cluster.settle();
-    for (value, result) in results.into_iter().enumerate() {
-        assert_eq!(cluster.previous(result), value.checked_sub(1).map(|before| before.to_string()));
+    for (value, request) in requests.into_iter().enumerate() {
+        assert_eq!(cluster.previous(request), value.checked_sub(1).map(|before| before.to_string()));
     }
 }
 
@@ -160,13 +160,13 @@ fn resubmitted_command_executes_once() {
     let mut cluster = Cluster::new();
     cluster.set(1, None);
     cluster.settle();
-    let once = cluster.set(2, None);
+    let duplicated = cluster.set(2, None);
     let rejected = cluster.set(3, None);
     let mut first = cluster.gateway.take_proposals(MonoTime(0), &|_| false);
     let last = first.pop().unwrap();
     assert_eq!(cluster.gateway.resubmit(MonoTime(2), TimeDelta(1)).concat().len(), 2);
     cluster.commit([first.clone(), first].concat());
-    assert_eq!(cluster.previous(once).as_deref(), Some("1"));
+    assert_eq!(cluster.previous(duplicated).as_deref(), Some("1"));
     cluster.gateway.on_response((last.client, last.number), Err(ProposeError::Overloaded));
     assert_eq!(cluster.result(rejected).unwrap(), Err(ProposeError::TimedOut));
 }
@@ -246,30 +246,31 @@ fn retry_replaces_in_flight_attempt() {
 
 #[test]
 fn session_rejects_other_owner_and_reused_number() {
-    let (mut cluster, owner) = (Cluster::new(), Owner::named("writer"));
+    let mut cluster = Cluster::new();
+    let owner = Owner::named("writer");
     let caller = cluster.next_id();
     cluster.gateway.open_session(MonoTime(0), Some(owner), caller);
     cluster.settle();
-    let name = cluster.session(caller);
-    let by = |owner| {
-        Some(SessionRequest { session: name.of(owner), number: RequestNumber(2), acknowledged: RequestNumber(1) })
+    let session = cluster.session(caller);
+    let request_of = |owner| {
+        Some(SessionRequest { session: session.of(owner), number: RequestNumber(2), acknowledged: RequestNumber(1) })
     };
-    let first = cluster.set(1, by(owner));
-    let meanwhile = cluster.set(2, by(owner));
+    let first = cluster.set(1, request_of(owner));
+    let concurrent = cluster.set(2, request_of(owner));
     cluster.settle();
-    assert_eq!((cluster.previous(first), cluster.result(meanwhile).unwrap()), (None, Err(ProposeError::NumberReused)));
+    assert_eq!((cluster.previous(first), cluster.result(concurrent).unwrap()), (None, Err(ProposeError::NumberReused)));
     let mut rejection = |value, in_session| {
         let result = cluster.set(value, in_session);
         cluster.settle();
         cluster.result(result).unwrap().err()
     };
-    assert_eq!(rejection(1, by(owner)), None);
-    assert_eq!(rejection(2, by(owner)), Some(ProposeError::NumberReused));
-    assert_eq!(rejection(1, by(Owner::named("reader"))), Some(ProposeError::NoSession));
+    assert_eq!(rejection(1, request_of(owner)), None);
+    assert_eq!(rejection(2, request_of(owner)), Some(ProposeError::NumberReused));
+    assert_eq!(rejection(1, request_of(Owner::named("reader"))), Some(ProposeError::NoSession));
 
     for (owner, expected) in [(Owner::named("reader"), Err(ProposeError::NoSession)), (owner, Ok(Response::Closed))] {
         let caller = cluster.next_id();
-        cluster.gateway.close_session(MonoTime(0), name.of(owner), caller);
+        cluster.gateway.close_session(MonoTime(0), session.of(owner), caller);
         cluster.settle();
         assert_eq!(cluster.result(caller).unwrap(), expected);
     }
@@ -279,12 +280,12 @@ fn session_rejects_other_owner_and_reused_number() {
 #[test]
 fn pending_requests_are_bounded_and_expire() {
     let mut cluster = Cluster::new();
-    let results: Vec<_> = (0..MAX_REQUESTS).map(|value| cluster.set(value, None)).collect();
+    let requests: Vec<_> = (0..MAX_REQUESTS).map(|value| cluster.set(value, None)).collect();
     assert!(!cluster.gateway.has_capacity(0));
     cluster.gateway.expire(after(DEFAULT_TIMEOUT));
     assert_eq!((cluster.gateway.len(), cluster.gateway.bytes), (0, 0));
     assert_eq!(
-        cluster.result(results[0]).unwrap(),
+        cluster.result(requests[0]).unwrap(),
         Err(ProposeError::NotLeader { leader: None }),
         "it was never proposed"
     );
@@ -302,20 +303,20 @@ fn forwarding() -> (Cluster, RequestId, Proposal) {
     let mut cluster = Cluster { gateway: Gateway::new(NodeId(1), 7, true), ..Cluster::new() };
     cluster.set(1, None);
     cluster.settle();
-    let result = cluster.set(2, None);
+    let request = cluster.set(2, None);
     let proposal = cluster.gateway.take_proposals(MonoTime(0), &|_| false).remove(0);
     cluster.gateway.on_sent(MonoTime(0), &proposal, N2);
-    (cluster, result, proposal)
+    (cluster, request, proposal)
 }
 
 #[test]
 fn forwarded_command_is_retried_under_new_leader_and_executes_once() {
-    let (mut cluster, result, proposal) = forwarding();
+    let (mut cluster, request, proposal) = forwarding();
     // The old leader commits the command, but its response is lost.
     cluster.machine.apply(LogIndex(3), WallTime(0), proposal.client, proposal.number, &proposal.payload);
     cluster.gateway.on_leader_change(MonoTime(1), Some(NodeId(3)));
     cluster.settle();
-    assert_eq!(cluster.previous(result).as_deref(), Some("1"));
+    assert_eq!(cluster.previous(request).as_deref(), Some("1"));
 }
 
 #[test]
@@ -330,13 +331,13 @@ fn forwarded_command_is_retried_after_lost_packet() {
 #[test]
 fn expired_command_is_rejected_only_if_every_attempt_was() {
     for (first, expected) in [(NOT_LEADER, NOT_LEADER), (ProposeError::LeadershipLost, ProposeError::TimedOut)] {
-        let (mut cluster, result, proposal) = forwarding();
+        let (mut cluster, request, proposal) = forwarding();
         cluster.gateway.on_response((proposal.client, proposal.number), Err(first));
         cluster.gateway.retry_forwarded(MonoTime(1));
         cluster.respond_all(&Outcome::NotLeader { leader: None });
-        assert!(cluster.result(result).is_none(), "the gateway keeps trying");
+        assert!(cluster.result(request).is_none(), "the gateway keeps trying");
         cluster.gateway.expire(after(DEFAULT_TIMEOUT));
-        assert_eq!(cluster.result(result).unwrap(), Err(expected));
+        assert_eq!(cluster.result(request).unwrap(), Err(expected));
         assert_eq!((cluster.gateway.len(), cluster.gateway.bytes), (0, 0));
     }
 }
@@ -344,11 +345,11 @@ fn expired_command_is_rejected_only_if_every_attempt_was() {
 /// The lost attempt may have been applied before the session expired, so the command must not run in a new session.
 #[test]
 fn command_in_doubt_is_not_repeated_in_new_session() {
-    let (mut cluster, result, _) = forwarding();
+    let (mut cluster, request, _) = forwarding();
     cluster.gateway.on_leader_change(MonoTime(1), Some(NodeId(3)));
     cluster.time = cluster.time + SESSION_IDLE_LIMIT;
     cluster.settle();
-    assert_eq!(cluster.result(result).unwrap(), Err(ProposeError::TimedOut));
+    assert_eq!(cluster.result(request).unwrap(), Err(ProposeError::TimedOut));
 }
 
 /// The host frees its record of a request only when the response arrives.

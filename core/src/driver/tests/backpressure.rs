@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::{Leader, cluster};
 use crate::driver::{Command, Driver, EntryTimer, MachineLoad, Output, Packet, ProposeError, ProtocolFamily};
 use crate::driver::{Request, RequestId, RequestName, SWEEP_INTERVAL, Stall};
+use crate::entry::Proposal;
 use crate::machine::session::SessionResponse;
 use crate::machine::user::Control;
 use crate::protocol::Outcome;
@@ -39,8 +40,16 @@ impl Fixture {
         if role == Role::Follower {
             host.status.leader = Some(N2);
         }
-        let (queue, timer, results) = Default::default();
-        Self { host, driver, queue, timer, hung_since: None, results, transfers: 0, announcements: 0 }
+        Self {
+            host,
+            driver,
+            queue: VecDeque::new(),
+            timer: EntryTimer::default(),
+            hung_since: None,
+            results: Vec::new(),
+            transfers: 0,
+            announcements: 0,
+        }
     }
 
     fn all() -> [Self; 3] {
@@ -61,7 +70,8 @@ impl Fixture {
     fn apply_next(&mut self) {
         let Some((name, _)) = self.queue.pop_front() else { return };
         let index = self.host.status.applied.next();
-        let is_first = name.1 == RequestNumber(1);
+        let (_, number) = name;
+        let is_first = number == RequestNumber(1);
         let response = if is_first { SessionResponse::Opened(index) } else { SessionResponse::Result(Bytes::new()) };
         self.host.status.applied = index;
         self.timer.record(1, TICK);
@@ -96,14 +106,17 @@ impl Fixture {
     }
 
     fn on_output(&mut self, output: Output) {
-        let proposals = match output {
-            Output::Propose(proposals) | Output::Sign { proposals, .. } => proposals,
-            Output::Send(_, Packet::Forward { proposal, .. }) => vec![proposal],
-            Output::Respond(id, result) => return self.results.push((id, result.map(drop))),
-            Output::TransferLeadership(_) | Output::Send(_, Packet::TakeOver) => return self.transfers += 1,
-            Output::Send(_, Packet::Load(_)) => return self.announcements += 1,
-            _ => return,
-        };
+        match output {
+            Output::Propose(proposals) | Output::Sign { proposals, .. } => self.enqueue(proposals),
+            Output::Send(_, Packet::Forward { proposal, .. }) => self.enqueue(vec![proposal]),
+            Output::Respond(id, result) => self.results.push((id, result.map(drop))),
+            Output::TransferLeadership(_) | Output::Send(_, Packet::TakeOver) => self.transfers += 1,
+            Output::Send(_, Packet::Load(_)) => self.announcements += 1,
+            _ => {}
+        }
+    }
+
+    fn enqueue(&mut self, proposals: Vec<Proposal>) {
         for proposal in proposals {
             let name = (proposal.client, proposal.number);
             assert!(self.queue.iter().all(|(queued, _)| *queued != name), "a queued command was sent again");

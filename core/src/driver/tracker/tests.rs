@@ -4,7 +4,7 @@ use super::*;
 
 const PEER: NodeId = NodeId(2);
 
-fn at(term: u64, round: u64) -> ResponseOrder {
+fn order(term: u64, round: u64) -> ResponseOrder {
     ResponseOrder { term: Term(term), round }
 }
 
@@ -34,24 +34,26 @@ fn lagging_replica_must_catch_up_again() {
 #[test]
 fn stale_or_other_term_rejection_reports_no_loss() {
     let mut tracker = ProgressTracker::default();
-    assert_eq!(tracker.on_holds_at_most(PEER, at(1, 9), LogIndex(0)), None);
-    tracker.on_holds(PEER, at(2, 5), LogIndex(37));
-    for (moment, held) in [(at(2, 5), 3), (at(2, 4), 3), (at(1, 9), 3), (at(3, 9), 3), (at(2, 6), 37)] {
-        assert_eq!(tracker.on_holds_at_most(PEER, moment, LogIndex(held)), None, "{moment:?}");
+    assert_eq!(tracker.on_holds_at_most(PEER, order(1, 9), LogIndex(0)), None);
+    tracker.on_holds(PEER, order(2, 5), LogIndex(37));
+    for (response_order, held) in
+        [(order(2, 5), 3), (order(2, 4), 3), (order(1, 9), 3), (order(3, 9), 3), (order(2, 6), 37)]
+    {
+        assert_eq!(tracker.on_holds_at_most(PEER, response_order, LogIndex(held)), None, "{response_order:?}");
     }
-    tracker.on_holds(PEER, at(3, 1), LogIndex(30));
-    assert_eq!(tracker.on_holds_at_most(PEER, at(3, 2), LogIndex(30)), None, "a later term replaced the entries");
+    tracker.on_holds(PEER, order(3, 1), LogIndex(30));
+    assert_eq!(tracker.on_holds_at_most(PEER, order(3, 2), LogIndex(30)), None, "a later term replaced the entries");
 }
 
 #[test]
 fn loss_is_reported_once_and_remembered() {
     let mut tracker = ProgressTracker::default();
-    tracker.on_holds(PEER, at(2, 5), LogIndex(37));
+    tracker.on_holds(PEER, order(2, 5), LogIndex(37));
     let loss = LogLoss { node: PEER, acknowledged: LogIndex(37), held: LogIndex(3), is_missing: true };
-    assert_eq!(tracker.on_holds_at_most(PEER, at(2, 6), LogIndex(3)), Some(loss));
-    assert_eq!(tracker.on_holds_at_most(PEER, at(2, 7), LogIndex(3)), None);
-    tracker.on_holds(PEER, at(2, 8), LogIndex(36));
+    assert_eq!(tracker.on_holds_at_most(PEER, order(2, 6), LogIndex(3)), Some(loss));
+    assert_eq!(tracker.on_holds_at_most(PEER, order(2, 7), LogIndex(3)), None);
+    tracker.on_holds(PEER, order(2, 8), LogIndex(36));
     assert_eq!(tracker.losses(), [loss]);
-    tracker.on_holds(PEER, at(2, 9), LogIndex(37));
+    tracker.on_holds(PEER, order(2, 9), LogIndex(37));
     assert_eq!(tracker.losses(), [LogLoss { is_missing: false, ..loss }]);
 }

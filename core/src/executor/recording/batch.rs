@@ -22,16 +22,16 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.node.set_summary(summary);
     }
 
-    /// Reports the oldest unfinished batch, which ran for the time `took`.
-    pub fn on_batch_finished(&mut self, batch: FinishedBatch<M>, took: TimeDelta) {
+    /// Reports the oldest unfinished batch, which ran for the time `elapsed`.
+    pub fn on_batch_finished(&mut self, batch: FinishedBatch<M>, elapsed: TimeDelta) {
         let recorder = &mut self.node.hook;
         let now = recorder.read_clock();
-        let began = MonoTime(recorder.real.0.saturating_sub(took.0));
+        let started = MonoTime(recorder.real.0.saturating_sub(elapsed.0));
         recorder.cause = None;
         if batch.has_restored() {
-            recorder.restoring = Some((began, recorder.real));
+            recorder.restoring = Some((started, recorder.real));
         } else if batch.entries > 0 {
-            recorder.applying.0 = began;
+            recorder.applying.0 = started;
         }
         self.node.finish_batch(batch);
         if let Some(report) = self.node.next_report() {

@@ -123,8 +123,9 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         keys: Option<Arc<dyn Verifier>>,
         watched: bool,
     ) -> Self {
-        let needed = if keys.is_some() { REPLAYED_REPLIES } else { 0 };
-        let (now, last) = (clock.now(), image.log.iter().nth_back(needed));
+        let cached_replies = if keys.is_some() { REPLAYED_REPLIES } else { 0 };
+        let now = clock.now();
+        let last_uncached = image.log.iter().nth_back(cached_replies);
         let mut recorder = Recorder {
             records: Vec::new(),
             applying: (MonoTime(0), MonoTime(0)),
@@ -139,12 +140,13 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
             recording: watched,
             cause: None,
             applier: LiveApplier {
-                replayed: last.map_or(LogBase::NONE, |entry| LogBase { index: entry.index, term: entry.term }),
+                replayed: last_uncached.map_or(LogBase::NONE, |entry| LogBase { index: entry.index, term: entry.term }),
             },
             tags: image.snapshot.as_ref().is_some_and(|snapshot| !snapshot.meta.membership.edges.is_empty())
                 || image.log.iter().any(|entry| has_edges(entry.borrowed())),
         };
-        let (incarnation, mono) = (image.incarnation, now.mono);
+        let incarnation = image.incarnation;
+        let mono = now.mono;
         let body = Body::Started { incarnation, mono, rate_ppm: TRUE_RATE_PPM, new_disk: image.format.is_none() };
         recorder.cause = Some(recorder.record(None, body));
         let node = DurableExecutor::recover(config, id, image, machine, recorder, seed, now);
@@ -198,7 +200,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// Handles a signed bundle of requests from a node, which may be this node.
     pub fn on_bundle(&mut self, from: NodeId, bundle: Arc<Bundle>) {
-        let now = self.begin_requests(bundle.proposals().iter().map(|it| (it.client, it.number)));
+        let now = self.begin_requests(bundle.proposals().iter().map(|proposal| (proposal.client, proposal.number)));
         if from == self.hook.node || self.verify(|protocol, claims| protocol.request_claims(&bundle, claims)) {
             return self.step(now, Input::Requests(vec![bundle]));
         }
@@ -208,19 +210,20 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// Handles commands from this node's own clients.
     pub fn on_proposals(&mut self, proposals: Vec<Proposal>) {
-        let now = self.begin_requests(proposals.iter().map(|it| (it.client, it.number)));
+        let now = self.begin_requests(proposals.iter().map(|proposal| (proposal.client, proposal.number)));
         self.propose(now, proposals);
     }
 
     /// Handles reads from this node's own clients.
     pub fn on_reads(&mut self, reads: Vec<ReadRequest>) {
-        let now = self.begin_requests(reads.iter().map(|it| (it.client, it.number)));
+        let now = self.begin_requests(reads.iter().map(|read| (read.client, read.number)));
         self.step(now, Input::Read(reads));
     }
 
     /// Handles a client command that arrived through the relay. `id` is the record that sent it.
     pub fn on_request(&mut self, id: RecordId, proposal: Proposal) {
-        let (client, number) = (proposal.client, proposal.number);
+        let client = proposal.client;
+        let number = proposal.number;
         let now = self.begin_relayed(id, client, number);
         let log = self.log();
         let is_full = |after: LogIndex, bytes: u64| {
@@ -285,8 +288,8 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.node.act(|protocol, _| protocol.clock_skipped(deadline - now.mono));
         let now = Now { mono: deadline.max(now.mono), ..now };
         self.node.hook.ahead = now.mono - self.hook.real;
-        let moved = self.node.hook.record(None, Body::ClockChanged { mono: now.mono, rate_ppm: TRUE_RATE_PPM });
-        self.record_cause(Some(moved), Body::DeadlineReached);
+        let clock_change = self.node.hook.record(None, Body::ClockChanged { mono: now.mono, rate_ppm: TRUE_RATE_PPM });
+        self.record_cause(Some(clock_change), Body::DeadlineReached);
         self.step(now, Input::DeadlineReached);
     }
 
@@ -374,7 +377,10 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         if gap {
             self.node.hook.record(None, Body::Gap { missing: None });
         }
-        let (image, base, status, writing) = (self.image(), self.shown_base(), self.status(), self.writing());
+        let image = self.image();
+        let base = self.shown_base();
+        let status = self.status();
+        let writing = self.writing();
         // Observers treat the log in `NodeState` as durable, so record the unsynced entries as a separate write.
         let shown = image.log.into_iter().filter(|entry| entry.index > base.index);
         let (log, append): (Vec<_>, Vec<_>) =
@@ -436,9 +442,9 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     /// Returns the voter with the highest match index, as the successor of a leader that is shutting down.
     pub fn successor(&self) -> Option<NodeId> {
         let voters = &self.members().voters;
-        let follows = |other: &&Progress| voters.contains(&other.node) && !other.probing && other.snapshot.is_none();
+        let is_candidate = |peer: &&Progress| voters.contains(&peer.node) && !peer.probing && peer.snapshot.is_none();
         // Only a leader tracks progress, so this is `None` on other nodes.
-        self.status().progress.iter().filter(follows).max_by_key(|other| other.matched).map(|other| other.node)
+        self.status().progress.iter().filter(is_candidate).max_by_key(|peer| peer.matched).map(|peer| peer.node)
     }
 
     /// The node's own estimate of the cluster's time at its last step.
@@ -456,7 +462,9 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     /// Records each request. The last one becomes the step's cause.
     fn begin_requests(&mut self, requests: impl Iterator<Item = (ClientId, RequestNumber)>) -> Now {
         let now = self.node.hook.read_clock();
-        requests.for_each(|(client, number)| self.record_cause(None, Body::Proposed { client, number }));
+        for (client, number) in requests {
+            self.record_cause(None, Body::Proposed { client, number });
+        }
         now
     }
 
@@ -481,16 +489,18 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     fn propose(&mut self, now: Now, mut proposals: Vec<Proposal>) {
         if self.hook.tags {
-            proposals.iter_mut().for_each(|proposal| self.machine().tag(proposal));
+            for proposal in &mut proposals {
+                self.machine().tag(proposal);
+            }
         }
         self.step(now, Input::Propose(proposals));
     }
 
     /// Steps the node with an operator request and returns the immediate response. The final outcome is reported
     /// through events.
-    fn step_operator(&mut self, text: String, asked: Input<P::Message>) -> Option<OperatorResponse> {
+    fn step_operator(&mut self, text: String, input: Input<P::Message>) -> Option<OperatorResponse> {
         let now = self.begin(None, Body::ConditionChanged { text });
-        self.step(now, asked);
+        self.step(now, input);
         self.node.outbox.operator.drain(..).next()
     }
 
@@ -511,12 +521,15 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// Returns the earliest base for which the rest of the log fits in one frame.
     fn shown_base(&self) -> LogBase {
-        let (log, mut bytes) = (self.log(), 0);
-        let indexes = (log.base().index.0..=log.last_index().0).rev();
-        let too_much = indexes.filter_map(|index| log.get(LogIndex(index))).find(|entry| {
+        let log = self.log();
+        let mut bytes = 0;
+        for index in (log.base().index.0..=log.last_index().0).rev() {
+            let Some(entry) = log.get(LogIndex(index)) else { continue };
             bytes += entry.payload.len() as u64 + ENTRY_BYTES;
-            bytes > MAX_LOG_BYTES
-        });
-        too_much.map_or(log.base(), |entry| LogBase { index: entry.index, term: entry.term })
+            if bytes > MAX_LOG_BYTES {
+                return LogBase { index: entry.index, term: entry.term };
+            }
+        }
+        log.base()
     }
 }

@@ -63,7 +63,9 @@ impl<C: Clock> Recorder<C> {
         self.sequence += 1;
         let id = RecordId { origin: self.node, sequence: self.sequence };
         if self.recording {
-            let (at, node, mono) = (self.clock.global(self.real), Some(self.node), self.real + self.ahead);
+            let at = self.clock.global(self.real);
+            let node = Some(self.node);
+            let mono = self.real + self.ahead;
             self.records.push(Record { id, cause, at, node, mono, body: body(), evaluations: Vec::new() });
         }
         id
@@ -142,9 +144,9 @@ impl<C: Clock, M: LogApplier> ApplyHook<M> for Recorder<C> {
     }
 
     fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
-        let began = self.clock.now().mono;
+        let started = self.clock.now().mono;
         self.applier.restore(machine, snapshot)?;
-        self.restoring = Some((began, self.clock.now().mono));
+        self.restoring = Some((started, self.clock.now().mono));
         self.record_effect(|| applied(snapshot.meta.index, machine));
         Ok(())
     }

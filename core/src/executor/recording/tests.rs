@@ -20,13 +20,13 @@ use crate::wire::{ClientResponse, Frame};
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 
-type Node = RecordingExecutor<Raft, Ticking>;
+type Node = RecordingExecutor<Raft, TickingClock>;
 
 /// A clock that advances 20 µs per reading, so that time in microseconds outpaces the number of records.
 #[derive(Debug, Default)]
-struct Ticking(AtomicU64);
+struct TickingClock(AtomicU64);
 
-impl Clock for Ticking {
+impl Clock for TickingClock {
     fn now(&self) -> Now {
         let time = self.0.fetch_add(20, Relaxed);
         Now { mono: MonoTime(time), wall: WallTime(time) }
@@ -39,7 +39,7 @@ impl Clock for Ticking {
 
 fn start(voters: &[NodeId], image: &DiskImage<HardState>) -> Node {
     let config = Config::new(voters.to_vec(), AllOn);
-    Node::start(&config, N1, (image, Values::default()), 7, Ticking::default(), None, true)
+    Node::start(&config, N1, (image, Values::default()), 7, TickingClock::default(), None, true)
 }
 
 fn formatted(voters: &[NodeId]) -> DiskImage<HardState> {
@@ -65,13 +65,16 @@ fn sync(node: &mut Node, image: &mut DiskImage<HardState>) -> (Vec<Record>, Vec<
         let Some(last) = writes.last() else {
             return (std::mem::take(&mut node.recorder().records), std::mem::take(&mut node.outbox().responses));
         };
-        writes.iter().for_each(|write| image.apply(write).expect("writes continue the log"));
+        for write in &writes {
+            image.apply(write).expect("writes continue the log");
+        }
         node.on_written(last.write_id);
     }
 }
 
 fn open_session() -> Proposal {
-    let (client, number) = (ClientId(1), RequestNumber(1));
+    let client = ClientId(1);
+    let number = RequestNumber(1);
     Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: Payload::Open.encode() }
 }
 
@@ -87,8 +90,8 @@ fn single_node_elects_itself_commits_and_responds() {
     let (records, responses) = sync(&mut node, &mut image);
     let [response] = responses.as_slice() else { panic!("expected one response, got {responses:?}") };
     assert!(matches!(response.outcome, Outcome::Applied { .. }));
-    let answered = records.iter().find(|record| record.id == response.id).expect("the response's record");
-    assert!(matches!(answered.body, Body::ResponseSent { .. }));
+    let response_record = records.iter().find(|record| record.id == response.id).expect("the response's record");
+    assert!(matches!(response_record.body, Body::ResponseSent { .. }));
     assert_eq!(image.log.len(), 2, "the leader's own entry, and the session");
 }
 
@@ -172,7 +175,7 @@ fn snapshots_bound_log_and_survive_restart() {
     let mut image = formatted(&[N1]);
     let snapshots = SnapshotConfig { threshold_bytes: 64 << 10, retained_entries: 4, ..SnapshotConfig::default() };
     let config = Config { snapshots, ..Config::new(vec![N1], AllOn) };
-    let mut node = Node::start(&config, N1, (&image, Values::default()), 7, Ticking::default(), None, true);
+    let mut node = Node::start(&config, N1, (&image, Values::default()), 7, TickingClock::default(), None, true);
     node.on_timeout_request();
     sync(&mut node, &mut image);
     let mut states = Vec::new();
@@ -180,25 +183,27 @@ fn snapshots_bound_log_and_survive_restart() {
     let requests = if quorumscope_testing::sweep::is_whole() { 2_000 } else { 200 };
     for number in 2..requests {
         let set = Operation::Set { key: format!("k{}", number % 3), value: format!("{number:4000}") }.encode();
-        let (client, acknowledged) = (ClientId(1), RequestNumber(number - 1));
+        let client = ClientId(1);
+        let acknowledged = RequestNumber(number - 1);
         let proposal = Proposal::operation(client, RequestNumber(number), LogIndex(2), acknowledged, set);
         node.on_request(request_id(number), proposal);
         let (_, responses) = sync(&mut node, &mut image);
         states.push(node.report().state);
-        let answered = |response: &ClientResponse| response.outcome != Outcome::Overloaded;
-        assert!(responses.iter().any(answered), "request {number}");
+        let is_accepted = |response: &ClientResponse| response.outcome != Outcome::Overloaded;
+        assert!(responses.iter().any(is_accepted), "request {number}");
         if let Some(state) = node.outbox().snapshots.pop() {
-            let made = state.make(Values::default()).expect("the last snapshot is readable");
-            assert!(states.contains(&(made.index, made.digest)), "the rebuilt state is the node's");
-            node.on_snapshot_made(made);
+            let snapshot = state.make(Values::default()).expect("the last snapshot is readable");
+            assert!(states.contains(&(snapshot.index, snapshot.digest)), "the rebuilt state is the node's");
+            node.on_snapshot_made(snapshot);
             sync(&mut node, &mut image);
         }
     }
     assert!(image.log.len() < 40 && image.base.index > LogIndex(requests - 100), "{} entries", image.log.len());
-    let before = node.report().state;
-    let node = Node::start(&config, N1, (&image, Values::default()), 8, Ticking::default(), None, true);
-    assert_eq!(node.report().state.0, image.snapshot.as_ref().expect("a snapshot").meta.index);
-    assert!(node.report().state.0 <= before.0 && node.stop_reason().is_none());
+    let (applied_before, _) = node.report().state;
+    let node = Node::start(&config, N1, (&image, Values::default()), 8, TickingClock::default(), None, true);
+    let (applied, _) = node.report().state;
+    assert_eq!(applied, image.snapshot.as_ref().expect("a snapshot").meta.index);
+    assert!(applied <= applied_before && node.stop_reason().is_none());
 }
 
 #[test]
@@ -223,7 +228,8 @@ fn restart_continues_sequence_and_replays_log() {
     node.on_timeout_request();
     node.on_request(request_id(1), open_session());
     sync(&mut node, &mut image);
-    let before = (node.report().state, node.hook.sequence);
+    let (applied_before, digest_before) = node.report().state;
+    let sequence_before = node.hook.sequence;
     image.incarnation = Incarnation(image.incarnation.0 + 1);
     let mut node = Node::start(
         &Config::new(vec![N1], AllOn),
@@ -234,11 +240,12 @@ fn restart_continues_sequence_and_replays_log() {
         None,
         true,
     );
-    assert!(node.hook.sequence > before.1);
+    assert!(node.hook.sequence > sequence_before);
     node.on_timeout_request();
     sync(&mut node, &mut image);
-    assert_eq!(node.report().state.0, LogIndex(before.0.0.0 + 1), "the new leader's own entry is applied too");
-    assert_eq!(node.report().state.1, before.0.1);
+    let (applied, digest) = node.report().state;
+    assert_eq!(applied, applied_before.next(), "the new leader's own entry is applied too");
+    assert_eq!(digest, digest_before);
 }
 
 #[test]
@@ -261,34 +268,33 @@ fn successor_is_voter_not_observer() {
     let mut image = formatted(&[N1, N2]);
     let mut node = start(&[N1, N2], &image);
     let mut number = 0;
-    let mut hear = |node: &mut Node, from: NodeId, message: Message| {
+    let mut deliver = |node: &mut Node, from: NodeId, message: Message| {
         number += 1;
         node.on_message(from, RecordId { origin: from, sequence: number }, message);
         sync(node, &mut image);
     };
     node.on_timeout_request();
     let vote = || RequestVoteReply { term: Term(1), vote_granted: true };
-    hear(&mut node, N2, Message::PreVoteReply(vote()));
-    hear(&mut node, N2, Message::RequestVoteReply(vote()));
+    deliver(&mut node, N2, Message::PreVoteReply(vote()));
+    deliver(&mut node, N2, Message::RequestVoteReply(vote()));
     assert_eq!((node.report().status.role, node.successor()), (Role::Leader, None), "no follower has responded yet");
-    let has = |index| AppendOutcome::Matched(LogIndex(index));
     let matched = |index| {
         Message::AppendEntriesReply(AppendEntriesReply {
             term: Term(1),
-            outcome: has(index),
+            outcome: AppendOutcome::Matched(LogIndex(index)),
             round: 0,
             promise: TimeDelta(0),
         })
     };
-    hear(&mut node, N2, matched(1));
+    deliver(&mut node, N2, matched(1));
     let change = MembershipChange { observe: vec![observer], ..MembershipChange::default() };
     let accepted = OperatorResponse::ChangeAccepted { index: LogIndex(2), term: Term(1) };
     assert_eq!(node.on_change_request(change), Some(accepted));
-    hear(&mut node, N2, matched(2));
-    hear(&mut node, observer, matched(2));
+    deliver(&mut node, N2, matched(2));
+    deliver(&mut node, observer, matched(2));
     let status = node.report().status;
-    let far: Vec<_> = status.progress.iter().map(|other| (other.node, other.matched, other.probing)).collect();
-    assert_eq!(far, [(N2, LogIndex(2), false), (observer, LogIndex(2), false)]);
+    let progress: Vec<_> = status.progress.iter().map(|peer| (peer.node, peer.matched, peer.probing)).collect();
+    assert_eq!(progress, [(N2, LogIndex(2), false), (observer, LogIndex(2), false)]);
     assert_eq!(node.successor(), Some(N2));
 }
 

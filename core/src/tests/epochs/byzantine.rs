@@ -23,11 +23,11 @@ pub(super) fn checkpoint(members: &Membership) -> Checkpoint {
 pub(super) fn proof<P: EpochProtocol>(epoch: u64, members: &Membership, by: &[u32], forged: &[u32]) -> Arc<EpochProof> {
     let domain = domain::<P>(epoch);
     let checkpoint = checkpoint(members);
-    let signed = |id: &u32| {
-        let own = if forged.contains(id) { 99 } else { *id };
-        (n(*id), sign(n(own), &proof::statement(&checkpoint, &domain)))
+    let signature_of = |id: &u32| {
+        let key_holder = if forged.contains(id) { 99 } else { *id };
+        (n(*id), sign(n(key_holder), &proof::statement(&checkpoint, &domain)))
     };
-    let certificate = Certificate::of(by.iter().map(signed), 4);
+    let certificate = Certificate::of(by.iter().map(signature_of), 4);
     Arc::new(EpochProof { epoch, checkpoint, members: members.clone(), certificate })
 }
 
@@ -38,16 +38,17 @@ fn send<P: EpochProtocol>(cluster: &mut Cluster<P>, from: u32, to: u32, message:
 fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 1);
     cluster.serves(1, 1);
-    let (old, new) = (Membership::of(ids(&[1, 2, 3, 4])), Membership::of(ids(&[5])));
-    let sound = proof::<P>(1, &new, &[1, 2, 3], &[]);
-    let other_members = EpochProof { members: Membership::of(ids(&[4])), ..(*sound).clone() };
+    let old = Membership::of(ids(&[1, 2, 3, 4]));
+    let new = Membership::of(ids(&[5]));
+    let valid_proof = proof::<P>(1, &new, &[1, 2, 3], &[]);
+    let other_members = EpochProof { members: Membership::of(ids(&[4])), ..(*valid_proof).clone() };
     let learners = Membership { learners: ids(&[6]), ..new.clone() };
-    let twice = {
+    let repeated_signer = {
         let domain = domain::<P>(1);
         let signature = sign(n(4), &proof::statement(&checkpoint(&new), &domain));
         let doubled = postcard::to_allocvec(&vec![(n(4), signature), (n(4), signature), (n(4), signature)]);
         let certificate = postcard::from_bytes(&doubled.expect("a list")).expect("a certificate");
-        EpochProof { certificate, ..(*sound).clone() }
+        EpochProof { certificate, ..(*valid_proof).clone() }
     };
     for false_proof in [
         proof::<P>(1, &new, &[4], &[]),
@@ -56,8 +57,8 @@ fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
         proof::<P>(1, &new, &[4, 5, 6], &[]),
         proof::<P>(1, &learners, &[1, 2, 3], &[]),
         Arc::new(other_members),
-        Arc::new(twice),
-        Arc::new(EpochProof { epoch: 2, ..(*sound).clone() }),
+        Arc::new(repeated_signer),
+        Arc::new(EpochProof { epoch: 2, ..(*valid_proof).clone() }),
         proof::<P>(MAX_EPOCH + 1, &new, &[1, 2, 3], &[]),
     ] {
         for to in [1, 2, 3, 5] {
@@ -68,14 +69,18 @@ fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
     }
     assert!(cluster.epoch_events(1, |event| matches!(event, Event::ProofRejected { .. })) > 0);
     let quorum = ByzantineQuorum::of(&old.voters, false);
-    assert!(sound.follows(0, &quorum, true) && !sound.follows(1, &quorum, true), "the genuine proof is valid");
+    assert!(
+        valid_proof.follows(0, &quorum, true) && !valid_proof.follows(1, &quorum, true),
+        "the genuine proof is valid"
+    );
     cluster.serves(1, 2);
 }
 
 /// Only the voters of the previous epoch can sign a proof.
 fn proof_chain_is_followed_until_invalid_proof<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(4, 2);
-    let (new, newer) = (Membership::of(ids(&[5, 6, 7, 8])), Membership::of(ids(&[4])));
+    let new = Membership::of(ids(&[5, 6, 7, 8]));
+    let newer = Membership::of(ids(&[4]));
     let chain = vec![
         proof::<P>(1, &new, &[1, 2, 3], &[]),
         // A quorum of the first voters signs this one, but they do not vote in the second epoch.

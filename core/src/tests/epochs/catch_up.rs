@@ -60,17 +60,17 @@ fn removed_replica_stops_voting_and_appending<P: EpochProtocol>() {
     cluster.change_to(0, swap(&[5], &[1]));
     cluster.run(3_000);
     let before = cluster.replica(1).instance().last_index();
-    let said = |cluster: &Cluster<P>| cluster.promised.keys().filter(|(node, _)| *node == n(1)).count();
-    let votes = said(&cluster);
+    let vote_count = |cluster: &Cluster<P>| cluster.promised.keys().filter(|(node, _)| *node == n(1)).count();
+    let votes = vote_count(&cluster);
     for number in 2..=6 {
         cluster.serves(1, number);
     }
     assert_eq!(cluster.replica(1).instance().last_index(), before);
-    assert_eq!(said(&cluster), votes);
+    assert_eq!(vote_count(&cluster), votes);
     cluster.restart(1);
     cluster.run(3_000);
     assert_eq!(cluster.epoch(1), 1, "also after a restart");
-    assert_eq!(said(&cluster), votes);
+    assert_eq!(vote_count(&cluster), votes);
 }
 
 /// A removed replica can become a voter again in a later epoch, with its old store.

@@ -25,28 +25,28 @@ fn replacement_voter_counts_toward_quorum<P: EpochProtocol>() {
 fn cluster_grows_to_seven_and_shrinks<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(3, 2);
     let mut number = 0;
-    let mut ask = |cluster: &mut Cluster<P>| {
+    let mut serve_next = |cluster: &mut Cluster<P>| {
         number += 1;
         cluster.serves(1, number);
     };
-    ask(&mut cluster);
+    serve_next(&mut cluster);
     for (epoch, node) in (0..).zip(5..=7) {
         cluster.change_to(epoch, swap(&[node], &[]));
-        ask(&mut cluster);
+        serve_next(&mut cluster);
     }
     assert_eq!(cluster.voters(), ids(&[1, 2, 3, 4, 5, 6, 7]));
     cluster.crash(1);
     cluster.crash(2);
-    ask(&mut cluster);
+    serve_next(&mut cluster);
     cluster.restart(1);
     cluster.restart(2);
     cluster.change_to(3, swap(&[], &[1, 2]));
-    ask(&mut cluster);
+    serve_next(&mut cluster);
     cluster.change_to(4, swap(&[], &[3]));
     assert_eq!(cluster.voters(), ids(&[4, 5, 6, 7]));
-    ask(&mut cluster);
+    serve_next(&mut cluster);
     cluster.crash(7);
-    ask(&mut cluster);
+    serve_next(&mut cluster);
     cluster.assert_one_state();
 }
 
@@ -95,7 +95,8 @@ fn one_of_two_concurrent_changes_wins<P: EpochProtocol>() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = cluster::<P>(2, seed);
         cluster.serves(1, 1);
-        let (one, other) = (change(0, swap(&[5], &[1])), change(0, swap(&[6], &[2])));
+        let one = change(0, swap(&[5], &[1]));
+        let other = change(0, swap(&[6], &[2]));
         for (first, second, to) in [(&one, &other, 1), (&other, &one, 2), (&one, &other, 3), (&other, &one, 4)] {
             cluster.request(n(to), first);
             cluster.request(n(to), second);
@@ -127,8 +128,8 @@ fn change_for_old_epoch_is_void<P: EpochProtocol>() {
 
 fn invalid_membership_change_is_void<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 5);
-    for nonsense in [swap(&[4], &[]), swap(&[], &[5]), swap(&[], &[1, 2, 3, 4]), swap(&[], &[])] {
-        cluster.reconfigure(0, nonsense);
+    for invalid_change in [swap(&[4], &[]), swap(&[], &[5]), swap(&[], &[1, 2, 3, 4]), swap(&[], &[])] {
+        cluster.reconfigure(0, invalid_change);
         cluster.serves(1, 1);
     }
     cluster.run(2_000);
@@ -163,10 +164,15 @@ fn only_operator_can_change_membership<P: EpochProtocol>() {
 impl<P: EpochProtocol> Cluster<P> {
     /// Asserts that each request appears in the log at least once and at most `ORDERED_AT_MOST` times.
     fn assert_each_executed_once(&self, clients: std::ops::RangeInclusive<u64>) {
-        let times =
-            |of: (u64, u64)| self.applied.values().filter(|entry| (entry.client.0, entry.number.0) == of).count();
-        for of in clients.flat_map(|client| [(client, 1), (client, 2)]) {
-            assert!((1..=P::ORDERED_AT_MOST).contains(&times(of)), "{of:?} is ordered {} times", times(of));
+        let occurrences = |request: (u64, u64)| {
+            self.applied.values().filter(|entry| (entry.client.0, entry.number.0) == request).count()
+        };
+        for request in clients.flat_map(|client| [(client, 1), (client, 2)]) {
+            assert!(
+                (1..=P::ORDERED_AT_MOST).contains(&occurrences(request)),
+                "{request:?} is ordered {} times",
+                occurrences(request)
+            );
         }
     }
 }

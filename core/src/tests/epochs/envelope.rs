@@ -10,10 +10,12 @@ use crate::replica::epoch::Envelope;
 
 /// Checks that envelopes round-trip and that nested ones fail to decode, which bounds the decoder's recursion
 /// depth.
-fn travels_and_is_not_nested<M: Envelope + Clone + Debug + PartialEq + Serialize + DeserializeOwned>(own: M) {
+fn assert_round_trips_and_rejects_nesting<M: Envelope + Clone + Debug + PartialEq + Serialize + DeserializeOwned>(
+    inner: M,
+) {
     let bytes = |message: &M| postcard::to_allocvec(message).expect("bytes");
-    let later = M::later(2, own.clone());
-    for message in [&own, &later] {
+    let later = M::later(2, inner.clone());
+    for message in [&inner, &later] {
         assert_eq!(postcard::from_bytes::<M>(&bytes(message)).as_ref(), Ok(message));
     }
     let nested = M::later(3, later);
@@ -22,6 +24,6 @@ fn travels_and_is_not_nested<M: Envelope + Clone + Debug + PartialEq + Serialize
 
 #[test]
 fn epoch_envelope_round_trips_and_rejects_nesting() {
-    travels_and_is_not_nested(pbft::Message::FetchValues(Vec::new()));
-    travels_and_is_not_nested(hotstuff::Message::Blocks(Vec::new()));
+    assert_round_trips_and_rejects_nesting(pbft::Message::FetchValues(Vec::new()));
+    assert_round_trips_and_rejects_nesting(hotstuff::Message::Blocks(Vec::new()));
 }

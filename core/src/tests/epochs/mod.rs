@@ -54,7 +54,9 @@ impl<P: EpochProtocol> Cluster<P> {
     }
 
     fn deliver_to_all(&mut self, bundle: &Arc<Bundle>) {
-        self.voters().into_iter().for_each(|to| self.request(to, bundle));
+        for to in self.voters() {
+            self.request(to, bundle);
+        }
     }
 
     /// Requests a membership change, and waits until all running new voters have started the next epoch.
@@ -71,7 +73,9 @@ impl<P: EpochProtocol> Cluster<P> {
     fn replace_any(&mut self, leaving: &[NodeId]) {
         let voters = self.voters();
         let spares: Vec<_> = self.nodes.keys().copied().filter(|node| !voters.contains(node)).collect();
-        let (to, promote, remove) = (self.any_of(&voters), self.any_of(&spares), self.any_of(leaving));
+        let to = self.any_of(&voters);
+        let promote = self.any_of(&spares);
+        let remove = self.any_of(leaving);
         self.request(to, &change(self.newest_epoch(), swap(&[promote.0], &[remove.0])));
     }
 

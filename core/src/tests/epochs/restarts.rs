@@ -18,8 +18,8 @@ fn change_survives_one_crash_at_any_step<P: EpochProtocol>() {
             }
             cluster.run(point * 7 % 90);
             cluster.restart(victim);
-            let there = cluster.run_until(20_000, |cluster| (1..=5).all(|node| cluster.epoch(node) == 1));
-            assert!(there, "n{victim} crashed after {point}");
+            let has_changed_epoch = cluster.run_until(20_000, |cluster| (1..=5).all(|node| cluster.epoch(node) == 1));
+            assert!(has_changed_epoch, "n{victim} crashed after {point}");
             cluster.serves(1, 2);
             cluster.assert_one_state();
         }
@@ -42,8 +42,8 @@ fn change_survives_full_cluster_crash<P: EpochProtocol>() {
         cluster.run(1_000);
         // The crash may have lost the request, so the operator retries it.
         cluster.reconfigure(0, swap(&[5], &[4]));
-        let there = cluster.run_until(20_000, |cluster| (1..=5).all(|node| cluster.epoch(node) == 1));
-        assert!(there, "all crashed after {point}");
+        let has_changed_epoch = cluster.run_until(20_000, |cluster| (1..=5).all(|node| cluster.epoch(node) == 1));
+        assert!(has_changed_epoch, "all crashed after {point}");
         cluster.serves(1, 2);
         cluster.assert_one_state();
     }

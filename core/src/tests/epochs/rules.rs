@@ -11,10 +11,10 @@ fn without<P: EpochProtocol>(rule: Rule, spares: u32, seed: u64) -> Cluster<P> {
 
 /// With the rule disabled, an ordinary client can replace all voters.
 fn operator_rule_blocks_client_membership_change<P: EpochProtocol>() {
-    let usurped = change_by(ClientId(7), 0, 1, swap(&[5], &[1, 2, 3, 4]));
+    let client_change = change_by(ClientId(7), 0, 1, swap(&[5], &[1, 2, 3, 4]));
     for (mut cluster, epoch) in [(cluster::<P>(1, 1), 0), (without::<P>(Rule::EpochChangeByOperatorOnly, 1, 1), 1)] {
         cluster.serves(1, 1);
-        cluster.deliver_to_all(&usurped);
+        cluster.deliver_to_all(&client_change);
         cluster.run(3_000);
         assert!((1..=4).all(|node| cluster.epoch(node) == epoch));
     }
@@ -23,7 +23,7 @@ fn operator_rule_blocks_client_membership_change<P: EpochProtocol>() {
 /// With the rule disabled, clients get replies for entries after the end of the epoch, and the next epoch loses those
 /// entries.
 fn epoch_must_end_at_membership_change<P: EpochProtocol>() {
-    let broken = |mut cluster: Cluster<P>| {
+    let violates_safety_or_liveness = |mut cluster: Cluster<P>| {
         cluster.serves(1, 1);
         let voters = cluster.voters();
         // Delay the epoch proof, so that an instance that fails to stop executes more batches.
@@ -43,8 +43,8 @@ fn epoch_must_end_at_membership_change<P: EpochProtocol>() {
         cluster.run(8_000);
         !cluster.agrees() || !cluster.all_done() || !cluster.has_one_state()
     };
-    assert!(sweep::seeds(0..10).all(|seed| !broken(cluster::<P>(1, seed))));
-    assert!((0..10).any(|seed| broken(without::<P>(Rule::EpochEndsAtChange, 1, seed))));
+    assert!(sweep::seeds(0..10).all(|seed| !violates_safety_or_liveness(cluster::<P>(1, seed))));
+    assert!((0..10).any(|seed| violates_safety_or_liveness(without::<P>(Rule::EpochEndsAtChange, 1, seed))));
 }
 
 /// With the rule disabled, one Byzantine node can start an epoch in which it is the only voter.

@@ -4,7 +4,7 @@ use super::*;
 
 /// Runs random requests, crashes, link failures and membership changes on a lossy network, followed by a fault-free
 /// period.
-fn rough<P: EpochProtocol>(seed: u64) -> Cluster<P> {
+fn run_with_faults<P: EpochProtocol>(seed: u64) -> Cluster<P> {
     let mut cluster = cluster::<P>(3, seed);
     cluster.network = cluster::FAULTY;
     for number in 1..=30 {
@@ -33,12 +33,15 @@ fn rough<P: EpochProtocol>(seed: u64) -> Cluster<P> {
 }
 
 fn membership_changes_are_safe_and_live_under_faults<P: EpochProtocol>() {
-    let (mut changes, mut without_state) = (0, 0);
+    let mut changes = 0;
+    let mut without_state = 0;
     for seed in costly_seeds(0..200) {
-        let cluster = rough::<P>(seed);
+        let cluster = run_with_faults::<P>(seed);
         changes += cluster.newest_epoch();
         let fetched = |event: &Event| matches!(event, Event::Begun { with_state: false, votes: true, .. });
-        without_state += u64::from((1..=7).any(|node| cluster.epoch_events(node, fetched) > 0));
+        if (1..=7).any(|node| cluster.epoch_events(node, fetched) > 0) {
+            without_state += 1;
+        }
     }
     if sweep::is_whole() {
         assert!(changes > 200, "{changes} changes");

@@ -13,17 +13,19 @@ use crate::types::TimeDelta;
 type Replica = Hybrid<Switches>;
 
 /// Creates a cluster of four voters and one spare node, with a threat window of ten seconds.
-fn mindful(seed: u64) -> Cluster<Replica> {
+fn with_long_threat_window(seed: u64) -> Cluster<Replica> {
     let window = TimeDelta::from_secs(10);
     let threat = threat::Settings { window, dwell: window, longest_dwell: window };
     Cluster::of(4, seed, hybrid_config(settings(4), threat, Switches::all_on())).with_new_nodes(1)
 }
 
 /// Delivers `count` forged messages from another voter to `node`.
-fn signs(cluster: &mut Cluster<Replica>, node: u32, count: u32) {
+fn deliver_forgeries(cluster: &mut Cluster<Replica>, node: u32, count: u32) {
     let voters = cluster.voters();
     let from = voters.iter().rev().find(|voter| **voter != n(node)).expect("another voter");
-    (0..count).for_each(|_| cluster.step(n(node), Input::Forged { from: *from }));
+    for _ in 0..count {
+        cluster.step(n(node), Input::Forged { from: *from });
+    }
 }
 
 fn phases(cluster: &Cluster<Replica>) -> Vec<Phase> {
@@ -31,13 +33,13 @@ fn phases(cluster: &Cluster<Replica>) -> Vec<Phase> {
 }
 
 fn all_in(cluster: &Cluster<Replica>, phase: Phase) -> bool {
-    phases(cluster).into_iter().all(|own| own == phase)
+    phases(cluster).into_iter().all(|current| current == phase)
 }
 
 /// Raises the threat level at two voters, and waits until all voters have switched to PBFT.
 fn switch(cluster: &mut Cluster<Replica>) {
     for voter in cluster.voters().iter().skip(1).take(2) {
-        signs(cluster, voter.0, 6);
+        deliver_forgeries(cluster, voter.0, 6);
     }
     cluster.wait_for(5_000, |cluster| all_in(cluster, Phase::Bft));
 }
@@ -47,17 +49,17 @@ fn events(cluster: &Cluster<Replica>, node: u32) -> Vec<AnyEvent> {
 }
 
 fn has_switched(cluster: &Cluster<Replica>, node: u32) -> bool {
-    let is = |event: &AnyEvent| matches!(event, AnyEvent::Hybrid(hybrid::Event::Switched { .. }));
-    events(cluster, node).iter().any(is)
+    let is_switch = |event: &AnyEvent| matches!(event, AnyEvent::Hybrid(hybrid::Event::Switched { .. }));
+    events(cluster, node).iter().any(is_switch)
 }
 
 /// An attacker can hold the threat level at *medium*, which must not delay its removal.
 #[test]
 fn change_is_immediate_at_medium_threat() {
-    let mut cluster = mindful(1);
+    let mut cluster = with_long_threat_window(1);
     cluster.serves(1, 1);
     for node in 1..=4 {
-        signs(&mut cluster, node, 5);
+        deliver_forgeries(&mut cluster, node, 5);
     }
     cluster.reconfigure(0, swap(&[5], &[4]));
     cluster.wait_for(400, has_replaced_4_by_5);
@@ -67,7 +69,7 @@ fn change_is_immediate_at_medium_threat() {
 #[test]
 fn change_ordered_by_pbft_ends_epoch() {
     for events in sample((0..120).step_by(3)) {
-        let mut cluster = mindful(events);
+        let mut cluster = with_long_threat_window(events);
         cluster.serves(1, 1);
         switch(&mut cluster);
         cluster.reconfigure(0, swap(&[5], &[4]));
@@ -112,19 +114,22 @@ fn change_takes_precedence_over_leaving_pbft() {
 /// change, the epoch ends there and PBFT does not start. Otherwise PBFT orders the change.
 #[test]
 fn change_in_stopped_history_ends_epoch_on_conclusion() {
-    let (mut concluded, mut waited) = (0, 0);
-    for happenings in sample((0..160).step_by(2)) {
+    let mut concluded = 0;
+    let mut waited = 0;
+    for ticks in sample((0..160).step_by(2)) {
         let mut cluster = cluster::<Replica>(1, 7);
         cluster.serves(1, 1);
         let voters = cluster.voters();
         cluster.submit_at(&voters, 2, &[1, 2]);
         cluster.reconfigure(0, swap(&[5], &[4]));
         cluster.submit_at(&voters, 3, &[1, 2]);
-        cluster.tick(happenings);
+        cluster.tick(ticks);
         let before = cluster.accepted_replies();
-        [2, 3].iter().for_each(|node| signs(&mut cluster, *node, 6));
-        let there = cluster.run_until(20_000, has_replaced_4_by_5);
-        assert!(there, "after {happenings}: {:?}", phases(&cluster));
+        for node in [2, 3] {
+            deliver_forgeries(&mut cluster, node, 6);
+        }
+        let has_changed_epoch = cluster.run_until(20_000, has_replaced_4_by_5);
+        assert!(has_changed_epoch, "after {ticks}: {:?}", phases(&cluster));
         cluster.complete_all();
         cluster.serves(1, 2);
         cluster.assert_one_state();
@@ -137,11 +142,15 @@ fn change_in_stopped_history_ends_epoch_on_conclusion() {
         let switched = index(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::Switched { .. })));
         let in_order = |first: Option<usize>, second: Option<usize>| first.zip(second).is_some_and(|(a, b)| a < b);
         let by_conclusion = in_order(stopped, ended) && switched.is_none();
-        let is_told =
+        let is_reported =
             events.iter().any(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::EndedByConclusion { .. })));
-        assert_eq!(is_told, by_conclusion, "after {happenings}");
-        concluded += u64::from(by_conclusion);
-        waited += u64::from(in_order(switched, ended));
+        assert_eq!(is_reported, by_conclusion, "after {ticks}");
+        if by_conclusion {
+            concluded += 1;
+        }
+        if in_order(switched, ended) {
+            waited += 1;
+        }
     }
     assert!((concluded > 3 && waited > 3) || !sweep::is_whole(), "{concluded} concluded, {waited} waited");
 }
@@ -150,16 +159,20 @@ fn change_in_stopped_history_ends_epoch_on_conclusion() {
 /// back.
 #[test]
 fn new_voter_catches_up_in_any_phase() {
-    for back in [false, true] {
+    for switches_back in [false, true] {
         let mut cluster = cluster::<Replica>(1, 4);
-        (1..=6).for_each(|number| cluster.serves(1, number));
+        for number in 1..=6 {
+            cluster.serves(1, number);
+        }
         cluster.crash(5);
         cluster.reconfigure(0, swap(&[5], &[4]));
         cluster.wait_for(10_000, |cluster| (1..=4).all(|node| cluster.epoch(node) == 1));
         cluster.serves(1, 7);
         switch(&mut cluster);
-        (8..=20).for_each(|number| cluster.serves(1, number));
-        if back {
+        for number in 8..=20 {
+            cluster.serves(1, number);
+        }
+        if switches_back {
             cluster.wait_for(8_000, |cluster| all_in(cluster, Phase::Rounds));
             cluster.serves(1, 21);
         }
@@ -183,8 +196,8 @@ fn membership_changes_do_not_extend_dwell_time() {
     }
     cluster.serves(1, 2);
     switch(&mut cluster);
-    let back = cluster.run_until(2_500, |cluster| all_in(cluster, Phase::Rounds));
-    assert!(back, "after the first dwell time: {:?}", phases(&cluster));
+    let has_returned = cluster.run_until(2_500, |cluster| all_in(cluster, Phase::Rounds));
+    assert!(has_returned, "after the first dwell time: {:?}", phases(&cluster));
     cluster.serves(1, 3);
     cluster.assert_terms_rise();
 }
@@ -196,7 +209,9 @@ fn forgeries_from_non_voter_raise_no_threat() {
     cluster.serves(1, 1);
     cluster.change_to(0, swap(&[5], &[4]));
     for node in [1, 2, 3, 5] {
-        (0..9).for_each(|_| cluster.step(n(node), Input::Forged { from: n(4) }));
+        for _ in 0..9 {
+            cluster.step(n(node), Input::Forged { from: n(4) });
+        }
     }
     cluster.run(1_000);
     assert!(all_in(&cluster, Phase::Rounds));
@@ -207,24 +222,30 @@ fn forgeries_from_non_voter_raise_no_threat() {
 /// runs have a Byzantine node. Every entry acknowledged to a client must stay at its log index.
 #[test]
 fn commits_survive_epochs_switches_and_returns() {
-    let (mut changes, mut switches) = (0, 0);
+    let mut changes = 0;
+    let mut switches = 0;
     for seed in costly_seeds(0..150) {
         let mut cluster = cluster::<Replica>(2, seed);
         if seed % 2 == 1 {
             cluster.byzantine.insert(n(1));
             let mut rng = crate::rng::Rng::new(seed, 11);
-            cluster.tamper = Some(Box::new(move |from, _, message| match from == n(1) {
-                true => noise(&mut rng, message),
-                false => vec![message],
-            }));
+            cluster.tamper = Some(Box::new(
+                move |from, _, message| {
+                    if from == n(1) { noise(&mut rng, message) } else { vec![message] }
+                },
+            ));
         }
-        let mut kept = Vec::new();
+        let mut acknowledged = Vec::new();
         for number in 1..=24 {
             let voters = cluster.voters();
             cluster.submit_any(number);
             cluster.network = if cluster.rng.below(3) == 0 { cluster::FAULTY } else { cluster::FAULT_FREE };
             match cluster.rng.below(10) {
-                0 => voters.iter().for_each(|node| signs(&mut cluster, node.0, 6)),
+                0 => {
+                    for node in &voters {
+                        deliver_forgeries(&mut cluster, node.0, 6);
+                    }
+                }
                 1 | 2 => cluster.crash_any(2_500),
                 3 => {
                     let link = (cluster.any_of(&voters), cluster.any_of(&voters));
@@ -236,19 +257,21 @@ fn commits_survive_epochs_switches_and_returns() {
                 _ => {}
             }
             if number % 8 == 0 {
-                kept.extend(cluster.accepted_replies());
+                acknowledged.extend(cluster.accepted_replies());
             }
             cluster.pause(700);
         }
-        kept.extend(cluster.accepted_replies());
+        acknowledged.extend(cluster.accepted_replies());
         cluster.heal();
         cluster.await_newest_epoch(40_000);
         cluster.wait_for(40_000, Cluster::all_done);
         cluster.wait_for(20_000, |cluster| cluster.is_in(cluster.newest_epoch()) && cluster.has_converged());
-        cluster.assert_acks_retained(&kept);
+        cluster.assert_acks_retained(&acknowledged);
         cluster.assert_terms_rise();
         changes += cluster.newest_epoch();
-        switches += u64::from((1..=6).any(|node| has_switched(&cluster, node)));
+        if (1..=6).any(|node| has_switched(&cluster, node)) {
+            switches += 1;
+        }
     }
     assert!((changes > 100 && switches > 60) || !sweep::is_whole(), "{changes} changes, {switches} runs with a switch");
 }
