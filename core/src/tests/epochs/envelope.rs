@@ -14,11 +14,11 @@ fn assert_round_trips_and_rejects_nesting<M: Envelope + Clone + Debug + PartialE
     inner: M,
 ) {
     let bytes = |message: &M| postcard::to_allocvec(message).expect("bytes");
-    let later = M::later(2, inner.clone());
+    let later = M::in_later_epoch(2, inner.clone());
     for message in [&inner, &later] {
         assert_eq!(postcard::from_bytes::<M>(&bytes(message)).as_ref(), Ok(message));
     }
-    let nested = M::later(3, later);
+    let nested = M::in_later_epoch(3, later);
     assert!(postcard::from_bytes::<M>(&bytes(&nested)).is_err());
 }
 
