@@ -77,32 +77,32 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
 pub fn check() -> Result<()> {
     let metadata = paths::output(&mut paths::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
     let metadata: Value = serde_json::from_slice(&metadata)?;
-    let mut broken = forbidden_dependencies(&metadata)?;
-    broken.extend(cycles::find(&paths::root())?);
+    let mut violations = forbidden_dependencies(&metadata)?;
+    violations.extend(cycles::find(&paths::root())?);
     if !paths::root().join("STATUS.md").exists() {
-        broken.push("STATUS.md is missing: it lists what exists and what does not".into());
+        violations.push("STATUS.md is missing: it lists what exists and what does not".into());
     }
-    if !broken.is_empty() {
-        bail!("{}", broken.join("\n"));
+    if !violations.is_empty() {
+        bail!("{}", violations.join("\n"));
     }
     Ok(())
 }
 
 fn forbidden_dependencies(metadata: &Value) -> Result<Vec<String>> {
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for package in metadata["packages"].as_array().context("cargo metadata lists no packages")? {
         let name = package["name"].as_str().context("a package has no name")?;
         let Some((_, allowed)) = ALLOWED_DEPENDENCIES.iter().find(|(from, _)| *from == name) else { continue };
         for dependency in package["dependencies"].as_array().context("a package lists no dependencies")? {
             let to = dependency["name"].as_str().context("a dependency has no name")?;
             if dependency["path"].is_string() && dependency["kind"] != "dev" && !allowed.contains(&to) {
-                broken.push(format!(
+                violations.push(format!(
                     "{name} may not depend on {to}: see the dependency rules in xtask/src/architecture.rs"
                 ));
             }
         }
     }
-    Ok(broken)
+    Ok(violations)
 }
 
 #[cfg(test)]
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn using(from: &str, to: &str, kind: Value) -> Vec<String> {
+    fn violations_of(from: &str, to: &str, kind: Value) -> Vec<String> {
         let dependency = json!({ "name": to, "path": "/somewhere", "kind": kind });
         let metadata = json!({ "packages": [{ "name": from, "dependencies": [dependency] }] });
         forbidden_dependencies(&metadata).expect("the metadata is complete")
@@ -118,12 +118,12 @@ mod tests {
 
     #[test]
     fn core_cannot_depend_on_lab() {
-        assert_eq!(using("quorumscope-core", "quorumscope-lab", Value::Null).len(), 1);
-        assert!(using("quorumscope-lab", "quorumscope-core", Value::Null).is_empty());
+        assert_eq!(violations_of("quorumscope-core", "quorumscope-lab", Value::Null).len(), 1);
+        assert!(violations_of("quorumscope-lab", "quorumscope-core", Value::Null).is_empty());
     }
 
     #[test]
     fn dev_dependencies_are_unrestricted() {
-        assert!(using("quorumscope-relay", "quorumscope-node", json!("dev")).is_empty());
+        assert!(violations_of("quorumscope-relay", "quorumscope-node", json!("dev")).is_empty());
     }
 }

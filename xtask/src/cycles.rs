@@ -19,7 +19,9 @@ type Imports = BTreeMap<(String, String), String>;
 
 /// Returns one message for each import that is part of a cycle or violates the layer order of `node`.
 pub fn find(root: &Path) -> io::Result<Vec<String>> {
-    let (mut core, mut lab, mut node) = (Imports::new(), Imports::new(), Imports::new());
+    let mut core = Imports::new();
+    let mut lab = Imports::new();
+    let mut node = Imports::new();
     let mut base = Imports::new();
     let mut machine = Imports::new();
     read(root, "core/base/src", &mut base)?;
@@ -43,7 +45,7 @@ fn read(root: &Path, path: &str, imports: &mut Imports) -> io::Result<()> {
     } else if let Some(stem) = path.strip_suffix(".rs") {
         let module: Vec<_> =
             stem.split('/').skip_while(|name| *name != "src").skip(1).filter(|name| *name != "mod").collect();
-        for to in imported(&fs::read_to_string(root.join(path))?, module.len()) {
+        for to in imported_names(&fs::read_to_string(root.join(path))?, module.len()) {
             imports.insert((module[0].to_owned(), to), path.to_owned());
         }
     }
@@ -51,7 +53,7 @@ fn read(root: &Path, path: &str, imports: &mut Imports) -> io::Result<()> {
 }
 
 /// The source without comment lines and test items.
-fn production(source: &str) -> String {
+fn production_code(source: &str) -> String {
     let mut code = String::new();
     let mut lines = source.lines().filter(|line| !line.trim_start().starts_with("//"));
     while let Some(line) = lines.next() {
@@ -66,19 +68,24 @@ fn production(source: &str) -> String {
 }
 
 /// Returns the top-level names imported by a module that is `depth` levels below the crate root.
-fn imported(source: &str, depth: usize) -> BTreeSet<String> {
-    let code = production(source).replace(&"super::".repeat(depth), "crate::");
+fn imported_names(source: &str, depth: usize) -> BTreeSet<String> {
+    let code = production_code(source).replace(&"super::".repeat(depth), "crate::");
     let name = |path: &str| path.trim_start().chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
     let mut names = BTreeSet::new();
     for path in code.split("crate::").skip(1) {
         names.insert(name(path));
-        let mut braces = 0;
-        for (at, c) in path.char_indices() {
-            braces += i32::from(c == '{') - i32::from(c == '}');
-            match (braces, c) {
-                (0, _) => break,
-                (1, '{' | ',') => drop(names.insert(name(&path[at + 1..]))),
+        let mut brace_depth = 0;
+        for (offset, c) in path.char_indices() {
+            match c {
+                '{' => brace_depth += 1,
+                '}' => brace_depth -= 1,
                 _ => {}
+            }
+            if brace_depth == 0 {
+                break;
+            }
+            if brace_depth == 1 && matches!(c, '{' | ',') {
+                names.insert(name(&path[offset + 1..]));
             }
         }
     }
@@ -87,25 +94,26 @@ fn imported(source: &str, depth: usize) -> BTreeSet<String> {
 }
 
 fn cycles(imports: &Imports) -> Vec<String> {
-    let closing = imports.iter().filter(|((from, to), _)| from != to && reaches(imports, to, from));
-    closing.map(|((from, to), file)| format!("{file} imports `{to}`, which depends on `{from}`")).collect()
+    let cyclic = imports.iter().filter(|((from, to), _)| from != to && reaches(imports, to, from));
+    cyclic.map(|((from, to), file)| format!("{file} imports `{to}`, which depends on `{from}`")).collect()
 }
 
 /// Reports imports of higher layers. Names outside `layers` count too, because a root re-export could hide any import.
 fn layer_violations(imports: &Imports, layers: &[&str]) -> Vec<String> {
     let rank = |name: &str| layers.iter().position(|layer| *layer == name);
-    let wrong = imports.iter().filter(|((from, to), _)| rank(to).is_none() || rank(to) > rank(from));
-    wrong.map(|((from, to), file)| format!("{file} imports `{to}`, which is not in a layer below `{from}`")).collect()
+    let upward = imports.iter().filter(|((from, to), _)| rank(to).is_none() || rank(to) > rank(from));
+    upward.map(|((from, to), file)| format!("{file} imports `{to}`, which is not in a layer below `{from}`")).collect()
 }
 
 fn reaches(imports: &Imports, start: &str, goal: &str) -> bool {
-    let (mut seen, mut open) = (BTreeSet::new(), vec![start]);
-    while let Some(module) = open.pop() {
-        if seen.insert(module) {
-            open.extend(imports.keys().filter(|(from, _)| from == module).map(|(_, to)| to.as_str()));
+    let mut visited = BTreeSet::new();
+    let mut stack = vec![start];
+    while let Some(module) = stack.pop() {
+        if visited.insert(module) {
+            stack.extend(imports.keys().filter(|(from, _)| from == module).map(|(_, to)| to.as_str()));
         }
     }
-    seen.contains(goal)
+    visited.contains(goal)
 }
 
 #[cfg(test)]
@@ -116,23 +124,26 @@ mod tests {
     fn import_scan_skips_comments_and_tests() {
         let source = "//! crate::x\nuse crate::{a::{y, z}, b};\n#[cfg(test)]\nmod tests {\n    use crate::t;\n}\n\
                       use super::sibling;\nuse super::super::c;\nfn f() { crate::d::g(1, h) }";
-        assert_eq!(Vec::from_iter(imported(source, 2)), ["a", "b", "c", "d"]);
+        assert_eq!(Vec::from_iter(imported_names(source, 2)), ["a", "b", "c", "d"]);
     }
 
     #[test]
     fn cycle_check_reports_only_cyclic_imports() {
-        let found = |pairs: &[(&str, &str)]| {
+        let count_violations = |pairs: &[(&str, &str)]| {
             cycles(&pairs.iter().map(|&(from, to)| ((from.into(), to.into()), String::new())).collect()).len()
         };
-        assert_eq!(found(&[("a", "a"), ("a", "b"), ("b", "c"), ("a", "c")]), 0);
-        assert_eq!(found(&[("a", "b"), ("b", "c"), ("c", "a"), ("d", "a")]), 3);
+        assert_eq!(count_violations(&[("a", "a"), ("a", "b"), ("b", "c"), ("a", "c")]), 0);
+        assert_eq!(count_violations(&[("a", "b"), ("b", "c"), ("c", "a"), ("d", "a")]), 3);
     }
 
     #[test]
     fn layer_check_rejects_upward_imports() {
-        let found = |(from, to): (&str, &str)| {
+        let count_violations = |(from, to): (&str, &str)| {
             layer_violations(&[((from.into(), to.into()), String::new())].into(), &["a", "b"]).len()
         };
-        assert_eq!([("b", "a"), ("b", "b"), ("a", "b"), ("b", "Root"), ("new", "a")].map(found), [0, 0, 1, 1, 1]);
+        assert_eq!(
+            [("b", "a"), ("b", "b"), ("a", "b"), ("b", "Root"), ("new", "a")].map(count_violations),
+            [0, 0, 1, 1, 1]
+        );
     }
 }

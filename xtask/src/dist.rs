@@ -20,7 +20,8 @@ pub fn build() -> Result<()> {
     let (binary, package) = paths::join(|| paths::run(&mut paths::cargo(&release)), package::build);
     binary.and(package)?;
 
-    let (tarball, archive) = (format!("quorumscope-{VERSION}.tgz"), format!("quorumscope-site-{VERSION}.tar.gz"));
+    let tarball = format!("quorumscope-{VERSION}.tgz");
+    let archive = format!("quorumscope-site-{VERSION}.tar.gz");
     fs::copy(paths::target().join("release/quorumscope"), out.join("quorumscope"))?;
     paths::run(Command::new("npm").args(["pack", "--loglevel=warn"]).arg(package::output_dir()).current_dir(&out))?;
     paths::run(Command::new("tar").args(["-czf", &archive, "-C"]).arg(paths::dist()).arg(".").current_dir(&out))?;

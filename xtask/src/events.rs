@@ -26,15 +26,15 @@ pub fn run(seeds: u64, rounds: u32) -> Result<()> {
     package::build()?;
     let file = write_scenarios(&binary, seeds)?;
     let mut speeds = [const { Vec::new() }; PLATFORMS.len()];
-    let mut first: Option<Value> = None;
+    let mut first_digests: Option<Value> = None;
     for round in 1..=rounds {
         for (name, speeds) in PLATFORMS.iter().zip(&mut speeds) {
-            let seen = if *name == "native" { native(&binary, &file) } else { in_package(name, &file) }?;
-            let speed = events_per_second(&seen)?;
+            let result = if *name == "native" { native(&binary, &file) } else { in_package(name, &file) }?;
+            let speed = events_per_second(&result)?;
             eprintln!("round {round}: {name}: {speed:.0} events/s");
             speeds.push(speed);
-            let digests = first.get_or_insert_with(|| seen["digests"].clone());
-            if *digests != seen["digests"] {
+            let digests = first_digests.get_or_insert_with(|| result["digests"].clone());
+            if *digests != result["digests"] {
                 bail!("the digests of {name} differ from the native ones");
             }
         }
@@ -44,7 +44,8 @@ pub fn run(seeds: u64, rounds: u32) -> Result<()> {
     println!("{:<16} {:>12} {:>8} {:>24}", "", "events/s", "time", "slowest to fastest");
     let medians = speeds.each_mut().map(|speeds| median(speeds));
     for ((name, speeds), median) in PLATFORMS.iter().zip(&speeds).zip(medians) {
-        let (slowest, fastest) = (speeds.first().unwrap_or(&median), speeds.last().unwrap_or(&median));
+        let slowest = speeds.first().unwrap_or(&median);
+        let fastest = speeds.last().unwrap_or(&median);
         let ratio = medians[0] / median;
         println!("{name:<16} {median:>12.0} {ratio:>7.2}x {:>24}", format!("{slowest:.0} to {fastest:.0}"));
     }
@@ -85,8 +86,8 @@ pub fn check_out(commit: &str) -> Result<(String, PathBuf)> {
         git.arg("-C").arg(dir);
         git
     };
-    let known = paths::output(git(&root).args(["rev-parse", "--verify", "--short", &format!("{commit}^{{commit}}")]))?;
-    let commit = String::from_utf8(known)?.trim().to_owned();
+    let hash = paths::output(git(&root).args(["rev-parse", "--verify", "--short", &format!("{commit}^{{commit}}")]))?;
+    let commit = String::from_utf8(hash)?.trim().to_owned();
     let source = root.join("target/against");
     if !source.exists() {
         paths::run(git(&root).args(["clone", "--quiet", "--shared", "--no-checkout", "."]).arg(&source))?;
@@ -107,8 +108,8 @@ fn native(binary: &Path, scenarios: &Path) -> Result<Value> {
 }
 
 /// Runs the scenarios of a file in the package, under Node or in Chromium.
-fn in_package(place: &str, scenarios: &Path) -> Result<Value> {
-    json_output(Command::new("node").arg(package::sources().join("bench/replay.mjs")).arg(place).arg(scenarios))
+fn in_package(platform: &str, scenarios: &Path) -> Result<Value> {
+    json_output(Command::new("node").arg(package::sources().join("bench/replay.mjs")).arg(platform).arg(scenarios))
 }
 
 /// Has `binary` generate the scenarios for the first `seeds` seeds, and returns the path of the resulting file.
@@ -123,7 +124,7 @@ fn json_output(command: &mut Command) -> Result<Value> {
     Ok(serde_json::from_slice(&paths::output(command)?)?)
 }
 
-fn events_per_second(seen: &Value) -> Result<f64> {
-    let number = |name: &str| seen[name].as_f64().with_context(|| format!("the benchmark output has no {name}"));
+fn events_per_second(result: &Value) -> Result<f64> {
+    let number = |name: &str| result[name].as_f64().with_context(|| format!("the benchmark output has no {name}"));
     Ok(number("events")? / number("seconds")?)
 }

@@ -38,12 +38,12 @@ enum Lane {
 struct Step {
     name: &'static str,
     lane: Lane,
-    shows: &'static str,
+    description: &'static str,
     check: fn() -> Result<()>,
 }
 
-const fn step(name: &'static str, lane: Lane, shows: &'static str, check: fn() -> Result<()>) -> Step {
-    Step { name, lane, shows, check }
+const fn step(name: &'static str, lane: Lane, description: &'static str, check: fn() -> Result<()>) -> Step {
+    Step { name, lane, description, check }
 }
 
 const STEPS: &[Step] = &[
@@ -112,7 +112,7 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
     let run_lane = |lane| -> Result<Vec<StepResult>> {
         let mut results = Vec::new();
         for step in STEPS.iter().filter(|step| step.lane == lane && is_chosen(step)) {
-            println!("\n== {}: {}", step.name, step.shows);
+            println!("\n== {}: {}", step.name, step.description);
             results.push(report::record(step.name, Command::new(&program).args(["step", step.name]), &logs)?);
         }
         Ok(results)
@@ -142,7 +142,8 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
         println!("\nThe long sweeps ran a part of their seeds. `./test long` runs all of them.");
         println!("The native lints did not run. `./test {}` runs them.", SEPARATE_LINTS.join(" "));
     }
-    Ok(if results.iter().all(|result| result.has_passed) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let have_all_passed = results.iter().all(|result| result.has_passed);
+    Ok(if have_all_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Runs one step in this process.
@@ -181,8 +182,8 @@ fn lower_priority() -> Result<()> {
 
 fn find(name: &str) -> Result<&'static Step> {
     STEPS.iter().find(|step| step.name == name).with_context(|| {
-        let known: Vec<_> = STEPS.iter().map(|step| step.name).collect();
-        format!("unknown step `{name}`; use `-p CRATE`, `all`, or any of {}", known.join(", "))
+        let step_names: Vec<_> = STEPS.iter().map(|step| step.name).collect();
+        format!("unknown step `{name}`; use `-p CRATE`, `all`, or any of {}", step_names.join(", "))
     })
 }
 
@@ -307,8 +308,8 @@ fn wasm_in_browser() -> Result<()> {
 }
 
 /// Runs a `wasm-pack test` command of the README, without downloading any tool.
-fn wasm_pack(needed: &str, command_line: &str) -> Result<()> {
-    tools::require(needed)?;
+fn wasm_pack(required_program: &str, command_line: &str) -> Result<()> {
+    tools::require(required_program)?;
     let mut command = Command::new("wasm-pack");
     command.envs(tools::wasm_pack_environment()?).current_dir(paths::root());
     paths::run(command.args(["test", "--mode", "no-install"]).args(command_line.split(' ').skip(2)).arg("--locked"))

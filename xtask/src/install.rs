@@ -24,7 +24,9 @@ impl Install {
             page::build(page::Build::Release)?;
         }
         let mut install = paths::cargo(&["install", "--locked", "--path", "cli", "--features", "embed-page"]);
-        install.args(self.debug.then_some("--debug"));
+        if self.debug {
+            install.arg("--debug");
+        }
         if let Some(root) = self.root {
             // Cargo runs in the repository's root, which need not be the working directory.
             install.arg("--root").arg(std::path::absolute(root)?);

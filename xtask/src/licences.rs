@@ -40,7 +40,8 @@ pub fn check() -> Result<()> {
     command.args([host, "--filter-platform", "wasm32-unknown-unknown"]);
     let metadata: Value = serde_json::from_slice(&paths::output(&mut command)?)?;
     let mut packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?.clone();
-    packages.extend(bundled(&serde_json::from_slice(&std::fs::read(paths::root().join("xtask/package-lock.json"))?)?)?);
+    let npm_lock = std::fs::read(paths::root().join("xtask/package-lock.json"))?;
+    packages.extend(bundled_packages(&serde_json::from_slice(&npm_lock)?)?);
     let rejected: Vec<String> = packages.iter().filter_map(violation).collect();
     if !rejected.is_empty() {
         bail!("{}", rejected.join("\n"));
@@ -50,7 +51,7 @@ pub fn check() -> Result<()> {
 }
 
 /// The name and the licence of each package in an npm lock file that is not only a development tool.
-fn bundled(lock: &Value) -> Result<Vec<Value>> {
+fn bundled_packages(lock: &Value) -> Result<Vec<Value>> {
     let packages = lock["packages"].as_object().context("xtask/package-lock.json lists no packages")?;
     let shipped = packages.iter().filter(|(path, package)| !path.is_empty() && package["dev"] != true);
     Ok(shipped.map(|(path, package)| json!({ "name": path, "license": package["license"] })).collect())
@@ -59,11 +60,14 @@ fn bundled(lock: &Value) -> Result<Vec<Value>> {
 fn violation(package: &Value) -> Option<String> {
     let name = package["name"].as_str().unwrap_or("a package without a name");
     let licence = package["license"].as_str().unwrap_or("no licence");
-    let allowed = Expression::parse_mode(licence, ParseMode::LAX).is_ok_and(|expression| {
+    let is_allowed = Expression::parse_mode(licence, ParseMode::LAX).is_ok_and(|expression| {
         expression.evaluate(|part| ALLOWED.iter().any(|id| part.license.id() == spdx::license_id(id)))
     });
-    let excepted = EXCEPTIONS.iter().any(|(exception, _)| *exception == name);
-    (!allowed && !excepted).then(|| format!("{name}: `{licence}` is not allowed by xtask/src/licences.rs"))
+    let is_exception = EXCEPTIONS.iter().any(|(exception, _)| *exception == name);
+    if is_allowed || is_exception {
+        return None;
+    }
+    Some(format!("{name}: `{licence}` is not allowed by xtask/src/licences.rs"))
 }
 
 #[cfg(test)]
@@ -81,8 +85,9 @@ mod tests {
 
     #[test]
     fn licence_check_covers_bundled_npm_packages() {
-        let (tool, shipped) = (json!({ "dev": true, "license": "MPL-2.0" }), json!({ "license": "GPL-3.0-only" }));
-        let packages = bundled(&json!({ "packages": { "": {}, "tool": tool, "shipped": shipped } })).unwrap();
+        let tool = json!({ "dev": true, "license": "MPL-2.0" });
+        let shipped = json!({ "license": "GPL-3.0-only" });
+        let packages = bundled_packages(&json!({ "packages": { "": {}, "tool": tool, "shipped": shipped } })).unwrap();
         let rejected: Vec<String> = packages.iter().filter_map(violation).collect();
         assert!(matches!(&rejected[..], [only] if only.starts_with("shipped: ")), "{rejected:?}");
     }

@@ -37,8 +37,8 @@ impl Faults {
         let mut test =
             paths::cargo(&["test", "--locked", "-p", "quorumscope-tests", "-p", features::PACKAGE, "--test", "all"]);
         test.args(["--", "--ignored", "--nocapture", "faults::clusters_survive_fault_matrix"]);
-        let chosen = [("FAULTS_ROWS", self.rows), ("FAULTS_COLUMNS", self.columns), ("FAULTS_SIZES", self.sizes)];
-        test.envs(chosen.map(|(variable, words)| (variable, words.unwrap_or_default())));
+        let selection = [("FAULTS_ROWS", self.rows), ("FAULTS_COLUMNS", self.columns), ("FAULTS_SIZES", self.sizes)];
+        test.envs(selection.map(|(variable, words)| (variable, words.unwrap_or_default())));
         paths::run(test.env("QUORUMSCOPE_BIN", binary).env("BLESS", "1"))
     }
 }
@@ -46,7 +46,9 @@ impl Faults {
 /// Runs a benchmark program of `tests/bench/`.
 pub fn bench(program: &str, arguments: &[OsString]) -> Result<()> {
     let mut command = paths::cargo(&["run", "--locked", "--release", "-p", "quorumscope-bench", "--bin", program]);
-    command.args((program == "bench-node").then_some("--features=client"));
+    if program == "bench-node" {
+        command.arg("--features=client");
+    }
     command.args(["--no-default-features", "--"]).env("CARGO_TARGET_DIR", paths::target());
     run(command, arguments, release_binary)
 }
@@ -65,8 +67,8 @@ pub fn script(path: &str, arguments: &[OsString], build: fn() -> Result<PathBuf>
 
 fn run(mut program: Command, arguments: &[OsString], build: fn() -> Result<PathBuf>) -> Result<()> {
     program.args(arguments);
-    let given = |option| arguments.iter().any(|argument| argument.to_string_lossy().starts_with(option));
-    if !given("--binary") && !given("--help") {
+    let has_option = |option| arguments.iter().any(|argument| argument.to_string_lossy().starts_with(option));
+    if !has_option("--binary") && !has_option("--help") {
         program.arg("--binary").arg(build()?);
     }
     paths::run(&mut program)

@@ -22,7 +22,8 @@ pub fn sources() -> PathBuf {
 
 /// Compiles the package's wasm module and returns its path.
 pub fn compile() -> Result<PathBuf> {
-    let (profile, wasm) = ("wasm-release", "wasm32-unknown-unknown");
+    let profile = "wasm-release";
+    let wasm = "wasm32-unknown-unknown";
     let arguments = ["build", "--locked", "-p", "quorumscope-wasm", "--lib", "--target", wasm, "--profile", profile];
     paths::run(&mut paths::cargo(&arguments))?;
     Ok(paths::target().join(wasm).join(profile).join("quorumscope_wasm.wasm"))

@@ -174,7 +174,7 @@ fn bundle_editor(out: &Path) -> Result<()> {
 }
 
 fn is_page(file: &Path) -> bool {
-    file.extension().is_some_and(|end| end == "html")
+    file.extension().is_some_and(|extension| extension == "html")
 }
 
 fn copy_static(to: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {
@@ -199,8 +199,10 @@ pub fn bind(module: &Path, name: &str, build: Build, dir: &Path) -> Result<()> {
 
 /// Binds the modules of `tab.html` into `out/tab`.
 pub fn bind_tabs(modules: &Path, build: Build, out: &Path) -> Result<()> {
-    TABS.into_iter()
-        .try_for_each(|name| bind(&modules.join(name).with_extension("wasm"), name, build, &out.join("tab")))
+    for name in TABS {
+        bind(&modules.join(name).with_extension("wasm"), name, build, &out.join("tab"))?;
+    }
+    Ok(())
 }
 
 fn replace(out: &Path, staging: &Path) -> Result<()> {

@@ -103,7 +103,8 @@ pub fn lock(name: &str) -> Result<fs::File> {
 /// Runs two closures in parallel and returns both results.
 pub fn join<T: Send>(first: impl FnOnce() -> T + Send, second: impl FnOnce() -> T) -> (T, T) {
     std::thread::scope(|scope| {
-        let (first, second) = (scope.spawn(first), second());
+        let first = scope.spawn(first);
+        let second = second();
         (first.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), second)
     })
 }
@@ -131,8 +132,17 @@ pub fn output(command: &mut Command) -> Result<Vec<u8>> {
 
 fn command_line(command: &Command) -> String {
     let program = Path::new(command.get_program()).file_stem().unwrap_or_default();
-    let set = command.get_envs().filter(|(name, _)| *name != "PATH");
-    let set = set.filter_map(|(name, value)| Some(format!("{}={:?} ", name.to_string_lossy(), value?)));
-    let arguments = command.get_args().map(|argument| format!(" {}", argument.to_string_lossy()));
-    format!("{}{}{}", set.collect::<String>(), program.to_string_lossy(), arguments.collect::<String>())
+    let mut line = String::new();
+    for (name, value) in command.get_envs() {
+        if name != "PATH"
+            && let Some(value) = value
+        {
+            line += &format!("{}={value:?} ", name.to_string_lossy());
+        }
+    }
+    line += &program.to_string_lossy();
+    for argument in command.get_args() {
+        line += &format!(" {}", argument.to_string_lossy());
+    }
+    line
 }

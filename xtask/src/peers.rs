@@ -46,24 +46,26 @@ pub fn wasm(rounds: u32) -> Result<()> {
     let program = build_program()?;
     let script = build_module()?;
     println!("{:<14} {:>5} {:>12} {:>12} {:>8}", "", "batch", "native, M/s", "wasm, M/s", "time");
-    let mut worst = 0.0_f64;
+    let mut worst_ratio = 0.0_f64;
     for name in IN_WASM {
         for batch in BATCHES {
-            let (mut native, mut wasm) = (Vec::new(), Vec::new());
+            let mut native = Vec::new();
+            let mut wasm = Vec::new();
             for _ in 0..rounds {
                 native.push(speed(native_sample(&program, name, batch))?);
                 wasm.push(speed(wasm_sample(&script, name, batch))?);
             }
-            let (native, wasm) = (median(&mut native), median(&mut wasm));
+            let native = median(&mut native);
+            let wasm = median(&mut wasm);
             let ratio = native / wasm;
             println!("{name:<14} {batch:>5} {:>12.3} {:>12.3} {ratio:>7.2}x", native / 1e6, wasm / 1e6);
             if name == IN_WASM[0] {
-                worst = worst.max(ratio);
+                worst_ratio = worst_ratio.max(ratio);
             }
         }
     }
-    if worst > RATIO_MAX {
-        bail!("wasm takes {worst:.2} times as long as native; the limit is {RATIO_MAX}");
+    if worst_ratio > RATIO_MAX {
+        bail!("wasm takes {worst_ratio:.2} times as long as native; the limit is {RATIO_MAX}");
     }
     Ok(())
 }
@@ -82,8 +84,8 @@ fn wasm_sample(script: &Path, name: &str, batch: &str) -> Command {
 }
 
 fn speed(mut command: Command) -> Result<f64> {
-    let seen: Value = serde_json::from_slice(&paths::output(&mut command)?)?;
-    seen["commits_per_second"].as_f64().context("the benchmark output has no commits_per_second")
+    let result: Value = serde_json::from_slice(&paths::output(&mut command)?)?;
+    result["commits_per_second"].as_f64().context("the benchmark output has no commits_per_second")
 }
 
 fn build_program() -> Result<PathBuf> {

@@ -49,8 +49,9 @@ fn shows_an_analysis(name: &str) -> bool {
 }
 
 fn runs_a_figure(name: &str) -> bool {
-    name.strip_prefix("quorum-scope.")
-        .is_some_and(|end| !["pbft.wasm", "rest.wasm", "standalone.js"].contains(&end) && !end.starts_with("app/"))
+    name.strip_prefix("quorum-scope.").is_some_and(|suffix| {
+        !["pbft.wasm", "rest.wasm", "standalone.js"].contains(&suffix) && !suffix.starts_with("app/")
+    })
 }
 
 fn script(name: &str) -> Command {
@@ -85,10 +86,10 @@ pub fn test() -> Result<()> {
     let mut files = Vec::new();
     for file in paths::files_in(&paths::dist())? {
         let path = paths::dist().join(&file);
-        if path.extension().is_none_or(|end| end != "br" && end != "gz") {
+        if path.extension().is_none_or(|suffix| suffix != "br" && suffix != "gz") {
             let name = file.to_string_lossy().into_owned();
-            let sent = fs::metadata(path.with_added_extension("br")).or_else(|_| fs::metadata(&path))?;
-            files.push((name, sent.len()));
+            let metadata = fs::metadata(path.with_added_extension("br")).or_else(|_| fs::metadata(&path))?;
+            files.push((name, metadata.len()));
         }
     }
     files.sort();
@@ -96,17 +97,19 @@ pub fn test() -> Result<()> {
 }
 
 fn check(files: &[(String, u64)]) -> Result<()> {
-    let mut over = Vec::new();
-    for (what, budget, has) in BUDGETS {
-        let files = files.iter().filter(|(name, _)| has(name));
-        let all: u64 = files.clone().map(|(_, bytes)| bytes).sum();
-        eprintln!("{what:<36} {all:>8} of {budget} bytes in brotli");
-        files.for_each(|(name, bytes)| eprintln!("  {name:<34} {bytes:>8}"));
-        if all > budget {
-            over.push(format!("{what}: {} bytes over the budget", all - budget));
+    let mut overruns = Vec::new();
+    for (download, budget, contains) in BUDGETS {
+        let files = files.iter().filter(|(name, _)| contains(name));
+        let total: u64 = files.clone().map(|(_, bytes)| bytes).sum();
+        eprintln!("{download:<36} {total:>8} of {budget} bytes in brotli");
+        for (name, bytes) in files {
+            eprintln!("  {name:<34} {bytes:>8}");
+        }
+        if total > budget {
+            overruns.push(format!("{download}: {} bytes over the budget", total - budget));
         }
     }
-    ensure!(over.is_empty(), "{}; see docs/explanation/decisions/download-size.md", over.join("; "));
+    ensure!(overruns.is_empty(), "{}; see docs/explanation/decisions/download-size.md", overruns.join("; "));
     Ok(())
 }
 

@@ -57,12 +57,13 @@ pub fn npm() -> Result<()> {
 pub fn npm_in(dir: &str) -> Result<()> {
     let _lock = paths::lock("npm")?;
     let dir = paths::root().join(dir);
-    let (wanted, stamp) = (fs::read(dir.join("package-lock.json"))?, dir.join("node_modules/.installed"));
-    if fs::read(&stamp).is_ok_and(|installed| installed == wanted) {
+    let lock_file = fs::read(dir.join("package-lock.json"))?;
+    let stamp = dir.join("node_modules/.installed");
+    if fs::read(&stamp).is_ok_and(|installed| installed == lock_file) {
         return Ok(());
     }
     paths::run(Command::new("npm").args(["ci", "--no-audit", "--no-fund", "--prefix"]).arg(&dir))?;
-    Ok(fs::write(stamp, wanted)?)
+    Ok(fs::write(stamp, lock_file)?)
 }
 
 /// Installs Playwright, and returns the command that runs one project of `playwright.config.mjs`.

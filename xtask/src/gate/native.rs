@@ -257,8 +257,8 @@ impl Suite {
     }
 
     fn list(&self, options: &[&str]) -> Result<Vec<String>> {
-        let listed = String::from_utf8(paths::output(self.command().arg("--list").args(options))?)?;
-        Ok(listed.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect())
+        let listing = String::from_utf8(paths::output(self.command().arg("--list").args(options))?)?;
+        Ok(listing.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect())
     }
 
     /// Runs the tests, then prints their output in one piece, without the lines of passed tests.
@@ -336,7 +336,7 @@ fn run_all(mut suites: Vec<Suite>, jobs: usize) -> Result<()> {
     })?;
 
     let mut times: Vec<_> = results.iter().flat_map(|result| &result.times).collect();
-    times.sort_by(|a, b| b.0.total_cmp(&a.0));
+    times.sort_by(|(a, _), (b, _)| b.total_cmp(a));
     for (seconds, test) in times.iter().take(SLOWEST).filter(|(seconds, _)| *seconds >= 1.0) {
         println!("slowest: {seconds:>6.1} s  {test}");
     }
@@ -379,8 +379,8 @@ fn parse_members(metadata: &Value) -> Option<Vec<Member>> {
 /// Finds a crate by its directory or its package name.
 fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member> {
     let dir = name.trim_start_matches("./").trim_end_matches('/');
-    let found = members.iter().find(|member| member.dir == dir || member.package == name);
-    found.with_context(|| {
+    let member = members.iter().find(|member| member.dir == dir || member.package == name);
+    member.with_context(|| {
         let mut dirs: Vec<_> = members.iter().map(|member| member.dir.as_str()).collect();
         dirs.sort_unstable();
         format!("unknown crate `{name}`; use a package name or one of {}", dirs.join(", "))

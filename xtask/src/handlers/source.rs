@@ -46,7 +46,7 @@ pub fn functions(file: &str, text: &str) -> Result<Vec<Function>> {
     let mut finder = Finder::default();
     finder.visit_file(&syntax);
     let lines: Vec<_> = text.lines().collect();
-    finder.found.iter().map(|function| function.extract(file, &lines).map_err(locate)).collect()
+    finder.functions.iter().map(|function| function.extract(file, &lines).map_err(locate)).collect()
 }
 
 /// The syntax of a function, and of the `explain!` calls in its body.
@@ -110,7 +110,7 @@ fn paragraph(call: &Lines, body: &Lines, text: &[&str]) -> Lines {
 /// Assigns each call of `explain!` to the innermost function around it.
 #[derive(Default)]
 struct Finder<'a> {
-    found: Vec<FunctionSyntax<'a>>,
+    functions: Vec<FunctionSyntax<'a>>,
     /// The calls in the functions that are being visited.
     calls: Vec<&'a Macro>,
 }
@@ -121,7 +121,7 @@ impl<'a> Finder<'a> {
         visit::visit_block(self, body);
         let calls = self.calls.split_off(outer_count);
         if !calls.is_empty() {
-            self.found.push(FunctionSyntax { attributes, signature, braces: &body.brace_token, calls });
+            self.functions.push(FunctionSyntax { attributes, signature, braces: &body.brace_token, calls });
         }
     }
 }

@@ -148,7 +148,8 @@ impl Run {
         };
         let has_server = if self.options.first_build() == Build::Release {
             // An optimised build uses one core, and cargo locks each profile separately.
-            tokio::try_join!(laboratory, async { Ok(self.perform(Stage::Server).await) })?.1
+            let ((), has_server) = tokio::try_join!(laboratory, async { Ok(self.perform(Stage::Server).await) })?;
+            has_server
         } else {
             laboratory.await?;
             self.perform(Stage::Server).await
@@ -227,8 +228,12 @@ impl Run {
                 let output = if is_complete && build == Build::Release { paths::dist() } else { staging };
                 let mut command = xtask("page");
                 command.arg("--out").arg(&output);
-                command.args((build == Build::Dev).then_some("--dev"));
-                command.args((!is_complete).then_some("--laboratory"));
+                if build == Build::Dev {
+                    command.arg("--dev");
+                }
+                if !is_complete {
+                    command.arg("--laboratory");
+                }
                 self.execute(stage, command).await?;
                 self.web_root.add_build(&id, &output, is_complete)?;
                 self.web_root.publish(&id)

@@ -43,7 +43,7 @@ impl Stage {
 
 enum State {
     Waiting,
-    Running { since: Instant, bar: ProgressBar, progress: Progress },
+    Running { started_at: Instant, bar: ProgressBar, progress: Progress },
     Done,
     Failed(String),
     Skipped(&'static str),
@@ -81,7 +81,7 @@ impl Status {
         if self.bars.is_hidden() {
             self.print(&format!("{label} building"));
         }
-        state.replace(State::Running { since: Instant::now(), bar, progress: Progress::default() });
+        state.replace(State::Running { started_at: Instant::now(), bar, progress: Progress::default() });
         self.publish_or_warn();
         true
     }
@@ -102,12 +102,15 @@ impl Status {
 
     pub fn finish(&self, stage: Stage, outcome: &Result<()>) {
         let Some((label, state)) = self.find(stage) else { return };
-        let end = outcome.as_ref().map_or_else(|error| State::Failed(format!("{error:#}")), |()| State::Done);
-        let State::Running { since, bar, .. } = state.replace(end) else { return };
+        let final_state = match outcome {
+            Ok(()) => State::Done,
+            Err(error) => State::Failed(format!("{error:#}")),
+        };
+        let State::Running { started_at, bar, .. } = state.replace(final_state) else { return };
         bar.finish_and_clear();
         self.publish_or_warn();
         self.print(&match outcome {
-            Ok(()) => format!("{label} done in {} s", since.elapsed().as_secs()),
+            Ok(()) => format!("{label} done in {} s", started_at.elapsed().as_secs()),
             Err(error) => format!(
                 "{label} FAILED\n\n{error:#}\n\nThe full output is in {}. Fix the error and restart ./run.",
                 self.log_name()

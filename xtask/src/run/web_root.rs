@@ -72,20 +72,20 @@ pub struct WebRoot {
 impl WebRoot {
     /// Opens the web root in `dir`, and removes all but the earlier builds from it. `web` is the page's source.
     pub fn reset(dir: &Path, web: &Path) -> Result<Self> {
-        let this = Self { dir: dir.into(), root: dir.join("www"), current: Rc::default(), has_docs: Rc::default() };
-        fs::create_dir_all(this.root.join(BUILDS))?;
-        for entry in fs::read_dir(&this.root)? {
+        let web_root = Self { dir: dir.into(), root: dir.join("www"), current: Rc::default(), has_docs: Rc::default() };
+        fs::create_dir_all(web_root.root.join(BUILDS))?;
+        for entry in fs::read_dir(&web_root.root)? {
             let entry = entry?;
             if entry.file_name() != BUILDS {
                 remove(&entry.path())?;
             }
         }
-        copy_files(&web.join("static"), &this.root, |file| file.starts_with("shell"))?;
+        copy_files(&web.join("static"), &web_root.root, |file| file.starts_with("shell"))?;
         for name in ["status.js", "status.css"] {
-            this.write(&Path::new("run").join(name), fs::read(web.join("run").join(name))?)?;
+            web_root.write(&Path::new("run").join(name), fs::read(web.join("run").join(name))?)?;
         }
-        fs::copy(web.join("run").join(UNFINISHED), this.root.join(UNFINISHED))?;
-        Ok(this)
+        fs::copy(web.join("run").join(UNFINISHED), web_root.root.join(UNFINISHED))?;
+        Ok(web_root)
     }
 
     pub fn path(&self) -> &Path {
@@ -165,7 +165,10 @@ impl WebRoot {
     }
 
     fn publish_docs(&self) -> Result<()> {
-        let Some(id) = self.current().filter(|_| self.has_docs.get()) else { return Ok(()) };
+        let Some(id) = self.current() else { return Ok(()) };
+        if !self.has_docs.get() {
+            return Ok(());
+        }
         let docs = self.dir.join("docs");
         let is_page = |file: &PathBuf| file.extension().is_some_and(|extension| extension == "html");
         let (pages, assets): (Vec<_>, Vec<_>) = files_in(&docs)?.into_iter().partition(is_page);
@@ -194,12 +197,16 @@ impl WebRoot {
     /// below the root. Our pages put these attributes in double quotes.
     fn pin(&self, head: &str, depth: usize, id: &BuildId) -> String {
         let build = path_of(id);
-        let up = "../".repeat(depth);
+        let path_to_root = "../".repeat(depth);
         let mut parts: Vec<String> = head.split('"').map(String::from).collect();
         for index in 1..parts.len() {
             let is_url = parts[index - 1].ends_with(" src=") || parts[index - 1].ends_with(" href=");
-            let name = parts[index].trim_start_matches("./").strip_prefix(&up).filter(|_| is_url);
-            if let Some(file) = name.map(|name| build.join(name)).filter(|file| self.root.join(file).is_file()) {
+            if !is_url {
+                continue;
+            }
+            let Some(name) = parts[index].trim_start_matches("./").strip_prefix(&path_to_root) else { continue };
+            let file = build.join(name);
+            if self.root.join(&file).is_file() {
                 parts[index] = format!("/{}", file.display());
             }
         }
@@ -225,7 +232,8 @@ fn path_of(id: &BuildId) -> PathBuf {
 
 /// Removes a file or a directory if it exists.
 fn remove(path: &Path) -> io::Result<()> {
-    match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
+    let outcome = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
+    match outcome {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         outcome => outcome,
     }
