@@ -234,11 +234,13 @@ impl Race {
     pub fn finish(&mut self) -> Result<(), String> {
         let tallies = self.cluster.finish();
         let expected = Tally::of(self.commands.number);
-        let fails = tallies.iter().position(|tally| *tally != expected);
-        fails.map_or(Ok(()), |position| {
-            let (name, found, node) = (self.name, tallies[position], position + 1);
-            Err(format!("{name}: node {node} has applied {found:?} and should have {expected:?}"))
-        })
+        for (index, actual) in tallies.iter().enumerate() {
+            if *actual != expected {
+                let node = index + 1;
+                return Err(format!("{}: node {node} has applied {actual:?} and should have {expected:?}", self.name));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -262,7 +264,9 @@ mod tests {
     fn tally_detects_loss_duplication_and_reordering() {
         let tally = |numbers: &[u64]| {
             let mut tally = Tally::default();
-            numbers.iter().for_each(|number| tally.apply(&number.to_le_bytes()));
+            for number in numbers {
+                tally.apply(&number.to_le_bytes());
+            }
             tally
         };
         assert_eq!(tally(&[1, 2, 3]), Tally::of(3));

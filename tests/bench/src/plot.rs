@@ -4,12 +4,22 @@ use std::fmt::Write as _;
 
 const WIDTH: f64 = 760.0;
 const HEIGHT: f64 = 340.0;
-/// The frame of a panel: left, top, width, height.
-const FRAMES: [(f64, f64, f64, f64); 2] = [(56.0, 40.0, 300.0, 240.0), (440.0, 40.0, 300.0, 240.0)];
+const FRAMES: [Frame; 2] = [
+    Frame { left: 56.0, top: 40.0, width: 300.0, height: 240.0 },
+    Frame { left: 440.0, top: 40.0, width: 300.0, height: 240.0 },
+];
 const COLOURS: [&str; 4] = ["#b4451f", "#1f6fb4", "#2a7d46", "#6b6b6b"];
 
 /// The margin on each side of the horizontal axis, as a fraction of its range.
 const MARGIN: f64 = 0.07;
+
+/// The rectangle of a panel, in pixels.
+struct Frame {
+    left: f64,
+    top: f64,
+    width: f64,
+    height: f64,
+}
 
 /// One chart. The values of its first series label the horizontal axis.
 pub struct Panel {
@@ -56,39 +66,50 @@ pub fn draw(description: &str, panels: &[Panel; 2]) -> String {
     svg
 }
 
-fn draw_panel(svg: &mut String, panel: &Panel, (left, top, width, height): (f64, f64, f64, f64)) {
+fn draw_panel(svg: &mut String, panel: &Panel, frame: Frame) {
+    let Frame { left, top, width, height } = frame;
     let x_ticks: Vec<f64> =
         panel.series.iter().take(1).flat_map(|series| &series.points).map(|point| point.0).collect();
     let ([first, .., last], [low, .., high]) = (&x_ticks[..], &panel.y_ticks[..]) else { return };
     let x = |value: f64| left + width * (MARGIN + (1.0 - 2.0 * MARGIN) * log_scale(value, *first, *last));
     let y = |value: f64| top + height * (1.0 - log_scale(value, *low, *high));
     let _ = writeln!(svg, "<text x=\"{left}\" y=\"{}\">{}</text>", top - 12.0, panel.title);
-    let (right, bottom) = (left + width, top + height);
+    let right = left + width;
+    let bottom = top + height;
     for &value in &panel.y_ticks {
-        let at = y(value);
-        let _ = writeln!(svg, "<line class=\"grid\" x1=\"{left}\" x2=\"{right}\" y1=\"{at:.1}\" y2=\"{at:.1}\"/>");
+        let position = y(value);
+        let _ = writeln!(
+            svg,
+            "<line class=\"grid\" x1=\"{left}\" x2=\"{right}\" y1=\"{position:.1}\" y2=\"{position:.1}\"/>"
+        );
         let name = if value < 1e5 { value.to_string() } else { format!("10^{:.0}", value.log10()) };
-        let _ = writeln!(svg, "<text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{name}</text>", left - 6.0, at + 4.0);
+        let _ =
+            writeln!(svg, "<text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{name}</text>", left - 6.0, position + 4.0);
     }
     let _ = writeln!(svg, "<rect class=\"frame\" x=\"{left}\" y=\"{top}\" width=\"{width}\" height=\"{height}\"/>");
     for (Series { name, label_offset, points }, colour) in panel.series.iter().zip(COLOURS.into_iter().cycle()) {
-        let line: Vec<String> = points.iter().map(|(at, _, line)| format!("{:.1},{:.1}", x(*at), y(*line))).collect();
+        let line: Vec<String> =
+            points.iter().map(|(position, _, line)| format!("{:.1},{:.1}", x(*position), y(*line))).collect();
         let _ = writeln!(svg, "<polyline fill=\"none\" stroke=\"{colour}\" points=\"{}\"/>", line.join(" "));
-        for (at, dot, _) in points {
-            let _ = writeln!(svg, "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3.5\" fill=\"{colour}\"/>", x(*at), y(*dot));
+        for (position, dot, _) in points {
+            let _ =
+                writeln!(svg, "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3.5\" fill=\"{colour}\"/>", x(*position), y(*dot));
         }
-        if let Some((at, dot, _)) = points.last() {
-            let (at, of) = (x(*at) - 12.0, y(*dot) + label_offset);
+        if let Some((position, dot, _)) = points.last() {
+            let position = x(*position) - 12.0;
+            let label_y = y(*dot) + label_offset;
             let _ = writeln!(
                 svg,
-                "<text x=\"{at:.1}\" y=\"{of:.1}\" text-anchor=\"end\" style=\"fill:{colour}\">{name}</text>"
+                "<text x=\"{position:.1}\" y=\"{label_y:.1}\" text-anchor=\"end\" style=\"fill:{colour}\">{name}</text>"
             );
         }
     }
     for value in &x_ticks {
-        let at = x(*value);
-        let _ = writeln!(svg, "<text x=\"{at:.1}\" y=\"{}\" text-anchor=\"middle\">{value}</text>", bottom + 18.0);
+        let position = x(*value);
+        let _ =
+            writeln!(svg, "<text x=\"{position:.1}\" y=\"{}\" text-anchor=\"middle\">{value}</text>", bottom + 18.0);
     }
-    let (middle, label) = (left + width / 2.0, panel.x_label);
+    let middle = left + width / 2.0;
+    let label = panel.x_label;
     let _ = writeln!(svg, "<text x=\"{middle}\" y=\"{}\" text-anchor=\"middle\">{label}</text>", bottom + 38.0);
 }

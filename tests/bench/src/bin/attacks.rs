@@ -18,7 +18,7 @@ use quorumscope_lab::sim::Coverage;
 const RUNS: u64 = 100;
 
 /// The start of a run's final phase, in which clients should be served again.
-const LAST: Time = Time(15_000_000);
+const FINAL_PHASE: Time = Time(15_000_000);
 
 /// The time at which each event first occurred in a run, and the run's final state.
 #[derive(Default)]
@@ -36,90 +36,94 @@ struct Outcome {
     is_safe: bool,
 }
 
-fn needs_a_change(trick: Attack) -> bool {
-    matches!(trick, Attack::HidePrepared | Attack::FalseNewView | Attack::FalseOpening | Attack::FalseEnd)
+fn needs_leader_change(attack_kind: Attack) -> bool {
+    matches!(attack_kind, Attack::HidePrepared | Attack::FalseNewView | Attack::FalseOpening | Attack::FalseEnd)
 }
 
-fn scenario(protocol: ProtocolName, trick: Attack, seed: u64) -> Scenario {
+fn scenario(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Scenario {
     let is_hybrid = protocol == ProtocolName::Hybrid;
-    let down = |from: u32| {
+    let outage = |from: u32| {
         format!("[[step]]\nat = \"{from}s\"\ncrash = \"n1\"\n[[step]]\nat = \"{}s\"\nrestart = \"n1\"\n", from + 3)
     };
-    let (liar, beside, change) = match (needs_a_change(trick), is_hybrid) {
+    let (attacker, extra_attack, outage_steps) = match (needs_leader_change(attack_kind), is_hybrid) {
         (false, _) => ("n1", "", String::new()),
-        (true, true) if trick == Attack::FalseNewView => ("n2", ", \"forge\"", down(5)),
+        (true, true) if attack_kind == Attack::FalseNewView => ("n2", ", \"forge\"", outage(5)),
         (true, true) => ("n1", ", \"forge\"", String::new()),
-        (true, false) => ("n2", "", down(3)),
+        (true, false) => ("n2", "", outage(3)),
     };
     let threat = if is_hybrid { "[protocol-config]\nthreat_window = \"5s\"\ndwell = \"3s\"\n" } else { "" };
     let text = format!(
         "protocol = \"{}\"\nnodes = 4\nseed = {seed}\nuntil = \"20s\"\nsigner = \"cheap\"\n\
          [network]\nlatency = [\"1ms\", \"15ms\"]\n{threat}\
          [[client]]\nid = \"c1\"\noperations = 1000\nkeys = 2\nthink = \"50ms\"\n[[client]]\nid = \"c2\"\noperations = 1000\nkeys = 2\nthink = \"50ms\"\n\
-         [[step]]\nat = \"2s\"\nbyzantine = {{ node = \"{liar}\", as = [\"{}\"{beside}] }}\n{change}",
+         [[step]]\nat = \"2s\"\nbyzantine = {{ node = \"{attacker}\", as = [\"{}\"{extra_attack}] }}\n{outage_steps}",
         protocol.name(),
-        trick.name(),
+        attack_kind.name(),
     );
     Scenario::from_toml(&text).expect("valid scenario")
 }
 
-fn attack(protocol: ProtocolName, trick: Attack, seed: u64) -> Outcome {
-    let mut run = Run::new(&scenario(protocol, trick, seed)).expect("valid settings");
+fn attack(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Outcome {
+    let mut run = Run::new(&scenario(protocol, attack_kind, seed)).expect("valid settings");
     run.set_recording(false);
-    let name = format!("lies: {}", trick.name());
-    let place = Coverage::NAMES.iter().position(|known| *known == name).expect("each attack has a counter");
+    let name = format!("lies: {}", attack_kind.name());
+    let counter_index = Coverage::NAMES.iter().position(|known| *known == name).expect("each attack has a counter");
     let mut outcome = Outcome::default();
-    let (mut served, mut is_last) = (0, false);
+    let mut served_before = 0;
+    let mut is_final_phase = false;
     while run.step() {
-        let (now, coverage) = (run.simulation().now(), run.simulation().coverage());
-        let lies = coverage.iter().nth(place).map_or(0, |(_, count)| count);
-        let first = |place: &mut Option<Time>, count: u64| {
-            if place.is_none() && count > 0 {
-                *place = Some(now);
+        let now = run.simulation().now();
+        let coverage = run.simulation().coverage();
+        let malicious_messages = coverage.iter().nth(counter_index).map_or(0, |(_, count)| count);
+        let note_first = |time: &mut Option<Time>, count: u64| {
+            if time.is_none() && count > 0 {
+                *time = Some(now);
             }
         };
-        first(&mut outcome.attack, lies);
-        first(&mut outcome.sign, coverage.forged);
-        first(&mut outcome.low, coverage.threat_low);
-        first(&mut outcome.medium, coverage.threat_medium);
+        note_first(&mut outcome.attack, malicious_messages);
+        note_first(&mut outcome.sign, coverage.forged);
+        note_first(&mut outcome.low, coverage.threat_low);
+        note_first(&mut outcome.medium, coverage.threat_medium);
         // Count the critical level as high too. The evidence column shows when a Byzantine node became known.
-        first(&mut outcome.high, coverage.threat_high + coverage.threat_critical);
-        first(&mut outcome.evidence, coverage.evidence_found);
-        first(&mut outcome.convicted, coverage.convictions);
-        first(&mut outcome.switched, coverage.switches);
-        first(&mut outcome.returned, coverage.returns);
-        if now >= LAST && !std::mem::replace(&mut is_last, true) {
-            served = coverage.operations_ok;
+        note_first(&mut outcome.high, coverage.threat_high + coverage.threat_critical);
+        note_first(&mut outcome.evidence, coverage.evidence_found);
+        note_first(&mut outcome.convicted, coverage.convictions);
+        note_first(&mut outcome.switched, coverage.switches);
+        note_first(&mut outcome.returned, coverage.returns);
+        if now >= FINAL_PHASE && !is_final_phase {
+            is_final_phase = true;
+            served_before = coverage.operations_ok;
         }
     }
-    outcome.is_served = is_last && run.simulation().coverage().operations_ok > served;
+    outcome.is_served = is_final_phase && run.simulation().coverage().operations_ok > served_before;
     outcome.is_safe = run.simulation().violations().is_empty();
     outcome
 }
 
 /// Formats the median delay from the attack's start to an event, and the share of attacked runs in which it occurred.
-fn since_attack(runs: &[Outcome], what: fn(&Outcome) -> Option<Time>) -> String {
-    let lied = runs.iter().filter(|run| run.attack.is_some()).count();
-    let gap = |run: &Outcome| Some(what(run)?.0.saturating_sub(run.attack?.0));
-    let mut gaps: Vec<u64> = runs.iter().filter_map(gap).collect();
-    gaps.sort_unstable();
-    match gaps.get(gaps.len() / 2) {
-        Some(median) => format!("{:.0} ({} %)", *median as f64 / 1e3, share(gaps.len(), lied)),
+fn since_attack(runs: &[Outcome], read: fn(&Outcome) -> Option<Time>) -> String {
+    let attacked_runs = runs.iter().filter(|run| run.attack.is_some()).count();
+    let delay = |run: &Outcome| Some(read(run)?.0.saturating_sub(run.attack?.0));
+    let mut delays: Vec<u64> = runs.iter().filter_map(delay).collect();
+    delays.sort_unstable();
+    match delays.get(delays.len() / 2) {
+        Some(median) => format!("{:.0} ({} %)", *median as f64 / 1e3, share(delays.len(), attacked_runs)),
         None => "–".to_owned(),
     }
 }
 
-fn share(some: usize, all: usize) -> usize {
-    if all == 0 { 0 } else { (some * 100).div_euclid(all) }
+fn share(part: usize, all: usize) -> usize {
+    if all == 0 { 0 } else { (part * 100).div_euclid(all) }
 }
 
-fn percent(runs: &[Outcome], what: impl Fn(&Outcome) -> bool) -> String {
-    format!("{} %", share(runs.iter().filter(|run| what(run)).count(), runs.len()))
+fn percent(runs: &[Outcome], read: impl Fn(&Outcome) -> bool) -> String {
+    format!("{} %", share(runs.iter().filter(|run| read(run)).count(), runs.len()))
 }
 
-fn named(protocol: ProtocolName, trick: Attack) -> String {
-    let beside = if needs_a_change(trick) && protocol == ProtocolName::Hybrid { ", with forge" } else { "" };
-    format!("{}{beside}", trick.name())
+fn row_label(protocol: ProtocolName, attack_kind: Attack) -> String {
+    let extra_attack =
+        if needs_leader_change(attack_kind) && protocol == ProtocolName::Hybrid { ", with forge" } else { "" };
+    format!("{}{extra_attack}", attack_kind.name())
 }
 
 fn table(protocol: ProtocolName, runs: u64) {
@@ -128,10 +132,10 @@ fn table(protocol: ProtocolName, runs: u64) {
     println!("\n{}, {runs} runs of each attack\n", protocol.name());
     println!("| attack | lied | sign | evidence | convicted |{levels} served at the end | safe |");
     println!("| --- | ---: | ---: | ---: | ---: |{} ---: | ---: |", " ---: |".repeat(if is_hybrid { 5 } else { 0 }));
-    for trick in Attack::of(protocol) {
-        let all: Vec<Outcome> = (0..runs).map(|seed| attack(protocol, trick, seed)).collect();
+    for attack_kind in Attack::of(protocol) {
+        let all: Vec<Outcome> = (0..runs).map(|seed| attack(protocol, attack_kind, seed)).collect();
         let mut cells = vec![
-            named(protocol, trick),
+            row_label(protocol, attack_kind),
             percent(&all, |run| run.attack.is_some()),
             since_attack(&all, |run| run.sign),
             since_attack(&all, |run| run.evidence),

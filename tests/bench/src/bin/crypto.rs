@@ -25,9 +25,9 @@ fn statement(number: u64) -> Statement {
     Statement::new(&domain, 1).number(number).number(7).hash(&Hash256::of(&number.to_le_bytes()))
 }
 
-/// Returns the median time per operation, where one `call` performs `each` operations.
-fn nanoseconds(each: usize, mut call: impl FnMut()) -> f64 {
-    let calls = (OPERATIONS / each).max(1);
+/// Returns the median time per operation, where one `call` performs `operations_per_call` operations.
+fn nanoseconds(operations_per_call: usize, mut call: impl FnMut()) -> f64 {
+    let calls = (OPERATIONS / operations_per_call).max(1);
     let mut times = Vec::with_capacity(SAMPLES);
     for _ in 0..SAMPLES {
         let start = computed();
@@ -36,11 +36,11 @@ fn nanoseconds(each: usize, mut call: impl FnMut()) -> f64 {
         }
         times.push((computed() - start).as_nanos() as f64);
     }
-    median(&mut times) / (calls * each) as f64
+    median(&mut times) / (calls * operations_per_call) as f64
 }
 
-fn measure(name: &str, each: usize, call: impl FnMut()) {
-    println!("{name:<40} {:>10.0}", nanoseconds(each, call));
+fn measure(name: &str, operations_per_call: usize, call: impl FnMut()) {
+    println!("{name:<40} {:>10.0}", nanoseconds(operations_per_call, call));
 }
 
 fn main() {
@@ -63,29 +63,36 @@ fn main() {
         ring.register(signer.identity(), signer.public_key()).expect("a new identity with a good key");
     }
     let claims: Vec<_> = signers.iter().map(|signer| SignatureCheck::new(signer, statement(1))).collect();
-    let one_signers: Vec<_> =
+    let single_signer_claims: Vec<_> =
         (0..u64::from(SIGNERS)).map(|number| SignatureCheck::new(&signers[0], statement(number))).collect();
     measure("Ed25519 sign", 1, || {
         black_box(signers[0].sign(&claims[0].statement));
     });
-    let alone = |claims: &[SignatureCheck]| {
-        claims.iter().for_each(|claim| ring.verify(std::slice::from_ref(claim)).expect("the signature is valid"));
+    let verify_singly = |claims: &[SignatureCheck]| {
+        for claim in claims {
+            ring.verify(std::slice::from_ref(claim)).expect("the signature is valid");
+        }
     };
-    measure("Ed25519 verify alone", 1, || alone(&claims[..1]));
+    measure("Ed25519 verify alone", 1, || verify_singly(&claims[..1]));
     println!("batches from {MIN_BATCH_SIZE} on; a claim of a batch, and one by one");
     for count in [2, 3, 4, 6, 8, 16, 64, 256] {
-        let together = nanoseconds(count, || ring.verify(black_box(&claims[..count])).expect("valid signatures"));
-        let singly = nanoseconds(count, || alone(&claims[..count]));
-        let of_one = nanoseconds(count, || ring.verify(black_box(&one_signers[..count])).expect("valid signatures"));
-        println!("{:<40} {together:>10.0} {singly:>10.0}   of one signer {of_one:>6.0}", format!("  {count}"));
+        let batch_ns = nanoseconds(count, || ring.verify(black_box(&claims[..count])).expect("valid signatures"));
+        let single_ns = nanoseconds(count, || verify_singly(&claims[..count]));
+        let single_signer_ns =
+            nanoseconds(count, || ring.verify(black_box(&single_signer_claims[..count])).expect("valid signatures"));
+        println!(
+            "{:<40} {batch_ns:>10.0} {single_ns:>10.0}   of one signer {single_signer_ns:>6.0}",
+            format!("  {count}")
+        );
     }
-    let mut memory = SignatureCache::new(claims.len());
-    memory.check(&ring, &claims).expect("valid signatures");
-    measure("found in the memory", claims.len(), || memory.check(&ring, &claims).expect("valid signatures"));
+    let mut cache = SignatureCache::new(claims.len());
+    cache.check(&ring, &claims).expect("valid signatures");
+    measure("found in the memory", claims.len(), || cache.check(&ring, &claims).expect("valid signatures"));
 
     let keys = Keys::new(1, Scheme::Cheap);
     let nodes = || (1..=SIGNERS).map(NodeId);
-    let (signer, ring) = (keys.signer(Identity::Node(NodeId(1))), keys.verifier(nodes(), []));
+    let signer = keys.signer(Identity::Node(NodeId(1)));
+    let ring = keys.verifier(nodes(), []);
     let claims: Vec<_> =
         nodes().map(|node| SignatureCheck::new(&*keys.signer(Identity::Node(node)), statement(1))).collect();
     measure("cheap sign", 1, || {

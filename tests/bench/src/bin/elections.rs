@@ -19,48 +19,50 @@ const STABLE_AT: Time = Time(3_000_000);
 fn scenario(seed: u64, until: Time, steps: Vec<Step>) -> Scenario {
     let mut scenario = Scenario::new(ProtocolName::Raft, NODES, seed);
     scenario.network.latency = (TimeDelta::from_millis(5), TimeDelta::from_millis(15));
-    (scenario.until, scenario.steps) = (until, steps);
+    scenario.until = until;
+    scenario.steps = steps;
     scenario
 }
 
-fn begin(scenario: &Scenario) -> Run {
+fn start_run(scenario: &Scenario) -> Run {
     let mut run = Run::new(scenario).expect("default settings can run");
     run.set_recording(false);
     run
 }
 
 /// Returns the virtual time from a leader's crash until the next leader is elected.
-fn without_leader(seed: u64) -> TimeDelta {
-    let at = Time(STABLE_AT.0 + Rng::new(seed, 1).below(1_000_000));
-    let crash = Step::new(at, StepCommand::Crash(vec![Selector::Leader]));
-    let mut run = begin(&scenario(seed, Time(at.0 + 60_000_000), vec![crash]));
-    run.run_until(Time(at.0 - 1));
-    let old = run.leader();
-    assert!(old.is_some(), "seed {seed}: no leader before the crash");
-    while run.leader().is_none() || run.leader() == old {
+fn failover_time(seed: u64) -> TimeDelta {
+    let crash_time = Time(STABLE_AT.0 + Rng::new(seed, 1).below(1_000_000));
+    let crash = Step::new(crash_time, StepCommand::Crash(vec![Selector::Leader]));
+    let mut run = start_run(&scenario(seed, Time(crash_time.0 + 60_000_000), vec![crash]));
+    run.run_until(Time(crash_time.0 - 1));
+    let old_leader = run.leader();
+    assert!(old_leader.is_some(), "seed {seed}: no leader before the crash");
+    while run.leader().is_none() || run.leader() == old_leader {
         assert!(run.step(), "seed {seed}: no leader within a minute");
     }
-    TimeDelta(run.simulation().now().0 - at.0)
+    TimeDelta(run.simulation().now().0 - crash_time.0)
 }
 
 /// Whether a one-way partition of a follower changes the leader or any node's term.
 fn is_disturbed(seed: u64) -> bool {
-    let (lonely, rest) = (vec![Selector::Bound("lonely".into())], vec![Selector::Rest]);
-    let (from, to) = if seed.is_multiple_of(2) { (rest, lonely) } else { (lonely, rest) };
+    let isolated = vec![Selector::Bound("lonely".into())];
+    let rest = vec![Selector::Rest];
+    let (from, to) = if seed.is_multiple_of(2) { (rest, isolated) } else { (isolated, rest) };
     let mut cut = Step::new(STABLE_AT, StepCommand::Cut(Links::one_way(from, to)));
     cut.bind = vec![("lonely".into(), Selector::AnyFollower)];
     let heal = Step::new(Time(STABLE_AT.0 + 5_000_000), StepCommand::Heal);
     let until = Time(STABLE_AT.0 + 7_000_000);
-    let mut run = begin(&scenario(seed, until, vec![cut, heal]));
+    let mut run = start_run(&scenario(seed, until, vec![cut, heal]));
     run.run_until(Time(STABLE_AT.0 - 1));
-    let reign = |run: &Run| -> (Option<NodeId>, Vec<u64>) {
+    let leader_and_terms = |run: &Run| -> (Option<NodeId>, Vec<u64>) {
         let term = |node: u32| run.simulation().node(NodeId(node)).map_or(0, |state| state.status.term.0);
         (run.leader(), (1..=NODES).map(term).collect())
     };
-    let before = reign(&run);
+    let before = leader_and_terms(&run);
     assert!(before.0.is_some(), "seed {seed}: no leader before the cut");
     while run.step() {
-        if reign(&run) != before {
+        if leader_and_terms(&run) != before {
             return true;
         }
     }
@@ -69,14 +71,16 @@ fn is_disturbed(seed: u64) -> bool {
 
 fn main() {
     let runs = std::env::args().nth(1).map_or(RUNS, |word| word.parse().expect("a number of runs"));
-    let mut gaps: Vec<TimeDelta> = (0..runs).map(without_leader).collect();
-    gaps.sort_unstable();
-    let at = |percent: usize| gaps[(gaps.len() * percent / 100).min(gaps.len() - 1)].0 as f64 / 1_000.0;
+    let mut failover_times: Vec<TimeDelta> = (0..runs).map(failover_time).collect();
+    failover_times.sort_unstable();
+    let percentile_ms = |percent: usize| {
+        failover_times[(failover_times.len() * percent / 100).min(failover_times.len() - 1)].0 as f64 / 1_000.0
+    };
     println!(
         "new leader after a crash, {runs} runs: p50 {:.1} ms, p99 {:.1} ms, longest {:.1} ms",
-        at(50),
-        at(99),
-        at(100)
+        percentile_ms(50),
+        percentile_ms(99),
+        percentile_ms(100)
     );
     let disturbed = (0..runs).filter(|seed| is_disturbed(*seed)).count();
     println!("a follower cut off in one direction, {runs} runs: {disturbed} leaders disturbed");

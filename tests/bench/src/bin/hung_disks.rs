@@ -19,22 +19,22 @@ const STABLE_AT: Time = Time(3_000_000);
 const TIMEOUT: TimeDelta = TimeDelta::from_secs(30);
 
 fn outage(nodes: u32, seed: u64) -> TimeDelta {
-    let at = Time(STABLE_AT.0 + Rng::new(seed, 1).below(1_000_000));
+    let hang_time = Time(STABLE_AT.0 + Rng::new(seed, 1).below(1_000_000));
     let mut scenario = Scenario::new(ProtocolName::Raft, nodes, seed);
     scenario.network.latency = (TimeDelta::from_millis(5), TimeDelta::from_millis(15));
-    scenario.until = at + TIMEOUT;
+    scenario.until = hang_time + TIMEOUT;
     let workload = Workload::of(10_000, 4, (TimeDelta::from_millis(5), TimeDelta::from_millis(50)));
     scenario.clients =
         (1..=3).map(|id| ClientSetup { workload: Some(workload), ..ClientSetup::manual(ClientId(id)) }).collect();
     let hang = StepCommand::Disk { node: vec![Selector::Leader], latency: (HUNG_LATENCY, HUNG_LATENCY) };
-    scenario.steps = vec![Step::new(at, hang)];
+    scenario.steps = vec![Step::new(hang_time, hang)];
     let mut run = Run::new(&scenario).expect("default settings can run");
     run.set_recording(false);
-    run.run_until(at);
+    run.run_until(hang_time);
     assert!(run.error().is_none(), "seed {seed}: no leader before the disk hung");
     loop {
-        if let Some(heard) = run.simulation().history().notified_since(at).flatten().min() {
-            return TimeDelta(heard.0 - at.0);
+        if let Some(first_response) = run.simulation().history().notified_since(hang_time).flatten().min() {
+            return TimeDelta(first_response.0 - hang_time.0);
         }
         assert!(run.step(), "{nodes} nodes, seed {seed}: no client is served any more");
     }
@@ -43,10 +43,13 @@ fn outage(nodes: u32, seed: u64) -> TimeDelta {
 fn main() {
     let runs = std::env::args().nth(1).map_or(RUNS, |word| word.parse().expect("a number of runs"));
     for nodes in [3, 5] {
-        let mut gaps: Vec<TimeDelta> = (0..runs).map(|seed| outage(nodes, seed)).collect();
-        gaps.sort_unstable();
-        let at = |percent: usize| gaps[(gaps.len() * percent / 100).min(gaps.len() - 1)].0 as f64 / 1_000.0;
-        let (p50, p99, longest) = (at(50), at(99), at(100));
+        let mut outages: Vec<TimeDelta> = (0..runs).map(|seed| outage(nodes, seed)).collect();
+        outages.sort_unstable();
+        let percentile_ms =
+            |percent: usize| outages[(outages.len() * percent / 100).min(outages.len() - 1)].0 as f64 / 1_000.0;
+        let p50 = percentile_ms(50);
+        let p99 = percentile_ms(99);
+        let longest = percentile_ms(100);
         println!(
             "the leader's disk hangs, {nodes} nodes, {runs} runs: clients are served again after p50 {p50:.1} ms, p99 {p99:.1} ms, longest {longest:.1} ms"
         );

@@ -19,45 +19,47 @@ const NODES: u32 = 5;
 const BYZANTINE_NODES: u32 = 4;
 
 /// Returns the number of seeds tried until the first violation with `rule` disabled, and the violated property.
-fn first_in(rule: Rule, range: u64, seeds: u64) -> Option<(u64, String)> {
+fn first_violation(rule: Rule, range: u64, seeds: u64) -> Option<(u64, String)> {
     let plan = targeted_search::plan(rule);
     let protocol = ProtocolName::of_rule(rule);
     let nodes = if protocol.signs() { BYZANTINE_NODES } else { NODES };
-    (0..seeds).find_map(|tried| {
+    for tried in 0..seeds {
         let seed = range * SEEDS + tried;
         let scenario = generate(protocol, nodes, seed, &plan, SHORTEST_RUN, &[rule]);
         let outcome = explore(&scenario).expect("a generated scenario can run");
-        let counts = |name: &str| rule.kind() == RuleKind::Liveness || name != property::LIVENESS;
-        let found = outcome.violations.into_iter().find(|found| counts(&found.property))?;
-        Some((tried + 1, found.property))
-    })
+        let is_relevant = |name: &str| rule.kind() == RuleKind::Liveness || name != property::LIVENESS;
+        if let Some(violation) = outcome.violations.into_iter().find(|violation| is_relevant(&violation.property)) {
+            return Some((tried + 1, violation.property));
+        }
+    }
+    None
 }
 
 fn main() {
-    let mut wanted: Vec<String> = std::env::args().skip(1).collect();
-    let seeds = wanted.first().and_then(|word| word.parse().ok()).map(|seeds: u64| seeds.min(SEEDS));
+    let mut rule_names: Vec<String> = std::env::args().skip(1).collect();
+    let seeds = rule_names.first().and_then(|word| word.parse().ok()).map(|seeds: u64| seeds.min(SEEDS));
     if seeds.is_some() {
-        wanted.remove(0);
+        rule_names.remove(0);
     }
     let seeds = seeds.unwrap_or(SEEDS);
     println!("| rule | kind | found first | median | each range |");
     println!("| --- | --- | --- | --- | --- |");
-    let is_wanted = |rule: &Rule| wanted.is_empty() || wanted.iter().any(|name| name == rule.name());
+    let is_wanted = |rule: &Rule| rule_names.is_empty() || rule_names.iter().any(|name| name == rule.name());
     for rule in ProtocolName::switchable().filter(is_wanted) {
         let kind = match rule.kind() {
             RuleKind::Safety => "safety",
             RuleKind::Liveness => "liveness",
         };
-        let found: Vec<_> = (0..RANGES).map(|range| first_in(rule, range, seeds)).collect();
+        let results: Vec<_> = (0..RANGES).map(|range| first_violation(rule, range, seeds)).collect();
         let mut counts: Vec<u64> =
-            found.iter().map(|found| found.as_ref().map_or(u64::MAX, |(tried, _)| *tried)).collect();
+            results.iter().map(|result| result.as_ref().map_or(u64::MAX, |(tried, _)| *tried)).collect();
         counts.sort_unstable();
-        let word = |count: u64| if count == u64::MAX { format!("not in {seeds}") } else { count.to_string() };
-        let mut properties: Vec<&str> = found.iter().flatten().map(|(_, property)| property.as_str()).collect();
+        let describe = |count: u64| if count == u64::MAX { format!("not in {seeds}") } else { count.to_string() };
+        let mut properties: Vec<&str> = results.iter().flatten().map(|(_, property)| property.as_str()).collect();
         properties.sort_unstable();
         properties.dedup();
-        let each: Vec<String> = counts.iter().copied().map(word).collect();
-        let median = word(counts[counts.len() / 2]);
-        println!("| `{}` | {kind} | {} | {median} | {} |", rule.name(), properties.join(", "), each.join(", "));
+        let per_range: Vec<String> = counts.iter().copied().map(describe).collect();
+        let median = describe(counts[counts.len() / 2]);
+        println!("| `{}` | {kind} | {} | {median} | {} |", rule.name(), properties.join(", "), per_range.join(", "));
     }
 }

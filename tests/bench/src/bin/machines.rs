@@ -26,13 +26,13 @@ fn key(number: u64) -> String {
     format!("key-{:05}", number.wrapping_mul(7_919) % ENTRIES)
 }
 
-/// Returns the nanoseconds per command, starting from the state that the commands in `first` produce.
-fn apply<M: RawStateMachine + Clone + Default>(samples: usize, first: &[Bytes], commands: &[Bytes]) -> f64 {
+/// Returns the nanoseconds per command, starting from the state that `setup_commands` produce.
+fn apply<M: RawStateMachine + Clone + Default>(samples: usize, setup_commands: &[Bytes], commands: &[Bytes]) -> f64 {
     let mut start = M::default();
-    for command in first {
+    for command in setup_commands {
         start.apply(LogIndex(1), WallTime(0), command);
     }
-    let one = |_| {
+    let take_sample = |_| {
         let mut machine = start.clone();
         let started = Instant::now();
         for (number, command) in (0..).zip(commands) {
@@ -42,7 +42,7 @@ fn apply<M: RawStateMachine + Clone + Default>(samples: usize, first: &[Bytes], 
         black_box(machine.digest());
         nanos
     };
-    median(&mut Vec::from_iter((0..samples).map(one)))
+    median(&mut Vec::from_iter((0..samples).map(take_sample)))
 }
 
 /// Like `apply`, for the key-value store wrapped in a client session.
@@ -55,7 +55,7 @@ fn apply_in_session(samples: usize, commands: &[Bytes]) -> f64 {
             Payload::Command { session: LogIndex(1), acknowledged, command: command.clone() }.encode()
         })
         .collect();
-    let one = |_| {
+    let take_sample = |_| {
         let mut sessions = Sessions::<KeyValue>::default();
         sessions.apply(LogIndex(1), WallTime(0), client, RequestNumber(1), &Payload::Open.encode());
         let started = Instant::now();
@@ -66,7 +66,7 @@ fn apply_in_session(samples: usize, commands: &[Bytes]) -> f64 {
         black_box(sessions.digest());
         nanos
     };
-    median(&mut Vec::from_iter((0..samples).map(one)))
+    median(&mut Vec::from_iter((0..samples).map(take_sample)))
 }
 
 /// Returns the snapshot time and the restore time in milliseconds, and the snapshot's size in bytes.
@@ -76,19 +76,21 @@ fn snapshot(samples: usize, commands: &[Bytes]) -> (f64, f64, usize) {
         machine.apply(LogIndex(1), WallTime(0), command);
     }
     assert_eq!(machine.iter().count() as u64, ENTRIES);
-    let (mut out, mut back, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut snapshot_ms = Vec::new();
+    let mut restore_ms = Vec::new();
+    let mut bytes = 0;
     for _ in 0..samples {
         let started = Instant::now();
         let data = black_box(machine.snapshot());
-        out.push(started.elapsed().as_secs_f64() * 1e3);
+        snapshot_ms.push(started.elapsed().as_secs_f64() * 1e3);
         let mut restored = KeyValue::default();
         let started = Instant::now();
         restored.restore(&data).expect("a snapshot of its own");
-        back.push(started.elapsed().as_secs_f64() * 1e3);
+        restore_ms.push(started.elapsed().as_secs_f64() * 1e3);
         assert_eq!(restored.digest(), machine.digest());
         bytes = data.len();
     }
-    (median(&mut out), median(&mut back), bytes)
+    (median(&mut snapshot_ms), median(&mut restore_ms), bytes)
 }
 
 fn main() {
@@ -106,9 +108,9 @@ fn main() {
     };
     let case = |text: String| text.parse::<workflow::Command>().expect("a command").encode();
     let node = |text: String| text.parse::<cluster::Command>().expect("a command").encode();
-    let all: Vec<Bytes> = (0..ENTRIES).map(set).collect();
+    let initial_sets: Vec<Bytes> = (0..ENTRIES).map(set).collect();
     let sets: Vec<Bytes> = (0..COMMANDS).map(set).collect();
-    let mortal: Vec<Bytes> = (0..COMMANDS).map(set_for).collect();
+    let sets_with_ttl: Vec<Bytes> = (0..COMMANDS).map(set_for).collect();
     let cases: Vec<Bytes> = (0..ENTRIES).map(|number| case(format!("create case {} open", key(number)))).collect();
     let changes = COMMANDS / ENTRIES + 1;
     let updates: Vec<Bytes> = (2..=changes)
@@ -121,13 +123,13 @@ fn main() {
         .map(|number| node(format!("allocate resource r{} a{} 1 for 1", number % 1_000, number % 1_000)))
         .collect();
     println!("median of {samples}, {ENTRIES} entries, {COMMANDS} commands a sample");
-    println!("kv set               {:>8.0} ns", apply::<KeyValue>(samples, &all, &sets));
-    println!("kv set with a ttl    {:>8.0} ns", apply::<KeyValue>(samples, &all, &mortal));
+    println!("kv set               {:>8.0} ns", apply::<KeyValue>(samples, &initial_sets, &sets));
+    println!("kv set with a ttl    {:>8.0} ns", apply::<KeyValue>(samples, &initial_sets, &sets_with_ttl));
     println!("kv set in a session  {:>8.0} ns", apply_in_session(samples, &sets));
     println!("workflow update      {:>8.0} ns", apply::<Workflow>(samples, &cases, &updates));
     println!("cluster allocate     {:>8.0} ns", apply::<ClusterMachine>(samples, &members, &leases));
-    for (name, commands) in [("snapshot", &all), ("snapshot with ttls", &mortal)] {
-        let (out, back, bytes) = snapshot(samples, commands);
-        println!("kv {name:<18}{out:>8.3} ms, restore {back:.3} ms, {bytes} bytes");
+    for (name, commands) in [("snapshot", &initial_sets), ("snapshot with ttls", &sets_with_ttl)] {
+        let (snapshot_ms, restore_ms, bytes) = snapshot(samples, commands);
+        println!("kv {name:<18}{snapshot_ms:>8.3} ms, restore {restore_ms:.3} ms, {bytes} bytes");
     }
 }

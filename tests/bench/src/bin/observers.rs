@@ -23,7 +23,7 @@ use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, Now, RequestNumber, TimeDelta, WallTime};
 
 /// The number of rounds between observers' replies on a slow link.
-const SLOW: usize = 16;
+const SLOW_REPLY_INTERVAL: usize = 16;
 /// The number of commands per sample.
 const COMMANDS: usize = 65_536;
 const SAMPLES: usize = 5;
@@ -33,15 +33,15 @@ const VOTERS: u32 = 3;
 struct LeaderHarness {
     node: Executor<Raft, Tally>,
     inputs: VecDeque<Input<Message>>,
-    late: Vec<Input<Message>>,
+    delayed_replies: Vec<Input<Message>>,
     now: Now,
     /// The number of rounds between observers' replies.
-    every: usize,
+    reply_interval: usize,
     sent_to_observers: u64,
 }
 
 impl LeaderHarness {
-    fn new(observers: u32, every: usize) -> Result<Self> {
+    fn new(observers: u32, reply_interval: usize) -> Result<Self> {
         let voters: Vec<_> = (1..=VOTERS).map(NodeId).collect();
         let config = Config { max_entries_per_append: 512, ..Config::new(voters, AllOn) };
         let image = DiskImage::formatted(1, NodeId(1), Membership::of(config.voters.clone()));
@@ -50,52 +50,60 @@ impl LeaderHarness {
         config.validate()?;
         let node = Executor::recover(&config, NodeId(1), image, Tally::default(), 7, start);
         let inputs = VecDeque::from([Input::DeadlineReached]);
-        let mut led = Self { node, inputs, late: Vec::new(), now, every: 1, sent_to_observers: 0 };
-        led.settle();
+        let mut harness =
+            Self { node, inputs, delayed_replies: Vec::new(), now, reply_interval: 1, sent_to_observers: 0 };
+        harness.settle();
         if observers > 0 {
             let observe = (VOTERS + 1..=VOTERS + observers).map(NodeId).collect();
-            led.inputs
+            harness
+                .inputs
                 .push_back(Input::Reconfigure(Box::new(MembershipChange { observe, ..MembershipChange::default() })));
-            led.settle();
+            harness.settle();
         }
-        ensure!(led.node.protocol().role() == Role::Leader, "the node leads");
-        led.every = every;
-        led.sent_to_observers = 0;
-        Ok(led)
+        ensure!(harness.node.protocol().role() == Role::Leader, "the node leads");
+        harness.reply_interval = reply_interval;
+        harness.sent_to_observers = 0;
+        Ok(harness)
     }
 
     /// Steps the leader until no input is left, and returns the elapsed time.
     fn settle(&mut self) -> Duration {
-        let begin = Instant::now();
+        let start = Instant::now();
         while let Some(input) = self.inputs.pop_front() {
             let route = |output| {
                 let Output::Send(to, message) = output else { return };
-                let Some(answer) = reply_to(message) else { return };
-                let input = Input::Receive { from: to, message: answer };
-                let observes = to.0 > VOTERS;
-                self.sent_to_observers += u64::from(observes);
-                if observes && self.every > 1 { self.late.push(input) } else { self.inputs.push_back(input) }
+                let Some(reply) = reply_to(message) else { return };
+                let input = Input::Receive { from: to, message: reply };
+                let is_observer = to.0 > VOTERS;
+                if is_observer {
+                    self.sent_to_observers += 1;
+                }
+                if is_observer && self.reply_interval > 1 {
+                    self.delayed_replies.push(input)
+                } else {
+                    self.inputs.push_back(input)
+                }
             };
             self.node.step(self.now, input, route).expect("the leader does not stop");
         }
-        begin.elapsed()
+        start.elapsed()
     }
 
     /// Returns the nanoseconds per command, and the number of appends sent to observers per command.
     fn sample(&mut self, batch: usize) -> (f64, f64) {
-        let mut taken = Duration::ZERO;
+        let mut elapsed = Duration::ZERO;
         let before = self.sent_to_observers;
         let payload = Bytes::from_static(&[7; 16]);
         for round in 0..COMMANDS / batch {
             let proposal = |number| Proposal::new(ClientId(0), RequestNumber(number), payload.clone());
-            if round % self.every == 0 {
-                self.inputs.extend(self.late.drain(..));
+            if round % self.reply_interval == 0 {
+                self.inputs.extend(self.delayed_replies.drain(..));
             }
             self.inputs.push_back(Input::Propose((1..=batch as u64).map(proposal).collect()));
-            taken += self.settle();
+            elapsed += self.settle();
         }
         let appends = (self.sent_to_observers - before) as f64 / COMMANDS as f64;
-        (taken.as_nanos() as f64 / COMMANDS as f64, appends)
+        (elapsed.as_nanos() as f64 / COMMANDS as f64, appends)
     }
 }
 
@@ -138,13 +146,17 @@ fn main() -> Result<()> {
     for batch in [1, 64] {
         for observers in [0, 10, 50, 200] {
             let mut line = format!("{observers:>10} {batch:>6}");
-            for every in [1, SLOW] {
-                let mut best = (f64::INFINITY, 0.0);
+            for reply_interval in [1, SLOW_REPLY_INTERVAL] {
+                let mut best_nanos = f64::INFINITY;
+                let mut best_appends = 0.0;
                 for _ in 0..SAMPLES {
-                    let found = LeaderHarness::new(observers, every)?.sample(batch);
-                    best = if found.0 < best.0 { found } else { best };
+                    let (nanos, appends) = LeaderHarness::new(observers, reply_interval)?.sample(batch);
+                    if nanos < best_nanos {
+                        best_nanos = nanos;
+                        best_appends = appends;
+                    }
                 }
-                line += &format!(" {:>11.0} ({:>6.2})", best.0, best.1);
+                line += &format!(" {best_nanos:>11.0} ({best_appends:>6.2})");
             }
             println!("{line}");
         }

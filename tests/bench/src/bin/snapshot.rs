@@ -27,7 +27,7 @@ fn payloads() -> Vec<Bytes> {
     std::iter::once(Payload::Open.encode()).chain(commands).collect()
 }
 
-fn filled(payloads: &[Bytes]) -> Sessions<KeyValue> {
+fn apply_all(payloads: &[Bytes]) -> Sessions<KeyValue> {
     let mut sessions = Sessions::default();
     for (payload, number) in payloads.iter().zip(1..) {
         sessions.apply(LogIndex(number), WallTime(0), ClientId(1), RequestNumber(number), payload);
@@ -40,9 +40,9 @@ fn measure<T>(name: &str, parts: u32, mut step: impl FnMut() -> T) {
     let mut times: Vec<Duration> = Vec::with_capacity(ROUNDS);
     for _ in 0..ROUNDS {
         let start = computed();
-        let made = black_box(step());
+        let output = black_box(step());
         times.push((computed() - start) / parts);
-        drop(made); // freeing it is no part of the step
+        drop(output); // Deallocation is not measured.
     }
     times.sort_unstable();
     println!("{name:>10}: best {:>8.3?}, median {:>8.3?}", times[0], times[ROUNDS / 2]);
@@ -50,7 +50,7 @@ fn measure<T>(name: &str, parts: u32, mut step: impl FnMut() -> T) {
 
 fn main() {
     let payloads = payloads();
-    let sessions = filled(&payloads);
+    let sessions = apply_all(&payloads);
     let data = sessions.snapshot();
     println!("{ENTRIES} entries, {} bytes", data.len());
     measure("snapshot", 1, || sessions.snapshot());
@@ -62,7 +62,7 @@ fn main() {
         restored
     });
     let count = u32::try_from(payloads.len()).expect("the count fits in a u32");
-    measure("apply", count, || filled(&payloads));
+    measure("apply", count, || apply_all(&payloads));
     let mut restored = Sessions::<KeyValue>::default();
     restored.restore(&data).expect("a state of this machine");
     assert_eq!(restored.digest(), sessions.digest());

@@ -11,7 +11,8 @@ use quorumscope_lab::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation
 
 fn main() {
     for (nodes, checking, recording) in [(3, true, false), (5, false, false), (5, true, false), (5, true, true)] {
-        let (began, mut events) = (Instant::now(), 0);
+        let start = Instant::now();
+        let mut events = 0;
         for seed in 0..100 {
             let ids: Vec<_> = (1..=nodes).map(NodeId).collect();
             let workload = Workload::of(u32::MAX, 5, (TimeDelta(0), TimeDelta(50_000)));
@@ -43,7 +44,7 @@ fn main() {
             assert_eq!(simulation.violations(), []);
             events += simulation.events();
         }
-        let seconds = began.elapsed().as_secs_f64();
+        let seconds = start.elapsed().as_secs_f64();
         println!(
             "{nodes} nodes, checking {checking}, recording {recording}: {events} events, {:.0} a second",
             events as f64 / seconds

@@ -32,19 +32,22 @@ const ROWS: [(ProtocolName, &[Rule], u32); 14] = [
 ];
 
 fn main() {
-    let most = std::env::args().nth(1).and_then(|word| word.parse().ok()).unwrap_or(SCENARIOS);
+    let max_scenarios = std::env::args().nth(1).and_then(|word| word.parse().ok()).unwrap_or(SCENARIOS);
     println!(
         "| protocol | off | views | scenarios within the bounds | carried out | something committed | seconds | breaks after |"
     );
     println!("| --- | --- | ---: | ---: | ---: | ---: | ---: | ---: |");
-    for (protocol, off, views) in ROWS {
-        let begin = Instant::now();
-        let bounds = Bounds { views, scenarios: most, seed: 1 };
-        let report = enumerate(protocol, off, bounds).expect("a Byzantine fault-tolerant protocol");
-        let names: Vec<String> = off.iter().map(|rule| format!("`{}`", rule.name())).collect();
+    for (protocol, disabled_rules, views) in ROWS {
+        let start = Instant::now();
+        let bounds = Bounds { views, scenarios: max_scenarios, seed: 1 };
+        let report = enumerate(protocol, disabled_rules, bounds).expect("a Byzantine fault-tolerant protocol");
+        let names: Vec<String> = disabled_rules.iter().map(|rule| format!("`{}`", rule.name())).collect();
         let names = if names.is_empty() { "nothing".into() } else { names.join(", ") };
         let broken = report.broken.map_or("no".into(), |(after, _)| after.to_string());
-        let (seconds, all, run, committed) = (begin.elapsed().as_secs_f64(), report.all, report.run, report.committed);
+        let seconds = start.elapsed().as_secs_f64();
+        let all = report.all;
+        let run = report.run;
+        let committed = report.committed;
         println!("| {} | {names} | {views} | {all} | {run} | {committed} | {seconds:.1} | {broken} |", protocol.name());
     }
 }

@@ -24,44 +24,45 @@ fn scenario(protocol: ProtocolName, nodes: u32, seed: u64, clients: u64, steps: 
     let mut scenario = Scenario::new(protocol, nodes, seed);
     scenario.network.latency = (LINK, LINK);
     scenario.signer = Scheme::Cheap;
-    let asks = |client| ClientSetup {
+    let client_setup = |client| ClientSetup {
         workload: Some(Workload::of(u32::MAX, 16, (TimeDelta(0), LINK))),
         ..ClientSetup::manual(ClientId(client))
     };
-    scenario.clients = (1..=clients).map(asks).collect();
+    scenario.clients = (1..=clients).map(client_setup).collect();
     scenario.steps = steps;
     scenario
 }
 
-fn begin(scenario: &Scenario) -> Run {
+fn start_run(scenario: &Scenario) -> Run {
     let mut run = Run::new(scenario).expect("default settings can run");
     run.set_recording(false);
     run
 }
 
-fn crash(at: Time, nodes: &[u32]) -> Step {
-    Step::new(at, StepCommand::Crash(nodes.iter().map(|node| Selector::Node(NodeId(*node))).collect()))
+fn crash(crash_time: Time, nodes: &[u32]) -> Step {
+    Step::new(crash_time, StepCommand::Crash(nodes.iter().map(|node| Selector::Node(NodeId(*node))).collect()))
 }
 
 /// Returns the virtual time from the first request timeout to the next commit.
 fn view_change(seed: u64) -> TimeDelta {
-    let at = Time(STABLE_AT.0 + Rng::new(seed, 1).below(1_000_000));
-    let mut scenario = scenario(ProtocolName::Pbft, 4, seed, 3, vec![crash(at, &[1])]);
-    scenario.until = Time(at.0 + 60_000_000);
-    let mut run = begin(&scenario);
-    run.run_until(at);
-    let has_left = |run: &Run| {
+    let crash_time = Time(STABLE_AT.0 + Rng::new(seed, 1).below(1_000_000));
+    let mut scenario = scenario(ProtocolName::Pbft, 4, seed, 3, vec![crash(crash_time, &[1])]);
+    scenario.until = Time(crash_time.0 + 60_000_000);
+    let mut run = start_run(&scenario);
+    run.run_until(crash_time);
+    let has_changed_view = |run: &Run| {
         (2..=4).any(|node| run.simulation().node(NodeId(node)).is_some_and(|state| state.status.term.0 > 0))
     };
-    assert!(!has_left(&run), "seed {seed}: a view change began before the crash");
-    while !has_left(&run) {
+    assert!(!has_changed_view(&run), "seed {seed}: a view change began before the crash");
+    while !has_changed_view(&run) {
         assert!(run.step(), "seed {seed}: no view change within a minute");
     }
-    let (left, committed) = (run.simulation().now(), run.simulation().decided().len());
+    let view_change_start = run.simulation().now();
+    let committed = run.simulation().decided().len();
     while run.simulation().decided().len() == committed {
         assert!(run.step(), "seed {seed}: nothing is committed within a minute");
     }
-    TimeDelta(run.simulation().now().0 - left.0)
+    TimeDelta(run.simulation().now().0 - view_change_start.0)
 }
 
 /// Returns the committed commands per second if the nodes in `silent` are down from the start.
@@ -69,39 +70,43 @@ fn throughput(nodes: u32, silent: &[u32], minutes: u64) -> f64 {
     let steps = if silent.is_empty() { Vec::new() } else { vec![crash(Time(1), silent)] };
     let mut scenario = scenario(ProtocolName::HotStuff, nodes, 1, 16, steps);
     scenario.until = Time(minutes * 60_000_000);
-    let mut run = begin(&scenario);
+    let mut run = start_run(&scenario);
     run.run_to_end();
     assert!(run.simulation().violations().is_empty(), "{silent:?}: {:?}", run.simulation().violations());
     run.simulation().decided().len() as f64 / (minutes * 60) as f64
 }
 
 fn main() {
-    let number = |at: usize, usual| std::env::args().nth(at).map_or(usual, |word| word.parse().expect("a number"));
-    let (runs, minutes) = (number(1, RUNS), number(2, MINUTES));
+    let number = |position: usize, default| {
+        std::env::args().nth(position).map_or(default, |word| word.parse().expect("a number"))
+    };
+    let runs = number(1, RUNS);
+    let minutes = number(2, MINUTES);
     let mut times: Vec<TimeDelta> = (0..runs).map(view_change).collect();
     times.sort_unstable();
-    let at = |percent: usize| times[(times.len() * percent / 100).min(times.len() - 1)].0 as f64;
+    let percentile_micros = |percent: usize| times[(times.len() * percent / 100).min(times.len() - 1)].0 as f64;
     println!("PBFT, a silent primary of 4, {runs} runs, links of 10 ms: from the first timer to the next commit");
     for (name, percent) in [("p50", 50), ("p99", 99), ("longest", 100)] {
-        let micros = at(percent);
+        let micros = percentile_micros(percent);
         println!("  {name:<8}{:>8.1} ms{:>7.1} link delays", micros / 1e3, micros / LINK.0 as f64);
     }
     println!("HotStuff, 16 clients, links of 10 ms, {minutes} virtual minutes: committed commands a second");
     for (nodes, count) in [(4, 1), (7, 2)] {
-        let free = throughput(nodes, &[], minutes);
-        println!("  {nodes} replicas, none silent {free:>8.1}");
+        let fault_free_rate = throughput(nodes, &[], minutes);
+        println!("  {nodes} replicas, none silent {fault_free_rate:>8.1}");
         let positions: Vec<Vec<u32>> = match count {
-            1 => (1..=nodes).map(|one| vec![one]).collect(),
-            _ => (1..=nodes).flat_map(|one| (one + 1..=nodes).map(move |other| vec![one, other])).collect(),
+            1 => (1..=nodes).map(|first| vec![first]).collect(),
+            _ => (1..=nodes).flat_map(|first| (first + 1..=nodes).map(move |second| vec![first, second])).collect(),
         };
         let mut speeds: Vec<f64> = positions.iter().map(|silent| throughput(nodes, silent, minutes)).collect();
         speeds.sort_by(f64::total_cmp);
-        let (slowest, fastest) = (speeds[0], speeds[speeds.len() - 1]);
+        let slowest = speeds[0];
+        let fastest = speeds[speeds.len() - 1];
         println!(
             "  {nodes} replicas, {count} silent, {} positions: {slowest:.1} to {fastest:.1}, {:.0} to {:.0} %",
             speeds.len(),
-            100.0 * slowest / free,
-            100.0 * fastest / free
+            100.0 * slowest / fault_free_rate,
+            100.0 * fastest / fault_free_rate
         );
         assert!(slowest > 0.0, "every position commits");
     }

@@ -102,7 +102,8 @@ fn placements(options: &Options) {
     println!("\n| agents | all placed after | placements a second | the last of each host answers after |");
     println!("| ---: | ---: | ---: | ---: |");
     for _ in 0..3 {
-        let (cluster, batches) = (options.launch(), usize::from(options.thousands));
+        let cluster = options.launch();
+        let batches = usize::from(options.thousands);
         let leader = eventually("a node leads", || number(&status(&cluster)["leaders"]["cluster"]));
         let spawn = |first| {
             let mut connection = cluster.connect(leader, TIMEOUT);
@@ -115,13 +116,17 @@ fn placements(options: &Options) {
             }
         };
         let start = Instant::now();
-        thread::scope(|scope| (0..SPAWNERS).for_each(|first| drop(scope.spawn(move || spawn(first)))));
+        thread::scope(|scope| {
+            for first in 0..SPAWNERS {
+                scope.spawn(move || spawn(first));
+            }
+        });
         let mut connection = cluster.connect(leader, TIMEOUT);
         eventually("all agents are placed", || {
             let status = connection.request("GET /federation/status", "").ok()?.json();
             (status["agents"] == batches * BATCH && status["pending"] == 0).then_some(())
         });
-        let placed = start.elapsed().as_secs_f64();
+        let placed_seconds = start.elapsed().as_secs_f64();
 
         // A host starts its agents in the order of their numbers.
         let list = send_request(&cluster, "GET /federation/agents", &json!(null));
@@ -132,7 +137,8 @@ fn placements(options: &Options) {
                 AgentClient::new(&cluster, name, "last", 0).increment();
             }
         }
-        let (count, served) = (agents.len(), start.elapsed().as_secs_f64());
-        println!("| {count} | {placed:.2} s | {:.0} | {served:.2} s |", count as f64 / placed);
+        let count = agents.len();
+        let served_seconds = start.elapsed().as_secs_f64();
+        println!("| {count} | {placed_seconds:.2} s | {:.0} | {served_seconds:.2} s |", count as f64 / placed_seconds);
     }
 }

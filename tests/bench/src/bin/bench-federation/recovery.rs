@@ -25,7 +25,7 @@ fn zone(node: u16) -> usize {
 }
 
 /// Returns the zones of the cluster group's leader and the data group's leader.
-fn leading(cluster: &Cluster) -> [usize; 2] {
+fn leader_zones(cluster: &Cluster) -> [usize; 2] {
     eventually("both groups have a leader", || {
         let leaders = &status(cluster)["leaders"];
         Some([zone(number(&leaders["cluster"])?), zone(number(&leaders["data"])?)])
@@ -33,11 +33,15 @@ fn leading(cluster: &Cluster) -> [usize; 2] {
 }
 
 pub fn measure(options: &Options) {
-    let (mut cluster, mut rows) = (options.launch(), BTreeMap::<_, (u32, Vec<_>)>::new());
+    let mut cluster = options.launch();
+    let mut rows = BTreeMap::<_, (u32, Vec<_>)>::new();
     let mut increments = 0;
     for round in 0..usize::from(options.kills) {
-        let leaders = leading(&cluster);
-        let victim = leaders.get(round % 3).copied().or((0..3).find(|zone| !leaders.contains(zone))).unwrap_or(0);
+        let leaders = leader_zones(&cluster);
+        let victim = match leaders.get(round % 3) {
+            Some(leader_zone) => *leader_zone,
+            None => (0..3).find(|zone| !leaders.contains(zone)).unwrap_or(0),
+        };
         let (label, times, acknowledged) = kill(&mut cluster, options, round, victim);
         eprintln!("round {round}: the zone led {label}; {:?} at most", times.iter().max().copied().unwrap_or_default());
         increments += acknowledged;
@@ -48,56 +52,71 @@ pub fn measure(options: &Options) {
     println!(
         "\n| the killed zone led | kills | agents | p50 | p99 | max |\n| --- | ---: | ---: | ---: | ---: | ---: |"
     );
-    rows.iter().for_each(|(label, (kills, times))| row(&format!("{label} | {kills}"), times.clone()));
+    for (label, (kills, times)) in &rows {
+        row(&format!("{label} | {kills}"), times.clone());
+    }
     row(&format!("all | {}", options.kills), rows.into_values().flat_map(|(_, times)| times).collect());
     println!("\nNone of {increments} acknowledged increments was lost or doubled.");
 }
 
 /// Kills zone `victim`. Returns the groups it led, its agents' recovery times, and the number of checked increments.
 fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -> (&'static str, Vec<Duration>, u64) {
-    let doomed: Vec<_> = cluster.nodes().into_iter().filter(|node| zone(*node) == victim).collect();
-    let spawn = |place: u16| {
-        let (name, zone) = (format!("r{round}-{place}"), ["a", "b", "c"][victim]);
-        json!({ "name": name, "program": "counter", "zone": zone, "replicas": 1 + place % 2 })
+    let victim_nodes: Vec<_> = cluster.nodes().into_iter().filter(|node| zone(*node) == victim).collect();
+    let spawn = |index: u16| {
+        let name = format!("r{round}-{index}");
+        let zone = ["a", "b", "c"][victim];
+        json!({ "name": name, "program": "counter", "zone": zone, "replicas": 1 + index % 2 })
     };
     let specs: Vec<_> = (0..options.agents).map(spawn).collect();
     let name = |spec: &Value| spec["name"].as_str().unwrap_or_default().to_owned();
-    let (serving, killed) = (Barrier::new(specs.len() + 1), OnceLock::<Instant>::new());
+    let all_serving = Barrier::new(specs.len() + 1);
+    let killed_at = OnceLock::<Instant>::new();
     let client = |mut caller: AgentClient| {
-        let is_doomed = |answer: &Value| number(&answer["host"]).is_some_and(|host| doomed.contains(&host));
-        let mut last = caller.increment();
-        serving.wait();
+        let is_from_victim =
+            |response: &Value| number(&response["host"]).is_some_and(|host| victim_nodes.contains(&host));
+        let mut previous_response = caller.increment();
+        all_serving.wait();
         loop {
-            let answer = caller.increment();
-            if let Some(killed) = killed.get().filter(|_| !is_doomed(&answer)) {
-                let time = is_doomed(&last).then(|| killed.elapsed());
+            let response = caller.increment();
+            if let Some(killed_at) = killed_at.get()
+                && !is_from_victim(&response)
+            {
+                let time = if is_from_victim(&previous_response) { Some(killed_at.elapsed()) } else { None };
                 return (time, caller.increment()["number"].as_u64().unwrap_or_default());
             }
-            last = answer;
+            previous_response = response;
             thread::sleep(PAUSE);
         }
     };
     thread::scope(|scope| {
         let cluster = &*cluster;
-        specs.iter().for_each(|spec| drop(scope.spawn(move || send_request(cluster, "POST /federation/agents", spec))));
+        for spec in &specs {
+            scope.spawn(move || send_request(cluster, "POST /federation/agents", spec));
+        }
     });
     let (label, results): (_, Vec<_>) = thread::scope(|scope| {
-        let callers = specs.iter().enumerate().map(|(place, spec)| AgentClient::new(cluster, &name(spec), "s", place));
+        let callers = specs.iter().enumerate().map(|(index, spec)| AgentClient::new(cluster, &name(spec), "s", index));
         let clients: Vec<_> = callers.map(|caller| scope.spawn(|| client(caller))).collect();
-        serving.wait();
+        all_serving.wait();
         // Vary the kill time within the probe interval.
         thread::sleep(Duration::from_millis(500 + round as u64 * 67 % 250));
-        let label = match leading(cluster).map(|zone| zone == victim) {
+        let label = match leader_zones(cluster).map(|zone| zone == victim) {
             [true, true] => "both groups",
             [true, false] => "the cluster group",
             [false, true] => "the data group",
             [false, false] => "no group",
         };
-        killed.get_or_init(Instant::now);
-        cluster.kill(&doomed);
+        killed_at.get_or_init(Instant::now);
+        cluster.kill(&victim_nodes);
         (label, clients.into_iter().map(|client| client.join().expect("each count is correct")).collect())
     });
-    doomed.iter().for_each(|node| cluster.start(*node));
-    doomed.iter().for_each(|node| cluster.await_applied(*node, 0));
-    (label, results.iter().filter_map(|(time, _)| *time).collect(), results.iter().map(|(_, count)| count).sum())
+    for node in &victim_nodes {
+        cluster.start(*node);
+    }
+    for node in &victim_nodes {
+        cluster.await_applied(*node, 0);
+    }
+    let recovery_times = results.iter().filter_map(|(time, _)| *time).collect();
+    let increments = results.iter().map(|(_, count)| count).sum();
+    (label, recovery_times, increments)
 }

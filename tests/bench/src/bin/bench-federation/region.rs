@@ -21,24 +21,33 @@ pub fn measure(options: &Options) {
         let name = format!("r{round}");
         let agents = json!({ "name": name, "program": "counter", "zone": region, "count": options.agents });
         send_request(&cluster, "POST /federation/agents?global=true", &agents);
-        let callers = (1..=options.agents).filter_map(|place| {
-            let mut caller = AgentClient::through(&cluster, &[1, 2, 3], &format!("{name}-{place}"), "s");
-            (number(&caller.increment()["host"]).map(region_of) == Some(region)).then_some(caller)
-        });
-        let (callers, doomed): (Vec<_>, _) = (callers.collect(), processes(&cluster, region));
+        let mut callers = Vec::new();
+        for index in 1..=options.agents {
+            let mut caller = AgentClient::through(&cluster, &[1, 2, 3], &format!("{name}-{index}"), "s");
+            let host = number(&caller.increment()["host"]);
+            if host.map(region_of) == Some(region) {
+                callers.push(caller);
+            }
+        }
+        let victim_nodes = processes(&cluster, region);
+
         // Vary the kill time within the probe interval.
         thread::sleep(Duration::from_millis(u64::from(round) * 67 % 250));
-        let killed = Instant::now();
-        cluster.kill(&doomed);
+        let killed_at = Instant::now();
+        cluster.kill(&victim_nodes);
         let recover = move |mut caller: AgentClient| {
             caller.increment();
-            killed.elapsed()
+            killed_at.elapsed()
         };
         let clients: Vec<_> = callers.into_iter().map(|caller| thread::spawn(move || recover(caller))).collect();
         times.extend(clients.into_iter().map(|client| client.join().expect("each count is correct")));
-        eprintln!("round {round}: {region} was killed; all serve after {:?}", killed.elapsed());
-        doomed.iter().for_each(|node| cluster.start(*node));
-        doomed.iter().for_each(|node| cluster.await_applied(*node, 0));
+        eprintln!("round {round}: {region} was killed; all serve after {:?}", killed_at.elapsed());
+        for node in &victim_nodes {
+            cluster.start(*node);
+        }
+        for node in &victim_nodes {
+            cluster.await_applied(*node, 0);
+        }
     }
     println!("\nThree regions, {} apart, each with a gateway and one node.", options.region_latency);
     println!("\n| killed regions | agents | p50 | p99 | max |\n| ---: | ---: | ---: | ---: | ---: |");

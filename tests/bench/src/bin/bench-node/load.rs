@@ -76,6 +76,15 @@ pub enum Limit {
     Successes(u64),
 }
 
+impl Limit {
+    fn is_reached(self, start: Instant, issued_requests: u64) -> bool {
+        match self {
+            Self::Time(length) => start.elapsed() >= length,
+            Self::Successes(count) => issued_requests >= count,
+        }
+    }
+}
+
 /// The results of a run.
 #[derive(Default)]
 pub struct Outcome {
@@ -98,7 +107,7 @@ pub struct Load {
 struct Client {
     link: Link,
     request: Vec<u8>,
-    key_at: usize,
+    key_offset: usize,
     key_in_base64: bool,
     /// The minimum size of a successful response. A read must return its value.
     response_bytes: usize,
@@ -123,15 +132,16 @@ impl Load {
         let request = request(target, operation, bytes);
         let key_in_base64 = matches!(target.api, Api::Gateway);
         let key = if key_in_base64 { BASE64_STANDARD.encode(KEY) } else { KEY.into() };
-        let key_at = request.windows(key.len()).position(|part| part == key.as_bytes()).expect("the key is present");
-        let answer_bytes = if operation == Operation::Read { bytes } else { 1 };
+        let key_offset =
+            request.windows(key.len()).position(|part| part == key.as_bytes()).expect("the key is present");
+        let response_bytes = if operation == Operation::Read { bytes } else { 1 };
         let leaders = leaders(target, keys.end);
         let client = |(link, (_, own_keys)): (Link, (u16, Rc<[u64]>))| Client {
             link,
             request: request.clone(),
-            key_at,
+            key_offset,
             key_in_base64,
-            response_bytes: answer_bytes,
+            response_bytes,
             own_keys,
         };
         let ports: Vec<_> = leaders.iter().map(|(port, _)| *port).collect();
@@ -142,18 +152,21 @@ impl Load {
 
     /// Runs all clients up to `limit` and waits for the outstanding responses.
     pub fn run(&mut self, limit: Limit) -> Outcome {
-        let (start, first) = (Instant::now(), self.issued);
-        let (first_key, keys) = (self.keys.start, self.keys.end - self.keys.start);
-        let (issued, outcome) = (Rc::new(Cell::new(first)), Rc::new(RefCell::new(Outcome::default())));
+        let start = Instant::now();
+        let first = self.issued;
+        let first_key = self.keys.start;
+        let keys = self.keys.end - self.keys.start;
+        let issued = Rc::new(Cell::new(first));
+        let outcome = Rc::new(RefCell::new(Outcome::default()));
         let tasks = LocalSet::new();
         let spawn = |mut client: Client| {
-            let (issued, outcome) = (Rc::clone(&issued), Rc::clone(&outcome));
+            let issued = Rc::clone(&issued);
+            let outcome = Rc::clone(&outcome);
             tasks.spawn_local(async move {
-                while match limit {
-                    Limit::Time(length) => start.elapsed() < length,
-                    Limit::Successes(count) => issued.get() - first < count,
-                } {
-                    client.set_key(first_key + issued.replace(issued.get() + 1) % keys * STRIDE % keys);
+                while !limit.is_reached(start, issued.get() - first) {
+                    let number = issued.get();
+                    issued.set(number + 1);
+                    client.set_key(first_key + number % keys * STRIDE % keys);
                     if !client.retry(&outcome).await {
                         break;
                     }
@@ -162,14 +175,14 @@ impl Load {
             })
         };
         let running: Vec<_> = self.clients.drain(..).map(spawn).collect();
-        let patience = match limit {
+        let timeout = match limit {
             Limit::Time(length) => length + TIMEOUT,
             Limit::Successes(count) => Duration::from_millis(count) + TIMEOUT,
         };
         tasks.block_on(&self.runtime, async {
             for task in running {
-                let ended = tokio::time::timeout_at((start + patience).into(), task).await;
-                self.clients.push(ended.expect("the server responds").expect("the client does not panic"));
+                let result = tokio::time::timeout_at((start + timeout).into(), task).await;
+                self.clients.push(result.expect("the server responds").expect("the client does not panic"));
             }
         });
         self.issued = issued.get();
@@ -181,8 +194,8 @@ impl Load {
 
 impl Client {
     fn set_key(&mut self, mut number: u64) {
-        if let Some(place) = (number as usize).checked_rem(self.own_keys.len()) {
-            number = self.own_keys[place];
+        if !self.own_keys.is_empty() {
+            number = self.own_keys[number as usize % self.own_keys.len()];
         }
         let mut key = [0; KEY.len()];
         key.copy_from_slice(KEY.as_bytes());
@@ -190,11 +203,11 @@ impl Client {
             *digit = b'0' + (number % 10) as u8;
             number /= 10;
         }
-        let place = &mut self.request[self.key_at..];
+        let key_bytes = &mut self.request[self.key_offset..];
         if self.key_in_base64 {
-            BASE64_STANDARD.encode_slice(key, place).expect("the request has space");
+            BASE64_STANDARD.encode_slice(key, key_bytes).expect("the request has space");
         } else {
-            place[..key.len()].copy_from_slice(&key);
+            key_bytes[..key.len()].copy_from_slice(&key);
         }
     }
 
@@ -219,7 +232,9 @@ impl Client {
                 stream.write_all(&self.request).await.ok()?;
                 received.clear();
                 loop {
-                    stream.read_buf(received).await.ok().filter(|count| *count > 0)?;
+                    if stream.read_buf(received).await.ok()? == 0 {
+                        return None;
+                    }
                     if let Some(status) = parse(received, body) {
                         return (status == 200).then_some(body.len());
                     }
@@ -232,13 +247,15 @@ impl Client {
                     .header(http::header::TE, http::HeaderValue::from_static("trailers"));
                 let (response, mut stream) = sender.send_request(head.body(()).ok()?, false).ok()?;
                 stream.send_data(Bytes::copy_from_slice(&self.request), true).ok()?;
-                let (mut body, mut size) = (response.await.ok()?.into_body(), 0);
+                let mut body = response.await.ok()?.into_body();
+                let mut size = 0;
                 while let Some(data) = body.data().await {
                     let count = data.ok()?.len();
                     body.flow_control().release_capacity(count).ok()?;
                     size += count;
                 }
-                (body.trailers().await.ok()??.get("grpc-status")? == "0").then_some(size)
+                let trailers = body.trailers().await.ok()??;
+                if trailers.get("grpc-status")? == "0" { Some(size) } else { None }
             }
         }
     }
@@ -252,7 +269,8 @@ fn leaders(target: &Target, keys: u64) -> Vec<(u16, Rc<[u64]>)> {
     let mut leaders = BTreeMap::<u16, Vec<u64>>::new();
     for number in 0..keys {
         let hash = Sha256::digest(format!("key{number:06}"));
-        let range = target.ranges.partition_point(|(last, _)| *last < u16::from_be_bytes([hash[0], hash[1]]));
+        let slot = u16::from_be_bytes([hash[0], hash[1]]);
+        let range = target.ranges.partition_point(|(last_slot, _)| *last_slot < slot);
         leaders.entry(target.ranges[range].1).or_default().push(number);
     }
     leaders.into_iter().map(|(port, numbers)| (port, numbers.into())).collect()
@@ -284,17 +302,19 @@ async fn links(target: &Target, ports: &[u16], operation: Operation, count: usiz
 
 /// The request for the first key.
 fn request(target: &Target, operation: Operation, value_bytes: usize) -> Vec<u8> {
-    let (value, write) = ("v".repeat(value_bytes), operation == Operation::Write);
+    let value = "v".repeat(value_bytes);
+    let is_write = operation == Operation::Write;
     let text = |line: &str, headers: &str, body: &str| message(target.port, line, headers, body).into_bytes();
     match &target.api {
         Api::Rest(token) => {
-            let (method, body) = if write { ("PUT", value.as_str()) } else { ("GET", "") };
-            let query = if write { "" } else { "?consistency=linearizable" };
+            let (method, body) = if is_write { ("PUT", value.as_str()) } else { ("GET", "") };
+            let query = if is_write { "" } else { "?consistency=linearizable" };
             text(&format!("{method} /kv/{KEY}{query}"), &format!("Authorization: Bearer {token}\r\n"), body)
         }
         Api::Gateway => {
-            let (key, value) = (BASE64_STANDARD.encode(KEY), BASE64_STANDARD.encode(value));
-            if write {
+            let key = BASE64_STANDARD.encode(KEY);
+            let value = BASE64_STANDARD.encode(value);
+            if is_write {
                 text("POST /v3/kv/put", "", &format!(r#"{{"key":"{key}","value":"{value}"}}"#))
             } else {
                 text("POST /v3/kv/range", "", &format!(r#"{{"key":"{key}"}}"#))
@@ -303,7 +323,7 @@ fn request(target: &Target, operation: Operation, value_bytes: usize) -> Vec<u8>
         Api::Grpc => {
             // Protocol buffers: field 1 is the key. Field 2 is the value, with its length as a varint of two bytes.
             let mut fields = [&[0x0a, KEY.len() as u8], KEY.as_bytes()].concat();
-            if write {
+            if is_write {
                 fields.extend([0x12, 0x80 | (value_bytes & 0x7f) as u8, (value_bytes >> 7) as u8]);
                 fields.extend(value.bytes());
             }

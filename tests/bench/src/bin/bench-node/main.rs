@@ -29,8 +29,9 @@ use system::{Running, System};
 const BULK_CLIENTS: usize = 256;
 /// The number of writes between two memory samples.
 const MEMORY_STEP: u64 = 100_000;
-/// The log size for the restart measurement, as (entries, bytes per entry): 1 GiB in total.
-const RESTART_LOG: (usize, usize) = (16_384, 65_536);
+/// The log of the restart measurement has 1 GiB in total.
+const RESTART_ENTRIES: usize = 16_384;
+const RESTART_ENTRY_BYTES: usize = 65_536;
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Measure {
@@ -132,13 +133,16 @@ fn main() -> std::process::ExitCode {
     }
     system::raise_file_limit();
     if options.measure.iter().any(|measure| matches!(measure, Measure::Writes | Measure::Reads)) {
-        let (mut samples, mut bare) = (Samples::new(), Vec::new());
+        let mut samples = Samples::new();
+        let mut bare_rates = Vec::new();
         for round in 1..=options.rounds {
-            bare.push(bare_syncs(&options.dir, Duration::from_secs(options.seconds)));
-            eprintln!("round {round}: append and fdatasync, {:.0} a second", bare[bare.len() - 1]);
-            options.systems.iter().for_each(|system| turn(*system, &options, &mut samples));
+            bare_rates.push(bare_syncs(&options.dir, Duration::from_secs(options.seconds)));
+            eprintln!("round {round}: append and fdatasync, {:.0} a second", bare_rates[bare_rates.len() - 1]);
+            for system in &options.systems {
+                measure_system(*system, &options, &mut samples);
+            }
         }
-        report::speed(&samples, bare);
+        report::speed(&samples, bare_rates);
     }
     if options.measure.contains(&Measure::Memory) {
         let mut systems: Vec<_> = options.systems.iter().map(|system| system.fastest()).collect();
@@ -149,7 +153,7 @@ fn main() -> std::process::ExitCode {
         report::memory(&rows, options.memory_writes);
     }
     if options.measure.contains(&Measure::Restart) {
-        report::restart(&restarts(&options), RESTART_LOG.0, RESTART_LOG.1);
+        report::restart(&restarts(&options), RESTART_ENTRIES, RESTART_ENTRY_BYTES);
     }
     if options.measure.contains(&Measure::Snapshots) {
         snapshots::measure(&options);
@@ -179,23 +183,29 @@ fn main() -> std::process::ExitCode {
 fn restarts(options: &Options) -> Vec<f64> {
     let plan = ClusterPlan { nodes: 1, ..options.plan(&options.binary, "raft") };
     let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_BYTES", u32::MAX));
-    let value = "v".repeat(RESTART_LOG.1);
-    let last = (0..RESTART_LOG.0).fold(0, |_, number| cluster.set(&format!("key{}", number % 1_000), &value));
-    let restart = |_| {
+    let value = "v".repeat(RESTART_ENTRY_BYTES);
+    let mut last_index = 0;
+    for number in 0..RESTART_ENTRIES {
+        last_index = cluster.set(&format!("key{}", number % 1_000), &value);
+    }
+
+    let mut restart_seconds = Vec::new();
+    for _ in 0..options.rounds {
         cluster.kill(&[1]);
         let start = Instant::now();
         cluster.start(1);
-        cluster.await_applied(1, last);
-        start.elapsed().as_secs_f64()
-    };
-    (0..options.rounds).map(restart).collect()
+        cluster.await_applied(1, last_index);
+        restart_seconds.push(start.elapsed().as_secs_f64());
+    }
+    restart_seconds
 }
 
 /// Measures the disk's baseline with a loop of append and `fdatasync`. Returns syncs per second.
 fn bare_syncs(dir: &Path, length: Duration) -> f64 {
-    let site = Sandbox::new(dir);
-    let mut file = File::create(site.dir.join("bare")).expect("the directory is writable");
-    let (start, mut count) = (Instant::now(), 0_u32);
+    let sandbox = Sandbox::new(dir);
+    let mut file = File::create(sandbox.dir.join("bare")).expect("the directory is writable");
+    let start = Instant::now();
+    let mut count = 0_u32;
     while start.elapsed() < length {
         file.write_all(&[b'v'; VALUE_BYTES]).and_then(|()| file.sync_data()).expect("the write succeeds");
         count += 1;
@@ -204,7 +214,7 @@ fn bare_syncs(dir: &Path, length: Duration) -> f64 {
 }
 
 /// Measures one system on a new cluster.
-fn turn(system: System, options: &Options, samples: &mut Samples) {
+fn measure_system(system: System, options: &Options, samples: &mut Samples) {
     let running = Running::start(system, options, false);
     for (measure, operation) in [(Measure::Writes, Operation::Write), (Measure::Reads, Operation::Read)] {
         // PBFT orders a read like a write. The clients of a sharded cluster may leave keys unwritten.
@@ -213,7 +223,7 @@ fn turn(system: System, options: &Options, samples: &mut Samples) {
             continue;
         }
         if operation == Operation::Read {
-            write_all(&mut bulk(&running, system, options), options.keys);
+            write_all(&mut bulk_load(&running, system, options), options.keys);
         }
         for clients in &options.clients {
             let mut load = Load::connect(&running.target(system), operation, usize::from(*clients), options.keys);
@@ -228,7 +238,7 @@ fn turn(system: System, options: &Options, samples: &mut Samples) {
     }
 }
 
-fn bulk(running: &Running, system: System, options: &Options) -> Load {
+fn bulk_load(running: &Running, system: System, options: &Options) -> Load {
     Load::connect(&running.target(system.fastest()), Operation::Write, BULK_CLIENTS, options.keys)
 }
 
@@ -253,16 +263,19 @@ fn write_all(load: &mut Load, count: u64) {
 
 fn memory(system: System, options: &Options) -> Memory {
     let running = Running::start(system, options, true);
-    let (start, mut written, mut peak, mut last) = (Instant::now(), 0, 0.0_f64, 0.0);
+    let start = Instant::now();
+    let mut written = 0;
+    let mut peak = 0.0_f64;
+    let mut last = 0.0;
     while written < options.memory_writes {
         // Reconnect for each step, in case the leader has changed.
         let step = Limit::Successes(MEMORY_STEP.min(options.memory_writes - written));
-        let done = bulk(&running, system, options).run(step).latencies_us.len() as u64;
-        assert!(done > 0, "{system} accepts no writes after {written}");
-        written += done;
+        let successes = bulk_load(&running, system, options).run(step).latencies_us.len() as u64;
+        assert!(successes > 0, "{system} accepts no writes after {written}");
+        written += successes;
         last = running.resident_mib();
         peak = peak.max(last);
-        if written % (10 * MEMORY_STEP) < done {
+        if written % (10 * MEMORY_STEP) < successes {
             eprintln!("  {system}: {last:.0} MiB after {written} writes");
         }
     }

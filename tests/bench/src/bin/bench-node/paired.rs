@@ -73,7 +73,9 @@ pub fn raft_writes(options: &Options) {
 /// The measured build, followed by the baseline if there is one.
 fn builds(options: &Options) -> Vec<&Path> {
     let mut builds = vec![options.binary.as_path()];
-    builds.extend(options.baseline.as_deref());
+    if let Some(baseline) = &options.baseline {
+        builds.push(baseline.as_path());
+    }
     builds
 }
 

@@ -39,34 +39,34 @@ impl Sample {
     pub fn new(outcome: &Outcome, before: &Counters, after: &Counters) -> Self {
         let count = outcome.latencies_us.len() as f64;
         let ms = |percent| percentile(&outcome.latencies_us, percent).map(|us| f64::from(us) / 1e3);
-        let rise = |of: fn(&Counters) -> Option<f64>| Some(of(after)? - of(before)?);
-        let each_us = |of| rise(of).map(|seconds| seconds * 1e6 / count);
+        let increase = |read: fn(&Counters) -> Option<f64>| Some(read(after)? - read(before)?);
+        let us_per_operation = |read| increase(read).map(|seconds| seconds * 1e6 / count);
         Self {
             rate: count / outcome.seconds,
             p50_ms: ms(50),
             p99_ms: ms(99),
-            syncs: rise(|counters| counters.syncs).map(|syncs| syncs / outcome.seconds),
-            server_us: each_us(|counters| counters.server_seconds),
-            client_us: each_us(|counters| counters.client_seconds),
-            signature_us: each_us(|counters| counters.signature_seconds),
+            syncs: increase(|counters| counters.syncs).map(|syncs| syncs / outcome.seconds),
+            server_us: us_per_operation(|counters| counters.server_seconds),
+            client_us: us_per_operation(|counters| counters.client_seconds),
+            signature_us: us_per_operation(|counters| counters.signature_seconds),
             failed: outcome.failed,
         }
     }
 
     /// Aggregates rounds: the median of each column, and the total number of failures.
     fn of_rounds(rounds: &[Self]) -> Self {
-        let middle = |of: fn(&Self) -> Option<f64>| {
-            let mut values: Vec<_> = rounds.iter().filter_map(of).collect();
-            (!values.is_empty()).then(|| median(&mut values))
+        let median_of = |read: fn(&Self) -> Option<f64>| {
+            let mut values: Vec<_> = rounds.iter().filter_map(read).collect();
+            if values.is_empty() { None } else { Some(median(&mut values)) }
         };
         Self {
-            rate: middle(|sample| Some(sample.rate)).unwrap_or_default(),
-            p50_ms: middle(|sample| sample.p50_ms),
-            p99_ms: middle(|sample| sample.p99_ms),
-            syncs: middle(|sample| sample.syncs),
-            server_us: middle(|sample| sample.server_us),
-            client_us: middle(|sample| sample.client_us),
-            signature_us: middle(|sample| sample.signature_us),
+            rate: median_of(|sample| Some(sample.rate)).unwrap_or_default(),
+            p50_ms: median_of(|sample| sample.p50_ms),
+            p99_ms: median_of(|sample| sample.p99_ms),
+            syncs: median_of(|sample| sample.syncs),
+            server_us: median_of(|sample| sample.server_us),
+            client_us: median_of(|sample| sample.client_us),
+            signature_us: median_of(|sample| sample.signature_us),
             failed: rounds.iter().map(|sample| sample.failed).sum(),
         }
     }
@@ -76,8 +76,11 @@ const COLUMNS: &str = "a second | p50, ms | p99, ms | syncs a second | servers, 
 
 impl fmt::Display for Sample {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (p50, p99, syncs) = (cell(self.p50_ms, 2), cell(self.p99_ms, 2), cell(self.syncs, 0));
-        let (server, client) = (cell(self.server_us, 0), cell(self.client_us, 0));
+        let p50 = cell(self.p50_ms, 2);
+        let p99 = cell(self.p99_ms, 2);
+        let syncs = cell(self.syncs, 0);
+        let server = cell(self.server_us, 0);
+        let client = cell(self.client_us, 0);
         write!(formatter, "{:.0} | {p50} | {p99} | {syncs} | {server} | {client} | {}", self.rate, self.failed)
     }
 }
@@ -105,25 +108,33 @@ pub fn heading(versions: &[String], options: &Options) {
 pub fn speed(samples: &Samples, mut bare: Vec<f64>) {
     let medians: BTreeMap<_, _> = samples.iter().map(|(key, rounds)| (*key, Sample::of_rounds(rounds))).collect();
     for (operation, title) in [(Operation::Write, "Writes"), (Operation::Read, "Linearizable reads")] {
-        let rows: Vec<_> = samples.iter().filter(|(key, _)| key.0 == operation).collect();
+        let rows: Vec<_> = samples.iter().filter(|((measured, _, _), _)| *measured == operation).collect();
         if !rows.is_empty() {
             table(title, &format!("clients | system | {COLUMNS} | slowest and fastest round"));
         }
         for (key @ (_, clients, system), rounds) in rows {
             let rates = || rounds.iter().map(|sample| sample.rate);
-            let (least, most) = (rates().fold(f64::MAX, f64::min), rates().fold(0.0, f64::max));
-            println!("| {clients} | {system} | {} | {least:.0}–{most:.0} |", medians[key]);
+            let slowest = rates().fold(f64::MAX, f64::min);
+            let fastest = rates().fold(0.0, f64::max);
+            println!("| {clients} | {system} | {} | {slowest:.0}–{fastest:.0} |", medians[key]);
         }
     }
     ratios(&medians);
     let bare = median(&mut bare);
     println!("\nA bare loop appends {VALUE_BYTES} bytes and calls fdatasync {bare:.0} times a second.");
-    for ((_, _, system), sample) in medians.iter().filter(|(key, _)| (key.0, key.1) == (Operation::Write, 1)) {
-        println!("With one client, {system} reaches {:.2} of that.", sample.rate / bare);
+    for ((operation, clients, system), sample) in &medians {
+        if *operation == Operation::Write && *clients == 1 {
+            println!("With one client, {system} reaches {:.2} of that.", sample.rate / bare);
+        }
     }
-    for ((operation, clients, _), many) in medians.iter().filter(|(key, _)| key.2 == System::Shards16) {
-        if let Some(one) = medians.get(&(*operation, *clients, System::Shards1)) {
-            println!("With {clients} clients, 16 groups reach {:.2} of the writes of one group.", many.rate / one.rate);
+    for ((operation, clients, _), sixteen_groups) in
+        medians.iter().filter(|((_, _, system), _)| *system == System::Shards16)
+    {
+        if let Some(one_group) = medians.get(&(*operation, *clients, System::Shards1)) {
+            println!(
+                "With {clients} clients, 16 groups reach {:.2} of the writes of one group.",
+                sixteen_groups.rate / one_group.rate
+            );
         }
     }
     signatures(&medians);
@@ -133,7 +144,7 @@ type Medians = BTreeMap<(Operation, u16, System), Sample>;
 
 fn ratios(medians: &Medians) {
     let mut rows = Vec::new();
-    for ((operation, clients, _), ours) in medians.iter().filter(|(key, _)| key.2 == System::Raft) {
+    for ((operation, clients, _), ours) in medians.iter().filter(|((_, _, system), _)| *system == System::Raft) {
         for system in [System::Etcd, System::EtcdJson] {
             if let Some(theirs) = medians.get(&(*operation, *clients, system)) {
                 let rate = ours.rate / theirs.rate;
@@ -150,14 +161,15 @@ fn ratios(medians: &Medians) {
 
 /// Prints PBFT's throughput against its limit: the rate at which signing and verifying alone saturate up to four cores.
 fn signatures(medians: &Medians) {
-    let rows: Vec<_> = medians.iter().filter(|(key, _)| key.2 == System::Pbft).collect();
+    let rows: Vec<_> = medians.iter().filter(|((_, _, system), _)| *system == System::Pbft).collect();
     if !rows.is_empty() {
         let columns = "clients | commands a second | signatures, µs | limit a second | share of the limit";
         table("PBFT and the limit that signatures set, at the batch sizes of this run", columns);
     }
     for ((_, clients, _), sample) in rows {
         let limit = sample.signature_us.map(|us| cores().min(4) as f64 * 1e6 / us);
-        let (cost, share) = (cell(sample.signature_us, 1), cell(limit.map(|limit| sample.rate / limit), 2));
+        let cost = cell(sample.signature_us, 1);
+        let share = cell(limit.map(|limit| sample.rate / limit), 2);
         println!("| {clients} | {:.0} | {cost} | {} | {share} |", sample.rate, cell(limit, 0));
     }
 }
@@ -176,5 +188,7 @@ pub fn memory(rows: &[Memory], writes: u64) {
 
 pub fn restart(seconds: &[f64], entries: usize, bytes: usize) {
     table(&format!("Restart after SIGKILL, with {entries} entries of {bytes} bytes in the log."), "start | seconds");
-    (1..).zip(seconds).for_each(|(start, seconds)| println!("| {start} | {seconds:.2} |"));
+    for (start, seconds) in (1..).zip(seconds) {
+        println!("| {start} | {seconds:.2} |");
+    }
 }

@@ -13,14 +13,16 @@ use quorumscope_tests::{TIMEOUT, eventually};
 use crate::load::{Limit, Load, Operation, Target};
 use crate::{Options, report};
 
-/// The state size, as (keys, bytes per value): 200 MB in total.
-const STATE: (usize, usize) = (3_052, 65_536);
+/// The state has 200 MB in total.
+const STATE_KEYS: usize = 3_052;
+const VALUE_BYTES: usize = 65_536;
 /// The number of clients that populate the state.
 const WRITERS: usize = 16;
-/// The background write load, as (clients, keys).
-const LOAD: (usize, u64) = (64, 10_000);
+/// The size of the background write load.
+const LOAD_CLIENTS: usize = 64;
+const LOAD_KEYS: u64 = 10_000;
 /// How often the load generator checks whether the measured work has finished.
-const STINT: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub fn measure(options: &Options) {
     let title = "Peak resident memory in MiB with 200 MB of state, and the longest write in ms.";
@@ -43,20 +45,26 @@ fn round(protocol: &str, options: &Options) -> [u64; 5] {
     snapshot(&cluster);
 
     reset_peaks(&mut cluster);
-    let making_ms = under_load(&cluster, || snapshot(&cluster));
-    let makes = cluster.nodes().into_iter().map(|node| peak_mib(&mut cluster, node)).max().unwrap_or_default();
+    let creation_stall_ms = under_load(&cluster, || snapshot(&cluster));
+    let creation_peak_mib =
+        cluster.nodes().into_iter().map(|node| peak_mib(&mut cluster, node)).max().unwrap_or_default();
 
     let follower = cluster.others(cluster.leader())[0];
     cluster.kill(&[follower]);
     // Write enough to push the follower behind the entries that the log retains before a snapshot.
-    (0..4).for_each(|_| _ = under_load(&cluster, || ()));
-    let missed = snapshot(&cluster);
+    for _ in 0..4 {
+        under_load(&cluster, || ());
+    }
+    let missed_index = snapshot(&cluster);
     reset_peaks(&mut cluster);
     cluster.start(follower);
-    let catch_up = || eventually("the follower catches up", || cluster.has_applied(follower, missed).then_some(0));
-    let sending_ms = under_load(&cluster, catch_up);
-    let sends = cluster.others(follower).into_iter().map(|node| peak_mib(&mut cluster, node)).max().unwrap_or_default();
-    let columns = [makes, making_ms, sends, peak_mib(&mut cluster, follower), sending_ms];
+    let catch_up =
+        || eventually("the follower catches up", || cluster.has_applied(follower, missed_index).then_some(0));
+    let transfer_stall_ms = under_load(&cluster, catch_up);
+    let sender_peak_mib =
+        cluster.others(follower).into_iter().map(|node| peak_mib(&mut cluster, node)).max().unwrap_or_default();
+    let columns =
+        [creation_peak_mib, creation_stall_ms, sender_peak_mib, peak_mib(&mut cluster, follower), transfer_stall_ms];
     eprintln!("  {protocol}: {columns:?}");
     columns
 }
@@ -65,12 +73,16 @@ fn round(protocol: &str, options: &Options) -> [u64; 5] {
 fn fill(cluster: &Cluster) {
     let write = |writer: usize| {
         let mut rng = Rng::new(1, writer as u64);
-        for number in (writer..STATE.0).step_by(WRITERS) {
-            let value: String = (0..STATE.1).map(|_| char::from(b'a' + rng.below(26) as u8)).collect();
+        for number in (writer..STATE_KEYS).step_by(WRITERS) {
+            let value: String = (0..VALUE_BYTES).map(|_| char::from(b'a' + rng.below(26) as u8)).collect();
             cluster.set(&format!("large{number}"), &value);
         }
     };
-    std::thread::scope(|scope| (0..WRITERS).for_each(|writer| drop(scope.spawn(move || write(writer)))));
+    std::thread::scope(|scope| {
+        for writer in 0..WRITERS {
+            scope.spawn(move || write(writer));
+        }
+    });
 }
 
 /// Waits until each running node has a snapshot of a new write. Returns the index of that write.
@@ -78,8 +90,13 @@ fn snapshot(cluster: &Cluster) -> u64 {
     let index = cluster.set("mark", "");
     for node in cluster.active() {
         eventually("the node makes a snapshot", || {
-            let covers = || cluster.status(node)?["snapshot_index"].as_u64().filter(|made| *made >= index);
-            covers().or_else(|| cluster.connect(node, TIMEOUT).request("POST /raft/snapshot", "").ok().and(covers()))
+            let covering_snapshot =
+                || cluster.status(node)?["snapshot_index"].as_u64().filter(|snapshot_index| *snapshot_index >= index);
+            if let Some(snapshot_index) = covering_snapshot() {
+                return Some(snapshot_index);
+            }
+            let reply = cluster.connect(node, TIMEOUT).request("POST /raft/snapshot", "");
+            reply.ok().and(covering_snapshot())
         });
     }
     index
@@ -87,11 +104,12 @@ fn snapshot(cluster: &Cluster) -> u64 {
 
 /// Writes until `work` ends. Returns the longest write in ms.
 fn under_load<T: Send>(cluster: &Cluster, work: impl FnOnce() -> T + Send) -> u64 {
-    let mut load = Load::connect(&Target::leader_of(cluster), Operation::Write, LOAD.0, LOAD.1);
+    let mut load = Load::connect(&Target::leader_of(cluster), Operation::Write, LOAD_CLIENTS, LOAD_KEYS);
     std::thread::scope(|scope| {
-        let (work, mut longest_us) = (scope.spawn(work), 0);
+        let work = scope.spawn(work);
+        let mut longest_us = 0;
         loop {
-            let outcome = load.run(Limit::Time(STINT));
+            let outcome = load.run(Limit::Time(POLL_INTERVAL));
             longest_us = outcome.latencies_us.iter().copied().fold(longest_us, u32::max);
             if work.is_finished() {
                 return u64::from(longest_us / 1_000);

@@ -50,27 +50,39 @@ pub fn measure(options: &Options) -> std::io::Result<()> {
     for protocol in &options.protocols {
         let row = |name, binary| Row { name, binary, protocol, rates: vec![Vec::new(); sizes.len()] };
         rows.push(row(protocol.clone(), options.binary.as_path()));
-        rows.extend(options.baseline.as_deref().map(|binary| row(format!("{protocol}, baseline"), binary)));
+        if let Some(baseline) = &options.baseline {
+            rows.push(row(format!("{protocol}, baseline"), baseline.as_path()));
+        }
     }
     for _ in 0..options.rounds {
-        rows.iter_mut().for_each(|row| round(row, &sizes, options));
+        for row in &mut rows {
+            round(row, &sizes, options);
+        }
     }
 
     let title =
         format!("Writes of {VALUE_BYTES} bytes a second from {CLIENTS} clients, and the share of the first rate.");
-    report::table(&title, &sizes.iter().fold("protocol".into(), |columns, size| format!("{columns} | {size} MB")));
+    let mut columns = String::from("protocol");
+    for size in &sizes {
+        columns += &format!(" | {size} MB");
+    }
+    report::table(&title, &columns);
     for row in &rows {
         let cell = |size| format!("{:.0} ({:.2})", row.median_rate(size), row.median_share(size));
         println!("| {} | {} |", row.name, Vec::from_iter((0..sizes.len()).map(cell)).join(" | "));
     }
-    options.picture.as_ref().map_or(Ok(()), |path| fs::write(path, picture(&rows, &sizes)))
+    if let Some(path) = &options.picture {
+        fs::write(path, picture(&rows, &sizes))?;
+    }
+    Ok(())
 }
 
 fn round(row: &mut Row<'_>, sizes: &[u64], options: &Options) {
     let cluster = Cluster::launch(options.plan(row.binary, row.protocol));
     let connect =
         |clients, keys| Load::with_values(&Target::leader_of(&cluster), Operation::Write, clients, keys, VALUE_BYTES);
-    let (mut filled, length) = (0, Duration::from_secs(options.seconds));
+    let mut filled = 0;
+    let length = Duration::from_secs(options.seconds);
     for (size, rates) in sizes.iter().zip(&mut row.rates) {
         let keys = size * KEYS_PER_MB;
         crate::write_all(&mut connect(FILLING_CLIENTS, filled..keys), keys - filled);

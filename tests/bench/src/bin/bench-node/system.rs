@@ -56,7 +56,11 @@ impl System {
 
     /// The number of groups, if it is a sharded cluster.
     pub fn shards(self) -> Option<u16> {
-        [(Self::Shards1, 1), (Self::Shards16, 16)].into_iter().find(|(system, _)| *system == self).map(|(_, n)| n)
+        match self {
+            Self::Shards1 => Some(1),
+            Self::Shards16 => Some(16),
+            _ => None,
+        }
     }
 
     pub fn is_etcd(self) -> bool {
@@ -93,7 +97,7 @@ pub struct Running {
 
 enum Servers {
     Ours(Box<Cluster>),
-    Etcd { _processes: Vec<Process>, _site: Sandbox },
+    Etcd { _processes: Vec<Process>, _sandbox: Sandbox },
 }
 
 impl Running {
@@ -106,10 +110,10 @@ impl Running {
                 cluster.nodes().into_iter().map(|node| (cluster.sandbox.port + node, cluster.process(node).id()));
             return Self { nodes: nodes.collect(), servers: Servers::Ours(Box::new(cluster)) };
         }
-        let site = Sandbox::new(&options.dir);
-        let processes: Vec<_> = (1..=3).map(|node| etcd(&options.etcd, &site, node, compacts)).collect();
-        let nodes = (site.port + 1..).zip(processes.iter().map(Process::id)).collect();
-        Self { nodes, servers: Servers::Etcd { _processes: processes, _site: site } }
+        let sandbox = Sandbox::new(&options.dir);
+        let processes: Vec<_> = (1..=3).map(|node| etcd(&options.etcd, &sandbox, node, compacts)).collect();
+        let nodes = (sandbox.port + 1..).zip(processes.iter().map(Process::id)).collect();
+        Self { nodes, servers: Servers::Etcd { _processes: processes, _sandbox: sandbox } }
     }
 
     /// The current leader, through the API of `system`.
@@ -119,8 +123,8 @@ impl Running {
             let port = ranges.first().map_or_else(|| cluster.sandbox.port + cluster.leader(), |(_, port)| *port);
             return Target { port, api: Api::Rest(cluster.token.clone()), ranges };
         }
-        let leads = |port: &u16| metric(&metrics(*port), "etcd_server_is_leader") == Some(1.0);
-        let port = eventually("etcd has a leader", || self.nodes.iter().map(|(port, _)| *port).find(leads));
+        let is_leader = |port: &u16| metric(&metrics(*port), "etcd_server_is_leader") == Some(1.0);
+        let port = eventually("etcd has a leader", || self.nodes.iter().map(|(port, _)| *port).find(is_leader));
         Target { port, api: if system == System::Etcd { Api::Grpc } else { Api::Gateway }, ranges: Vec::new() }
     }
 
@@ -129,7 +133,8 @@ impl Running {
         let total = |name| texts.iter().map(|text| metric(text, name)).sum::<Option<f64>>();
         let syncs = match &self.servers {
             Servers::Ours(cluster) if cluster.plan.shards.is_some() => {
-                let groups = |(port, _): &(u16, u32)| map(*port)["groups"].as_array().cloned().unwrap_or_default();
+                let groups =
+                    |(port, _): &(u16, u32)| shard_map(*port)["groups"].as_array().cloned().unwrap_or_default();
                 self.nodes.iter().flat_map(groups).map(|group| group["syncs"].as_f64()).sum()
             }
             Servers::Ours(_) => total("consensus_disk_syncs_total"),
@@ -154,28 +159,29 @@ impl Running {
     }
 }
 
-fn map(port: u16) -> Value {
+fn shard_map(port: u16) -> Value {
     Connection::new(port, "", TIMEOUT).request("GET /shards", "").map(|reply| reply.json()).unwrap_or_default()
 }
 
 /// Waits until each group has its preferred leader. Returns the last slot of each range, with its leader's port.
 fn ranges(cluster: &Cluster, shards: u16) -> Vec<(u16, u16)> {
     eventually("the leaders are spread", || {
-        let map = map(cluster.sandbox.port + 1);
+        let shard_map = shard_map(cluster.sandbox.port + 1);
         let range = |group: u16| {
-            let leader = number(&map["groups"][usize::from(group)]["leader"]).filter(|node| *node == group % 3 + 1)?;
-            Some((map["ranges"][usize::from(group - 1)]["last"].as_u64()? as u16, cluster.sandbox.port + leader))
+            let leader =
+                number(&shard_map["groups"][usize::from(group)]["leader"]).filter(|node| *node == group % 3 + 1)?;
+            Some((shard_map["ranges"][usize::from(group - 1)]["last"].as_u64()? as u16, cluster.sandbox.port + leader))
         };
         (1..=shards).map(range).collect()
     })
 }
 
-fn etcd(program: &Path, site: &Sandbox, node: u16, compacts: bool) -> Process {
-    let url = |offset: u16| format!("http://127.0.0.1:{}", site.port + offset);
+fn etcd(program: &Path, sandbox: &Sandbox, node: u16, compacts: bool) -> Process {
+    let url = |offset: u16| format!("http://127.0.0.1:{}", sandbox.port + offset);
     let members: Vec<_> = (1..=3).map(|member| format!("n{member}={}", url(100 + member))).collect();
     let mut command = Command::new(program);
     command.args(["--name", &format!("n{node}"), "--initial-cluster", &members.join(",")]);
-    command.arg("--data-dir").arg(site.dir.join(format!("n{node}")));
+    command.arg("--data-dir").arg(sandbox.dir.join(format!("n{node}")));
     command.args(["--listen-client-urls", &url(node), "--advertise-client-urls", &url(node)]);
     command.args(["--listen-peer-urls", &url(100 + node), "--initial-advertise-peer-urls", &url(100 + node)]);
     // Under load etcd would log a warning for each slow request, and the benchmark would measure that.
@@ -183,7 +189,7 @@ fn etcd(program: &Path, site: &Sandbox, node: u16, compacts: bool) -> Process {
     if compacts {
         command.args(["--auto-compaction-mode", "periodic", "--auto-compaction-retention", RETENTION]);
     }
-    Process::start(&mut command, &site.log(node))
+    Process::start(&mut command, &sandbox.log(node))
 }
 
 fn metrics(port: u16) -> String {
@@ -201,7 +207,8 @@ pub fn processor_seconds(id: u32) -> Option<f64> {
 /// Raises the open-file limit, because 1,000 connections exceed the usual soft limit. The servers inherit it.
 pub fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.current.map(|current| current.max(limit.maximum.unwrap_or(u64::MAX).min(10_240)));
+    let wanted = limit.maximum.unwrap_or(u64::MAX).min(10_240);
+    limit.current = limit.current.map(|current| current.max(wanted));
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
         eprintln!("cannot raise the limit of open files: {error}");
     }

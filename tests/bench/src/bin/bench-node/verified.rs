@@ -110,9 +110,14 @@ fn client_rate(config: &ClientConfig, kind: Clients, concurrent: usize, options:
 async fn write(mut client: Client, keys: impl Iterator<Item = u64>, start: Instant, end: Instant) -> u32 {
     let value = "v".repeat(VALUE_BYTES);
     let mut count = 0;
-    for key in keys.take_while(|_| Instant::now() < end) {
+    for key in keys {
+        if Instant::now() >= end {
+            break;
+        }
         client.set(&format!("key{key:06}"), &value, None).await.expect("the write succeeds");
-        count += u32::from((start..end).contains(&Instant::now()));
+        if (start..end).contains(&Instant::now()) {
+            count += 1;
+        }
     }
     count
 }

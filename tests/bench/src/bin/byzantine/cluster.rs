@@ -94,7 +94,7 @@ impl BenchProtocol for Epochs<pbft::Pbft<AllOn>> {
 
     fn decision(message: &pbft::Message) -> Option<u64> {
         match message {
-            pbft::Message::PrePrepare(said) => Some(said.sequence.0),
+            pbft::Message::PrePrepare(pre_prepare) => Some(pre_prepare.sequence.0),
             pbft::Message::Prepare(vote) | pbft::Message::Commit(vote) => Some(vote.subject.sequence.0),
             _ => None,
         }
@@ -168,7 +168,14 @@ struct BenchNode<P: BenchProtocol> {
 struct PendingBatch {
     /// The replies received for each request of the batch.
     replies: Vec<Vec<Reply>>,
-    left: usize,
+    unanswered: usize,
+}
+
+/// The traffic between replicas for one decision.
+#[derive(Clone, Copy, Default)]
+pub struct Traffic {
+    pub messages: u64,
+    pub bytes: u64,
 }
 
 pub struct Cluster<P: BenchProtocol> {
@@ -184,8 +191,8 @@ pub struct Cluster<P: BenchProtocol> {
     pub done: u64,
     needed: u32,
     claims: Vec<SignatureCheck>,
-    /// The (messages, bytes) sent between replicas for each decision, if counting is enabled.
-    pub sent: Option<Vec<(u64, u64)>>,
+    /// The traffic of each decision, if counting is enabled.
+    pub sent: Option<Vec<Traffic>>,
 }
 
 impl<P: BenchProtocol> Cluster<P> {
@@ -197,10 +204,10 @@ impl<P: BenchProtocol> Cluster<P> {
         let start = |node: NodeId| {
             let image = DiskImage::formatted(CLUSTER, node, Membership::of(voters(&setup)));
             let needed = (2 * IN_FLIGHT * setup.batch) as usize;
-            let remembered =
+            let cache_size =
                 if P::REPEATS_SIGNATURES && setup.scheme == Scheme::Real { needed.max(MIN_CACHE_SIZE) } else { 0 };
             let replica = Executor::recover(&config, node, image, Tally::default(), 7, now);
-            BenchNode { replica, verified: SignatureCache::new(remembered) }
+            BenchNode { replica, verified: SignatureCache::new(cache_size) }
         };
         let nodes = voters(&setup).into_iter().map(start).collect();
         let clients = (1..=clients).map(|client| keys.of(Identity::Client(ClientId(client)))).collect();
@@ -255,16 +262,18 @@ impl<P: BenchProtocol> Cluster<P> {
 
     /// Submits one batch of client requests.
     fn submit(&mut self) {
-        let (first, batch) = (self.number + 1, self.setup.batch);
+        let first = self.number + 1;
+        let batch = self.setup.batch;
         let clients = self.clients.len() as u64;
         let proposal = |client: u64, number: u64| {
             let payload = Bytes::copy_from_slice(&[number.to_le_bytes(), [7; 8]].concat());
-            let (client, number) = (ClientId(client), RequestNumber(number));
+            let client = ClientId(client);
+            let number = RequestNumber(number);
             Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload }
         };
         self.number += batch;
         let replies = (0..batch).map(|_| Vec::new()).collect();
-        self.pending.push_back((first, PendingBatch { replies, left: batch as usize }));
+        self.pending.push_back((first, PendingBatch { replies, unanswered: batch as usize }));
         if !P::SIGNED {
             let proposals = (first..first + batch).map(|number| proposal(1 + number % clients, number)).collect();
             return self.step(0, Input::Propose(proposals));
@@ -281,19 +290,21 @@ impl<P: BenchProtocol> Cluster<P> {
             let client = |number: u64| 1 + number % clients;
             numbers.map(|number| signed(client(number), vec![proposal(client(number), number)])).collect()
         };
-        let asked = if P::SENDS_TO_ALL { self.nodes.len() } else { 1 };
-        for at in 0..asked {
-            let BenchNode { replica, verified } = &mut self.nodes[at];
+        let recipients = if P::SENDS_TO_ALL { self.nodes.len() } else { 1 };
+        for index in 0..recipients {
+            let BenchNode { replica, verified } = &mut self.nodes[index];
             self.claims.clear();
-            bundles.iter().for_each(|bundle| replica.protocol().request_claims(bundle, &mut self.claims));
+            for bundle in &bundles {
+                replica.protocol().request_claims(bundle, &mut self.claims);
+            }
             verified.check(&*self.keys, &self.claims).expect("clients are honest");
-            self.step(at, Input::Requests(bundles.clone()));
+            self.step(index, Input::Requests(bundles.clone()));
         }
     }
 
     fn deliver(&mut self, from: NodeId, to: NodeId, message: P::Message) {
-        let at = to.0 as usize - 1;
-        let BenchNode { replica, verified } = &mut self.nodes[at];
+        let index = to.0 as usize - 1;
+        let BenchNode { replica, verified } = &mut self.nodes[index];
         self.claims.clear();
         replica.protocol().claims(from, &message, &mut self.claims);
         if !self.claims.is_empty() {
@@ -301,17 +312,17 @@ impl<P: BenchProtocol> Cluster<P> {
         }
         self.now.mono.0 += 1;
         self.now.wall.0 += 1;
-        self.step(at, Input::Receive { from, message });
+        self.step(index, Input::Receive { from, message });
     }
 
-    fn step(&mut self, at: usize, input: Input<P::Message>) {
+    fn step(&mut self, index: usize, input: Input<P::Message>) {
         let mut outputs = Vec::new();
-        self.nodes[at].replica.step(self.now, input, |output| outputs.push(output)).expect("no replica stops");
+        self.nodes[index].replica.step(self.now, input, |output| outputs.push(output)).expect("no replica stops");
         for output in outputs {
             match output {
                 Output::Send(to, message) => {
                     self.count(&message);
-                    self.queue.push_back((NodeId(at as u32 + 1), to, message));
+                    self.queue.push_back((NodeId(index as u32 + 1), to, message));
                 }
                 Output::Response(_, _, Outcome::Replied(reply)) => self.on_reply(*reply),
                 Output::Response(_, number, Outcome::Applied { .. }) => self.applied(number),
@@ -323,24 +334,27 @@ impl<P: BenchProtocol> Cluster<P> {
 
     /// Handles a reply. The client verifies the first f+1 matching replies, in one batch for a whole bundle.
     fn on_reply(&mut self, reply: Reply) {
-        let (oldest, needed) = (self.pending.front().map_or(u64::MAX, |(first, _)| *first), self.needed as usize);
-        let Some(group) = reply.number.0.checked_sub(oldest).map(|after| after / self.setup.batch) else { return };
-        let Some((first, pending)) = self.pending.get_mut(group as usize) else { return };
+        let oldest = self.pending.front().map_or(u64::MAX, |(first, _)| *first);
+        let needed = self.needed as usize;
+        let Some(batch_index) = reply.number.0.checked_sub(oldest).map(|offset| offset / self.setup.batch) else {
+            return;
+        };
+        let Some((first, pending)) = self.pending.get_mut(batch_index as usize) else { return };
         let replies = &mut pending.replies[(reply.number.0 - *first) as usize];
         if replies.len() >= needed {
             return;
         }
-        assert!(replies.first().is_none_or(|known| known.agrees_with(&reply)), "replies differ");
+        assert!(replies.first().is_none_or(|first_reply| first_reply.agrees_with(&reply)), "replies differ");
         replies.push(reply);
         if replies.len() < needed {
             return;
         }
-        pending.left -= 1;
+        pending.unanswered -= 1;
         if !self.setup.bundled {
             let claims: Vec<_> = replies.iter().map(|reply| reply.claim(CLUSTER)).collect();
             self.keys.verify(&claims).expect("replicas sign their replies");
             self.done += 1;
-        } else if pending.left == 0 {
+        } else if pending.unanswered == 0 {
             let claims: Vec<_> = pending.replies.iter().flatten().map(|reply| reply.claim(CLUSTER)).collect();
             self.keys.verify(&claims).expect("replicas sign their replies");
             self.done += self.setup.batch;
@@ -351,15 +365,15 @@ impl<P: BenchProtocol> Cluster<P> {
     /// Handles the Raft leader's response that a request was applied.
     fn applied(&mut self, number: RequestNumber) {
         let oldest = self.pending.front().map_or(u64::MAX, |(first, _)| *first);
-        let Some(group) = number.0.checked_sub(oldest).map(|after| after / self.setup.batch) else { return };
-        let Some((_, pending)) = self.pending.get_mut(group as usize) else { return };
-        pending.left -= 1;
+        let Some(batch_index) = number.0.checked_sub(oldest).map(|offset| offset / self.setup.batch) else { return };
+        let Some((_, pending)) = self.pending.get_mut(batch_index as usize) else { return };
+        pending.unanswered -= 1;
         self.done += 1;
         self.remove_completed();
     }
 
     fn remove_completed(&mut self) {
-        while self.pending.front().is_some_and(|(_, pending)| pending.left == 0) {
+        while self.pending.front().is_some_and(|(_, pending)| pending.unanswered == 0) {
             self.pending.pop_front();
         }
     }
@@ -367,11 +381,11 @@ impl<P: BenchProtocol> Cluster<P> {
     fn count(&mut self, message: &P::Message) {
         let (Some(sent), Some(decision)) = (&mut self.sent, P::decision(message)) else { return };
         let bytes = postcard::to_allocvec(message).expect("messages encode").len();
-        let at = decision as usize;
-        if sent.len() <= at {
-            sent.resize(at + 1, (0, 0));
+        let index = decision as usize;
+        if sent.len() <= index {
+            sent.resize(index + 1, Traffic::default());
         }
-        sent[at].0 += 1;
-        sent[at].1 += bytes as u64;
+        sent[index].messages += 1;
+        sent[index].bytes += bytes as u64;
     }
 }

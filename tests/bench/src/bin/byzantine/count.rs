@@ -76,6 +76,10 @@ struct Tape {
     verified: [Vec<Vec<SignatureCheck>>; 2],
 }
 
+/// The indexes of `Tape::verified`.
+const ALONE: usize = 0;
+const IN_BATCH: usize = 1;
+
 /// The minimum replay time for each kind.
 const REPLAYED_NANOS: u64 = 60_000_000;
 
@@ -145,8 +149,8 @@ impl CountingKeys {
     /// Replays the recorded operations and returns each kind's rate per second, or 0 if none was recorded.
     pub fn rates(&self) -> [f64; 4] {
         let tape = self.shared.tape.lock().expect("one thread").take().expect("recording was started");
-        let [of_clients, of_replicas] = &tape.signed;
-        let [alone, together] = &tape.verified;
+        let [client_signatures, replica_signatures] = &tape.signed;
+        let [alone, batched] = &tape.verified;
         let sign = |list: &Vec<(Arc<dyn Signer>, Statement)>| {
             rate(list.len(), || {
                 for (signer, statement) in list {
@@ -156,20 +160,23 @@ impl CountingKeys {
         };
         let verify = |list: &Vec<Vec<SignatureCheck>>| {
             rate(list.iter().map(Vec::len).sum(), || {
-                list.iter().for_each(|claims| self.verifier.verify(claims).expect("valid signatures"));
+                for claims in list {
+                    self.verifier.verify(claims).expect("valid signatures");
+                }
             })
         };
-        [sign(of_clients), sign(of_replicas), verify(alone), verify(together)]
+        [sign(client_signatures), sign(replica_signatures), verify(alone), verify(batched)]
     }
 }
 
 fn rate(operations: usize, work: impl Fn()) -> f64 {
-    let (start, mut rounds) = (cpu_nanos(), 0);
+    let start = cpu_nanos();
+    let mut replayed = 0;
     while operations > 0 && cpu_nanos() - start < REPLAYED_NANOS {
         work();
-        rounds += operations;
+        replayed += operations;
     }
-    rounds as f64 * 1e9 / (cpu_nanos() - start) as f64
+    replayed as f64 * 1e9 / (cpu_nanos() - start) as f64
 }
 
 impl Signers for CountingKeys {
@@ -180,8 +187,9 @@ impl Signers for CountingKeys {
 
 impl Verifier for CountingKeys {
     fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
-        let together = usize::from(claims.len() >= MIN_BATCH_SIZE);
-        self.shared.record(|tape| tape.verified[together].push(claims.to_vec()));
-        self.shared.counts.0[2 + together].measure(claims.len(), || self.verifier.verify(claims))
+        let kind = if claims.len() >= MIN_BATCH_SIZE { IN_BATCH } else { ALONE };
+        self.shared.record(|tape| tape.verified[kind].push(claims.to_vec()));
+        // The counters of verification follow the two counters of signing.
+        self.shared.counts.0[2 + kind].measure(claims.len(), || self.verifier.verify(claims))
     }
 }

@@ -23,7 +23,7 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
-use cluster::{BenchProtocol, Cluster, Setup};
+use cluster::{BenchProtocol, Cluster, Setup, Traffic};
 use count::{KINDS, Totals, cpu_nanos};
 use quorumscope_bench::plot::{self, Panel, Series};
 use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
@@ -34,11 +34,11 @@ use quorumscope_lab::keys::Scheme;
 #[command(about = "What PBFT, HotStuff and the hybrid cost")]
 struct Arguments {
     #[command(subcommand)]
-    what: What,
+    measurement: Measurement,
 }
 
 #[derive(Subcommand)]
-enum What {
+enum Measurement {
     /// Commands per second, compared with the limit set by signature cost.
     Throughput {
         /// Samples per row; the median is printed.
@@ -66,10 +66,10 @@ enum What {
 }
 
 fn main() -> anyhow::Result<()> {
-    match Arguments::parse().what {
-        What::Throughput { samples, commands } => throughput(samples, commands),
-        What::Messages { picture } => return messages(picture),
-        What::Beside { samples, commands } => overhead::print(samples.max(1), commands),
+    match Arguments::parse().measurement {
+        Measurement::Throughput { samples, commands } => throughput(samples, commands),
+        Measurement::Messages { picture } => return messages(picture),
+        Measurement::Beside { samples, commands } => overhead::print(samples.max(1), commands),
     }
     Ok(())
 }
@@ -89,11 +89,11 @@ impl Sample {
 
     /// 1 / Σ(operations per command ÷ operations a second).
     fn limit(&self) -> f64 {
-        let each = |(total, rate): (&count::Total, f64)| {
+        let seconds_per_command = |(total, rate): (&count::Total, f64)| {
             let per_command = total.operations as f64 / self.commands as f64;
             if total.operations == 0 || rate == 0.0 { 0.0 } else { per_command / rate }
         };
-        1.0 / self.counted.iter().zip(self.rates).map(each).sum::<f64>()
+        1.0 / self.counted.iter().zip(self.rates).map(seconds_per_command).sum::<f64>()
     }
 
     fn share(&self) -> f64 {
@@ -106,7 +106,9 @@ fn sample<P: BenchProtocol>(batch: u64, bundled: bool, commands: u64) -> Sample 
     let mut cluster = Cluster::<P>::new(setup);
     let rounded = commands.div_ceil(batch).max(8) * batch;
     cluster.run(rounded.div_ceil(8).next_multiple_of(batch));
-    let (before, done, start) = (cluster.keys.read(), cluster.done, cpu_nanos());
+    let before = cluster.keys.read();
+    let done = cluster.done;
+    let start = cpu_nanos();
     cluster.run(rounded);
     let nanos = cpu_nanos() - start;
     cluster.check();
@@ -127,8 +129,11 @@ fn throughput(samples: usize, commands: u64) {
         "{:<9}{:>6} {:<9}{:>9}{:>9}{:>7} |{:>26} |{:>26} |{:>34}",
         "", "batch", "signed", "ops/s", "limit", "%", "operations", "rates", "time, then the rest"
     );
-    for (batch, bundled) in [1, 64, 512].into_iter().flat_map(|batch| [(batch, false), (batch, true)]) {
-        if batch > 1 || !bundled {
+    for batch in [1, 64, 512] {
+        for bundled in [false, true] {
+            if bundled && batch == 1 {
+                continue;
+            }
             row::<Epochs<Pbft>>(samples, batch, bundled, commands);
             row::<Epochs<HotStuff>>(samples, batch, bundled, commands);
             row::<Epochs<Hybrid>>(samples, batch, bundled, commands);
@@ -138,16 +143,18 @@ fn throughput(samples: usize, commands: u64) {
 }
 
 fn row<P: BenchProtocol>(samples: usize, batch: u64, bundled: bool, commands: u64) {
-    let mut all: Vec<Sample> = (0..samples).map(|_| sample::<P>(batch, bundled, commands)).collect();
-    all.sort_by(|a, b| a.share().total_cmp(&b.share()));
-    let median = &all[samples / 2];
-    let (name, signed) = (P::NAME, if bundled { "bundled" } else { "one by one" });
+    let mut results: Vec<Sample> = (0..samples).map(|_| sample::<P>(batch, bundled, commands)).collect();
+    results.sort_by(|a, b| a.share().total_cmp(&b.share()));
+    let median = &results[samples / 2];
+    let name = P::NAME;
+    let signed = if bundled { "bundled" } else { "one by one" };
     let per_command = |number: u64| number as f64 / median.commands as f64;
     let operations = median.counted.map(|total| format!("{:>6.2}", per_command(total.operations))).concat();
     let rates = median.rates.map(|rate| format!("{:>6.1}", rate / 1e3)).concat();
     let times = median.counted.map(|total| format!("{:>7.1}", per_command(total.nanos) / 1e3)).concat();
     let rest = median.nanos - median.counted.iter().map(|total| total.nanos).sum::<u64>();
-    let (speed, limit) = (median.per_second(), median.limit());
+    let speed = median.per_second();
+    let limit = median.limit();
     println!(
         "{name:<9}{batch:>6} {signed:<10}{speed:>8.0}{limit:>9.0}{:>7.1} |{operations:>26} |{rates:>26} |{times:>28}{:>7.1}",
         100.0 * median.share(),
@@ -172,8 +179,8 @@ fn cost<P: BenchProtocol>(nodes: u32, formula: u64) -> Cost {
     cluster.run(16);
     cluster.check();
     let sent = cluster.sent.take().expect("counting is enabled");
-    let (messages, bytes) = sent[8];
-    assert_eq!((sent[7].0, sent[9].0), (messages, messages), "all decisions take equally many messages");
+    let Traffic { messages, bytes } = sent[8];
+    assert_eq!((sent[7].messages, sent[9].messages), (messages, messages), "all decisions take equally many messages");
     Cost { nodes: u64::from(nodes), messages, bytes, formula }
 }
 
@@ -183,11 +190,21 @@ fn messages(picture: Option<PathBuf>) -> anyhow::Result<()> {
     let hotstuff = sizes.map(|n| cost::<Epochs<HotStuff>>(n, 2 * (u64::from(n) - 1) + 1));
     println!("| replicas | PBFT: messages | 2n(n-1) | bytes | HotStuff: messages | 2(n-1)+1 | bytes |");
     println!("| ---: | ---: | ---: | ---: | ---: | ---: | ---: |");
-    for (one, other) in pbft.iter().zip(&hotstuff) {
-        assert_eq!((one.messages, other.messages), (one.formula, other.formula), "the formulas hold");
+    for (pbft_cost, hotstuff_cost) in pbft.iter().zip(&hotstuff) {
+        assert_eq!(
+            (pbft_cost.messages, hotstuff_cost.messages),
+            (pbft_cost.formula, hotstuff_cost.formula),
+            "the formulas hold"
+        );
         println!(
             "| {} | {} | {} | {} | {} | {} | {} |",
-            one.nodes, one.messages, one.formula, one.bytes, other.messages, other.formula, other.bytes
+            pbft_cost.nodes,
+            pbft_cost.messages,
+            pbft_cost.formula,
+            pbft_cost.bytes,
+            hotstuff_cost.messages,
+            hotstuff_cost.formula,
+            hotstuff_cost.bytes
         );
     }
     if let Some(path) = picture {

@@ -16,19 +16,19 @@ use crate::count::cpu_nanos;
 /// How requests are signed: the scheme, and whether one signature covers a whole batch from one client.
 #[derive(Clone, Copy)]
 struct Signing {
-    words: &'static str,
+    label: &'static str,
     scheme: Scheme,
     bundled: bool,
 }
 
 const SIGNINGS: [Signing; 3] = [
-    Signing { words: "tags", scheme: Scheme::Cheap, bundled: false },
-    Signing { words: "Ed25519, one by one", scheme: Scheme::Real, bundled: false },
-    Signing { words: "Ed25519, bundled", scheme: Scheme::Real, bundled: true },
+    Signing { label: "tags", scheme: Scheme::Cheap, bundled: false },
+    Signing { label: "Ed25519, one by one", scheme: Scheme::Real, bundled: false },
+    Signing { label: "Ed25519, bundled", scheme: Scheme::Real, bundled: true },
 ];
 
 /// Samples without real signatures run this many times more commands.
-const UNSIGNED: u64 = 50;
+const UNSIGNED_FACTOR: u64 = 50;
 
 type Contender = fn(u64, Signing, u64) -> f64;
 
@@ -50,13 +50,13 @@ pub fn print(samples: usize, commands: u64) {
 }
 
 fn row(batch: u64, signing: Signing, samples: usize, commands: u64) {
-    let one_of_each = || CONTENDERS.map(|contender| contender(batch, signing, commands));
-    let all: Vec<[f64; CONTENDERS.len()]> = (0..samples).map(|_| one_of_each()).collect();
+    let sample_all = || CONTENDERS.map(|contender| contender(batch, signing, commands));
+    let rounds: Vec<[f64; CONTENDERS.len()]> = (0..samples).map(|_| sample_all()).collect();
     let [raft, hybrid, pbft, hotstuff] =
-        [0, 1, 2, 3].map(|which: usize| median(&mut Vec::from_iter(all.iter().map(|sample| sample[which]))));
+        [0, 1, 2, 3].map(|contender: usize| median(&mut Vec::from_iter(rounds.iter().map(|sample| sample[contender]))));
     println!(
         "| {batch} | {} | {raft:.0} | {hybrid:.0} | {pbft:.0} | {hotstuff:.0} | {:.2} |",
-        signing.words,
+        signing.label,
         hybrid / pbft
     );
 }
@@ -67,9 +67,10 @@ fn per_second<P: BenchProtocol>(batch: u64, signing: Signing, commands: u64) -> 
     let setup = Setup { nodes: 4, batch, bundled, scheme, checkpoint_interval: 128 };
     let mut cluster = Cluster::<P>::new(setup);
     let is_signed = P::SIGNED && scheme == Scheme::Real;
-    let rounded = (if is_signed { commands } else { commands * UNSIGNED }).div_ceil(batch).max(8) * batch;
+    let rounded = (if is_signed { commands } else { commands * UNSIGNED_FACTOR }).div_ceil(batch).max(8) * batch;
     cluster.run(rounded.div_ceil(8).next_multiple_of(batch));
-    let (done, start) = (cluster.done, cpu_nanos());
+    let done = cluster.done;
+    let start = cpu_nanos();
     cluster.run(rounded);
     let nanos = cpu_nanos() - start;
     cluster.check();

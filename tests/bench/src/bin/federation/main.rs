@@ -81,21 +81,26 @@ fn print_detector(format: Format) {
         "method"
     ));
     let pauses = [0, 250, 500, 750, 1_000, 1_500, 2_000];
-    let usual = Method::ALL.into_iter().flat_map(|(method, name)| pauses.map(|pause| (method, name.to_owned(), pause)));
-    let hasty = (1..=6).map(|level| (Method::HastyGossip(Phi(level * 1_000)), format!("φ ≥ {level} over gossip"), 0));
-    for (method, name, pause_ms) in usual.chain(hasty) {
+    let standard_methods =
+        Method::ALL.into_iter().flat_map(|(method, name)| pauses.map(|pause| (method, name.to_owned(), pause)));
+    let hasty_methods =
+        (1..=6).map(|level| (Method::HastyGossip(Phi(level * 1_000)), format!("φ ≥ {level} over gossip"), 0));
+    for (method, name, pause_ms) in standard_methods.chain(hasty_methods) {
         let point = detector::measure(method, TimeDelta::from_millis(pause_ms), TimeDelta::from_secs(HOURS * 3_600));
-        let (detection_ms, wrong) = (point.detection.0 / 1_000, point.false_verdicts);
-        let [hourly, least] = [wrong, point.long_pauses].map(|count| count as f64 / HOURS as f64);
+        let detection_ms = point.detection.0 / 1_000;
+        let false_verdicts = point.false_verdicts;
+        let [hourly_verdicts, hourly_pauses] =
+            [false_verdicts, point.long_pauses].map(|count| count as f64 / HOURS as f64);
         let json = json!({
             "method": name,
             "allowed_pause_ms": pause_ms,
             "detection_ms": detection_ms,
-            "false_verdicts": wrong,
-            "false_verdicts_per_hour": hourly,
-            "longer_pauses_per_hour": least,
+            "false_verdicts": false_verdicts,
+            "false_verdicts_per_hour": hourly_verdicts,
+            "longer_pauses_per_hour": hourly_pauses,
         });
-        let row = format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}{least:>23.2}");
+        let rates = format!("{hourly_verdicts:>9.2}{hourly_pauses:>23.2}");
+        let row = format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{false_verdicts:>24}{rates}");
         format.print_row(&json, &row);
     }
 }
@@ -107,7 +112,8 @@ fn print_scheduler(picture: Option<&Path>, format: Format) -> Result<()> {
     ));
     let mut rows = Vec::new();
     for nodes in [100, 250, 500, 1_000, 2_000, 4_000] {
-        let (agents, mut placed) = (10 * nodes, usize::MAX);
+        let agents = 10 * nodes;
+        let mut placed = usize::MAX;
         let load = scheduler::Load::new(nodes, agents);
         let mut sorted_ms = |place: fn(&mut scheduler::Load) -> usize| {
             let mut times = [(); RUNS].map(|()| {
@@ -119,19 +125,23 @@ fn print_scheduler(picture: Option<&Path>, format: Format) -> Result<()> {
             times.sort_by(f64::total_cmp);
             times
         };
-        let (alone, all) = (sorted_ms(|load| load.schedule())[RUNS / 2], sorted_ms(scheduler::Load::spawn));
-        let (applied, slowest) = (all[RUNS / 2], all[RUNS - 1]);
+        let scheduler_ms = sorted_ms(|load| load.schedule())[RUNS / 2];
+        let spawn_times = sorted_ms(scheduler::Load::spawn);
+        let state_machine_ms = spawn_times[RUNS / 2];
+        let slowest = spawn_times[RUNS - 1];
         let json = json!({
             "nodes": nodes,
             "agents": agents,
             "placed": placed,
-            "scheduler_ms": alone,
-            "state_machine_ms": applied,
+            "scheduler_ms": scheduler_ms,
+            "state_machine_ms": state_machine_ms,
             "slowest_ms": slowest,
         });
-        let row = format!("{nodes:>5}{agents:>8}{placed:>8}{alone:>14.1} ms{applied:>19.1} ms{slowest:>6.0} ms");
+        let row = format!(
+            "{nodes:>5}{agents:>8}{placed:>8}{scheduler_ms:>14.1} ms{state_machine_ms:>19.1} ms{slowest:>6.0} ms"
+        );
         format.print_row(&json, &row);
-        rows.push((agents, [applied, alone]));
+        rows.push((agents, [state_machine_ms, scheduler_ms]));
     }
     if let Some(path) = picture {
         let chart = scheduler::render_chart(&rows);
@@ -144,20 +154,22 @@ fn print_topology(format: Format) -> Result<()> {
     format.print_header(
         "topology       nodes  messages/s  bytes/s  busiest: messages/s  bytes/s   verdict    to all  confirmed",
     );
-    let (mesh, hub, gossip) =
-        ((Topology::Mesh, "mesh"), (Topology::HubAndSpoke, "hub and spoke"), (Topology::Gossip, "gossip"));
+    let mesh = (Topology::Mesh, "mesh");
+    let hub = (Topology::HubAndSpoke, "hub and spoke");
+    let gossip = (Topology::Gossip, "gossip");
     for ((topology, name), nodes) in [(mesh, 9), (hub, 49), (hub, 1_000), (gossip, 50), (gossip, 200), (gossip, 1_000)]
     {
         let metrics = topology::measure(nodes, topology).context("a run failed: report this as a bug")?;
         let ms = |span: Option<TimeDelta>| span.map_or("-".into(), |span| format!("{} ms", span.0 / 1_000));
         let [verdict, spread, confirmed] = [Some(metrics.verdict), metrics.spread, Some(metrics.confirmed)].map(ms);
-        let ((messages, bytes), (most, most_bytes)) = (metrics.mean, metrics.busiest);
-        let cost = format!("{messages:>12}{bytes:>9}{most:>21}{most_bytes:>9}");
+        let (messages, bytes) = metrics.mean;
+        let (peak_messages, peak_bytes) = metrics.busiest;
+        let cost = format!("{messages:>12}{bytes:>9}{peak_messages:>21}{peak_bytes:>9}");
         let json = json!({
             "topology": name,
             "nodes": nodes,
             "mean": { "messages_per_second": messages, "bytes_per_second": bytes },
-            "busiest": { "messages_per_second": most, "bytes_per_second": most_bytes },
+            "busiest": { "messages_per_second": peak_messages, "bytes_per_second": peak_bytes },
             "verdict_ms": metrics.verdict.0 / 1_000,
             "spread_ms": metrics.spread.map(|spread| spread.0 / 1_000),
             "confirmed_ms": metrics.confirmed.0 / 1_000,

@@ -65,64 +65,77 @@ pub struct Point {
     pub long_pauses: u64,
 }
 
-/// Episodes that start at random times. Each has a severity from 0 to 999.
+/// A pause of a node, or a degradation of a link.
+#[derive(Clone, Copy, Debug, Default)]
+struct Episode {
+    start: MonoTime,
+    end: MonoTime,
+    /// From 0 to 999.
+    severity: u64,
+}
+
+/// Episodes that start at random times.
 #[derive(Debug)]
 struct Episodes {
     rng: Rng,
     mean_gap: TimeDelta,
     length: fn(&mut Rng) -> TimeDelta,
-    current: (MonoTime, MonoTime, u64),
+    current: Episode,
 }
 
 impl Episodes {
-    fn new(concern: u64, mean_gap_secs: u64, length: fn(&mut Rng) -> TimeDelta) -> Self {
+    fn new(stream: u64, mean_gap_secs: u64, length: fn(&mut Rng) -> TimeDelta) -> Self {
         Self {
-            rng: Rng::new(5, concern),
+            rng: Rng::new(5, stream),
             mean_gap: TimeDelta::from_secs(mean_gap_secs),
             length,
             current: Default::default(),
         }
     }
 
-    /// Returns the end and the severity of the episode in progress at `now`, if any.
-    fn at(&mut self, now: MonoTime) -> Option<(MonoTime, u64)> {
-        while self.current.1 <= now {
-            let start = self.current.1 + self.rng.duration((TimeDelta(0), TimeDelta(2 * self.mean_gap.0)));
-            self.current = (start, start + (self.length)(&mut self.rng), self.rng.below(1_000));
+    /// Returns the episode in progress at `now`, if any.
+    fn at(&mut self, now: MonoTime) -> Option<Episode> {
+        while self.current.end <= now {
+            let start = self.current.end + self.rng.duration((TimeDelta(0), TimeDelta(2 * self.mean_gap.0)));
+            let end = start + (self.length)(&mut self.rng);
+            self.current = Episode { start, end, severity: self.rng.below(1_000) };
         }
-        (self.current.0 <= now).then_some((self.current.1, self.current.2))
+        if self.current.start <= now { Some(self.current) } else { None }
     }
 }
 
-fn spell(rng: &mut Rng) -> TimeDelta {
+fn degradation_length(rng: &mut Rng) -> TimeDelta {
     rng.duration((TimeDelta::from_secs(5), TimeDelta::from_secs(60)))
 }
 
 /// Samples a pause length. The maximum of three uniform variables is distributed like the cube root of one.
-fn pause(rng: &mut Rng) -> TimeDelta {
+fn pause_length(rng: &mut Rng) -> TimeDelta {
     let root = (0..3).map(|_| 1 + rng.below(1_000_000)).max().unwrap_or(1);
     TimeDelta(50_000 * 1_000_000_000_000 / (root * root)).min(TimeDelta::from_secs(10))
 }
 
 fn pauses() -> Episodes {
-    Episodes::new(2, 60, pause)
+    Episodes::new(2, 60, pause_length)
 }
 
-/// Counts the pauses that last longer than `least`, in a run of this length.
-fn long_pauses(least: TimeDelta, length: TimeDelta) -> u64 {
-    let (mut pauses, mut count) = (pauses(), 0);
+/// Counts the pauses that last longer than `threshold`, in a run of this length.
+fn long_pauses(threshold: TimeDelta, length: TimeDelta) -> u64 {
+    let mut pauses = pauses();
+    let mut count = 0;
     loop {
-        pauses.at(pauses.current.1);
-        let (start, end, _) = pauses.current;
+        pauses.at(pauses.current.end);
+        let Episode { start, end, .. } = pauses.current;
         if start.0 >= length.0 {
             return count;
         }
-        count += u64::from(end - start > least);
+        if end - start > threshold {
+            count += 1;
+        }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Flight {
+enum Packet {
     /// The monitored node's response reaches the watcher, directly or through a helper.
     Response { direct: bool },
     /// A node's latest heartbeat counter for the monitored node reaches a peer, which may have to reply.
@@ -135,66 +148,81 @@ struct Network {
     links: Vec<Episodes>,
     uplink: Episodes,
     pauses: Episodes,
-    flights: BinaryHeap<Reverse<(MonoTime, Flight)>>,
+    in_flight: BinaryHeap<Reverse<(MonoTime, Packet)>>,
 }
 
 impl Network {
     /// Returns the time at which a message sent along `path` is handled, or `None` if it is lost.
-    fn travel(&mut self, sent: MonoTime, path: &[usize]) -> Option<MonoTime> {
+    fn arrival_time(&mut self, sent: MonoTime, path: &[usize]) -> Option<MonoTime> {
         let mut time = sent;
         for (&from, &to) in path.iter().zip(path.iter().skip(1)) {
-            let own = self.uplink.at(sent).filter(|_| from == WATCHED || to == WATCHED);
-            let spells = self.links[from.min(to) * NODES + from.max(to)].at(sent).into_iter().chain(own);
-            let severity = spells.map(|(_, severity)| severity).max().unwrap_or(0);
+            let uplink_episode = self.uplink.at(sent);
+            let link = from.min(to) * NODES + from.max(to);
+            let mut severity = self.links[link].at(sent).map_or(0, |episode| episode.severity);
+            if let Some(episode) = uplink_episode
+                && (from == WATCHED || to == WATCHED)
+            {
+                severity = severity.max(episode.severity);
+            }
             if self.rng.chance_ppm(1_000 + 300 * severity as u32) {
                 return None;
             }
             time = time + self.rng.duration((TimeDelta(1_000), TimeDelta(3_000 + 400 * severity)));
-            if let Some((end, _)) = self.pauses.at(sent).filter(|_| to == WATCHED) {
-                time = time.max(end);
+            if let Some(episode) = self.pauses.at(sent)
+                && to == WATCHED
+            {
+                time = time.max(episode.end);
             }
         }
         Some(time)
     }
 
-    fn send(&mut self, now: MonoTime, path: &[usize], flight: Flight) {
-        let arrival = self.travel(now, path);
-        self.flights.extend(arrival.map(|arrival| Reverse((arrival, flight))));
+    fn send(&mut self, now: MonoTime, path: &[usize], packet: Packet) {
+        if let Some(arrival) = self.arrival_time(now, path) {
+            self.in_flight.push(Reverse((arrival, packet)));
+        }
     }
 
     fn probe(&mut self, now: MonoTime, to: NodeId, probe: Probe) {
         let helper = to.0 as usize;
-        match probe == Probe::PingFor(id(WATCHED)) {
-            true => self.send(now, &[WATCHER, helper, WATCHED, helper, WATCHER], Flight::Response { direct: false }),
-            false => self.send(now, &[WATCHER, WATCHED, WATCHER], Flight::Response { direct: true }),
+        if probe == Probe::PingFor(id(WATCHED)) {
+            self.send(now, &[WATCHER, helper, WATCHED, helper, WATCHER], Packet::Response { direct: false });
+        } else {
+            self.send(now, &[WATCHER, WATCHED, WATCHER], Packet::Response { direct: true });
         }
     }
 
     fn gossip(&mut self, now: MonoTime, from: usize, counters: &mut [u64; NODES]) {
-        if from != WATCHED || self.pauses.at(now).is_none() {
-            counters[from] += u64::from(from == WATCHED);
-            let to = (from + 1 + self.rng.below(NODES as u64 - 1) as usize) % NODES;
-            self.send(now, &[from, to], Flight::Counter { from, to, counter: counters[from], reply: true });
+        if from == WATCHED {
+            if self.pauses.at(now).is_some() {
+                return;
+            }
+            counters[from] += 1;
         }
+        let to = (from + 1 + self.rng.below(NODES as u64 - 1) as usize) % NODES;
+        self.send(now, &[from, to], Packet::Counter { from, to, counter: counters[from], reply: true });
     }
 
     /// Delivers all messages that arrive by `now`.
     fn deliver(&mut self, now: MonoTime, counters: &mut [u64; NODES], detector: &mut Detector) {
-        while let Some(&Reverse((time, flight))) = self.flights.peek().filter(|Reverse((time, _))| *time <= now) {
-            self.flights.pop();
-            let direct = match flight {
-                Flight::Response { direct } => direct,
-                Flight::Counter { from, to, counter, reply } => {
-                    let news = counter > counters[to];
+        while let Some(&Reverse((time, packet))) = self.in_flight.peek() {
+            if time > now {
+                break;
+            }
+            self.in_flight.pop();
+            let direct = match packet {
+                Packet::Response { direct } => direct,
+                Packet::Counter { from, to, counter, reply } => {
+                    let is_newer = counter > counters[to];
                     counters[to] = counters[to].max(counter);
                     if reply {
                         self.send(
                             time,
                             &[to, from],
-                            Flight::Counter { from: to, to: from, counter: counters[to], reply: false },
+                            Packet::Counter { from: to, to: from, counter: counters[to], reply: false },
                         );
                     }
-                    if !news || to != WATCHER {
+                    if !is_newer || to != WATCHER {
                         continue;
                     }
                     true
@@ -217,50 +245,68 @@ fn id(node: usize) -> NodeId {
 /// Runs a method for `length`. A longer `allowed_pause` makes detection slower but more accurate.
 #[must_use]
 pub fn measure(method: Method, allowed_pause: TimeDelta, length: TimeDelta) -> Point {
-    let (timing, usual) = (Timing::SMALL, Timing::SMALL.detection);
-    let history = if matches!(method, Method::Fixed | Method::FixedIndirect) { 0 } else { usual.history };
-    let helpers = if matches!(method, Method::FixedIndirect | Method::PhiIndirect) { usual.helpers } else { 0 };
-    let settings = DetectorSettings { allowed_pause, history, helpers, ..usual };
+    let timing = Timing::SMALL;
+    let defaults = Timing::SMALL.detection;
+    let history = if matches!(method, Method::Fixed | Method::FixedIndirect) { 0 } else { defaults.history };
+    let helpers = if matches!(method, Method::FixedIndirect | Method::PhiIndirect) { defaults.helpers } else { 0 };
+    let settings = DetectorSettings { allowed_pause, history, helpers, ..defaults };
     let mut detector = Detector::new(id(WATCHER), settings, timing.lease, Rules::default(), MonoTime(0));
     detector.watch(MonoTime(0), &[(id(WATCHED), LogIndex(1))], &(1..NODES).map(id).collect::<Vec<_>>());
     let mut network = Network {
         rng: Rng::new(5, 0),
-        links: (0..NODES * NODES).map(|link| Episodes::new(10 + link as u64, 600, spell)).collect(),
-        uplink: Episodes::new(1, 1_800, spell),
+        links: (0..NODES * NODES).map(|link| Episodes::new(10 + link as u64, 600, degradation_length)).collect(),
+        uplink: Episodes::new(1, 1_800, degradation_length),
         pauses: pauses(),
-        flights: BinaryHeap::new(),
+        in_flight: BinaryHeap::new(),
     };
-    let gossips = matches!(method, Method::PhiGossip | Method::HastyGossip(_));
-    let (tick, mut trials) = (timing.tick(), Rng::new(5, 3));
-    let judges = |detector: &Detector, now| match method {
+    let uses_gossip = matches!(method, Method::PhiGossip | Method::HastyGossip(_));
+    let tick = timing.tick();
+    let mut trial_rng = Rng::new(5, 3);
+    let has_verdict = |detector: &Detector, now| match method {
         Method::HastyGossip(level) => detector.levels(now).any(|(_, phi)| phi >= level),
         _ => detector.verdicts().next().is_some(),
     };
-    let (mut counters, mut judged, mut false_verdicts, mut detection) = ([0; NODES], false, 0, (0, 0));
+    let mut counters = [0; NODES];
+    let mut had_verdict = false;
+    let mut false_verdicts = 0;
+    let mut total_detection_micros = 0;
+    let mut trial_count = 0_u64;
     for round in 0..length.0 / tick.0 {
         let now = MonoTime(round * tick.0);
         network.deliver(now, &mut counters, &mut detector);
         detector.tick(now, |to, probe| {
-            if !gossips {
+            if !uses_gossip {
                 network.probe(now, to, probe)
             }
         });
-        let speakers =
-            (0..NODES).filter(|node| gossips && (round + *node as u64).is_multiple_of(usual.probe.0 / tick.0));
-        speakers.for_each(|node| network.gossip(now, node, &mut counters));
-        let verdict = judges(&detector, now);
-        false_verdicts += u64::from(verdict && !core::mem::replace(&mut judged, verdict));
-        judged = verdict;
-        if trials.below(TRIAL_TICKS) == 0 {
-            let (mut alone, mut time) = (detector.clone(), now);
-            while !judges(&alone, time) {
-                time = time + tick;
-                alone.tick(time, |_, _| ());
+        if uses_gossip {
+            let ticks_per_probe = defaults.probe.0 / tick.0;
+            for node in 0..NODES {
+                if (round + node as u64).is_multiple_of(ticks_per_probe) {
+                    network.gossip(now, node, &mut counters);
+                }
             }
-            detection = (detection.0 + (time - now).0, detection.1 + 1);
+        }
+
+        let is_suspected = has_verdict(&detector, now);
+        if is_suspected && !had_verdict {
+            false_verdicts += 1;
+        }
+        had_verdict = is_suspected;
+
+        // In a trial, a copy of the detector gets no more responses, as if the node had crashed now.
+        if trial_rng.below(TRIAL_TICKS) == 0 {
+            let mut trial_detector = detector.clone();
+            let mut time = now;
+            while !has_verdict(&trial_detector, time) {
+                time = time + tick;
+                trial_detector.tick(time, |_, _| ());
+            }
+            total_detection_micros += (time - now).0;
+            trial_count += 1;
         }
     }
-    let detection = TimeDelta(detection.0 / u64::max(detection.1, 1));
+    let detection = TimeDelta(total_detection_micros / trial_count.max(1));
     Point { detection, false_verdicts, long_pauses: long_pauses(detection, length) }
 }
 
@@ -283,10 +329,8 @@ mod tests {
     #[test]
     fn phi_detector_beats_fixed_timeout() {
         let hour = TimeDelta::from_secs(3_600);
-        let (ours, fixed) = (
-            measure(Method::PhiIndirect, TimeDelta(0), hour),
-            measure(Method::Fixed, TimeDelta::from_millis(350), hour),
-        );
+        let ours = measure(Method::PhiIndirect, TimeDelta(0), hour);
+        let fixed = measure(Method::Fixed, TimeDelta::from_millis(350), hour);
         assert!(ours.detection <= fixed.detection && ours.false_verdicts < fixed.false_verdicts, "{ours:?} {fixed:?}");
     }
 }

@@ -32,8 +32,11 @@ impl Load {
             Applicant { node: NodeId(node), key: PublicKey([0; 32]), profile, permissions: Permissions::ALL }
         };
         let genesis = Genesis { nonce: 0, founders: (1..=nodes).map(founder).collect(), topology: None };
-        let (mut group, mut rng) = (ClusterGroup::new(&genesis, Rules::default()), Rng::new(0, 4));
-        (1..=nodes).for_each(|node| apply(&mut group, Some(Command::Up(NodeId(node), ProcessId::default()))));
+        let mut group = ClusterGroup::new(&genesis, Rules::default());
+        let mut rng = Rng::new(0, 4);
+        for node in 1..=nodes {
+            apply(&mut group, Some(Command::Up(NodeId(node), ProcessId::default())));
+        }
         let mut below = |bound: u32| rng.below(bound.into()) as u32;
         let spec = |number| Spec {
             need: resources_for(1 + below(3)),
@@ -48,13 +51,15 @@ impl Load {
     #[must_use]
     pub fn schedule(&self) -> usize {
         let mut board = self.group.state().board(Rules::default());
-        let place = |spec: &Spec| {
-            let (node, _) =
-                board.choose(&Demand { need: spec.need, zone: spec.zone, data: &spec.data, ..Demand::default() })?;
-            board.reserve(node, spec.need);
-            Some(())
-        };
-        self.specs.iter().filter_map(place).count()
+        let mut placed = 0;
+        for spec in &self.specs {
+            let demand = Demand { need: spec.need, zone: spec.zone, data: &spec.data, ..Demand::default() };
+            if let Some((node, _)) = board.choose(&demand) {
+                board.reserve(node, spec.need);
+                placed += 1;
+            }
+        }
+        placed
     }
 
     /// Places all agents as a replica does: one `Spawn`, then further entries until the backlog is empty. Returns the
@@ -74,7 +79,8 @@ impl Load {
 pub fn render_chart(rows: &[(u32, [f64; 2])]) -> String {
     const TITLE: &str = "Milliseconds to place all agents, with ten agents per node";
     let decades = || rows.iter().flat_map(|(_, times)| times).map(|ms| ms.max(0.001).log10());
-    let (low, high) = (decades().fold(0.0, f64::min).floor(), decades().fold(2.0, f64::max).ceil());
+    let low = decades().fold(0.0, f64::min).floor();
+    let high = decades().fold(2.0, f64::max).ceil();
     let x = |agents: u32| 56.0 + 440.0 * (f64::from(agents).log10() - 2.9) / 1.8;
     let y = |ms: f64| 280.0 - 240.0 * (ms.max(0.001).log10() - low) / (high - low);
     let text = |x: f64, y: f64, anchor: &str, fill: &str, words: &dyn Display| {

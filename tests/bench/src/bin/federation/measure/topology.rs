@@ -36,9 +36,10 @@ pub struct Metrics {
 /// Simulates `nodes` nodes (at least four) with latencies of 1 to 20 ms. Returns `None` if the run fails.
 #[must_use]
 pub fn measure(nodes: u32, topology: Topology) -> Option<Metrics> {
-    let (victim, crash) = (NodeId(nodes), COUNT_FROM + TimeDelta::from_secs(COUNT_SECS));
+    let victim = NodeId(nodes);
+    let crash = COUNT_FROM + TimeDelta::from_secs(COUNT_SECS);
     let script = Script {
-        founders: (0..nodes).map(|place| (Zone(place % 3), named::resources_for(1))).collect(),
+        founders: (0..nodes).map(|index| (Zone(index % 3), named::resources_for(1))).collect(),
         topology: Some(topology),
         latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(20)),
         agents: Vec::new(),
@@ -52,24 +53,32 @@ pub fn measure(nodes: u32, topology: Topology) -> Option<Metrics> {
         return None;
     }
 
-    let (mut knowing, mut times, mut confirmed) = (BTreeSet::new(), Vec::new(), None);
+    let mut informed_nodes = BTreeSet::new();
+    let mut verdict_times = Vec::new();
+    let mut confirmed = None;
     for (time, line) in &report.lines {
         if let TimelineEntry::Node(node, Event::Detected(verdict) | Event::Gossiped(verdict)) = line {
-            times.extend((verdict.node == victim && knowing.insert(*node)).then_some(*time));
+            if verdict.node == victim && informed_nodes.insert(*node) {
+                verdict_times.push(*time);
+            }
         } else if *line == TimelineEntry::Decided(Decision::Confirmed(victim)) {
             confirmed = Some(*time);
         }
     }
-    let (first, last) = (*times.first()?, *times.last()?);
+    let first = *verdict_times.first()?;
+    let last = *verdict_times.last()?;
     let rate = |(messages, bytes): (u64, u64), nodes: u32| {
         let share = |sum: u64| (2 * sum / (COUNT_SECS * u64::from(nodes))).div_ceil(2);
         (share(messages), share(bytes))
     };
+    let total_messages: u64 = sent.iter().map(|(messages, _)| messages).sum();
+    let total_bytes: u64 = sent.iter().map(|(_, bytes)| bytes).sum();
+    let has_reached_all = verdict_times.len() + 1 == nodes as usize;
     Some(Metrics {
-        mean: rate(sent.iter().fold((0, 0), |sum, node| (sum.0 + node.0, sum.1 + node.1)), nodes),
+        mean: rate((total_messages, total_bytes), nodes),
         busiest: rate(*sent.iter().max()?, 1),
         verdict: first - crash,
-        spread: (times.len() + 1 == nodes as usize).then(|| last - first),
+        spread: if has_reached_all { Some(last - first) } else { None },
         confirmed: confirmed? - crash,
     })
 }
