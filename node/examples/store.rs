@@ -28,7 +28,7 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 static RECORD: [u8; 256] = [b'x'; 256];
 /// The store and the bare loop alternate, so that background load affects both equally.
 const ROUNDS: usize = 11;
-const TURN: Duration = Duration::from_millis(300);
+const SAMPLE_TIME: Duration = Duration::from_millis(300);
 /// A snapshot compacts the log at this length, so that the store recycles segments as a running node does.
 const COMPACT_BYTES: u64 = 128 << 20;
 
@@ -40,17 +40,24 @@ fn main() -> Result<()> {
     println!("records of 256 bytes | store, commits/s | append + fdatasync, commits/s | ratio (medians)");
     let mut log = Log::create(&dir.path().join("commits"))?;
     for records in [1, 16, 256] {
-        let (mut bare, bytes) = (File::create(dir.path().join("bare"))?, RECORD.repeat(records));
-        let mut rounds = Vec::new();
+        let mut bare = File::create(dir.path().join("bare"))?;
+        let bytes = RECORD.repeat(records);
+        let mut store_rates = Vec::new();
+        let mut bare_rates = Vec::new();
+        let mut ratios = Vec::new();
         for _ in 0..ROUNDS {
-            let store = rate(|| log.commit(records, COMPACT_BYTES))?;
-            let bare = rate(|| Ok(bare.write_all(&bytes).and_then(|()| bare.sync_data())?))?;
-            rounds.push([store, bare, store / bare]);
+            let store_rate = rate(|| log.commit(records, COMPACT_BYTES))?;
+            let bare_rate = rate(|| {
+                bare.write_all(&bytes)?;
+                Ok(bare.sync_data()?)
+            })?;
+            store_rates.push(store_rate);
+            bare_rates.push(bare_rate);
+            ratios.push(store_rate / bare_rate);
         }
-        let [store, bare, ratio] = [0, 1, 2].map(|column| {
-            rounds.sort_by(|a, b| a[column].total_cmp(&b[column]));
-            rounds[ROUNDS / 2][column]
-        });
+        let store = median(store_rates);
+        let bare = median(bare_rates);
+        let ratio = median(ratios);
         println!("{records:20} | {store:16.0} | {bare:29.0} | {ratio:.2}");
     }
 
@@ -60,26 +67,33 @@ fn main() -> Result<()> {
     }
     let settings = log.settings.clone();
     drop(log);
-    let (mut store, began) = (DiskStore::<HardState>::new(settings), Instant::now());
+    let mut store = DiskStore::<HardState>::new(settings);
+    let start = Instant::now();
     let image = store.open()?;
-    println!("opened {megabytes} MB with {} entries in {:.2?}", image.log.len(), began.elapsed());
+    println!("opened {megabytes} MB with {} entries in {:.2?}", image.log.len(), start.elapsed());
     Ok(())
 }
 
-/// Measures commits per second for the duration `TURN`.
+/// Measures commits per second for the duration `SAMPLE_TIME`.
 fn rate(mut commit: impl FnMut() -> Result<()>) -> Result<f64> {
-    let (began, mut commits) = (Instant::now(), 0);
-    while began.elapsed() < TURN {
+    let start = Instant::now();
+    let mut commits = 0;
+    while start.elapsed() < SAMPLE_TIME {
         commit()?;
         commits += 1;
     }
-    Ok(f64::from(commits) / began.elapsed().as_secs_f64())
+    Ok(f64::from(commits) / start.elapsed().as_secs_f64())
+}
+
+fn median(mut samples: Vec<f64>) -> f64 {
+    samples.sort_by(f64::total_cmp);
+    samples[samples.len() / 2]
 }
 
 struct Log {
     settings: DiskSettings,
     store: DiskStore<HardState>,
-    last: LogIndex,
+    last_index: LogIndex,
 }
 
 impl Log {
@@ -89,25 +103,45 @@ impl Log {
         DiskStore::<HardState>::init(&settings, &DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)])))?;
         let mut store = DiskStore::new(settings.clone());
         store.open()?;
-        Ok(Self { settings, store, last: LogIndex::ZERO })
+        Ok(Self { settings, store, last_index: LogIndex::ZERO })
     }
 
     fn commit(&mut self, records: usize, compact_bytes: u64) -> Result<()> {
-        let (term, log_time) = (Term(1), WallTime(0));
-        let snapshot = (self.store.disk().usage().log_bytes > compact_bytes).then(|| {
-            let (membership, digest) = (Membership::of(vec![NodeId(1)]), Digest(0));
-            let meta = SnapshotMeta { index: self.last, term, log_time, membership, digest, subscription: None };
-            Arc::new(Snapshot { meta, data: RECORD.to_vec().into() })
-        });
-        let entry = |_| {
-            self.last = self.last.next();
-            let (index, kind, class, tags) = (self.last, EntryKind::Command, DurabilityClass::Critical, Tags::new());
-            let (client, number, payload) = (ClientId(1), RequestNumber(index.0), Bytes::from_static(&RECORD));
-            Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload })
-        };
-        let append = (0..records).map(entry).collect();
+        let term = Term(1);
+        let log_time = WallTime(0);
+        let mut snapshot = None;
+        if self.store.disk().usage().log_bytes > compact_bytes {
+            let membership = Membership::of(vec![NodeId(1)]);
+            let meta = SnapshotMeta {
+                index: self.last_index,
+                term,
+                log_time,
+                membership,
+                digest: Digest(0),
+                subscription: None,
+            };
+            snapshot = Some(Arc::new(Snapshot { meta, data: RECORD.to_vec().into() }));
+        }
+
+        let mut entries = Vec::with_capacity(records);
+        for _ in 0..records {
+            self.last_index = self.last_index.next();
+            entries.push(Arc::new(Entry {
+                index: self.last_index,
+                term,
+                kind: EntryKind::Command,
+                log_time,
+                client: ClientId(1),
+                number: RequestNumber(self.last_index.0),
+                class: DurabilityClass::Critical,
+                tags: Tags::new(),
+                payload: Bytes::from_static(&RECORD),
+            }));
+        }
+
+        let append = entries.into_iter().collect();
         let compact = snapshot.as_ref().map(|snapshot| snapshot.meta.base());
-        let write_id = WriteId { incarnation: Incarnation(1), sequence: self.last.0 };
+        let write_id = WriteId { incarnation: Incarnation(1), sequence: self.last_index.0 };
         Ok(self.store.write(&[Write { write_id, hard: None, truncate: None, append, snapshot, compact }])?)
     }
 }

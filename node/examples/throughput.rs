@@ -40,25 +40,31 @@ async fn client(node: Handle<Store>, key: u64, end: Instant) -> Result<Vec<Durat
     Ok(latencies)
 }
 
-/// The snapshots, the elections and the leader changes, summed over all nodes.
-async fn totals(nodes: &[Node<Store>]) -> Result<(u64, u64, u64), RequestError> {
-    let mut snapshots = 0;
-    let mut elections = 0;
-    let mut leader_changes = 0;
+/// Counters that are summed over all nodes.
+#[derive(Default)]
+struct Totals {
+    snapshots: u64,
+    elections: u64,
+    leader_changes: u64,
+}
+
+async fn totals(nodes: &[Node<Store>]) -> Result<Totals, RequestError> {
+    let mut totals = Totals::default();
     for node in nodes {
         let counters = node.status().await?.counters;
-        snapshots += counters.snapshots;
-        elections += counters.elections;
-        leader_changes += counters.leader_changes;
+        totals.snapshots += counters.snapshots;
+        totals.elections += counters.elections;
+        totals.leader_changes += counters.leader_changes;
     }
-    Ok((snapshots, elections, leader_changes))
+    Ok(totals)
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let argument = |position, default: &str| std::env::args().nth(position).unwrap_or_else(|| default.into());
     let protocol: ProtocolKind = argument(1, "raft").parse()?;
-    let (clients, seconds): (u64, u64) = (argument(2, "64").parse()?, argument(3, "5").parse()?);
+    let clients: u64 = argument(2, "64").parse()?;
+    let seconds: u64 = argument(3, "5").parse()?;
     let jobs: u64 = argument(4, "0").parse()?;
 
     let dir = tempfile::tempdir()?;
@@ -68,7 +74,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         if jobs > 0 {
             // All nodes share this machine's processors, and save their state at the same time.
             config.consensus.request_timeout = Some(Duration::from_secs(120));
-            config.consensus.snapshot_threshold = (!protocol.is_byzantine()).then_some(SNAPSHOT_THRESHOLD);
+            config.consensus.snapshot_threshold = if protocol.is_byzantine() { None } else { Some(SNAPSHOT_THRESHOLD) };
         }
         Node::<Store>::init(&config)?;
         let initial = || Store((0..jobs).map(|job| (job, format!("{job:0100}"))).collect());
@@ -97,9 +103,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     if jobs > 0 {
         let after = totals(&nodes).await?;
-        let snapshots = after.0 - before.0;
-        let elections = after.1 - before.1;
-        let leader_changes = after.2 - before.2;
+        let snapshots = after.snapshots - before.snapshots;
+        let elections = after.elections - before.elections;
+        let leader_changes = after.leader_changes - before.leader_changes;
         println!(
             "{protocol}, {jobs} jobs: {snapshots} snapshots, {elections} elections, {leader_changes} leader changes"
         );

@@ -39,7 +39,8 @@ fn main() -> ExitCode {
     let seed = seed.unwrap_or_else(|| SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
     let flag = if stale_reads { " --stale-reads" } else { "" };
     println!("cargo xtask chaos --protocol {protocol} --minutes {minutes} --seed {seed}{flag}\n");
-    let (length, hold) = (Duration::from_secs(u64::from(minutes) * 60), Duration::from_millis(1500));
+    let length = Duration::from_secs(u64::from(minutes) * 60);
+    let hold = Duration::from_millis(1500);
     println!("{}", chaos::run(&Settings { binary: &binary, protocol: &protocol, seed, length, hold, stale_reads }));
     ExitCode::SUCCESS
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::http::{Connection, Reply};
 use crate::process::{Process, Sandbox, Signal};
-use crate::{TIMEOUT, eventually};
+use crate::{TIMEOUT, eventually, wait_until};
 
 /// The names of the protocols.
 pub const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
@@ -46,7 +46,8 @@ impl ClusterPlan {
     /// Returns a plan for the smallest cluster that tolerates one fault, with fault injection enabled.
     pub fn new(binary: &Path, protocol: &str) -> Self {
         let nodes = if matches!(protocol, "raft" | "paxos") { 3 } else { 4 };
-        let (parent, overrides) = (std::env::temp_dir(), BTreeMap::from([("NODE_ALLOW_FAULTS", "true".into())]));
+        let parent = std::env::temp_dir();
+        let overrides = BTreeMap::from([("NODE_ALLOW_FAULTS", "true".into())]);
         Self {
             binary: binary.into(),
             parent,
@@ -95,21 +96,28 @@ pub struct Cluster {
 impl Cluster {
     /// Generates keys and configuration, for restoring `backup` if given. Does not format or start any node.
     pub fn generate(plan: ClusterPlan, backup: Option<&Path>) -> Self {
-        let site = Sandbox::new(&plan.parent);
+        let sandbox = Sandbox::new(&plan.parent);
         let mut cluster = Self {
             plan,
             token: String::new(),
             environment: BTreeMap::new(),
             processes: BTreeMap::new(),
             paused: None,
-            sandbox: site,
+            sandbox,
         };
-        let (ClusterPlan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.sandbox.port);
+        let ClusterPlan { nodes, protocol, .. } = &cluster.plan;
+        let port = cluster.sandbox.port;
         // An alias of `config generate`. The older binaries that benchmarks compare with know only this spelling.
         let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
-        command.extend(cluster.plan.federation.as_ref().map(|options| format!(" --federation {}", options.trim())));
-        command.extend(cluster.plan.regions.iter().map(|region| format!(" --regions {region}")));
-        command.extend(cluster.plan.shards.map(|shards| format!(" --shards {shards}")));
+        if let Some(options) = &cluster.plan.federation {
+            command += &format!(" --federation {}", options.trim());
+        }
+        for region in cluster.plan.regions {
+            command += &format!(" --regions {region}");
+        }
+        if let Some(shards) = cluster.plan.shards {
+            command += &format!(" --shards {shards}");
+        }
         if let Some(latency) = cluster.plan.latency {
             let zones = Vec::from_iter((1..=*nodes).map(|node| format!("z{node}")));
             command = format!("{command} --zones {} --latency {}ms", zones.join(","), latency.as_millis());
@@ -133,7 +141,9 @@ impl Cluster {
     /// Generates, formats and starts a cluster, and waits until every node is ready.
     pub fn launch(plan: ClusterPlan) -> Self {
         let mut cluster = Self::generate(plan, None);
-        cluster.nodes().iter().for_each(|node| cluster.format(*node, "--init"));
+        for node in cluster.nodes() {
+            cluster.format(node, "--init");
+        }
         cluster.start_all();
         cluster
     }
@@ -141,7 +151,9 @@ impl Cluster {
     /// Like [`Self::launch`], but the new cluster starts from a backup.
     pub fn restore(plan: ClusterPlan, backup: &Path) -> Self {
         let mut cluster = Self::generate(plan, Some(backup));
-        cluster.nodes().iter().for_each(|node| cluster.format(*node, "--restore backup"));
+        for node in cluster.nodes() {
+            cluster.format(node, "--restore backup");
+        }
         cluster.start_all();
         cluster
     }
@@ -186,8 +198,8 @@ impl Cluster {
     }
 
     /// Formats a node's data directory with `--init` or `--restore FILE`.
-    pub fn format(&self, node: u16, how: &str) {
-        self.run(&format!("node --config cluster/n{node}/node.toml {how}"));
+    pub fn format(&self, node: u16, options: &str) {
+        self.run(&format!("node --config cluster/n{node}/node.toml {options}"));
     }
 
     /// Starts a node without waiting for it.
@@ -200,8 +212,12 @@ impl Cluster {
 
     /// Starts the initial voters and waits until they are ready.
     pub fn start_all(&mut self) {
-        self.nodes().into_iter().for_each(|node| self.start(node));
-        self.nodes().into_iter().for_each(|node| self.await_applied(node, 0));
+        for node in self.nodes() {
+            self.start(node);
+        }
+        for node in self.nodes() {
+            self.await_applied(node, 0);
+        }
     }
 
     /// A running node's process.
@@ -212,7 +228,9 @@ impl Cluster {
     /// Sends SIGKILL to all of `nodes` and waits for them to exit.
     pub fn kill(&mut self, nodes: &[u16]) {
         self.assert_alive();
-        nodes.iter().for_each(|node| self.process(*node).signal(Signal::KILL));
+        for node in nodes {
+            self.process(*node).signal(Signal::KILL);
+        }
         self.processes.retain(|node, _| !nodes.contains(node));
         self.paused.take_if(|paused| nodes.contains(paused));
     }
@@ -261,7 +279,7 @@ impl Cluster {
     /// A node's `/raft/status`, if it answers.
     pub fn status(&self, node: u16) -> Option<Value> {
         let reply = self.connect(node, ATTEMPT_TIMEOUT).request("GET /raft/status", "").ok()?;
-        (reply.status == 200).then(|| reply.json())
+        if reply.status == 200 { Some(reply.json()) } else { None }
     }
 
     /// Returns a node's complete output, across restarts.
@@ -280,20 +298,23 @@ impl Cluster {
         if self.plan.federation.is_some() || self.plan.shards.is_some() {
             return is_ready();
         }
-        (matches!(self.plan.protocol.as_str(), "pbft" | "hybrid") || is_ready())
-            && self.status(node).is_some_and(|status| status["applied"].as_u64() >= Some(index))
+        let needs_readiness = !matches!(self.plan.protocol.as_str(), "pbft" | "hybrid");
+        if needs_readiness && !is_ready() {
+            return false;
+        }
+        self.status(node).is_some_and(|status| status["applied"].as_u64() >= Some(index))
     }
 
     /// Waits until a node is ready and has applied `index`.
     pub fn await_applied(&mut self, node: u16, index: u64) {
-        eventually(&format!("n{node} is ready and has applied {index}"), || {
+        wait_until(&format!("n{node} is ready and has applied {index}"), || {
             self.assert_alive();
-            let done = self.has_applied(node, index);
-            if !done && self.plan.protocol == "hotstuff" {
+            let has_applied = self.has_applied(node, index);
+            if !has_applied && self.plan.protocol == "hotstuff" {
                 // An idle HotStuff cluster sends nothing, so a replica catches up only with the next request.
                 let _ = self.connect(node, ATTEMPT_TIMEOUT).request("GET /kv/traffic", "");
             }
-            done.then_some(())
+            has_applied
         });
     }
 
@@ -303,21 +324,20 @@ impl Cluster {
     /// shards, this is the global group's leader.
     pub fn leader(&self) -> u16 {
         eventually("a majority names a leader", || {
-            let awake = self.active();
-            let named: Vec<_> = awake.iter().filter_map(|node| self.leader_at(*node)).collect();
-            let votes = |node: u16| named.iter().filter(|leader| **leader == node).count();
-            let needed = if self.plan.protocol == "hotstuff" { 1 } else { awake.len() / 2 + 1 };
-            awake.iter().copied().filter(|node| votes(*node) >= needed).max_by_key(|node| votes(*node))
+            let active_nodes = self.active();
+            let reported_leaders: Vec<_> = active_nodes.iter().filter_map(|node| self.leader_at(*node)).collect();
+            let votes = |node: u16| reported_leaders.iter().filter(|leader| **leader == node).count();
+            let quorum = if self.plan.protocol == "hotstuff" { 1 } else { active_nodes.len() / 2 + 1 };
+            active_nodes.iter().copied().filter(|node| votes(*node) >= quorum).max_by_key(|node| votes(*node))
         })
     }
 
     fn leader_at(&self, node: u16) -> Option<u16> {
-        match self.plan.shards {
-            None => number(&self.status(node)?["leader"]),
-            Some(_) => number(
-                &self.connect(node, ATTEMPT_TIMEOUT).request("GET /shards", "").ok()?.json()["groups"][0]["leader"],
-            ),
+        if self.plan.shards.is_none() {
+            return number(&self.status(node)?["leader"]);
         }
+        let shard_map = self.connect(node, ATTEMPT_TIMEOUT).request("GET /shards", "").ok()?.json();
+        number(&shard_map["groups"][0]["leader"])
     }
 
     /// Replaces a node's injected faults.

@@ -114,7 +114,9 @@ impl AgentClient {
         let reply = eventually(&format!("`{}` is answered", self.request), || {
             let reply = self.connections[0].request(&self.request, &body).ok();
             let reply = reply.filter(|reply| !reply.is_rejection() && reply.status != 504);
-            self.connections.rotate_left(usize::from(reply.is_none()));
+            if reply.is_none() {
+                self.connections.rotate_left(1);
+            }
             reply
         });
         assert_eq!(reply.status, 200, "{}: {reply:?}", self.request);
@@ -124,8 +126,8 @@ impl AgentClient {
     /// Increments a counter that has no other client, and asserts that the count equals this client's request number.
     #[track_caller]
     pub fn increment(&mut self) -> Value {
-        let answer = self.call(json!({ "number": 1 }));
-        assert_eq!(answer["number"], self.number, "{}: an increment is lost or doubled: {answer}", self.request);
-        answer
+        let response = self.call(json!({ "number": 1 }));
+        assert_eq!(response["number"], self.number, "{}: an increment is lost or doubled: {response}", self.request);
+        response
     }
 }

@@ -80,10 +80,12 @@ impl Connection {
 
     /// Sends a request without waiting.
     pub fn send(&mut self, request: &str, headers: &str, body: &str) -> Result<(), RequestError> {
-        let kept = self.stream.take().filter(is_idle);
-        let mut stream = kept.map_or_else(|| self.connect(), Ok).map_err(|_| RequestError::NotSent)?;
-        let kind = if body.starts_with('{') { "Content-Type: application/json\r\n" } else { "" };
-        let text = message(self.port, request, &format!("{}{kind}{headers}", self.authorization), body);
+        let mut stream = match self.stream.take().filter(is_idle) {
+            Some(stream) => stream,
+            None => self.connect().map_err(|_| RequestError::NotSent)?,
+        };
+        let content_type = if body.starts_with('{') { "Content-Type: application/json\r\n" } else { "" };
+        let text = message(self.port, request, &format!("{}{content_type}{headers}", self.authorization), body);
         stream.write_all(text.as_bytes()).map_err(|_| RequestError::NoResponse)?;
         self.stream = Some(stream);
         Ok(())
@@ -92,7 +94,9 @@ impl Connection {
     /// Waits for the response to the last request.
     pub fn receive(&mut self) -> Result<Reply, RequestError> {
         let mut stream = self.stream.take().ok_or(RequestError::NotSent)?;
-        let (mut received, mut body, mut buffer) = (Vec::new(), Vec::new(), [0; 16 << 10]);
+        let mut received = Vec::new();
+        let mut body = Vec::new();
+        let mut buffer = [0; 16 << 10];
         loop {
             match stream.read(&mut buffer) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
@@ -141,11 +145,11 @@ pub fn message(port: u16, request: &str, headers: &str, body: &str) -> String {
 pub fn parse(received: &[u8], body: &mut Vec<u8>) -> Option<u16> {
     let mut headers = [httparse::EMPTY_HEADER; 24];
     let mut response = httparse::Response::new(&mut headers);
-    let httparse::Status::Complete(head) = response.parse(received).expect("the server speaks HTTP") else {
+    let httparse::Status::Complete(head_length) = response.parse(received).expect("the server speaks HTTP") else {
         return None;
     };
     let header = |name| response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
-    let mut rest = &received[head..];
+    let mut rest = &received[head_length..];
     body.clear();
     if header("transfer-encoding").is_none() {
         let length = header("content-length").and_then(|header| str::from_utf8(header.value).ok()?.parse().ok());
@@ -157,7 +161,8 @@ pub fn parse(received: &[u8], body: &mut Vec<u8>) -> Option<u16> {
             return None;
         };
         if size == 0 {
-            return response.code.filter(|_| rest.ends_with(b"\r\n\r\n"));
+            let is_complete = rest.ends_with(b"\r\n\r\n");
+            return if is_complete { response.code } else { None };
         }
         let end = start + size as usize;
         body.extend_from_slice(rest.get(start..end)?);

@@ -38,8 +38,8 @@ impl Process {
     /// Sends SIGSTOP and waits until the process has stopped.
     pub fn pause(&mut self) {
         self.signal(Signal::STOP);
-        let seen = rustix::process::waitpid(Some(Pid::from_child(&self.0)), rustix::process::WaitOptions::UNTRACED);
-        assert!(matches!(seen, Ok(Some((_, status))) if status.stopped()), "the process did not pause: {seen:?}");
+        let outcome = rustix::process::waitpid(Some(Pid::from_child(&self.0)), rustix::process::WaitOptions::UNTRACED);
+        assert!(matches!(outcome, Ok(Some((_, status))) if status.stopped()), "the process did not pause: {outcome:?}");
     }
 
     /// The exit status, if the process has ended.
@@ -72,13 +72,7 @@ impl Sandbox {
     /// Creates the directory in `parent`. Ports are below the ephemeral range, so no client takes a stopped node's
     /// port.
     pub fn new(parent: &Path) -> Self {
-        let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
-        let blocks = (20_000..32_000).step_by(200).flat_map(|hundreds| (hundreds..hundreds + 100).step_by(10));
-        let mut free = blocks.filter_map(|port| {
-            let reservation = bind(port)?;
-            (1..10).chain(101..110).all(|offset| bind(port + offset).is_some()).then_some((port, reservation))
-        });
-        let (port, _reservation) = free.next().expect("a block of ports between 20000 and 32000 is free");
+        let (port, _reservation) = reserve_ports().expect("a block of ports between 20000 and 32000 is free");
         let dir = parent.join(format!("quorumscope-{}-{port}", std::process::id()));
         // Remove leftovers from a failed run with the same process id.
         let _ = fs::remove_dir_all(&dir);
@@ -90,6 +84,20 @@ impl Sandbox {
     pub fn log(&self, node: u16) -> PathBuf {
         self.dir.join(format!("n{node}.log"))
     }
+}
+
+/// Finds a free block of ports. Returns its base port, and the listener that reserves the block.
+fn reserve_ports() -> Option<(u16, TcpListener)> {
+    let bind = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
+    for first_port in (20_000..32_000).step_by(200) {
+        for port in (first_port..first_port + 100).step_by(10) {
+            let Some(reservation) = bind(port) else { continue };
+            if (1..10).chain(101..110).all(|offset| bind(port + offset).is_some()) {
+                return Some((port, reservation));
+            }
+        }
+    }
+    None
 }
 
 impl Drop for Sandbox {

@@ -45,12 +45,12 @@ fn assert_mentions(message: impl ToString, expected: &str) {
     assert!(message.contains(expected), "{message:?} lacks {expected:?}");
 }
 
-async fn in_time<T>(future: impl Future<Output = T>) -> T {
+async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(120), future).await.expect("timed out")
 }
 
-async fn until(condition: impl Fn() -> bool) {
-    in_time(async {
+async fn wait_until(condition: impl Fn() -> bool) {
+    with_timeout(async {
         while !condition() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
@@ -61,7 +61,7 @@ async fn until(condition: impl Fn() -> bool) {
 /// Returns why node 0 fails to start, or stops afterwards.
 async fn restart_until_stopped(cluster: &mut Cluster) -> String {
     match cluster.restart(0).await {
-        Ok(()) => in_time(cluster.node(0).stopped()).await,
+        Ok(()) => with_timeout(cluster.node(0).stopped()).await,
         Err(error) => error.to_string(),
     }
 }
@@ -88,12 +88,12 @@ async fn restart_repeats_only_unsynced_batches() {
         assert_rows(&cluster, 130).await;
         assert_eq!(disk.calls("apply"), applied);
 
-        let mut lost = 0;
+        let mut lost_rows = 0;
         for node in nodes {
             cluster.kill(*node).await;
-            lost += Disk::of(cluster.config(*node)).lose_power();
+            lost_rows += Disk::of(cluster.config(*node)).lose_power();
         }
-        assert!(lost >= 10);
+        assert!(lost_rows >= 10);
         for node in nodes {
             cluster.restart(*node).await.unwrap();
         }
@@ -113,7 +113,7 @@ async fn retry_after_restart_is_applied_once() {
         let leader_disk = Disk::of(cluster.config(leader));
         leader_disk.state().blocking = "apply";
         let proposal = tokio::spawn(async move { proposer.propose(0).await });
-        until(|| Disk::of(cluster.config(other)).state().committed.rows == [0]).await;
+        wait_until(|| Disk::of(cluster.config(other)).state().committed.rows == [0]).await;
         cluster.restart(other).await.unwrap();
         leader_disk.state().failing = "apply";
         leader_disk.state().blocking = "";
@@ -133,7 +133,7 @@ async fn error_stops_node_and_loses_nothing() {
         disk.state().failing = method;
         assert!(cluster.node(0).propose(TEMPORARY).await.is_err() || method == "sync");
         assert!(cluster.node(0).take_snapshot().await.is_err());
-        assert_mentions(in_time(cluster.node(0).stopped()).await, &format!("{method} is broken"));
+        assert_mentions(with_timeout(cluster.node(0).stopped()).await, &format!("{method} is broken"));
         cluster.kill(0).await;
         disk.lose_power();
         disk.state().failing = "";
@@ -158,7 +158,7 @@ async fn wrong_database_is_refused() {
     assert_rows(&cluster, 5).await;
 
     cluster.kill(2).await;
-    let old = contents(&disks[1]);
+    let old_contents = contents(&disks[1]);
     disks[1].state().committed.positions.clear();
     assert_mentions(cluster.restart(2).await.unwrap_err(), "did not come from this node's log");
     // The log is still complete, so it rebuilds a missing database.
@@ -169,20 +169,20 @@ async fn wrong_database_is_refused() {
     cluster.kill(2).await;
     append(cluster.node(0), 125..130).await;
     assert_rows(&cluster, 130).await;
-    let own = contents(&disks[1]);
-    let mut corrupt = own.clone();
+    let current_contents = contents(&disks[1]);
+    let mut corrupt = current_contents.clone();
     corrupt.positions.get_mut(&0).unwrap()[3] ^= 1;
-    for (wrong, expected) in [
+    for (wrong_contents, expected) in [
         (Contents::default(), "is missing or empty"),
-        (old, "an old copy"),
+        (old_contents, "an old copy"),
         (contents(&disks[0]), "but the log ends"),
         (contents(&Disk::of(foreign.config(0))), "belongs to cluster"),
         (corrupt, "corrupt"),
     ] {
-        disks[1].state().committed = wrong;
+        disks[1].state().committed = wrong_contents;
         assert_mentions(cluster.restart(2).await.unwrap_err(), expected);
     }
-    disks[1].state().committed = own;
+    disks[1].state().committed = current_contents;
     cluster.restart(2).await.unwrap();
     assert_rows(&cluster, 130).await;
 }
@@ -201,11 +201,11 @@ async fn slow_transfer_needs_one_export() {
         }
         cluster.restart(2).await.unwrap();
         let ((), mut updates) = cluster.node(2).subscribe(|_| ()).await.unwrap();
-        until(|| exports() > 0).await;
+        wait_until(|| exports() > 0).await;
         append_and_compact(&cluster, 120, &[0, 1]).await;
         disks[0].state().blocking = "";
         disks[1].state().blocking = "";
-        until(|| disks[2].calls("install") > 0).await;
+        wait_until(|| disks[2].calls("install") > 0).await;
         append_and_compact(&cluster, 240, &[0, 1]).await;
         disks[2].state().blocking = "";
         assert_rows(&cluster, 360).await;
@@ -213,7 +213,7 @@ async fn slow_transfer_needs_one_export() {
         if cluster.node(0).status().await.unwrap().term == term {
             assert_eq!(disks[2].calls("install"), 1, "{protocol}");
         }
-        while !matches!(in_time(updates.next()).await.unwrap(), Ok(Update::Restored)) {}
+        while !matches!(with_timeout(updates.next()).await.unwrap(), Ok(Update::Restored)) {}
     }
 }
 
@@ -224,7 +224,7 @@ async fn interrupted_installation_is_repeated_without_peers() {
         let disk = Disk::of(cluster.config(2));
         disk.state().failing = method;
         cluster.restart(2).await.unwrap();
-        assert_mentions(in_time(cluster.node(2).stopped()).await, "is broken");
+        assert_mentions(with_timeout(cluster.node(2).stopped()).await, "is broken");
         for node in 0..3 {
             cluster.kill(node).await;
         }
@@ -261,7 +261,7 @@ async fn edited_database_is_detected() {
     Disk::of(cluster.config(2)).state().committed.rows.push(7);
     append(cluster.node(0), 0..1).await;
     cluster.restart(2).await.unwrap();
-    assert_mentions(in_time(cluster.node(2).stopped()).await, "has diverged");
+    assert_mentions(with_timeout(cluster.node(2).stopped()).await, "has diverged");
     cluster.kill(2).await;
     assert_rows(&cluster, 1).await;
 }

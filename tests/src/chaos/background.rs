@@ -11,28 +11,35 @@ use super::watcher::{self, Watcher};
 use super::{ChaosRng, Report, Stop};
 use crate::cluster::Cluster;
 use crate::http::Connection;
-use crate::{TIMEOUT, eventually};
+use crate::{TIMEOUT, wait_until};
 
 /// How long the mover waits for a range move. The move continues after this timeout.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs `rounds` with the background clients active, then checks the counter and the watcher's events.
-pub(super) fn around(
+pub(super) fn with_background_clients(
     cluster: &mut Cluster,
     seed: u64,
     hold: Duration,
     rounds: impl FnOnce(&mut Cluster) -> Report,
 ) -> Report {
-    let (tally, moves, groups) = (&Tally::default(), &AtomicUsize::new(0), cluster.plan.shards);
+    let tally = &Tally::default();
+    let moves = &AtomicUsize::new(0);
+    let groups = cluster.plan.shards;
     let mut watcher = Watcher::new(cluster, seed);
     let pace = Duration::from_millis(if cluster.plan.nodes == 3 { 60 } else { 240 });
+
     let (report, acknowledged) = thread::scope(|scope| {
-        let (_failed, stop) = (Stop(&tally.failed), Stop(&tally.stop));
-        let raisers = (1..=CLIENTS).map(|id| CounterClient::new(cluster, id, tally, seed.wrapping_add(id << 8)));
-        let raisers: Vec<_> = raisers.map(|raiser| scope.spawn(move || raiser.work(pace))).collect();
+        let _fail_on_drop = Stop(&tally.failed);
+        let stop_on_drop = Stop(&tally.stop);
+        let mut clients = Vec::new();
+        for id in 1..=CLIENTS {
+            let client = CounterClient::new(cluster, id, tally, seed.wrapping_add(id << 8));
+            clients.push(scope.spawn(move || client.work(pace)));
+        }
         scope.spawn(|| {
             while !tally.stop.load(Relaxed) {
-                watcher.visit(if watcher.has_cursor() { usize::MAX } else { 0 });
+                watcher.read_stream(if watcher.has_cursor() { usize::MAX } else { 0 });
                 tally.watched.store(watcher.has_cursor(), Relaxed);
             }
         });
@@ -40,25 +47,33 @@ pub(super) fn around(
             let mover = Mover::new(cluster, groups, seed);
             scope.spawn(move || mover.work(hold, moves, &tally.stop));
         }
+
         let report = rounds(cluster);
-        eventually("the counter rises, and a range moves", || {
-            (tally.increments.load(Relaxed) > 0 && (groups.is_none() || moves.load(Relaxed) > 0)).then_some(())
+        wait_until("the counter rises, and a range moves", || {
+            tally.increments.load(Relaxed) > 0 && (groups.is_none() || moves.load(Relaxed) > 0)
         });
-        drop(stop);
-        (report, raisers.into_iter().flat_map(join).collect::<Vec<_>>())
+        drop(stop_on_drop);
+        let acknowledged: Vec<_> = clients.into_iter().flat_map(join).collect();
+        (report, acknowledged)
     });
-    let (raised, changes) = (tally.increments.load(Relaxed), acknowledged.len());
-    assert_eq!(cluster.get(KEY).as_deref().map(counter::count_of), Some(raised), "the count is not exact");
-    let written = counter::by_key(acknowledged);
+
+    let increments = tally.increments.load(Relaxed);
+    let changes = acknowledged.len();
+    assert_eq!(cluster.get(KEY).as_deref().map(counter::count_of), Some(increments), "the count is not exact");
+
+    let changes_by_key = counter::by_key(acknowledged);
     let deadline = Instant::now() + TIMEOUT;
-    while watcher.seen.len() < changes && Instant::now() < deadline {
-        watcher.visit(changes - watcher.seen.len());
+    while watcher.events.len() < changes && Instant::now() < deadline {
+        watcher.read_stream(changes - watcher.events.len());
     }
     // No event may follow the last change.
-    watcher.visit(1);
-    watcher::check(&watcher.seen, &written, groups.is_none()).unwrap_or_else(|why| panic!("{why}"));
-    let (rejected, streams, moves) = (tally.rejected.load(Relaxed), watcher.streams, moves.load(Relaxed));
-    Report { increments: raised, rejected, changes, streams, moves, ..report }
+    watcher.read_stream(1);
+    if let Err(mismatch) = watcher::check(&watcher.events, &changes_by_key, groups.is_none()) {
+        panic!("{mismatch}");
+    }
+
+    let rejected = tally.rejected.load(Relaxed);
+    Report { increments, rejected, changes, streams: watcher.streams, moves: moves.load(Relaxed), ..report }
 }
 
 fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
@@ -83,21 +98,28 @@ impl Mover {
 
     fn work(mut self, hold: Duration, moves: &AtomicUsize, stop: &AtomicBool) {
         while !stop.load(Relaxed) {
-            moves.fetch_add(self.move_range().map_or(0, |()| 1), Relaxed);
+            if self.move_range().is_some() {
+                moves.fetch_add(1, Relaxed);
+            }
             sleep(self.rng.up_to(hold));
         }
     }
 
     /// Tries to move one random range. Returns `None` unless the move is confirmed.
     fn move_range(&mut self) -> Option<()> {
-        let (node, slot) = (self.rng.below(self.connections.len()), self.rng.pick(&self.slots));
-        let (connection, to) = (&mut self.connections[node], format!("g{}", 1 + self.rng.below(self.groups.into())));
+        let node = self.rng.below(self.connections.len());
+        let slot = self.rng.pick(&self.slots);
+        let connection = &mut self.connections[node];
+        let to = format!("g{}", 1 + self.rng.below(self.groups.into()));
         if self.rng.below(8) == 0 {
             connection.request("POST /shards/split", &json!({ "slot": slot }).to_string()).ok()?;
         }
         let map = connection.request("GET /shards", "").ok()?.json();
-        let holds = |range: &&Value| range["last"].as_u64() >= Some(slot);
-        map["ranges"].as_array()?.iter().find(holds).filter(|range| range["group"] != to)?;
+        let contains_slot = |range: &&Value| range["last"].as_u64() >= Some(slot);
+        let range = map["ranges"].as_array()?.iter().find(contains_slot)?;
+        if range["group"] == to {
+            return None;
+        }
         let reply = connection.request("POST /shards/move", &json!({ "slot": slot, "to": to }).to_string()).ok()?;
         assert!(reply.is_rejection() || matches!(reply.status, 200 | 409 | 504), "the move got {reply:?}");
         (reply.status == 200).then_some(())

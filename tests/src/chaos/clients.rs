@@ -87,8 +87,8 @@ impl Recorder {
     /// Returns the numbers of completed and pending operations.
     pub fn counts(&self) -> (usize, usize) {
         let history = lock(&self.0);
-        let open = history.completed_since(Time(0)).filter(|(_, at)| at.is_none()).count();
-        (history.completed_since(Time(0)).count() - open, open)
+        let pending = history.completed_since(Time(0)).filter(|(_, at)| at.is_none()).count();
+        (history.completed_since(Time(0)).count() - pending, pending)
     }
 }
 
@@ -143,8 +143,8 @@ impl Client {
         Self { id, style, connections, session: None, number: 1, replayable: VecDeque::new(), rng: ChaosRng::new(seed) }
     }
 
-    pub(super) fn work(&mut self, recorder: &Recorder, keys: &[String], pace: Duration, stopped: impl Fn() -> bool) {
-        while !stopped() {
+    pub(super) fn work(&mut self, recorder: &Recorder, keys: &[String], pace: Duration, is_stopped: impl Fn() -> bool) {
+        while !is_stopped() {
             let key = keys[self.rng.below(keys.len())].clone();
             let operation = match self.rng.below(10) {
                 0 => Operation::Delete { key },
@@ -165,15 +165,14 @@ impl Client {
     fn replay(&mut self, node: u16) {
         let newest = self.rng.below(self.replayable.len()) + 1;
         let write = self.replayable[self.rng.below(newest)].clone();
-        let (reply, _) = self.attempts(node, &write.request, &write.headers, &write.body, false);
+        let (reply, _) = self.send_with_retries(node, &write.request, &write.headers, &write.body, false);
         match reply {
             Some(reply) if reply.status == 200 => {
                 let previous = reply.text("previous");
-                let is_same = previous == write.previous || (write.previous.is_some() && self.omits_previous(&reply));
-                assert!(
-                    is_same && reply.revision() == write.revision,
-                    "the cluster applied {write:?} twice: {reply:?}"
-                );
+                let is_omitted = write.previous.is_some() && self.omits_previous(&reply);
+                let is_first_response =
+                    (previous == write.previous || is_omitted) && reply.revision() == write.revision;
+                assert!(is_first_response, "the cluster applied {write:?} twice: {reply:?}");
             }
             Some(reply) => assert_eq!(reply.status, 409, "a copy of {write:?} got {reply:?}"),
             None => {}
@@ -195,12 +194,13 @@ impl Client {
                 unreachable!("these clients use the plain operations")
             }
         };
-        let reads = matches!(operation, Operation::Get { .. });
-        let headers = if reads { String::new() } else { self.next_write(node) };
+        let is_read = matches!(operation, Operation::Get { .. });
+        let headers = if is_read { String::new() } else { self.next_write_headers(node) };
+        let is_idempotent = is_read || !headers.is_empty();
         recorder.record(self.id, operation, || {
-            let (reply, doubt) = self.attempts(node, &request, &headers, &body, reads || !headers.is_empty());
+            let (reply, may_have_applied) = self.send_with_retries(node, &request, &headers, &body, is_idempotent);
             match reply {
-                Some(reply) if reply.status == 200 || (reads && reply.status == 404) => {
+                Some(reply) if reply.status == 200 || (is_read && reply.status == 404) => {
                     if !headers.is_empty() {
                         let previous = reply.text("previous");
                         let revision = reply.revision();
@@ -210,7 +210,7 @@ impl Client {
                     if self.omits_previous(&reply) {
                         return ClientOutcome::Acknowledged;
                     }
-                    return ClientOutcome::Response(reply.text(if reads { "value" } else { "previous" }));
+                    return ClientOutcome::Response(reply.text(if is_read { "value" } else { "previous" }));
                 }
                 Some(reply) if reply.text("code").as_deref() == Some("declined") => return ClientOutcome::Rejected,
                 // The session has expired.
@@ -218,12 +218,12 @@ impl Client {
                 Some(reply) => panic!("`{request}` with {headers:?} got {reply:?}"),
                 None => {}
             }
-            if doubt { ClientOutcome::Unknown } else { ClientOutcome::Rejected }
+            if may_have_applied { ClientOutcome::Unknown } else { ClientOutcome::Rejected }
         });
     }
 
     /// The session headers of the next write. They are empty while the client has no session.
-    fn next_write(&mut self, node: u16) -> String {
+    fn next_write_headers(&mut self, node: u16) -> String {
         self.number += 1;
         let mut number = self.number;
         if self.style.session == SessionKind::OneOff {
@@ -238,28 +238,30 @@ impl Client {
     }
 
     fn open_session(&mut self, node: u16, request: &str) {
-        self.session = self.attempts(node, request, "", "", true).0.and_then(|reply| reply.text("session"));
+        let (reply, _) = self.send_with_retries(node, request, "", "", true);
+        self.session = reply.and_then(|reply| reply.text("session"));
     }
 
     /// Returns the definitive response, if any, and whether an attempt with an unknown outcome may have taken effect.
-    fn attempts(
+    fn send_with_retries(
         &mut self,
         first: u16,
         request: &str,
         headers: &str,
         body: &str,
-        repeat: bool,
+        is_idempotent: bool,
     ) -> (Option<Reply>, bool) {
-        let (mut node, mut doubt) = (first, false);
+        let mut node = first;
+        let mut may_have_applied = false;
         for _ in 0..ATTEMPTS {
             let mut leader = None;
             match self.connections[usize::from(node) - 1].request_with(request, headers, body) {
                 Ok(reply) if reply.is_rejection() => leader = cluster::number(&reply.json()["leader"]),
                 Err(RequestError::NotSent) => {}
-                Ok(Reply { status: 504, .. }) | Err(RequestError::NoResponse) => doubt = true,
-                Ok(reply) => return (Some(reply), doubt),
+                Ok(Reply { status: 504, .. }) | Err(RequestError::NoResponse) => may_have_applied = true,
+                Ok(reply) => return (Some(reply), may_have_applied),
             }
-            if doubt && !repeat {
+            if may_have_applied && !is_idempotent {
                 break;
             }
             if leader.is_none() {
@@ -267,7 +269,7 @@ impl Client {
             }
             node = leader.unwrap_or(node % self.connections.len() as u16 + 1);
         }
-        (None, doubt)
+        (None, may_have_applied)
     }
 }
 
@@ -282,8 +284,8 @@ pub(super) struct UniqueWrites {
 struct Acknowledged {
     key: String,
     index: u64,
-    began: Instant,
-    ended: Instant,
+    started_at: Instant,
+    acknowledged_at: Instant,
 }
 
 impl UniqueWrites {
@@ -292,15 +294,19 @@ impl UniqueWrites {
     }
 
     /// Writes new keys to one node until the round ends.
-    pub(super) fn write(&self, node: u16, mut connection: Connection, pace: Duration, stopped: impl Fn() -> bool) {
-        for number in (0..).take_while(|_| !stopped()) {
-            let (key, began) = (format!("unique/{}/{node}/{number}", self.round), Instant::now());
+    pub(super) fn write(&self, node: u16, mut connection: Connection, pace: Duration, is_stopped: impl Fn() -> bool) {
+        for number in 0.. {
+            if is_stopped() {
+                break;
+            }
+            let key = format!("unique/{}/{node}/{number}", self.round);
+            let started_at = Instant::now();
             match connection.request(&format!("PUT /kv/{key}"), &value_of(&key)) {
                 Ok(reply) if reply.status == 200 => {
                     assert_eq!(reply.text("previous"), None, "the cluster applied the write of {key} twice");
                     let index = reply.json()["index"].as_u64().or(reply.revision()).expect("a write has an index");
                     let mut acknowledged = lock(&self.acknowledged);
-                    acknowledged.push(Acknowledged { key, index, began, ended: Instant::now() });
+                    acknowledged.push(Acknowledged { key, index, started_at, acknowledged_at: Instant::now() });
                 }
                 Ok(reply) => assert!(reply.is_rejection() || reply.status == 504, "the write of {key} got {reply:?}"),
                 Err(_) => {}
@@ -311,12 +317,16 @@ impl UniqueWrites {
 
     /// Returns the time of the first acknowledgement of a write that started at or after `instant`.
     pub(super) fn first_after(&self, instant: Instant) -> Option<Instant> {
-        lock(&self.acknowledged).iter().find(|write| write.began >= instant).map(|write| write.ended)
+        lock(&self.acknowledged).iter().find(|write| write.started_at >= instant).map(|write| write.acknowledged_at)
     }
 
     /// The longest time between two acknowledgements.
     pub(super) fn longest_pause(&self) -> Duration {
-        lock(&self.acknowledged).windows(2).map(|pair| pair[1].ended - pair[0].ended).max().unwrap_or_default()
+        lock(&self.acknowledged)
+            .windows(2)
+            .map(|pair| pair[1].acknowledged_at - pair[0].acknowledged_at)
+            .max()
+            .unwrap_or_default()
     }
 
     /// The highest acknowledged index.

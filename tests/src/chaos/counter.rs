@@ -70,42 +70,43 @@ impl<'a> CounterClient<'a> {
     /// Attempts one increment. Returns `None` if the run has failed.
     fn increment(&mut self, changes: &mut Vec<WatchEvent>) -> Option<()> {
         self.node = self.rng.below(self.connections.len());
-        let found = self.retry(&format!("GET /kv/{KEY}"), "", "")?;
-        let (count, condition) = match (found.status, &found.etag) {
+        let read_reply = self.retry(&format!("GET /kv/{KEY}"), "", "")?;
+        let (count, condition) = match (read_reply.status, &read_reply.etag) {
             (404, _) => (0, "If-None-Match: *\r\n".into()),
-            (200, Some(tag)) => (count_of(&found.text("value")?), format!("If-Match: {tag}\r\n")),
-            _ => panic!("the read of the counter got {found:?}"),
+            (200, Some(tag)) => (count_of(&read_reply.text("value")?), format!("If-Match: {tag}\r\n")),
+            _ => panic!("the read of the counter got {read_reply:?}"),
         };
         let value = format!("{} by {}", count + 1, self.id);
-        let written = self.write(&format!("PUT /kv/{KEY}"), &condition, &value)?;
-        match written.status {
+        let write_reply = self.write(&format!("PUT /kv/{KEY}"), &condition, &value)?;
+        match write_reply.status {
             200 => self.tally.increments.fetch_add(1, Relaxed),
             412 => {
                 self.tally.rejected.fetch_add(1, Relaxed);
                 return Some(());
             }
-            _ => panic!("the write of the counter got {written:?}"),
+            _ => panic!("the write of the counter got {write_reply:?}"),
         };
-        changes.push(WatchEvent { key: KEY.into(), revision: written.revision(), value: Some(value.clone()) });
+        changes.push(WatchEvent { key: KEY.into(), revision: write_reply.revision(), value: Some(value.clone()) });
 
         let key = format!("{PREFIX}by-{}", self.id);
         let exists = changes.iter().rfind(|change| change.key == key).is_some_and(|change| change.value.is_some());
-        let value = Some(value).filter(|_| !exists || self.rng.below(4) > 0);
+        let should_delete = exists && self.rng.below(4) == 0;
+        let value = if should_delete { None } else { Some(value) };
         let method = if value.is_some() { "PUT" } else { "DELETE" };
-        let written = self.write(&format!("{method} /kv/{key}"), "", value.as_deref().unwrap_or_default())?;
-        assert_eq!(written.status, 200, "the write of {key} got {written:?}");
-        changes.push(WatchEvent { key, revision: value.as_ref().and(written.revision()), value });
+        let write_reply = self.write(&format!("{method} /kv/{key}"), "", value.as_deref().unwrap_or_default())?;
+        assert_eq!(write_reply.status, 200, "the write of {key} got {write_reply:?}");
+        changes.push(WatchEvent { key, revision: value.as_ref().and(write_reply.revision()), value });
         Some(())
     }
 
     fn write(&mut self, request: &str, condition: &str, body: &str) -> Option<Reply> {
-        let (session, last) = match self.session.take() {
+        let (session, last_number) = match self.session.take() {
             Some(session) => session,
             None => (self.retry("POST /sessions", "", "")?.text("session").expect("a session opens"), 1),
         };
-        let headers = format!("Session: {session}\r\nRequest-Number: {}\r\n{condition}", last + 1);
-        self.session = Some((session, last + 1));
-        self.retry(request, &format!("{headers}Acknowledged: {last}\r\n"), body)
+        let headers = format!("Session: {session}\r\nRequest-Number: {}\r\n{condition}", last_number + 1);
+        self.session = Some((session, last_number + 1));
+        self.retry(request, &format!("{headers}Acknowledged: {last_number}\r\n"), body)
     }
 
     /// Retries a request until it gets a definitive response. Returns `None` if the run has failed.
@@ -118,7 +119,11 @@ impl<'a> CounterClient<'a> {
                 Ok(reply) if !reply.is_rejection() && reply.status != 504 => return Some(Some(reply)),
                 other => other.ok().and_then(|reply| cluster::number(&reply.json()["leader"])),
             };
-            self.node = leader.map_or(self.node + 1, |leader| usize::from(leader) - 1) % self.connections.len();
+            let next_node = match leader {
+                Some(leader) => usize::from(leader) - 1,
+                None => self.node + 1,
+            };
+            self.node = next_node % self.connections.len();
             None
         })
     }
@@ -135,11 +140,17 @@ pub(super) fn count_of(value: &str) -> u64 {
 /// Panics if two increments wrote the same count, or if revisions do not increase with the count.
 pub(super) fn by_key(changes: impl IntoIterator<Item = WatchEvent>) -> BTreeMap<String, Vec<WatchEvent>> {
     let mut keys = BTreeMap::<_, Vec<_>>::new();
-    changes.into_iter().for_each(|change| keys.entry(change.key.clone()).or_default().push(change));
-    let raises = keys.entry(KEY.into()).or_default();
-    raises.sort_by_key(|raise| raise.revision);
-    for (count, raise) in (1..).zip(raises) {
-        assert_eq!(raise.value.as_deref().map(count_of), Some(count), "increment {count} of the counter is {raise:?}");
+    for change in changes {
+        keys.entry(change.key.clone()).or_default().push(change);
+    }
+    let increments = keys.entry(KEY.into()).or_default();
+    increments.sort_by_key(|increment| increment.revision);
+    for (count, increment) in (1..).zip(increments) {
+        assert_eq!(
+            increment.value.as_deref().map(count_of),
+            Some(count),
+            "increment {count} of the counter is {increment:?}"
+        );
     }
     keys
 }

@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use super::clients::UniqueWrites;
 use super::{ChaosRng, Report};
 use crate::cluster::Cluster;
-use crate::{TIMEOUT, eventually};
+use crate::{TIMEOUT, eventually, wait_until};
 
 /// The number of restarts in a restart storm.
-const STORM: usize = 6;
+const STORM_RESTARTS: usize = 6;
 
 /// The disk format version before the upgrade.
 pub const OLD_FORMAT: u64 = 16;
@@ -68,12 +68,15 @@ impl Fault {
     }
 
     /// Returns the faults of one pass. An unsharded cluster upgrades in the first pass; only Raft transfers leadership.
-    pub fn fault_list(protocol: &str, first: bool) -> Vec<Self> {
-        let first = first && protocol != super::SHARDS;
-        let mut deck: Vec<_> = KINDS.iter().map(|(fault, _)| *fault).collect();
-        deck.retain(|fault| *fault != if first { Self::RollingRestart } else { Self::Upgrade });
-        deck.retain(|fault| *fault != Self::Transfer || protocol == "raft");
-        deck
+    pub fn fault_list(protocol: &str, is_first_pass: bool) -> Vec<Self> {
+        let has_upgrade = is_first_pass && protocol != super::SHARDS;
+        let is_included = |fault: &Self| match fault {
+            Self::Upgrade => has_upgrade,
+            Self::RollingRestart => !has_upgrade,
+            Self::Transfer => protocol == "raft",
+            _ => true,
+        };
+        KINDS.iter().map(|(fault, _)| *fault).filter(is_included).collect()
     }
 
     fn hits_leader(self) -> bool {
@@ -93,19 +96,20 @@ pub(super) struct Nemesis<'a> {
 impl Nemesis<'_> {
     /// Injects and heals `fault`. The cluster must acknowledge a write before and after.
     pub(super) fn run_fault(&mut self, fault: Fault) {
-        self.progress("before the fault");
+        self.await_progress("before the fault");
         sleep(self.rng.up_to(self.hold / 4));
-        let (nodes, leader) = (self.cluster.nodes(), self.cluster.leader());
+        let nodes = self.cluster.nodes();
+        let leader = self.cluster.leader();
         let follower = self.rng.pick(&self.cluster.others(leader));
         let victim = if fault.hits_leader() { leader } else { follower };
-        let any = self.rng.pick(&nodes);
+        let random_node = self.rng.pick(&nodes);
         match fault {
             Fault::KillLeader | Fault::KillFollower => {
-                self.endure(fault, |cluster| cluster.kill(&[victim]));
+                self.hold_fault(fault, |cluster| cluster.kill(&[victim]));
                 self.recover(fault, &[victim]);
             }
             Fault::PauseLeader | Fault::PauseFollower => {
-                self.endure(fault, |cluster| cluster.pause(victim));
+                self.hold_fault(fault, |cluster| cluster.pause(victim));
                 self.cluster.resume();
             }
             Fault::MuteLeader => self.inject(fault, &[leader], &cut(&self.cluster.others(leader))),
@@ -117,27 +121,31 @@ impl Nemesis<'_> {
             Fault::HangLeader | Fault::HangFollower => self.inject(fault, &[victim], &json!({ "disk_hangs": true })),
             Fault::SlowDisk => {
                 let delay_ms = self.rng.pick(&[5, 20, 50, 100]);
-                self.inject(fault, &[any], &json!({ "disk_delay_ms": delay_ms }));
+                self.inject(fault, &[random_node], &json!({ "disk_delay_ms": delay_ms }));
             }
             Fault::FullDisk => {
-                let full = if self.rng.below(2) == 0 { vec![any] } else { nodes };
-                self.inject(fault, &full, &json!({ "disk_full": true }));
+                let full_nodes = if self.rng.below(2) == 0 { vec![random_node] } else { nodes };
+                self.inject(fault, &full_nodes, &json!({ "disk_full": true }));
             }
-            Fault::Transfer => self.endure(fault, |cluster| transfer(cluster, leader, follower)),
+            Fault::Transfer => self.hold_fault(fault, |cluster| transfer(cluster, leader, follower)),
             Fault::KillAll => {
                 self.cluster.kill(&nodes);
                 self.recover(fault, &nodes);
             }
             Fault::Storm => self.storm(&nodes),
-            Fault::RollingRestart => nodes.iter().for_each(|node| self.restart(fault, *node)),
+            Fault::RollingRestart => {
+                for node in nodes {
+                    self.restart(fault, node);
+                }
+            }
             Fault::Upgrade => self.upgrade(&nodes),
         }
-        self.progress("after the fault");
+        self.await_progress("after the fault");
         sleep(self.hold / 4);
     }
 
     /// Waits for the acknowledgement of a write that begins from now on, and returns its time.
-    fn progress(&mut self, when: &str) -> Instant {
+    fn await_progress(&mut self, when: &str) -> Instant {
         let now = Instant::now();
         eventually(&format!("the cluster acknowledges a write {when}"), || {
             self.cluster.assert_alive();
@@ -146,65 +154,86 @@ impl Nemesis<'_> {
     }
 
     /// Starts a fault, measures the failover time, and keeps the fault active for a random duration.
-    fn endure(&mut self, fault: Fault, begin: impl FnOnce(&mut Cluster)) {
+    fn hold_fault(&mut self, fault: Fault, begin: impl FnOnce(&mut Cluster)) {
         let start = Instant::now();
         begin(self.cluster);
         // A leader with a full disk rejects writes by design.
         if fault != Fault::FullDisk {
-            let failover = self.progress("during the fault") - start;
-            self.report.kinds.entry(fault).or_default().failovers.extend(fault.hits_leader().then_some(failover));
+            let failover = self.await_progress("during the fault") - start;
+            let times = self.report.kinds.entry(fault).or_default();
+            if fault.hits_leader() {
+                times.failovers.push(failover);
+            }
         }
         sleep(self.hold / 2 + self.rng.up_to(self.hold / 2));
     }
 
     fn inject(&mut self, fault: Fault, nodes: &[u16], faults: &Value) {
-        self.endure(fault, |cluster| nodes.iter().for_each(|node| cluster.inject(*node, faults)));
-        nodes.iter().for_each(|node| self.cluster.inject(*node, &json!({})));
+        self.hold_fault(fault, |cluster| {
+            for node in nodes {
+                cluster.inject(*node, faults);
+            }
+        });
+        for node in nodes {
+            self.cluster.inject(*node, &json!({}));
+        }
     }
 
     /// Starts `nodes` and measures how long each takes to become ready and apply all previously acknowledged writes.
     fn recover(&mut self, fault: Fault, nodes: &[u16]) {
-        let (start, index, mut waiting) = (Instant::now(), self.unique.index(), nodes.to_vec());
-        nodes.iter().for_each(|node| self.cluster.start(*node));
-        eventually(&format!("the nodes {nodes:?} are ready and have applied {index}"), || {
+        let start = Instant::now();
+        let index = self.unique.index();
+        let mut waiting = nodes.to_vec();
+        for node in nodes {
+            self.cluster.start(*node);
+        }
+        wait_until(&format!("the nodes {nodes:?} are ready and have applied {index}"), || {
             self.cluster.assert_alive();
-            let recovered = waiting.extract_if(.., |node| self.cluster.has_applied(*node, index));
-            self.report.kinds.entry(fault).or_default().recoveries.extend(recovered.map(|_| start.elapsed()));
-            waiting.is_empty().then_some(())
+            let times = self.report.kinds.entry(fault).or_default();
+            for _recovered in waiting.extract_if(.., |node| self.cluster.has_applied(*node, index)) {
+                times.recoveries.push(start.elapsed());
+            }
+            waiting.is_empty()
         });
     }
 
     /// Kills and starts nodes without waiting, so some die while they recover.
     fn storm(&mut self, nodes: &[u16]) {
-        for _ in 0..STORM {
+        for _ in 0..STORM_RESTARTS {
             let node = self.rng.pick(nodes);
             self.cluster.kill(&[node]);
             self.cluster.start(node);
             sleep(self.rng.up_to(self.hold / 4));
         }
-        nodes.iter().for_each(|node| self.cluster.await_applied(*node, 0));
+        for node in nodes {
+            self.cluster.await_applied(*node, 0);
+        }
     }
 
     fn restart(&mut self, fault: Fault, node: u16) {
         self.cluster.terminate(node);
         self.recover(fault, &[node]);
-        self.progress("between two restarts");
+        self.await_progress("between two restarts");
     }
 
     /// Restarts each node without its format limit, and then raises the format.
     fn upgrade(&mut self, nodes: &[u16]) {
-        let raise = |cluster: &Cluster| cluster.retry("POST /raft/format", "", &json!({ "level": FORMAT }).to_string());
+        let raise_format =
+            |cluster: &Cluster| cluster.retry("POST /raft/format", "", &json!({ "level": FORMAT }).to_string());
         let format = |cluster: &Cluster, node| cluster.status(node)?["format"].as_u64();
         self.cluster.plan.overrides.remove("NODE_MAX_FORMAT");
         for node in nodes {
-            let early = raise(self.cluster);
-            assert!((400..500).contains(&early.status), "n{node} cannot write the new format yet, but: {early:?}");
+            let early_reply = raise_format(self.cluster);
+            assert!(
+                (400..500).contains(&early_reply.status),
+                "n{node} cannot write the new format yet, but: {early_reply:?}"
+            );
             self.restart(Fault::Upgrade, *node);
             let level = eventually("the node tells its format", || format(self.cluster, *node));
             assert_eq!(level, OLD_FORMAT, "n{node} writes the new format too early");
         }
         // Retry, because the contacted node may not have reconnected to all peers yet.
-        eventually("the cluster raises its format", || (raise(self.cluster).status < 300).then_some(()));
+        wait_until("the cluster raises its format", || raise_format(self.cluster).status < 300);
         for node in nodes {
             let is_raised = || format(self.cluster, *node).filter(|level| *level == FORMAT);
             eventually(&format!("n{node} writes the new format"), is_raised);

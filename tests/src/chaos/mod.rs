@@ -106,71 +106,92 @@ pub fn run(settings: &Settings<'_>) -> Report {
         protocol => ClusterPlan::new(settings.binary, protocol).with("NODE_MAX_FORMAT", faults::OLD_FORMAT),
     };
     let mut cluster = Cluster::launch(plan.with_snapshots_every(SNAPSHOT_THRESHOLD));
-    background::around(&mut cluster, settings.seed, settings.hold, |cluster| rounds(cluster, settings))
+    background::with_background_clients(&mut cluster, settings.seed, settings.hold, |cluster| {
+        run_rounds(cluster, settings)
+    })
 }
 
-fn rounds(cluster: &mut Cluster, settings: &Settings<'_>) -> Report {
+fn run_rounds(cluster: &mut Cluster, settings: &Settings<'_>) -> Report {
     let mut rng = ChaosRng::new(settings.seed);
-    let client = |(id, style): (u64, ClientStyle)| {
-        let style = if settings.stale_reads { ClientStyle { reads: "stale", ..style } } else { style };
-        Client::new(cluster, id, style, settings.seed.wrapping_add(id))
-    };
-    let mut clients: Vec<_> = (1..).zip(STYLES).filter(|_| settings.protocol != SHARDS).map(client).collect();
-    let (start, mut report, mut written) = (Instant::now(), Report::default(), Vec::new());
-    let mut deck = Fault::fault_list(settings.protocol, true);
-    while !deck.is_empty() && (report.passes == 0 || start.elapsed() < settings.length) {
+    let mut clients = Vec::new();
+    if settings.protocol != SHARDS {
+        for (id, mut style) in (1_u64..).zip(STYLES) {
+            if settings.stale_reads {
+                style.reads = "stale";
+            }
+            clients.push(Client::new(cluster, id, style, settings.seed.wrapping_add(id)));
+        }
+    }
+
+    // Each pass injects every kind of fault once, in random order.
+    let start = Instant::now();
+    let mut report = Report::default();
+    let mut written = Vec::new();
+    let mut remaining_faults = Fault::fault_list(settings.protocol, true);
+    while !remaining_faults.is_empty() && (report.passes == 0 || start.elapsed() < settings.length) {
         report.rounds += 1;
-        let fault = deck.swap_remove(rng.below(deck.len()));
+        let fault = remaining_faults.swap_remove(rng.below(remaining_faults.len()));
         eprintln!("{:>6.1} s  round {}: {}", start.elapsed().as_secs_f64(), report.rounds, fault.name());
         let unique = UniqueWrites::new(report.rounds);
         let nemesis = Nemesis { cluster, rng: &mut rng, unique: &unique, report: &mut report, hold: settings.hold };
-        round(nemesis, fault, &mut clients);
+        run_round(nemesis, fault, &mut clients);
         let pairs = unique.pairs();
-        cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, unique.index(), &pairs));
+        for node in cluster.nodes() {
+            cluster.assert_holds(node, unique.index(), &pairs);
+        }
         written.extend(pairs);
-        if deck.is_empty() {
+        if remaining_faults.is_empty() {
             report.passes += 1;
-            deck = Fault::fault_list(settings.protocol, false);
+            remaining_faults = Fault::fault_list(settings.protocol, false);
         }
     }
+    // Every acknowledged key must survive a crash of all nodes.
     cluster.kill(&cluster.nodes());
     cluster.start_all();
     let index = cluster.set("end", "of the run");
-    cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, index, &written));
+    for node in cluster.nodes() {
+        cluster.assert_holds(node, index, &written);
+    }
     cluster.assert_alive();
-    cluster.nodes().into_iter().for_each(|node| report.count_snapshots(&cluster.log(node)));
+    for node in cluster.nodes() {
+        report.count_snapshots(&cluster.log(node));
+    }
     Report { unique_keys: written.len(), length: start.elapsed(), ..report }
 }
 
 /// Runs the clients through one fault and checks their history.
-fn round(mut nemesis: Nemesis<'_>, fault: Fault, clients: &mut [Client]) {
-    let (recorder, stop, unique) = (Recorder::default(), AtomicBool::new(false), nemesis.unique);
+fn run_round(mut nemesis: Nemesis<'_>, fault: Fault, clients: &mut [Client]) {
+    let recorder = Recorder::default();
+    let stop = AtomicBool::new(false);
+    let unique = nemesis.unique;
     let keys: Vec<_> = (1..=3).map(|key| format!("shared/{}/{key}", nemesis.report.rounds)).collect();
-    let stopped = || stop.load(Ordering::Relaxed);
+    let is_stopped = || stop.load(Ordering::Relaxed);
     // Write more slowly under the Byzantine protocols, where every node accepts writes and each write costs signatures.
     let pace = Duration::from_millis(if nemesis.cluster.plan.nodes == 3 { 10 } else { 40 });
     std::thread::scope(|scope| {
         let _stop = Stop(&stop);
         for client in clients.iter_mut() {
-            scope.spawn(|| client.work(&recorder, &keys, pace * 2, stopped));
+            scope.spawn(|| client.work(&recorder, &keys, pace * 2, is_stopped));
         }
         for node in nemesis.cluster.nodes() {
             let connection = nemesis.cluster.connect(node, clients::TIMEOUT);
-            scope.spawn(move || unique.write(node, connection, pace, stopped));
+            scope.spawn(move || unique.write(node, connection, pace, is_stopped));
         }
         nemesis.run_fault(fault);
     });
     let Nemesis { cluster, report, .. } = nemesis;
     cluster.assert_alive();
     // The last values must fit the history too.
-    keys.iter().for_each(|key| recorder.read_last(key, || cluster.get(key)));
+    for key in &keys {
+        recorder.read_last(key, || cluster.get(key));
+    }
     match recorder.verdict() {
         Verdict::Linearizable => {}
-        Verdict::NotLinearizable(why) => panic!("round {} is not linearizable: {why}", report.rounds),
+        Verdict::NotLinearizable(reason) => panic!("round {} is not linearizable: {reason}", report.rounds),
         Verdict::Undecided => panic!("the checker could not decide round {}", report.rounds),
     }
-    let (answered, open) = recorder.counts();
-    report.completed += answered;
+    let (completed, open) = recorder.counts();
+    report.completed += completed;
     report.open += open;
     report.kinds.entry(fault).or_default().pauses.push(unique.longest_pause());
 }

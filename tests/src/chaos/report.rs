@@ -55,12 +55,14 @@ impl Report {
     /// Counts the snapshots in a node's log. A restored snapshot came from a peer if it is past the last index at
     /// startup.
     pub(super) fn count_snapshots(&mut self, log: &str) {
-        let mut on_disk = None;
+        let mut last_index_at_start = None;
         for line in log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
             match line["message"].as_str() {
-                Some("started") => on_disk = line["last_index"].as_u64(),
+                Some("started") => last_index_at_start = line["last_index"].as_u64(),
                 Some("created a snapshot") => self.snapshots_made += 1,
-                Some("restored a snapshot") if line["index"].as_u64() > on_disk => self.snapshots_installed += 1,
+                Some("restored a snapshot") if line["index"].as_u64() > last_index_at_start => {
+                    self.snapshots_installed += 1
+                }
                 _ => {}
             }
         }
@@ -93,21 +95,21 @@ impl fmt::Display for Report {
             all.pauses.extend(&times.pauses);
             all.recoveries.extend(&times.recoveries);
         }
-        let Self { rounds, completed: answered, open, unique_keys, snapshots_made, snapshots_installed, .. } = self;
-        let Self { increments: raised, rejected, changes, streams, moves, .. } = self;
-        let (seconds, clients) = (self.length.as_secs(), super::counter::CLIENTS);
+        let Self { rounds, completed, open, unique_keys, snapshots_made, snapshots_installed, .. } = self;
+        let Self { increments, rejected, changes, streams, moves, .. } = self;
+        let seconds = self.length.as_secs();
+        let clients = super::counter::CLIENTS;
         let (rounds, order) = if *moves == 0 {
-            let counts = format!("{answered} answered operations, {open} of unknown outcome");
+            let counts = format!("{completed} answered operations, {open} of unknown outcome");
             (format!("{rounds} histories in {seconds} s, all linearizable: {counts}"), "in order")
         } else {
             (format!("{rounds} rounds in {seconds} s, with {moves} moves of ranges"), "in order for each key")
         };
         // Sharded nodes do not log their snapshots.
-        let snapshots = match moves {
-            0 => {
-                format!("The nodes made {snapshots_made} snapshots and installed {snapshots_installed} from a peer.\n")
-            }
-            _ => String::new(),
+        let snapshots = if *moves == 0 {
+            format!("The nodes made {snapshots_made} snapshots and installed {snapshots_installed} from a peer.\n")
+        } else {
+            String::new()
         };
         write!(
             formatter,
@@ -117,7 +119,7 @@ impl fmt::Display for Report {
              Longest pause: the longest time between two acknowledgements in a round.\n\
              Recovery: from the start of a process until it is ready and has caught up.\n\n\
              {rounds}.\n\
-             {clients} clients raised the counter {raised} times and got 412 {rejected} times. The count is exact.\n\
+             {clients} clients raised the counter {increments} times and got 412 {rejected} times. The count is exact.\n\
              The watcher saw all {changes} changes once and {order}, over {streams} streams.\n\
              {snapshots}\
              Every node holds all {unique_keys} acknowledged unique keys. No node exited by itself."

@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 use crate::http::message;
 
 /// The maximum number of events to read before disconnecting.
-const EVENTS: usize = 40;
+const MAX_EVENTS: usize = 40;
 /// The delay before reconnecting.
 const BACK_OFF: Duration = Duration::from_millis(25);
 
@@ -38,7 +38,7 @@ pub(super) struct Watcher {
     token: String,
     cursor: Option<String>,
     rng: ChaosRng,
-    pub(super) seen: Vec<WatchEvent>,
+    pub(super) events: Vec<WatchEvent>,
     /// The number of streams opened successfully.
     pub(super) streams: usize,
 }
@@ -52,7 +52,7 @@ impl Watcher {
             token: cluster.token.clone(),
             cursor: None,
             rng: ChaosRng::new(seed),
-            seen: Vec::new(),
+            events: Vec::new(),
             streams: 0,
         }
     }
@@ -62,14 +62,15 @@ impl Watcher {
         self.cursor.is_some()
     }
 
-    /// Reads one stream until it ends, times out, or has delivered a random number of events (at most `most`).
-    pub(super) fn visit(&mut self, most: usize) {
-        let (port, events) = (self.rng.pick(&self.ports), 1 + self.rng.below(EVENTS));
-        self.read(port, events.min(most));
+    /// Reads one stream until it ends, times out, or has delivered a random number of events (at most `limit`).
+    pub(super) fn read_stream(&mut self, limit: usize) {
+        let port = self.rng.pick(&self.ports);
+        let event_count = 1 + self.rng.below(MAX_EVENTS);
+        self.read(port, event_count.min(limit));
         sleep(BACK_OFF);
     }
 
-    fn read(&mut self, port: u16, events: usize) -> Option<()> {
+    fn read(&mut self, port: u16, event_count: usize) -> Option<()> {
         let mut stream = TcpStream::connect_timeout(&(Ipv4Addr::LOCALHOST, port).into(), TIMEOUT).ok()?;
         stream.set_read_timeout(Some(TIMEOUT)).ok()?;
         let resume = self.cursor.as_ref().map(|cursor| format!("Last-Event-ID: {cursor}\r\n")).unwrap_or_default();
@@ -89,19 +90,28 @@ impl Watcher {
             "429" | "503" | "504" => return None,
             _ => panic!("the watch after {:?} got {status}", self.cursor),
         }
+        // Skip the response headers.
         while !line()?.is_empty() {}
-        let (mut id, mut change, goal) = (None, None, self.seen.len() + events);
+        let mut id = None;
+        let mut change = None;
+        let goal = self.events.len() + event_count;
         loop {
             match line()?.split_once(": ") {
                 Some(("id", text)) => id = Some(text.to_owned()),
-                Some(("data", text)) => change = Some(change_of(text)),
+                Some(("data", text)) => change = Some(parse_event(text)),
                 _ => {
-                    let moves = id.is_some() && change.is_none() && self.cursor.is_some();
-                    self.cursor = id.take().or(self.cursor.take());
-                    self.seen.extend(change.take());
-                    // Other keys may keep a stream busy forever, so also disconnect at some events that carry only an
-                    // id.
-                    if self.seen.len() >= goal || moves && self.rng.below(EVENTS) == 0 {
+                    let is_id_only = id.is_some() && change.is_none() && self.cursor.is_some();
+                    if let Some(cursor) = id.take() {
+                        self.cursor = Some(cursor);
+                    }
+                    if let Some(event) = change.take() {
+                        self.events.push(event);
+                    }
+                    if self.events.len() >= goal {
+                        return Some(());
+                    }
+                    // Other keys may keep a stream busy forever, so also disconnect at some events without data.
+                    if is_id_only && self.rng.below(MAX_EVENTS) == 0 {
                         return Some(());
                     }
                 }
@@ -110,7 +120,7 @@ impl Watcher {
     }
 }
 
-fn change_of(data: &str) -> WatchEvent {
+fn parse_event(data: &str) -> WatchEvent {
     let event: Value = serde_json::from_str(data).expect("an event is JSON");
     let text = |name: &str| event[name].as_str().map(str::to_owned);
     assert_eq!(event["type"], if text("value").is_some() { "set" } else { "delete" }, "{event}");
@@ -123,23 +133,30 @@ fn change_of(data: &str) -> WatchEvent {
 
 /// Compares the events with each key's acknowledged changes. `is_one_log` also requires a total order across keys.
 pub(super) fn check(
-    seen: &[WatchEvent],
+    events: &[WatchEvent],
     written: &BTreeMap<String, Vec<WatchEvent>>,
     is_one_log: bool,
 ) -> Result<(), String> {
     let mut expected: BTreeMap<_, _> = written.iter().map(|(key, changes)| (key, changes.iter())).collect();
-    let mut last = BTreeMap::new();
-    for event in seen {
+    let mut last_revisions = BTreeMap::new();
+    for event in events {
         let next = expected.get_mut(&event.key).and_then(Iterator::next);
-        if !next.is_some_and(|next| next.value == event.value && next.revision.or(event.revision) == event.revision) {
+        let is_expected = next.is_some_and(|change| {
+            change.value == event.value && (change.revision.is_none() || change.revision == event.revision)
+        });
+        if !is_expected {
             return Err(format!("the watcher saw {event:?}, and the next change of that key was {next:?}"));
         }
-        let before = last.insert(if is_one_log { "" } else { event.key.as_str() }, event.revision).flatten();
-        if before >= event.revision {
-            return Err(format!("the watcher saw {event:?} after revision {before:?}"));
+        let order_scope = if is_one_log { "" } else { event.key.as_str() };
+        let previous_revision = last_revisions.insert(order_scope, event.revision).flatten();
+        if previous_revision >= event.revision {
+            return Err(format!("the watcher saw {event:?} after revision {previous_revision:?}"));
         }
     }
-    expected.values_mut().find_map(Iterator::next).map_or(Ok(()), |lost| Err(format!("the watcher missed {lost:?}")))
+    match expected.values_mut().find_map(Iterator::next) {
+        Some(lost) => Err(format!("the watcher missed {lost:?}")),
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]
@@ -150,8 +167,8 @@ fn check_detects_lost_duplicate_and_reordered_events() {
     let all = [change("a", 1), change("b", 2), change("a", 3)];
     let written = BTreeMap::from([("a".into(), vec![all[0].clone(), all[2].clone()]), ("b".into(), all[1..2].into())]);
     let passes = |order: &[usize]| {
-        let seen: Vec<_> = order.iter().map(|place| all[*place].clone()).collect();
-        [true, false].map(|is_one_log| check(&seen, &written, is_one_log).is_ok())
+        let events: Vec<_> = order.iter().map(|index| all[*index].clone()).collect();
+        [true, false].map(|is_one_log| check(&events, &written, is_one_log).is_ok())
     };
     assert_eq!([passes(&[0, 1, 2]), passes(&[1, 0, 2])], [[true, true], [false, true]]);
     for order in [&[0, 1][..], &[0, 2], &[0, 1, 1, 2], &[2, 1, 0]] {

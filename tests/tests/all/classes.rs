@@ -17,12 +17,15 @@ const TICK: TimeDelta = TimeDelta::from_millis(500);
 /// The host considers a phone awake for this long after its last response.
 const NOTICED_AFTER: TimeDelta = TimeDelta::from_millis(3_500);
 
+/// Commits must resume within this many ticks after the voters wake up.
+const RESUME_TICKS: u32 = 80;
+
 struct Class {
     run: Run,
     rng: Rng,
     now: Time,
     /// Indexed by node, starting at n1.
-    seen: Vec<NodeHealth>,
+    health: Vec<NodeHealth>,
     /// The configuration that each node had when it was last awake.
     members: Vec<Membership>,
     swaps: u32,
@@ -37,15 +40,15 @@ impl Class {
         );
         let mut run = Run::new(&Scenario::from_toml(&toml).unwrap()).unwrap();
         run.set_recording(false);
-        let seen: Vec<NodeHealth> = (1..=PHONES + 1)
+        let health: Vec<NodeHealth> = (1..=PHONES + 1)
             .map(|id| NodeHealth { node: NodeId(id), is_native: id == 1, ..NodeHealth::default() })
             .collect();
         Self {
             run,
             rng: Rng::new(seed, 35),
             now: Time(0),
-            members: vec![Membership::default(); seen.len()],
-            seen,
+            members: vec![Membership::default(); health.len()],
+            health,
             swaps: 0,
         }
     }
@@ -55,9 +58,9 @@ impl Class {
     }
 
     fn commit(&self) -> LogIndex {
-        self.seen
+        self.health
             .iter()
-            .filter_map(|seen| self.run.simulation().node(seen.node))
+            .filter_map(|health| self.run.simulation().node(health.node))
             .map(|state| state.commit)
             .max()
             .unwrap()
@@ -65,12 +68,12 @@ impl Class {
 
     /// A phone locks or wakes about every four seconds, and now and then the presenter rotates a seat.
     fn disturb(&mut self) {
-        let at = 1 + self.rng.below(PHONES.into()) as usize;
-        let node = self.seen[at].node;
+        let index = 1 + self.rng.below(PHONES.into()) as usize;
+        let node = self.health[index].node;
         match self.rng.below(40) {
             0..5 if self.is_up(node) => self.run.command(Command::Crash(node)).unwrap(),
             0..3 => self.run.command(Command::Restart(node)).unwrap(),
-            5 => self.seen[at].is_dismissed = true,
+            5 => self.health[index].is_dismissed = true,
             _ => {}
         }
     }
@@ -80,27 +83,35 @@ impl Class {
         self.run.run_until(self.now);
         let commit = self.commit();
         let mut leader = None;
-        for (seen, known) in self.seen.iter_mut().zip(&mut self.members) {
-            let state = self.run.simulation().node(seen.node).unwrap();
-            seen.silent_for =
-                if state.members.is_some() { TimeDelta(0) } else { TimeDelta(seen.silent_for.0 + TICK.0) };
-            seen.is_responsive = seen.silent_for < NOTICED_AFTER;
+        for (health, last_members) in self.health.iter_mut().zip(&mut self.members) {
+            let state = self.run.simulation().node(health.node).unwrap();
+            health.silent_for =
+                if state.members.is_some() { TimeDelta(0) } else { TimeDelta(health.silent_for.0 + TICK.0) };
+            health.is_responsive = health.silent_for < NOTICED_AFTER;
             if let Some(members) = state.members {
-                seen.is_caught_up = state.commit.0 > 0 && state.commit.0 + 256 >= commit.0;
-                known.clone_from(members);
-                leader = leader.max((state.status.role == Role::Leader).then_some((state.status.term, seen.node)));
+                health.is_caught_up = state.commit.0 > 0 && state.commit.0 + 256 >= commit.0;
+                last_members.clone_from(members);
+                if state.status.role == Role::Leader {
+                    leader = leader.max(Some((state.status.term, health.node)));
+                }
             }
         }
         let Some((_, leader)) = leader else { return };
         let members = &self.members[leader.0 as usize - 1];
-        self.seen.iter_mut().for_each(|seen| seen.is_dismissed &= members.voters.contains(&seen.node));
-        match policy::next(Mode::Class { seats: SEATS }, members, &self.seen, false) {
+        for health in &mut self.health {
+            health.is_dismissed &= members.voters.contains(&health.node);
+        }
+        match policy::next(Mode::Class { seats: SEATS }, members, &self.health, false) {
             Some(PolicyAction::Trust(tabs)) => {
-                tabs.iter().for_each(|tab| self.seen[tab.0 as usize - 1].may_vote = true)
+                for tab in tabs.iter() {
+                    self.health[tab.0 as usize - 1].may_vote = true;
+                }
             }
             Some(PolicyAction::Change(change)) => {
                 let voters = members.after(&change).unwrap().voters;
-                assert!(voters == [NodeId(1)] || voters.len() == SEATS && !voters.contains(&NodeId(1)), "{voters:?}");
+                let is_host_alone = voters == [NodeId(1)];
+                let are_all_seats_phones = voters.len() == SEATS && !voters.contains(&NodeId(1));
+                assert!(is_host_alone || are_all_seats_phones, "{voters:?}");
                 self.swaps += change.demote.len() as u32;
                 self.run.command(Command::Reconfigure { node: leader, change }).unwrap();
             }
@@ -110,27 +121,32 @@ impl Class {
 
     /// Wakes each node that holds a seat in some node's log, and no learner. Returns whether a new entry commits.
     fn resumes(&mut self) -> bool {
-        let highest = self
-            .seen
+        let highest_stored = self
+            .health
             .iter()
-            .filter_map(|seen| self.run.simulation().node(seen.node)?.stored.last().map(|it| it.index))
+            .filter_map(|health| self.run.simulation().node(health.node)?.stored.last().map(|entry| entry.index))
             .max();
-        (0..80).any(|_| {
-            let seats =
-                self.seen.iter().map(|seen| seen.node).filter(|node| self.members.iter().any(|it| it.is_voter(*node)));
-            for seat in seats.filter(|seat| !self.is_up(*seat)).collect::<Vec<_>>() {
-                self.run.command(Command::Restart(seat)).unwrap();
+        for _ in 0..RESUME_TICKS {
+            let is_voter = |node: NodeId| self.members.iter().any(|members| members.is_voter(node));
+            let nodes = self.health.iter().map(|health| health.node);
+            let sleeping_voters: Vec<_> = nodes.filter(|node| is_voter(*node) && !self.is_up(*node)).collect();
+            for voter in sleeping_voters {
+                self.run.command(Command::Restart(voter)).unwrap();
             }
             self.tick();
-            Some(self.commit()) > highest
-        })
+            if Some(self.commit()) > highest_stored {
+                return true;
+            }
+        }
+        false
     }
 }
 
 /// The checkers pass in a thousand simulated classes, and commits resume when the sleeping voters wake up.
 #[test]
 fn simulated_classrooms_stay_safe_and_recover() {
-    let (mut swaps, mut stops) = (0, 0);
+    let mut swaps = 0;
+    let mut stops = 0;
     for seed in crate::sweep::seeds(0..1_000) {
         let mut class = Class::new(seed);
         for _ in 0..2 {
@@ -138,7 +154,9 @@ fn simulated_classrooms_stay_safe_and_recover() {
                 class.disturb();
                 class.tick();
             }
-            stops += u32::from(class.run.leader().is_none());
+            if class.run.leader().is_none() {
+                stops += 1;
+            }
             assert!(class.resumes(), "seed {seed}: nothing commits after {:?}", class.now);
         }
         assert_eq!(class.run.simulation().violations(), [], "seed {seed}");

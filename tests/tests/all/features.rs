@@ -19,7 +19,7 @@ use quorumscope_lab::scenario::{
 
 use crate::sweep;
 
-fn teaching(name: &str) -> Scenario {
+fn load_scenario(name: &str) -> Scenario {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(format!("{name}.toml"));
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     Scenario::from_toml(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
@@ -35,10 +35,10 @@ fn run(scenario: &Scenario) -> Run {
 type Case = (&'static str, &'static str, fn(&mut Scenario));
 
 /// Changes the texts of all commands.
-fn edit_commands(scenario: &mut Scenario, tell: impl Fn(&str) -> String) {
+fn edit_commands(scenario: &mut Scenario, rewrite: impl Fn(&str) -> String) {
     let kind = scenario.machine.kind;
     edit_operations(scenario, |operation| {
-        *operation = AnyCommand::read(kind, &tell(&operation.to_string())).expect("a command")
+        *operation = AnyCommand::read(kind, &rewrite(&operation.to_string())).expect("a command")
     });
 }
 
@@ -61,7 +61,8 @@ fn edit_operations(scenario: &mut Scenario, mut edit: impl FnMut(&mut AnyCommand
 /// Delays the leader's entries by its disk latency, as if it wrote them before sending.
 fn write_before_sending(scenario: &mut Scenario) {
     let entries = |lasting| {
-        let (from, kind) = (vec![Selector::Node(NodeId(1))], Some("entries".into()));
+        let from = vec![Selector::Node(NodeId(1))];
+        let kind = Some("entries".into());
         MessageTarget::Pattern(Pattern { from, to: vec![], kind, lasting })
     };
     let hold = StepCommand::Hold(entries(Some(TimeDelta::from_millis(260))));
@@ -70,8 +71,16 @@ fn write_before_sending(scenario: &mut Scenario) {
     scenario.steps.sort_by_key(|step| step.at);
 }
 
+/// Removes the membership changes that `is_removed` selects.
+fn remove_membership_changes(scenario: &mut Scenario, is_removed: fn(&MemberChange) -> bool) {
+    scenario.steps.retain(|step| match &step.command {
+        Some(StepCommand::Reconfigure { change, .. }) => !is_removed(change),
+        _ => true,
+    });
+}
+
 /// Makes every node honest.
-fn honest(scenario: &mut Scenario) {
+fn make_honest(scenario: &mut Scenario) {
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Byzantine { .. })));
 }
 
@@ -84,34 +93,37 @@ const CASES: [Case; 75] = [
     }),
     ("who-can-win", "a log that is as long as the others'", |scenario| scenario.own[1].log.truncate(1)),
     ("bridge", "no pre-vote and no check-quorum", |scenario| {
-        (scenario.settings.raft.config.pre_vote, scenario.settings.raft.config.check_quorum) = (false, false);
+        scenario.settings.raft.config.pre_vote = false;
+        scenario.settings.raft.config.check_quorum = false;
     }),
     ("one-way-cut", "no pre-vote", |scenario| scenario.settings.raft.config.pre_vote = false),
     ("chain-of-three", "no pre-vote and no check-quorum", |scenario| {
-        (scenario.settings.raft.config.pre_vote, scenario.settings.raft.config.check_quorum) = (false, false);
+        scenario.settings.raft.config.pre_vote = false;
+        scenario.settings.raft.config.check_quorum = false;
     }),
     ("hybrid-calm", "PBFT from the beginning", |scenario| {
-        (scenario.protocol, scenario.settings.pbft) = (ProtocolName::Pbft, scenario.settings.hybrid.bft.clone());
+        scenario.protocol = ProtocolName::Pbft;
+        scenario.settings.pbft = scenario.settings.hybrid.bft.clone();
     }),
     ("hybrid-calm", "timers that run out while a request is on its way", |scenario| {
-        (scenario.settings.hybrid.bft.retransmit, scenario.settings.hybrid.bft.request_timeout) =
-            (TimeDelta::from_millis(1), (TimeDelta::from_millis(2), TimeDelta::from_millis(2)));
+        scenario.settings.hybrid.bft.retransmit = TimeDelta::from_millis(1);
+        scenario.settings.hybrid.bft.request_timeout = (TimeDelta::from_millis(2), TimeDelta::from_millis(2));
     }),
-    ("hybrid-under-attack", "no Byzantine node", honest),
+    ("hybrid-under-attack", "no Byzantine node", make_honest),
     ("hybrid-under-attack", "signs that are forgotten at once", |scenario| {
         scenario.settings.hybrid.threat.window = TimeDelta(10)
     }),
-    ("pbft-convicted", "no Byzantine node", honest),
+    ("pbft-convicted", "no Byzantine node", make_honest),
     ("pbft-convicted", "no evidence collection", |scenario| scenario.settings.pbft.evidence = false),
     ("hotstuff-convicted", "no evidence collection", |scenario| scenario.settings.hotstuff.evidence = false),
     ("hotstuff-members", "no replacement", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
     }),
-    ("hybrid-members", "no Byzantine node", honest),
+    ("hybrid-members", "no Byzantine node", make_honest),
     ("hybrid-members", "no replacement", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
     }),
-    ("hybrid-convicted", "no Byzantine node", honest),
+    ("hybrid-convicted", "no Byzantine node", make_honest),
     ("hybrid-convicted", "no evidence collection", |scenario| scenario.settings.hybrid.bft.evidence = false),
     ("log-repair", "no backtracking", |scenario| scenario.rules_off.push(Rule::BackUpOnConflict)),
     ("batching", "one entry a message", |scenario| scenario.settings.raft.config.max_entries_per_append = 1),
@@ -153,16 +165,13 @@ const CASES: [Case; 75] = [
     ("snapshot-interval", "no interval", |scenario| scenario.settings.raft.config.snapshots.interval = TimeDelta(0)),
     ("snapshot-bytes", "no bound in bytes", |scenario| scenario.settings.raft.config.snapshots.threshold_bytes = 0),
     ("replaced-node", "no replacement", |scenario| {
-        let joins = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { add, .. }, .. }) if !add.is_empty());
-        scenario.steps.retain(|step| !joins(step));
+        remove_membership_changes(scenario, |change| !change.add.is_empty());
     }),
     ("replaced-node", "a learner that is not promoted", |scenario| {
-        let promotes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { promote, .. }, .. }) if !promote.is_empty());
-        scenario.steps.retain(|step| !promotes(step));
+        remove_membership_changes(scenario, |change| !change.promote.is_empty());
     }),
     ("replaced-node", "the lost one stays a member", |scenario| {
-        let removes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { remove, .. }, .. }) if !remove.is_empty());
-        scenario.steps.retain(|step| !removes(step));
+        remove_membership_changes(scenario, |change| !change.remove.is_empty());
     }),
     ("class-of-a-command", "no class of its own", |scenario| {
         for step in &mut scenario.steps {
@@ -222,8 +231,7 @@ const CASES: [Case; 75] = [
         scenario.rules_off.push(Rule::EdgeResyncs);
     }),
     ("edge", "an edge that never leaves", |scenario| {
-        let removes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { remove, .. }, .. }) if !remove.is_empty());
-        scenario.steps.retain(|step| !removes(step));
+        remove_membership_changes(scenario, |change| !change.remove.is_empty());
     }),
     ("observers", "no observers", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
@@ -271,8 +279,8 @@ const CASES: [Case; 75] = [
         scenario.settings.raft.config.max_uncommitted_bytes = 1 << 20
     }),
     ("overload", "no bound on an entry", |scenario| {
-        (scenario.settings.raft.config.max_uncommitted_bytes, scenario.settings.raft.config.max_entry_bytes) =
-            (100, 100);
+        scenario.settings.raft.config.max_uncommitted_bytes = 100;
+        scenario.settings.raft.config.max_entry_bytes = 100;
     }),
     ("window", "no window", |scenario| scenario.settings.raft.config.max_bytes_in_flight = 1 << 20),
     ("fast-path", "critical commands only", |scenario| scenario.clients[0].class = DurabilityClass::Critical),
@@ -283,17 +291,17 @@ const CASES: [Case; 75] = [
 
 #[test]
 fn feature_scenarios_fail_without_their_feature() {
-    let mut silent = Vec::new();
-    for (name, what, without) in CASES.into_iter().step_by(sweep::stride()) {
-        let mut scenario = teaching(name);
-        let with = run(&scenario);
-        assert!(with.succeeded(), "{name}: {:?} {:?}", with.error(), with.expectations());
-        without(&mut scenario);
+    let mut still_passing = Vec::new();
+    for (name, description, disable_feature) in CASES.into_iter().step_by(sweep::stride()) {
+        let mut scenario = load_scenario(name);
+        let original = run(&scenario);
+        assert!(original.succeeded(), "{name}: {:?} {:?}", original.error(), original.expectations());
+        disable_feature(&mut scenario);
         if run(&scenario).succeeded() {
-            silent.push(format!("{name} still passes with {what}"));
+            still_passing.push(format!("{name} still passes with {description}"));
         }
     }
-    assert!(silent.is_empty(), "{silent:#?}");
+    assert!(still_passing.is_empty(), "{still_passing:#?}");
 }
 
 /// With each profile on its intended links, a leader is elected within four maximum timeouts, stays the leader, and
@@ -312,25 +320,26 @@ fn each_profile_elects_leader_and_commits() {
         scenario.settings.raft = quorumscope_lab::protocols::raft::setup::Settings::of(profile);
         let (shortest, longest) = links(profile);
         scenario.network.latency = (TimeDelta::from_millis(shortest), TimeDelta::from_millis(longest));
-        let elected = Time(scenario.settings.raft.config.election_timeout.1.0 * 4);
-        scenario.until = Time(elected.0 * 5);
+        let election_deadline = Time(scenario.settings.raft.config.election_timeout.1.0 * 4);
+        scenario.until = Time(election_deadline.0 * 5);
         let operation = Operation::Set { key: "x".into(), value: "1".into() };
         let proposal = StepCommand::Propose { to: Some(Selector::Leader), operation: operation.encode() };
-        scenario.steps = vec![Step::new(elected, proposal)];
+        scenario.steps = vec![Step::new(election_deadline, proposal)];
         let mut run = Run::new(&scenario).expect("valid settings");
         run.set_recording(false);
-        run.run_until(elected);
+        run.run_until(election_deadline);
         let leader = run.leader();
         run.run_to_end();
         let term = |node| run.simulation().node(node).map(|state| state.status.term);
-        let (name, simulation) = (profile.name(), run.simulation());
+        let name = profile.name();
+        let simulation = run.simulation();
         assert!(run.error().is_none(), "{name}, seed {seed}: {:?}", run.error());
         assert_eq!(run.leader(), leader, "{name}, seed {seed}: the leader in term {:?}", leader.map(term));
         assert_eq!(simulation.coverage().leaders, 1, "{name}, seed {seed}");
-        let told = simulation.operations().next().and_then(|asked| asked.completion.clone());
-        assert!(told.is_some(), "{name}, seed {seed}: the command completed");
-        let holds = |node| simulation.node(node).and_then(|state| state.machine.machine().lookup("x"));
-        assert!((1..=5).all(|node| holds(NodeId(node)).as_deref() == Some("1")), "{name}, seed {seed}");
+        let completion = simulation.operations().next().and_then(|operation| operation.completion.clone());
+        assert!(completion.is_some(), "{name}, seed {seed}: the command completed");
+        let value_at = |node| simulation.node(node).and_then(|state| state.machine.machine().lookup("x"));
+        assert!((1..=5).all(|node| value_at(NodeId(node)).as_deref() == Some("1")), "{name}, seed {seed}");
     }
 }
 
@@ -339,8 +348,9 @@ fn with_one_way_cut(seed: u64) -> (Scenario, Time) {
     let mut rng = Rng::new(seed, 1);
     let mut scenario = Scenario::new(ProtocolName::Raft, 5, seed);
     scenario.until = Time(8_000_000);
-    let (lonely, rest) = (vec![Selector::Bound("lonely".into())], vec![Selector::Rest]);
-    let (from, to) = if rng.below(2) == 0 { (rest, lonely) } else { (lonely, rest) };
+    let isolated = vec![Selector::Bound("lonely".into())];
+    let rest = vec![Selector::Rest];
+    let (from, to) = if rng.below(2) == 0 { (rest, isolated) } else { (isolated, rest) };
     let cut = Time(1_500_000 + rng.below(500_000));
     let bind = vec![("lonely".into(), Selector::AnyFollower)];
     scenario.steps = vec![
@@ -375,11 +385,12 @@ fn one_way_link_does_not_disrupt_leader() {
 /// Without the two guards, a node that can send but not receive deposes the leader.
 #[test]
 fn one_way_link_disrupts_leader_without_guards() {
-    let deposed = |seed: &u64| {
+    let is_deposed = |seed: &u64| {
         let (mut scenario, cut) = with_one_way_cut(*seed);
-        (scenario.settings.raft.config.pre_vote, scenario.settings.raft.config.check_quorum) = (false, false);
+        scenario.settings.raft.config.pre_vote = false;
+        scenario.settings.raft.config.check_quorum = false;
         !keeps_its_leader(&scenario, cut)
     };
-    let deposed = (0..100).filter(deposed).count();
+    let deposed = (0..100).filter(is_deposed).count();
     assert!(deposed >= 40, "only {deposed} of 100 deposed; expected about half");
 }

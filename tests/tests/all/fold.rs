@@ -27,10 +27,11 @@ fn folded_records_match_simulator_state() {
         coverage.add(&odd.coverage);
         println!("{}: {} views compared", sweep.protocol.name(), even.compared + odd.compared);
         // A few seeds cannot cover every fault.
-        let few = sweep.folded < 100 || !crate::sweep::is_whole();
-        let must = if few { Vec::new() } else { Profile::Heavy.must_cover(sweep.protocol) };
-        let untouched: Vec<_> = coverage.iter().filter(|(name, count)| must.contains(name) && *count == 0).collect();
-        assert_eq!(untouched, [], "faults that never happened were not tested");
+        let has_few_seeds = sweep.folded < 100 || !crate::sweep::is_whole();
+        let required_faults = if has_few_seeds { Vec::new() } else { Profile::Heavy.must_cover(sweep.protocol) };
+        let missing_faults: Vec<_> =
+            coverage.iter().filter(|(name, count)| required_faults.contains(name) && *count == 0).collect();
+        assert_eq!(missing_faults, [], "faults that never happened were not tested");
     }
 }
 
@@ -40,22 +41,22 @@ struct FoldStats {
     coverage: Coverage,
 }
 
-fn compare_all(sweep: &Sweep, first: u64) -> FoldStats {
-    let mut seen = FoldStats::default();
-    for seed in crate::sweep::seeds(0..sweep.folded).filter(|seed| seed % 2 == first) {
+fn compare_all(sweep: &Sweep, parity: u64) -> FoldStats {
+    let mut stats = FoldStats::default();
+    for seed in crate::sweep::seeds(0..sweep.folded).filter(|seed| seed % 2 == parity) {
         let mut run = sweep.run(seed, Scheme::Cheap);
         let mut view = View::default();
         loop {
             compare(&mut run, &mut view, seed);
-            seen.compared += 1;
+            stats.compared += 1;
             if !run.step() {
                 break;
             }
         }
         assert_eq!(run.error(), None, "seed {seed}");
-        seen.coverage.add(run.simulation().coverage());
+        stats.coverage.add(run.simulation().coverage());
     }
-    seen
+    stats
 }
 
 fn compare(run: &mut Run, view: &mut View, seed: u64) {

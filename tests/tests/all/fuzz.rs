@@ -10,8 +10,8 @@ use quorumscope_core::wire::Frame;
 
 use crate::sweep;
 
-fn bytes(rng: &mut Rng, most: u64) -> Vec<u8> {
-    (0..rng.below(most)).map(|_| rng.bits() as u8).collect()
+fn bytes(rng: &mut Rng, max_length: u64) -> Vec<u8> {
+    (0..rng.below(max_length)).map(|_| rng.bits() as u8).collect()
 }
 
 #[test]
@@ -19,7 +19,9 @@ fn random_bytes_round_trip_or_fail_to_decode() {
     for seed in sweep::seeds(0..100_000) {
         let mut rng = Rng::new(seed, 11);
         let mut bytes = bytes(&mut rng, 64);
-        if let Some(first) = bytes.first_mut().filter(|_| rng.below(2) == 0) {
+        if let Some(first) = bytes.first_mut()
+            && rng.below(2) == 0
+        {
             *first = quorumscope_core::wire::VERSION;
         }
         entry_points::decode(&bytes);
@@ -32,12 +34,15 @@ fn random_bytes_round_trip_or_fail_to_decode() {
 /// these messages can violate invariants, but most runs continue.
 #[test]
 fn random_inputs_cause_no_panic_or_unbounded_growth() {
-    let (mut inputs, mut halted) = (0, 0);
+    let mut inputs = 0;
+    let mut halted = 0;
     for seed in sweep::seeds(0..20_000) {
-        let (steps, stopped) = entry_points::step(&bytes(&mut Rng::new(seed, 12), 4_096));
+        let (steps, has_halted) = entry_points::step(&bytes(&mut Rng::new(seed, 12), 4_096));
         inputs += u64::from(steps);
-        halted += u64::from(stopped);
+        if has_halted {
+            halted += 1;
+        }
     }
-    let covered = inputs > 500_000 && halted < 19_000;
-    assert!(covered || !sweep::is_whole(), "{inputs} inputs, {halted} of 20000 nodes halted");
+    let has_coverage = inputs > 500_000 && halted < 19_000;
+    assert!(has_coverage || !sweep::is_whole(), "{inputs} inputs, {halted} of 20000 nodes halted");
 }

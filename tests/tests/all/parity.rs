@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::heavy::{SWEEPS, Sweep};
 use crate::sweep;
 
-fn golden(sweep: &Sweep) -> PathBuf {
+fn golden_file(sweep: &Sweep) -> PathBuf {
     let name = format!("golden/digests-{}.txt", sweep.protocol.name());
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(name)
 }
@@ -27,7 +27,8 @@ fn digests(sweep: &Sweep, recording: bool) -> String {
         }
         let name = format!("{} seed {seed}", sweep.protocol.name());
         assert_eq!((run.error(), run.simulation().violations()), (None, &[][..]), "{name}");
-        let (digest, events) = (run.simulation().digest(), run.simulation().events());
+        let digest = run.simulation().digest();
+        let events = run.simulation().events();
         writeln!(lines, "{seed} {} {digest} {events}", signer.name()).expect("writing to a String cannot fail");
     }
     lines
@@ -39,12 +40,13 @@ fn heavy_runs_match_digests_with_and_without_recording() {
         let unrecorded = digests(sweep, false);
         assert!(!sweep::is_whole() || unrecorded == digests(sweep, true), "recording must not change a run");
         if sweep::is_whole() && std::env::var_os("BLESS").is_some() {
-            std::fs::write(golden(sweep), &unrecorded).expect("the golden directory is writable");
+            std::fs::write(golden_file(sweep), &unrecorded).expect("the golden directory is writable");
         }
-        let kept = std::fs::read_to_string(golden(sweep)).expect("the golden file exists");
-        let changed: Vec<_> = unrecorded.lines().filter(|line| kept.lines().all(|kept| kept != *line)).collect();
+        let expected = std::fs::read_to_string(golden_file(sweep)).expect("the golden file exists");
+        let changed: Vec<_> =
+            unrecorded.lines().filter(|line| expected.lines().all(|golden_line| golden_line != *line)).collect();
         assert!(
-            changed.is_empty() && (!sweep::is_whole() || kept == unrecorded),
+            changed.is_empty() && (!sweep::is_whole() || expected == unrecorded),
             "{} digests changed, first {:?}; if that is meant: BLESS=1 ./test all -p tests parity",
             changed.len(),
             changed.first(),
@@ -53,24 +55,24 @@ fn heavy_runs_match_digests_with_and_without_recording() {
 }
 
 /// Replays all golden runs in the built package.
-fn replay_in_package(place: &str) {
+fn replay_in_package(platform: &str) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     assert!(root.join("target/package").is_dir(), "build the package first: cargo xtask package");
     let scenarios = SWEEPS.iter().flat_map(|sweep| sweep.named().map(|(seed, signer)| sweep.run(seed, signer)));
     let scenarios: Vec<_> = scenarios.map(|run| run.scenario().to_toml()).collect();
-    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("golden-{place}.json"));
+    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("golden-{platform}.json"));
     std::fs::write(&file, json!({ "scenarios": scenarios }).to_string()).unwrap();
 
     let script = root.join("wasm/package/bench/replay.mjs");
-    let output = Command::new("node").arg(script).arg(place).arg(file).output().unwrap();
+    let output = Command::new("node").arg(script).arg(platform).arg(file).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let seen: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let mut runs = seen["runs"].as_array().unwrap().iter();
+    let replay: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let mut runs = replay["runs"].as_array().unwrap().iter();
     for sweep in &SWEEPS {
-        for kept in std::fs::read_to_string(golden(sweep)).unwrap().lines().skip(1) {
+        for expected in std::fs::read_to_string(golden_file(sweep)).unwrap().lines().skip(1) {
             let run = runs.next().expect("each golden run is replayed");
-            let seen = format!(" {} {}", run["digest"].as_str().unwrap(), run["events"]);
-            assert!(kept.ends_with(&seen), "{}: `{kept}` gave{seen}", sweep.protocol.name());
+            let actual = format!(" {} {}", run["digest"].as_str().unwrap(), run["events"]);
+            assert!(expected.ends_with(&actual), "{}: `{expected}` gave{actual}", sweep.protocol.name());
         }
     }
 }

@@ -21,7 +21,9 @@ fn snapshot_threshold_bounds_logs_without_losing_entries() {
     let mut run = Run::new(&scenario).expect("valid settings");
     let mut view = View::default();
     while run.step() {
-        run.take_records().iter().for_each(|record| view.fold(record));
+        for record in &run.take_records() {
+            view.fold(record);
+        }
     }
     for (id, node) in &view.nodes {
         assert!(node.log.len() <= 6 && node.base.index > LogIndex(0), "{id} holds {} entries", node.log.len());

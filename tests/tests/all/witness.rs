@@ -30,7 +30,7 @@ fn witness(rule: Rule) -> Scenario {
 }
 
 /// Rules that hide the absence of this one: its witness switches them off in both runs.
-fn masks(rule: Rule) -> &'static [Rule] {
+fn masking_rules(rule: Rule) -> &'static [Rule] {
     match rule {
         // A joint configuration needs the old majority, which reveals every leader.
         Rule::ChangeAfterOwnCommit => &[Rule::JointConsensus],
@@ -45,7 +45,7 @@ fn masks(rule: Rule) -> &'static [Rule] {
 }
 
 /// Rules without a witness, each with the test in `core` that covers it. `docs/reference/rules.md` gives the reasons.
-const IN_CORE_ALONE: [(Rule, &str); 11] = [
+const UNIT_TESTED_RULES: [(Rule, &str); 11] = [
     (Rule::HotStuffVotesInTimeouts, "votes_in_timeouts_complete_silent_leaders_qc"),
     (Rule::PbftNullRequests, "new_view_fills_gaps_with_null_requests"),
     (Rule::HybridCommitOwnTerm, "older_term_certificate_does_not_commit_directly"),
@@ -60,8 +60,8 @@ const IN_CORE_ALONE: [(Rule, &str); 11] = [
 ];
 
 /// The rules that have a witness.
-fn witnessed() -> impl Iterator<Item = Rule> {
-    ProtocolName::switchable().filter(|rule| IN_CORE_ALONE.iter().all(|(alone, _)| alone != rule))
+fn witnessed_rules() -> impl Iterator<Item = Rule> {
+    ProtocolName::switchable().filter(|rule| UNIT_TESTED_RULES.iter().all(|(unit_tested, _)| unit_tested != rule))
 }
 
 fn kind(rule: Rule) -> &'static str {
@@ -73,8 +73,8 @@ fn kind(rule: Rule) -> &'static str {
 
 /// The cells of a rule's single row in `docs/reference/rules.md`.
 fn row(text: &str, rule: Rule) -> Vec<String> {
-    let begin = format!("| `{}` |", rule.name());
-    let rows: Vec<_> = text.lines().filter(|line| line.starts_with(&begin)).collect();
+    let prefix = format!("| `{}` |", rule.name());
+    let rows: Vec<_> = text.lines().filter(|line| line.starts_with(&prefix)).collect();
     let [row] = rows.as_slice() else {
         panic!("one row of {} in docs/reference/rules.md, not {}", rule.name(), rows.len())
     };
@@ -87,12 +87,12 @@ fn list_of_rules() -> String {
 }
 
 /// All source files of `core`.
-fn sources(dir: &Path, found: &mut Vec<String>) {
+fn sources(dir: &Path, texts: &mut Vec<String>) {
     for entry in std::fs::read_dir(dir).expect("a source directory").map(|entry| entry.expect("an entry").path()) {
         if entry.is_dir() {
-            sources(&entry, found);
+            sources(&entry, texts);
         } else if entry.extension().is_some_and(|extension| extension == "rs") {
-            found.push(std::fs::read_to_string(&entry).expect("a source file"));
+            texts.push(std::fs::read_to_string(&entry).expect("a source file"));
         }
     }
 }
@@ -107,17 +107,17 @@ fn run(scenario: &Scenario) -> Run {
 /// Every rule has a witness, which also names the property that it violates.
 #[test]
 fn each_witness_disables_exactly_its_rule() {
-    for rule in witnessed() {
+    for rule in witnessed_rules() {
         let scenario = witness(rule);
-        let mut off: Vec<_> = masks(rule).iter().copied().chain([rule]).collect();
-        off.sort_unstable();
-        assert_eq!(scenario.rules_off, off, "{}", scenario.name);
+        let mut disabled_rules: Vec<_> = masking_rules(rule).iter().copied().chain([rule]).collect();
+        disabled_rules.sort_unstable();
+        assert_eq!(scenario.rules_off, disabled_rules, "{}", scenario.name);
         let facts = || scenario.expect.iter().flat_map(|expect| &expect.facts);
-        let names = facts().all(|fact| matches!(fact, Fact::Violation(Some(_))));
-        assert!(names && facts().count() > 0, "{} names the property that breaks", scenario.name);
+        let names_property = facts().all(|fact| matches!(fact, Fact::Violation(Some(_))));
+        assert!(names_property && facts().count() > 0, "{} names the property that breaks", scenario.name);
     }
     let files = std::fs::read_dir(witness_dir()).expect("the directory of witnesses").count();
-    assert_eq!(files, witnessed().count(), "a file for each rule and no other");
+    assert_eq!(files, witnessed_rules().count(), "a file for each rule and no other");
 }
 
 #[test]
@@ -125,12 +125,12 @@ fn rules_without_witness_have_documented_unit_test() {
     let text = list_of_rules();
     let mut core = Vec::new();
     sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../core"), &mut core);
-    for (rule, test) in IN_CORE_ALONE {
+    for (rule, test) in UNIT_TESTED_RULES {
         // The test may be generic over protocols.
-        let begins = [format!("fn {test}("), format!("fn {test}<")];
-        let is_there = |source: &String| begins.iter().any(|begin| source.contains(begin));
-        let holds = |source: &String| is_there(source) && source.contains(&format!("Rule::{rule:?}"));
-        assert!(core.iter().any(holds), "{test} and {} in one file", rule.name());
+        let signatures = [format!("fn {test}("), format!("fn {test}<")];
+        let defines_test = |source: &String| signatures.iter().any(|prefix| source.contains(prefix));
+        let tests_rule = |source: &String| defines_test(source) && source.contains(&format!("Rule::{rule:?}"));
+        assert!(core.iter().any(tests_rule), "{test} and {} in one file", rule.name());
         let cells = row(&text, rule);
         assert_eq!((cells.len(), cells[2].as_str()), (6, kind(rule)), "{cells:?}");
         assert_eq!(cells[3], format!("`{test}`"));
@@ -159,8 +159,8 @@ fn known_traps_reference_existing_rules_or_tests() {
         let [_, _, mistake, guards, _] = cells.as_slice() else { panic!("three cells: {cells:?}") };
         for guard in guards.split(", ") {
             let name = guard.strip_prefix('`').and_then(|rest| rest.strip_suffix('`')).expect("a name in backticks");
-            let begins = [format!("fn {name}("), format!("fn {name}<")];
-            let is_test = || code.iter().any(|source| begins.iter().any(|begin| source.contains(begin)));
+            let signatures = [format!("fn {name}("), format!("fn {name}<")];
+            let is_test = || code.iter().any(|source| signatures.iter().any(|prefix| source.contains(prefix)));
             assert!(Rule::named(name).is_some() || is_test(), "{mistake}: there is no {name}");
         }
     }
@@ -168,7 +168,7 @@ fn known_traps_reference_existing_rules_or_tests() {
 
 #[test]
 fn witnesses_violate_property_with_rule_disabled() {
-    for rule in witnessed().step_by(crate::sweep::stride()) {
+    for rule in witnessed_rules().step_by(crate::sweep::stride()) {
         let scenario = witness(rule);
         let run = run(&scenario);
         let failed: Vec<_> = run.expectations().iter().filter(|result| result.held != Some(true)).collect();
@@ -178,25 +178,27 @@ fn witnesses_violate_property_with_rule_disabled() {
 
 #[test]
 fn witnesses_pass_with_rule_enabled() {
-    for rule in witnessed().step_by(crate::sweep::stride()) {
+    for rule in witnessed_rules().step_by(crate::sweep::stride()) {
         let mut scenario = witness(rule);
-        scenario.rules_off = masks(rule).to_vec();
+        scenario.rules_off = masking_rules(rule).to_vec();
         scenario.expect.clear();
         let run = run(&scenario);
         assert_eq!(run.simulation().violations(), [], "{} on", rule.name());
-        let order = linearizable::check(run.simulation().history(), LINEARIZABILITY_BUDGET);
-        assert_eq!(order, Verdict::Linearizable, "{} on", rule.name());
+        let verdict = linearizable::check(run.simulation().history(), LINEARIZABILITY_BUDGET);
+        assert_eq!(verdict, Verdict::Linearizable, "{} on", rule.name());
     }
 }
 
 #[test]
 fn liveness_witnesses_make_progress_with_rule_enabled() {
-    for rule in witnessed().filter(|rule| rule.kind() == RuleKind::Liveness).step_by(crate::sweep::stride()) {
+    for rule in witnessed_rules().filter(|rule| rule.kind() == RuleKind::Liveness).step_by(crate::sweep::stride()) {
         let mut scenario = witness(rule);
         let named: Vec<_> = scenario.expect.iter().flat_map(|expect| expect.facts.clone()).collect();
         assert_eq!(named, [Fact::Violation(Some(property::LIVENESS.into()))], "{}", rule.name());
-        scenario.rules_off = masks(rule).to_vec();
-        scenario.expect.iter_mut().for_each(|expect| expect.facts = vec![Fact::Live]);
+        scenario.rules_off = masking_rules(rule).to_vec();
+        for expect in &mut scenario.expect {
+            expect.facts = vec![Fact::Live];
+        }
         let run = run(&scenario);
         assert!(run.until() >= run.fault_free_period().deadline(), "{} is judged after the bound", rule.name());
         assert!(run.succeeded(), "{} on: {:?}", rule.name(), run.expectations());
@@ -205,7 +207,7 @@ fn liveness_witnesses_make_progress_with_rule_enabled() {
 
 #[test]
 fn safety_witnesses_name_safety_properties() {
-    for rule in witnessed().filter(|rule| rule.kind() == RuleKind::Safety) {
+    for rule in witnessed_rules().filter(|rule| rule.kind() == RuleKind::Safety) {
         let scenario = witness(rule);
         let liveness = Fact::Violation(Some(property::LIVENESS.into()));
         assert!(scenario.expect.iter().all(|expect| !expect.facts.contains(&liveness)), "{}", rule.name());

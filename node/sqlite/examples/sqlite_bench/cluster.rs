@@ -132,15 +132,20 @@ impl Cluster {
 
     /// Handles events until `condition` holds. Fails if a process exits for any reason but a signal.
     pub fn wait(&mut self, condition: impl Fn(&Self) -> bool) -> DiskResult {
-        let began = Instant::now();
+        let start = Instant::now();
         while !condition(self) {
-            let (node, event) = self.events.recv_timeout(TIMEOUT.checked_sub(began.elapsed()).ok_or("timed out")?)?;
+            let remaining = TIMEOUT.checked_sub(start.elapsed()).ok_or("timed out")?;
+            let (node, event) = self.events.recv_timeout(remaining)?;
             match event {
                 Some(Event::Entered(phase)) => {
-                    self.installations += usize::from(phase == Phase::Install);
+                    if phase == Phase::Install {
+                        self.installations += 1;
+                    }
                     self.nodes[node].phase = phase;
                 }
-                Some(Event::Acknowledged { tag, id }) => _ = self.acknowledged.insert(tag, id),
+                Some(Event::Acknowledged { tag, id }) => {
+                    self.acknowledged.insert(tag, id);
+                }
                 Some(Event::Done) => self.nodes[node].is_done = true,
                 None => {
                     if let Some(code) = self.process(node)?.wait()?.code() {

@@ -33,14 +33,14 @@ pub fn memory(protocol: ProtocolKind, megabytes: u64, row_bytes: usize) -> DiskR
         check_memory(&mut cluster, 0, limit_bytes, &format!("with {} MB", megabytes * quarter / 4))?;
     }
 
-    let began = Instant::now();
+    let start = Instant::now();
     let rows_before = cluster.acknowledged.len();
     cluster.add_node()?;
     cluster.start(1, None)?;
     cluster.call(0, &Request::AddVoter(NodeId(2)))?;
     cluster.call(1, &Request::Read)?;
-    let written = ((cluster.acknowledged.len() - rows_before) * row_bytes) as u64 / MEGABYTE;
-    println!("node 1 caught up in {:.1?}, while clients wrote {written} MB", began.elapsed());
+    let written_mb = ((cluster.acknowledged.len() - rows_before) * row_bytes) as u64 / MEGABYTE;
+    println!("node 1 caught up in {:.1?}, while clients wrote {written_mb} MB", start.elapsed());
     assert_eq!(cluster.installations, 1, "the new member needs exactly one snapshot");
     for node in [0, 1] {
         check_memory(&mut cluster, node, limit_bytes, "after the catch-up")?;
@@ -80,7 +80,7 @@ pub fn kills(protocol: ProtocolKind, count: usize) -> DiskResult {
     const SNAPSHOT_THRESHOLD: u64 = 40;
     const LOAD: Request = Request::Write { writers: 4, bytes: 200 };
     let mut cluster = Cluster::new(protocol, 3, Some(SNAPSHOT_THRESHOLD))?;
-    let kills_in = |cluster: &Cluster, phase| cluster.kills.iter().filter(|known| **known == phase).count();
+    let kills_in = |cluster: &Cluster, phase| cluster.kills.iter().filter(|kill_phase| **kill_phase == phase).count();
     for round in 0.. {
         for node in 0..3 {
             if cluster.nodes[node].process.is_none() {

@@ -66,9 +66,9 @@ async fn relay_replaces_implausible_record_times() {
     let mut cluster = Daemon::describe(&first_node(directory.path()));
     let uptime = Time(3_600_000_000);
     cluster.epoch_unix_us -= uptime.0;
-    let hub = TestRelay::watching(Some(cluster)).await;
-    let mut node = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
-    let mut watcher = Watcher::observer(&hub).await;
+    let relay = TestRelay::watching(Some(cluster)).await;
+    let mut node = TestConnection::join(&relay.peer(), Role::Node(N1), &tokens().node).await;
+    let mut watcher = Watcher::observer(&relay).await;
 
     let record = |(sequence, at)| {
         let id = RecordId { origin: N1, sequence };
@@ -90,7 +90,7 @@ async fn relay_replaces_implausible_record_times() {
         watcher.records.iter().filter(|record| record.id.origin == N1).map(|record| record.at).collect();
     let plausible = uptime..Time(uptime.0 + TEN_MINUTES.0);
     assert!(times.is_sorted() && times.iter().all(|at| plausible.contains(at)), "{times:?}");
-    hub.stop().await;
+    relay.stop().await;
 }
 
 /// Until the host names the cluster, the relay does not know the epoch and cannot judge a time.
@@ -98,11 +98,12 @@ async fn relay_replaces_implausible_record_times() {
 async fn relay_keeps_record_times_until_epoch_is_known() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = Daemon::describe(&first_node(directory.path()));
-    let hub = TestRelay::watching(None).await;
-    let mut node = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
-    let mut watcher = Watcher::observer(&hub).await;
+    let relay = TestRelay::watching(None).await;
+    let mut node = TestConnection::join(&relay.peer(), Role::Node(N1), &tokens().node).await;
+    let mut watcher = Watcher::observer(&relay).await;
 
-    let (id, at) = (RecordId { origin: N1, sequence: 1 }, Time(1_000));
+    let id = RecordId { origin: N1, sequence: 1 };
+    let at = Time(1_000);
     let record = Record {
         id,
         cause: None,
@@ -113,10 +114,10 @@ async fn relay_keeps_record_times_until_epoch_is_known() {
         evaluations: Vec::new(),
     };
     node.send(&Frame::Records(Records { round: None, at, records: vec![record] })).await;
-    let mut host = TestConnection::join(&hub.peer(), Role::Host, &tokens().host).await;
+    let mut host = TestConnection::join(&relay.peer(), Role::Host, &tokens().host).await;
     host.send(&Frame::Cluster(cluster)).await;
     watcher.until_record("the record", |record| record.id == id).await;
 
     assert_eq!(watcher.records.iter().find(|record| record.id == id).map(|record| record.at), Some(at));
-    hub.stop().await;
+    relay.stop().await;
 }

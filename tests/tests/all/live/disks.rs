@@ -15,11 +15,12 @@ use super::harness::{TestRelay, Watcher, tokens, within};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_with_data_dir_survives_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let start =
-        |hub: &TestRelay, nodes| Host::start(HostSettings { data: Some(dir.path().into()), ..hub.settings(nodes, 0) });
-    let hub = TestRelay::start().await;
-    let host = start(&hub, 3).unwrap();
-    let mut watcher = Watcher::controller(&hub).await;
+    let start = |relay: &TestRelay, nodes| {
+        Host::start(HostSettings { data: Some(dir.path().into()), ..relay.settings(nodes, 0) })
+    };
+    let relay = TestRelay::start().await;
+    let host = start(&relay, 3).unwrap();
+    let mut watcher = Watcher::controller(&relay).await;
     let leader = watcher.elect().await;
     watcher.set("kept").await;
     // A crash releases the directory even while a write hangs.
@@ -29,17 +30,17 @@ async fn cluster_with_data_dir_survives_restart() {
     watcher.command(Command::Disk { node: leader, latency: (TimeDelta(0), TimeDelta(0)) }).await.unwrap();
     watcher.command(Command::Restart(leader)).await.unwrap();
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 
-    let hub = TestRelay::start().await;
-    assert!(start(&hub, 5).unwrap_err().to_string().contains("--nodes 3 --spares 0"));
-    let host = start(&hub, 3).unwrap();
-    let mut watcher = Watcher::controller(&hub).await;
+    let relay = TestRelay::start().await;
+    assert!(start(&relay, 5).unwrap_err().to_string().contains("--nodes 3 --spares 0"));
+    let host = start(&relay, 3).unwrap();
+    let mut watcher = Watcher::controller(&relay).await;
     let leader = watcher.elect().await;
     watcher.until("the log is applied", |view| view.nodes[&leader].status.applied.0 > 3).await;
     assert_eq!(host.report(leader).await.unwrap().machine.get("x"), Some("kept"));
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -48,22 +49,23 @@ async fn watched_daemons_are_read_only() {
     // Below the ephemeral ports of Linux and macOS, and used by no other test.
     let files = keys::generate(dir.path(), &ClusterPlan { port: 11_400, ..ClusterPlan::default() }).unwrap();
     let configs: Vec<_> = files.iter().map(|file| NodeConfig::load_with(file, []).unwrap()).collect();
-    let hub = TestRelay::watching(Some(Daemon::describe(&configs[0]))).await;
+    let relay = TestRelay::watching(Some(Daemon::describe(&configs[0]))).await;
     std::fs::write(dir.path().join("relay.token"), tokens().node).unwrap();
     let mut daemons = Vec::new();
     for mut config in configs {
-        (config.relay.url, config.relay.token_file) = (Some(hub.peer()), Some(dir.path().join("relay.token")));
+        config.relay.url = Some(relay.peer());
+        config.relay.token_file = Some(dir.path().join("relay.token"));
         config.node.segment_bytes = Some(1 << 20);
         Daemon::init(&config).unwrap();
         daemons.push(Daemon::start(config).await.unwrap());
     }
-    let mut watcher = Watcher::controller(&hub).await;
+    let mut watcher = Watcher::controller(&relay).await;
     let set = Operation::Set { key: "x".into(), value: "1".into() };
-    let done = within("a write", async {
+    let write = within("a write", async {
         loop {
             for daemon in &daemons {
-                if let Ok(done) = daemon.node().execute(set.clone(), None).await {
-                    return done;
+                if let Ok(write) = daemon.node().execute(set.clone(), None).await {
+                    return write;
                 }
             }
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
@@ -71,9 +73,9 @@ async fn watched_daemons_are_read_only() {
     })
     .await;
     watcher.elect().await;
-    let holds =
-        |node: &quorumscope_lab::view::NodeView| node.status.applied >= done.index && node.durable >= done.index;
-    watcher.until("all hold the write", |view| view.nodes.values().all(holds)).await;
+    let has_write =
+        |node: &quorumscope_lab::view::NodeView| node.status.applied >= write.index && node.durable >= write.index;
+    watcher.until("all hold the write", |view| view.nodes.values().all(has_write)).await;
     watcher.until_record("an arrival", |record| matches!(record.body, Body::Delivered { .. })).await;
     within("a backup", async {
         for daemon in daemons.iter().cycle() {
@@ -88,5 +90,5 @@ async fn watched_daemons_are_read_only() {
     assert_eq!(watcher.command(Command::Crash(NodeId(1))).await.unwrap_err().code, ErrorCode::NoHost);
     daemons.remove(0).stop().await;
     watcher.until("n1 is gone", |view| view.nodes[&NodeId(1)].liveness == Liveness::Crashed).await;
-    hub.stop().await;
+    relay.stop().await;
 }

@@ -51,7 +51,9 @@ impl TestRelay {
         };
         let relay = Relay::bind(settings).await.unwrap();
         let address = relay.address();
-        cluster.into_iter().for_each(|cluster| relay.watch(ROOM, cluster));
+        if let Some(cluster) = cluster {
+            relay.watch(ROOM, cluster);
+        }
         let (stop, stopped) = oneshot::channel::<()>();
         let running = tokio::spawn(async move {
             relay.run(async { drop(stopped.await) }).await.unwrap();
@@ -100,8 +102,8 @@ pub fn tokens() -> Tokens {
     Tokens { node: "node".into(), observer: "observer".into(), controller: "controller".into(), host: "host".into() }
 }
 
-pub async fn within<T>(what: &str, doing: impl Future<Output = T>) -> T {
-    let done = tokio::time::timeout(TIMEOUT, doing).await;
+pub async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
+    let done = tokio::time::timeout(TIMEOUT, future).await;
     done.unwrap_or_else(|_| panic!("{what}: not within {TIMEOUT:?}"))
 }
 
@@ -158,12 +160,12 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    pub async fn controller(hub: &TestRelay) -> Self {
-        Self::over(TestConnection::join(&hub.live(), Role::Controller, &tokens().controller).await)
+    pub async fn controller(relay: &TestRelay) -> Self {
+        Self::over(TestConnection::join(&relay.live(), Role::Controller, &tokens().controller).await)
     }
 
-    pub async fn observer(hub: &TestRelay) -> Self {
-        Self::over(TestConnection::join(&hub.live(), Role::Observer, &tokens().observer).await)
+    pub async fn observer(relay: &TestRelay) -> Self {
+        Self::over(TestConnection::join(&relay.live(), Role::Observer, &tokens().observer).await)
     }
 
     pub fn over(wire: TestConnection) -> Self {
@@ -188,9 +190,9 @@ impl Watcher {
     }
 
     /// Reads until the view meets a condition.
-    pub async fn until(&mut self, what: &str, mut shows: impl FnMut(&View) -> bool) {
+    pub async fn until(&mut self, what: &str, mut condition: impl FnMut(&View) -> bool) {
         within(what, async {
-            while !shows(&self.view) {
+            while !condition(&self.view) {
                 self.read().await;
             }
         })
@@ -198,11 +200,11 @@ impl Watcher {
     }
 
     /// Reads until a record has arrived.
-    pub async fn until_record(&mut self, what: &str, mut is: impl FnMut(&Record) -> bool) {
-        let mut seen = 0;
+    pub async fn until_record(&mut self, what: &str, mut is_wanted: impl FnMut(&Record) -> bool) {
+        let mut checked = 0;
         within(what, async {
-            while !self.records[seen..].iter().any(&mut is) {
-                seen = self.records.len();
+            while !self.records[checked..].iter().any(&mut is_wanted) {
+                checked = self.records.len();
                 self.read().await;
             }
         })
@@ -228,10 +230,10 @@ impl Watcher {
 
     /// The running leader of the highest term, if all running nodes know it.
     pub fn leader(view: &View) -> Option<NodeId> {
-        let up = || view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
-        let leading = up().filter(|(_, node)| node.status.role == NodeRole::Leader);
-        let (leader, _) = leading.max_by_key(|(_, node)| node.status.term)?;
-        up().all(|(_, node)| node.status.leader == Some(*leader)).then_some(*leader)
+        let running_nodes = || view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
+        let leaders = running_nodes().filter(|(_, node)| node.status.role == NodeRole::Leader);
+        let (leader, _) = leaders.max_by_key(|(_, node)| node.status.term)?;
+        running_nodes().all(|(_, node)| node.status.leader == Some(*leader)).then_some(*leader)
     }
 
     /// Waits for a leader that all running nodes follow.
@@ -265,15 +267,17 @@ impl Watcher {
             within("the view agrees with the node", async {
                 loop {
                     let report = host.report(id).await.expect("the node runs");
-                    let shown = &self.view.nodes.get(&id);
-                    if shown.is_some_and(|shown| {
-                        let (a, b) = (&shown.status, &report.status);
-                        shown.log == report.log
-                            && shown.durable == b.durable
-                            && shown.state == Some(report.state)
-                            && (a.role, a.term, a.voted_for, a.leader, a.commit, a.applied)
-                                == (b.role, b.term, b.voted_for, b.leader, b.commit, b.applied)
-                    }) {
+                    if let Some(shown) = self.view.nodes.get(&id)
+                        && shown.log == report.log
+                        && shown.durable == report.status.durable
+                        && shown.state == Some(report.state)
+                        && shown.status.role == report.status.role
+                        && shown.status.term == report.status.term
+                        && shown.status.voted_for == report.status.voted_for
+                        && shown.status.leader == report.status.leader
+                        && shown.status.commit == report.status.commit
+                        && shown.status.applied == report.status.applied
+                    {
                         return;
                     }
                     self.read().await;

@@ -19,26 +19,26 @@ use harness::{TestRelay, Watcher};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_leader_is_replaced_and_rejoins() {
-    let hub = TestRelay::start().await;
-    let host = hub.host(3);
-    let mut watcher = Watcher::controller(&hub).await;
-    let first = watcher.elect().await;
+    let relay = TestRelay::start().await;
+    let host = relay.host(3);
+    let mut watcher = Watcher::controller(&relay).await;
+    let old_leader = watcher.elect().await;
     watcher.set("1").await;
 
-    let killed = std::time::Instant::now();
-    watcher.command(Command::Crash(first)).await.unwrap();
-    watcher.until("the crash", |view| view.nodes[&first].liveness == Liveness::Crashed).await;
-    assert_eq!(watcher.view.nodes[&first].log.len(), watcher.view.nodes[&first].stored.len());
-    let old_term = watcher.view.nodes[&first].durable_hard.clone();
-    watcher.until("a new leader", |view| Watcher::leader(view).is_some_and(|leader| leader != first)).await;
-    println!("a new leader was seen {:?} after the kill was asked for", killed.elapsed());
+    let killed_at = std::time::Instant::now();
+    watcher.command(Command::Crash(old_leader)).await.unwrap();
+    watcher.until("the crash", |view| view.nodes[&old_leader].liveness == Liveness::Crashed).await;
+    assert_eq!(watcher.view.nodes[&old_leader].log.len(), watcher.view.nodes[&old_leader].stored.len());
+    let old_term = watcher.view.nodes[&old_leader].durable_hard.clone();
+    watcher.until("a new leader", |view| Watcher::leader(view).is_some_and(|leader| leader != old_leader)).await;
+    println!("a new leader was seen {:?} after the kill was asked for", killed_at.elapsed());
     watcher.set("2").await;
 
-    let again = watcher.command(Command::Crash(first)).await.unwrap_err();
-    assert_eq!(again.code, ErrorCode::WrongState);
-    watcher.command(Command::Restart(first)).await.unwrap();
-    watcher.until("the restart", |view| view.nodes[&first].liveness == Liveness::Up).await;
-    assert_eq!(watcher.view.nodes[&first].incarnation.0, 2);
+    let second_crash = watcher.command(Command::Crash(old_leader)).await.unwrap_err();
+    assert_eq!(second_crash.code, ErrorCode::WrongState);
+    watcher.command(Command::Restart(old_leader)).await.unwrap();
+    watcher.until("the restart", |view| view.nodes[&old_leader].liveness == Liveness::Up).await;
+    assert_eq!(watcher.view.nodes[&old_leader].incarnation.0, 2);
     watcher
         .until("the log is back", |view| {
             let logs: Vec<_> = view.nodes.values().map(|node| &node.log).collect();
@@ -46,41 +46,40 @@ async fn killed_leader_is_replaced_and_rejoins() {
                 && view.nodes.values().all(|node| node.status.applied >= LogIndex(5))
         })
         .await;
-    assert_ne!(watcher.view.nodes[&first].durable_hard, old_term);
+    assert_ne!(watcher.view.nodes[&old_leader].durable_hard, old_term);
     watcher.agree_with(&host, 3).await;
     for node in (1..=3).map(NodeId) {
         assert_eq!(host.report(node).await.unwrap().machine.get("x"), Some("2"));
     }
     assert_eq!(watcher.view.gaps, 0, "an observer that reads misses nothing");
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn late_observer_receives_current_node_status() {
-    let hub = TestRelay::start().await;
-    let host = hub.host(3);
-    let mut early = Watcher::controller(&hub).await;
+    let relay = TestRelay::start().await;
+    let host = relay.host(3);
+    let mut early = Watcher::controller(&relay).await;
     early.elect().await;
     early.set("1").await;
-    let mut late = Watcher::observer(&hub).await;
+    let mut late = Watcher::observer(&relay).await;
     late.agree_with(&host, 3).await;
     assert_eq!(late.cluster.as_ref().map(|cluster| cluster.nodes.len()), Some(3));
-    let rejected = late.wire.send(&quorumscope_core::wire::Frame::Command { number: 1, command: Command::Heal });
-    rejected.await;
+    late.wire.send(&quorumscope_core::wire::Frame::Command { number: 1, command: Command::Heal }).await;
     assert_eq!(late.wire.close_reason().await.map(|problem| problem.code), Some(ErrorCode::NotAllowed));
     early.set("2").await;
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partitioned_leader_is_replaced_and_rejoins() {
-    let hub = TestRelay::start().await;
-    let host = hub.host(3);
-    let mut watcher = Watcher::controller(&hub).await;
-    let first = watcher.elect().await;
-    watcher.command(Command::Partition(vec![vec![first]])).await.unwrap();
+    let relay = TestRelay::start().await;
+    let host = relay.host(3);
+    let mut watcher = Watcher::controller(&relay).await;
+    let old_leader = watcher.elect().await;
+    watcher.command(Command::Partition(vec![vec![old_leader]])).await.unwrap();
     watcher.until("the cut", |view| view.cut.len() == 4).await;
     watcher
         .until_record("a message is lost to it", |record| {
@@ -89,45 +88,46 @@ async fn partitioned_leader_is_replaced_and_rejoins() {
         .await;
     watcher
         .until("a leader of the others", |view| {
-            let of = |leader| view.nodes.values().filter(|node| node.status.leader == Some(leader)).count();
-            view.nodes.keys().any(|node| *node != first && of(*node) == 2)
+            let followers_of = |leader| view.nodes.values().filter(|node| node.status.leader == Some(leader)).count();
+            view.nodes.keys().any(|node| *node != old_leader && followers_of(*node) == 2)
         })
         .await;
     watcher.command(Command::Heal).await.unwrap();
-    watcher.until("one leader for all", |view| Watcher::leader(view).is_some_and(|leader| leader != first)).await;
+    watcher.until("one leader for all", |view| Watcher::leader(view).is_some_and(|leader| leader != old_leader)).await;
     watcher.set("1").await;
     watcher.agree_with(&host, 3).await;
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_leader_steps_down_on_resume() {
-    let hub = TestRelay::start().await;
-    let host = hub.host(3);
-    let mut watcher = Watcher::controller(&hub).await;
-    let first = watcher.elect().await;
-    watcher.command(Command::Pause(first)).await.unwrap();
-    watcher.until("the pause", |view| view.nodes[&first].liveness == Liveness::Paused).await;
-    watcher.until("a new leader", |view| Watcher::leader(view).is_some_and(|leader| leader != first)).await;
-    watcher.command(Command::Resume(first)).await.unwrap();
+    let relay = TestRelay::start().await;
+    let host = relay.host(3);
+    let mut watcher = Watcher::controller(&relay).await;
+    let old_leader = watcher.elect().await;
+    watcher.command(Command::Pause(old_leader)).await.unwrap();
+    watcher.until("the pause", |view| view.nodes[&old_leader].liveness == Liveness::Paused).await;
+    watcher.until("a new leader", |view| Watcher::leader(view).is_some_and(|leader| leader != old_leader)).await;
+    watcher.command(Command::Resume(old_leader)).await.unwrap();
     watcher
         .until("one leader for all", |view| {
-            view.nodes[&first].liveness == Liveness::Up && Watcher::leader(view).is_some_and(|leader| leader != first)
+            view.nodes[&old_leader].liveness == Liveness::Up
+                && Watcher::leader(view).is_some_and(|leader| leader != old_leader)
         })
         .await;
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_commands_return_error_codes() {
-    let hub = TestRelay::start().await;
-    let mut alone = Watcher::controller(&hub).await;
-    let error = alone.command(Command::Heal).await.unwrap_err();
+    let relay = TestRelay::start().await;
+    let mut hostless_watcher = Watcher::controller(&relay).await;
+    let error = hostless_watcher.command(Command::Heal).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::NoHost);
-    let host = hub.host(3);
-    let mut watcher = Watcher::controller(&hub).await;
+    let host = relay.host(3);
+    let mut watcher = Watcher::controller(&relay).await;
     watcher.elect().await;
     let operation = Operation::Get { key: "x".into() }.encode();
     for (command, code) in [
@@ -142,5 +142,5 @@ async fn invalid_commands_return_error_codes() {
         assert_eq!(watcher.command(command.clone()).await.unwrap_err().code, code, "{command:?}");
     }
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 }

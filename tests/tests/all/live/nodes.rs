@@ -14,14 +14,15 @@ use super::harness::{ROOM, TestRelay, tokens, within};
 
 const CLUSTER: u64 = 9;
 
-fn start(hub: &TestRelay, node: NodeId) -> Node {
-    let (role, token) = (Role::Node(node), tokens().node);
+fn start(relay: &TestRelay, node: NodeId) -> Node {
+    let role = Role::Node(node);
+    let token = tokens().node;
     let hello = Hello { role, room: ROOM.into(), token, cluster: Some(CLUSTER) };
     let settings = NodeSettings {
         node,
         cluster: CLUSTER,
         config: Config::new((1..=3).map(NodeId).collect(), AllOn),
-        relay: Some(RelayAddress { url: hub.peer(), hello }),
+        relay: Some(RelayAddress { url: relay.peer(), hello }),
         seed: u64::from(node.0),
         clock: Clock::since_epoch(0),
     };
@@ -31,15 +32,15 @@ fn start(hub: &TestRelay, node: NodeId) -> Node {
 /// Waits for a leader with `followers` followers that have all committed entries. Returns its index and term.
 async fn leader(nodes: &[(NodeId, Node)], followers: usize) -> (usize, Term) {
     loop {
-        for (place, (_, node)) in nodes.iter().enumerate() {
+        for (index, (_, node)) in nodes.iter().enumerate() {
             let Some(report) = node.report().await else { continue };
-            let follows = |other: &quorumscope_core::record::Progress| other.matched >= report.status.commit;
+            let is_caught_up = |follower: &quorumscope_core::record::Progress| follower.matched >= report.status.commit;
             // All nodes follow, so the successor is not behind.
             if report.status.role == NodeRole::Leader
                 && report.status.commit.0 > 0
-                && report.status.progress.iter().filter(|other| follows(other)).count() == followers
+                && report.status.progress.iter().filter(|follower| is_caught_up(follower)).count() == followers
             {
-                return (place, report.status.term);
+                return (index, report.status.term);
             }
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -48,14 +49,14 @@ async fn leader(nodes: &[(NodeId, Node)], followers: usize) -> (usize, Term) {
 
 /// Stops the leader. A new term must begin before it exits, so that no node waits for an election timeout.
 async fn stop_leader(mut nodes: Vec<(NodeId, Node)>) {
-    let (place, term) = within("a leader", leader(&nodes, nodes.len() - 1)).await;
-    let (_, first) = nodes.remove(place);
-    within("the leader stops", first.stop()).await;
-    let mut highest = Term(0);
+    let (index, term) = within("a leader", leader(&nodes, nodes.len() - 1)).await;
+    let (_, old_leader) = nodes.remove(index);
+    within("the leader stops", old_leader.stop()).await;
+    let mut highest_term = Term(0);
     for (_, node) in &nodes {
-        highest = highest.max(node.report().await.expect("the node is up").status.term);
+        highest_term = highest_term.max(node.report().await.expect("the node is up").status.term);
     }
-    assert!(highest > term, "the next term began before the leader stopped");
+    assert!(highest_term > term, "the next term began before the leader stopped");
     for (_, node) in nodes {
         node.kill().await;
     }
@@ -64,20 +65,20 @@ async fn stop_leader(mut nodes: Vec<(NodeId, Node)>) {
 /// Another node leads as soon as the leader has stopped, without an election timeout.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_transfers_leadership() {
-    let hub = TestRelay::start().await;
-    stop_leader((1..=3).map(NodeId).map(|node| (node, start(&hub, node))).collect()).await;
-    hub.stop().await;
+    let relay = TestRelay::start().await;
+    stop_leader((1..=3).map(NodeId).map(|node| (node, start(&relay, node))).collect()).await;
+    relay.stop().await;
 }
 
 /// An observer has the whole log but no vote, so leadership must not be transferred to it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_transfer_skips_observers() {
-    let hub = TestRelay::start().await;
-    let nodes: Vec<(NodeId, Node)> = (1..=4).map(NodeId).map(|node| (node, start(&hub, node))).collect();
-    let (place, _) = within("a leader", leader(&nodes, 2)).await;
+    let relay = TestRelay::start().await;
+    let nodes: Vec<(NodeId, Node)> = (1..=4).map(NodeId).map(|node| (node, start(&relay, node))).collect();
+    let (index, _) = within("a leader", leader(&nodes, 2)).await;
     let change = MembershipChange { observe: vec![NodeId(4)], ..MembershipChange::default() };
-    let answer = nodes[place].1.change_members(change).await;
-    assert!(matches!(answer, Some(OperatorResponse::ChangeAccepted { .. })), "{answer:?}");
+    let response = nodes[index].1.change_members(change).await;
+    assert!(matches!(response, Some(OperatorResponse::ChangeAccepted { .. })), "{response:?}");
     stop_leader(nodes).await;
-    hub.stop().await;
+    relay.stop().await;
 }

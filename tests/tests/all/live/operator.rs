@@ -23,7 +23,7 @@ async fn change(watcher: &mut Watcher, node: NodeId, change: MembershipChange) -
 }
 
 /// Reads until the leader has committed a non-joint configuration with these voters and learners.
-async fn settled(watcher: &mut Watcher, leader: NodeId, voters: &[NodeId], learners: &[NodeId]) {
+async fn await_membership(watcher: &mut Watcher, leader: NodeId, voters: &[NodeId], learners: &[NodeId]) {
     watcher
         .until("the change is over", |view| {
             members(view, leader).is_some_and(|(members, committed)| {
@@ -40,82 +40,90 @@ fn one(node: NodeId) -> Vec<NodeId> {
 /// Rejected membership changes are reported too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_voter_rejoins_as_learner_and_is_promoted() {
-    let hub = TestRelay::start().await;
-    let host = hub.host(3);
-    let mut watcher = Watcher::controller(&hub).await;
+    let relay = TestRelay::start().await;
+    let host = relay.host(3);
+    let mut watcher = Watcher::controller(&relay).await;
     let leader = watcher.elect().await;
     watcher.set("1").await;
     assert!(watcher.cluster.as_ref().is_some_and(|cluster| cluster.abilities.contains(&Capability::Members)));
     let nodes = [1, 2, 3].map(NodeId);
     let others: Vec<NodeId> = nodes.into_iter().filter(|node| *node != leader).collect();
-    let (stays, goes) = (others[0], others[1]);
+    let staying_node = others[0];
+    let leaving_node = others[1];
     let none = MembershipChange::default;
 
-    let rejected = change(&mut watcher, stays, MembershipChange { remove: one(goes), ..none() }).await.unwrap_err();
+    let rejected =
+        change(&mut watcher, staying_node, MembershipChange { remove: one(leaving_node), ..none() }).await.unwrap_err();
     assert_eq!(rejected.code, ErrorCode::WrongState);
     assert!(rejected.text.ends_with(&format!("it is not the leader; send the request to {leader}")), "{rejected}");
-    let nonsense = change(&mut watcher, leader, MembershipChange { promote: one(goes), ..none() }).await.unwrap_err();
-    assert_eq!(nonsense.code, ErrorCode::WrongState, "{nonsense}");
-    let stranger = change(&mut watcher, leader, MembershipChange { add: one(NodeId(9)), ..none() }).await.unwrap_err();
-    assert_eq!(stranger.code, ErrorCode::UnknownNode);
+    let invalid_change =
+        change(&mut watcher, leader, MembershipChange { promote: one(leaving_node), ..none() }).await.unwrap_err();
+    assert_eq!(invalid_change.code, ErrorCode::WrongState, "{invalid_change}");
+    let non_member =
+        change(&mut watcher, leader, MembershipChange { add: one(NodeId(9)), ..none() }).await.unwrap_err();
+    assert_eq!(non_member.code, ErrorCode::UnknownNode);
 
-    change(&mut watcher, leader, MembershipChange { remove: one(goes), ..none() }).await.unwrap();
-    let mut voters = vec![leader, stays];
+    change(&mut watcher, leader, MembershipChange { remove: one(leaving_node), ..none() }).await.unwrap();
+    let mut voters = vec![leader, staying_node];
     voters.sort();
-    settled(&mut watcher, leader, &voters, &[]).await;
-    change(&mut watcher, leader, MembershipChange { add: one(goes), ..none() }).await.unwrap();
-    settled(&mut watcher, leader, &voters, &[goes]).await;
-    watcher.until("it learns", |view| view.nodes[&goes].status.role == Role::Learner).await;
+    await_membership(&mut watcher, leader, &voters, &[]).await;
+    change(&mut watcher, leader, MembershipChange { add: one(leaving_node), ..none() }).await.unwrap();
+    await_membership(&mut watcher, leader, &voters, &[leaving_node]).await;
+    watcher.until("it learns", |view| view.nodes[&leaving_node].status.role == Role::Learner).await;
     // The node is not promoted until it has caught up, and the operator is informed.
-    while let Err(problem) = change(&mut watcher, leader, MembershipChange { promote: one(goes), ..none() }).await {
+    while let Err(problem) =
+        change(&mut watcher, leader, MembershipChange { promote: one(leaving_node), ..none() }).await
+    {
         assert_eq!(problem.code, ErrorCode::WrongState, "{problem}");
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
-    settled(&mut watcher, leader, &nodes, &[]).await;
+    await_membership(&mut watcher, leader, &nodes, &[]).await;
     watcher.set("2").await;
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 }
 
 /// A spare node runs from the start, and is shown as a non-member until it is added.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn spare_node_joins_only_when_added() {
-    let hub = TestRelay::start().await;
-    let host = hub.host_with(3, 1);
-    let mut watcher = Watcher::controller(&hub).await;
-    let (voters, spare) = ([1, 2, 3].map(NodeId), NodeId(4));
-    let leads = |view: &View| voters.into_iter().find(|node| view.nodes[node].status.role == Role::Leader);
+    let relay = TestRelay::start().await;
+    let host = relay.host_with(3, 1);
+    let mut watcher = Watcher::controller(&relay).await;
+    let voters = [1, 2, 3].map(NodeId);
+    let spare = NodeId(4);
+    let find_leader = |view: &View| voters.into_iter().find(|node| view.nodes[node].status.role == Role::Leader);
     watcher
         .until("a leader that the voters know", |view| {
             view.nodes.len() == 4
-                && leads(view).is_some_and(|leader| voters.iter().all(|n| view.nodes[n].status.leader == Some(leader)))
+                && find_leader(view)
+                    .is_some_and(|leader| voters.iter().all(|n| view.nodes[n].status.leader == Some(leader)))
         })
         .await;
     assert_eq!(watcher.view.voters, voters, "the first record lists the voters");
     assert_eq!(watcher.cluster.as_ref().map(|cluster| cluster.nodes.len()), Some(4));
-    let leader = leads(&watcher.view).expect("a leader");
+    let leader = find_leader(&watcher.view).expect("a leader");
     watcher.set("1").await;
     let report = host.report(spare).await.expect("the node is up");
     assert_eq!((report.status.role, report.status.term.0, report.log.len()), (Role::Learner, 0, 0), "a waiting spare");
 
     let none = MembershipChange::default;
     change(&mut watcher, leader, MembershipChange { add: one(spare), ..none() }).await.unwrap();
-    settled(&mut watcher, leader, &voters, &[spare]).await;
+    await_membership(&mut watcher, leader, &voters, &[spare]).await;
     while let Err(problem) = change(&mut watcher, leader, MembershipChange { promote: one(spare), ..none() }).await {
         assert_eq!(problem.code, ErrorCode::WrongState, "{problem}");
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
-    settled(&mut watcher, leader, &[1, 2, 3, 4].map(NodeId), &[]).await;
+    await_membership(&mut watcher, leader, &[1, 2, 3, 4].map(NodeId), &[]).await;
     watcher.until("it follows", |view| view.nodes[&spare].status.role == Role::Follower).await;
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_complete_without_log_entries() {
-    let hub = TestRelay::start().await;
-    let host = hub.host(3);
-    let mut watcher = Watcher::controller(&hub).await;
+    let relay = TestRelay::start().await;
+    let host = relay.host(3);
+    let mut watcher = Watcher::controller(&relay).await;
     let leader = watcher.elect().await;
     watcher.set("1").await;
     let follower = [1, 2, 3].map(NodeId).into_iter().find(|node| *node != leader).unwrap();
@@ -151,5 +159,5 @@ async fn reads_complete_without_log_entries() {
     let rejected = watcher.command(Command::Read { to: None, consistency, query: set }).await.unwrap_err();
     assert_eq!(rejected.code, ErrorCode::Malformed);
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 }

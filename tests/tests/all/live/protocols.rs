@@ -12,8 +12,8 @@ use super::harness::{TestRelay, Watcher};
 /// Writes `value`, and checks that all four nodes apply it.
 async fn write_everywhere(watcher: &mut Watcher, host: &Host, value: &str) {
     watcher.set(value).await;
-    let written = watcher.view.nodes.values().map(|node| node.status.applied).max().unwrap();
-    let has_applied = |view: &View| view.nodes.values().all(|node| node.status.applied >= written);
+    let write_index = watcher.view.nodes.values().map(|node| node.status.applied).max().unwrap();
+    let has_applied = |view: &View| view.nodes.values().all(|node| node.status.applied >= write_index);
     watcher.until("all nodes apply the write", has_applied).await;
     for node in (1..=4).map(NodeId) {
         assert_eq!(host.report(node).await.unwrap().machine.get("x"), Some(value));
@@ -21,13 +21,13 @@ async fn write_everywhere(watcher: &mut Watcher, host: &Host, value: &str) {
 }
 
 async fn survives_crash_and_partition(protocol: ProtocolKind) {
-    let hub = TestRelay::start().await;
-    let host = Host::start(HostSettings { protocol, ..hub.settings(4, 0) }).unwrap();
-    let mut watcher = Watcher::controller(&hub).await;
+    let relay = TestRelay::start().await;
+    let host = Host::start(HostSettings { protocol, ..relay.settings(4, 0) }).unwrap();
+    let mut watcher = Watcher::controller(&relay).await;
     write_everywhere(&mut watcher, &host, "1").await;
     assert_eq!(watcher.view.protocol, protocol.name());
     let has_reply_quorum =
-        watcher.records.iter().any(|it| matches!(it.body, Body::ReplyReceived { equal: 2, needed: 2, .. }));
+        watcher.records.iter().any(|record| matches!(record.body, Body::ReplyReceived { equal: 2, needed: 2, .. }));
     assert_eq!(has_reply_quorum, protocol.is_byzantine());
 
     // HotStuff may be between two leaders.
@@ -40,7 +40,7 @@ async fn survives_crash_and_partition(protocol: ProtocolKind) {
     let leader = watcher.view.leader().unwrap_or(NodeId(2));
     watcher.command(Command::Partition(vec![vec![leader]])).await.unwrap();
     watcher.set("4").await;
-    watcher.until_record("a drop", |it| matches!(it.body, Body::Dropped { reason: DropReason::Cut, .. })).await;
+    watcher.until_record("a drop", |record| matches!(record.body, Body::Dropped { reason: DropReason::Cut, .. })).await;
     assert_eq!(host.report(leader).await.unwrap().machine.get("x"), Some("3"));
     watcher.command(Command::Heal).await.unwrap();
     write_everywhere(&mut watcher, &host, "5").await;
@@ -48,7 +48,7 @@ async fn survives_crash_and_partition(protocol: ProtocolKind) {
     let transfer = watcher.command(Command::Transfer { from: NodeId(1), to: NodeId(2) }).await;
     assert_eq!(transfer.unwrap_err().code, ErrorCode::NotSupported);
     host.stop().await;
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,12 +76,12 @@ async fn hybrid_survives_crash_and_partition() {
 async fn pbft_executes_new_writes_after_a_host_restart() {
     let dir = tempfile::tempdir().unwrap();
     for value in ["1", "2"] {
-        let hub = TestRelay::start().await;
-        let settings = HostSettings { data: Some(dir.path().into()), ..hub.settings(4, 0) };
+        let relay = TestRelay::start().await;
+        let settings = HostSettings { data: Some(dir.path().into()), ..relay.settings(4, 0) };
         let host = Host::start(HostSettings { protocol: ProtocolKind::Pbft, ..settings.clone() }).unwrap();
-        write_everywhere(&mut Watcher::controller(&hub).await, &host, value).await;
+        write_everywhere(&mut Watcher::controller(&relay).await, &host, value).await;
         host.stop().await;
         assert!(Host::start(settings).unwrap_err().to_string().contains("--protocol pbft"));
-        hub.stop().await;
+        relay.stop().await;
     }
 }

@@ -15,24 +15,24 @@ const N1: NodeId = NodeId(1);
 
 #[tokio::test]
 async fn wrong_token_room_and_endpoint_are_indistinguishable() {
-    let hub = TestRelay::start().await;
+    let relay = TestRelay::start().await;
     for (url, role, token) in [
-        (hub.live(), Role::Controller, "observer"),
-        (hub.live(), Role::Observer, ""),
-        (hub.live(), Role::Node(N1), "node"),
-        (hub.peer(), Role::Host, "controller"),
+        (relay.live(), Role::Controller, "observer"),
+        (relay.live(), Role::Observer, ""),
+        (relay.live(), Role::Node(N1), "node"),
+        (relay.peer(), Role::Host, "controller"),
     ] {
         let problem = TestConnection::join(&url, role, token).await.close_reason().await;
         assert_eq!(problem.map(|problem| problem.code), Some(ErrorCode::NotAdmitted), "{role:?}");
     }
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test]
 async fn relay_rejects_foreign_origin_and_dns_rebinding() {
-    let hub = TestRelay::start().await;
+    let relay = TestRelay::start().await;
     for (name, value) in [("Origin", "http://evil.example"), ("Origin", "null"), ("Host", "evil.example:80")] {
-        for url in [hub.live(), hub.peer()] {
+        for url in [relay.live(), relay.peer()] {
             let mut request = url.into_client_request().unwrap();
             request.headers_mut().insert(name, value.parse().unwrap());
             let rejected = within("an answer", tokio_tungstenite::connect_async(request)).await;
@@ -40,23 +40,23 @@ async fn relay_rejects_foreign_origin_and_dns_rebinding() {
             assert_eq!(answer.status(), 403);
         }
     }
-    let mut own = hub.live().into_client_request().unwrap();
-    own.headers_mut().insert("Origin", format!("http://{}", hub.address).parse().unwrap());
+    let mut own = relay.live().into_client_request().unwrap();
+    own.headers_mut().insert("Origin", format!("http://{}", relay.address).parse().unwrap());
     assert!(tokio_tungstenite::connect_async(own).await.is_ok());
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test]
 async fn invalid_frame_closes_only_its_connection() {
-    let hub = TestRelay::start().await;
-    let mut host = fake_host(&hub).await;
-    let mut watcher = Watcher::observer(&hub).await;
+    let relay = TestRelay::start().await;
+    let mut host = fake_host(&relay).await;
+    let mut watcher = Watcher::observer(&relay).await;
     let mut rng = Rng::new(5, 5);
     for round in 0..50 {
         let mut wire = if round % 2 == 0 {
-            TestConnection::connect(&hub.peer()).await
+            TestConnection::connect(&relay.peer()).await
         } else {
-            TestConnection::join(&hub.live(), Role::Controller, &tokens().controller).await
+            TestConnection::join(&relay.live(), Role::Controller, &tokens().controller).await
         };
         // Random bytes after our version byte. They must not form a short frame that a client may send unsolicited.
         let mut bytes = vec![VERSION, 0xFF];
@@ -64,26 +64,26 @@ async fn invalid_frame_closes_only_its_connection() {
         within("send", wire.0.send(Message::Binary(bytes.into()))).await.unwrap();
         assert_eq!(wire.close_reason().await.map(|problem| problem.code), Some(ErrorCode::Malformed));
     }
-    let mut text = TestConnection::join(&hub.live(), Role::Controller, &tokens().controller).await;
+    let mut text = TestConnection::join(&relay.live(), Role::Controller, &tokens().controller).await;
     within("send", text.0.send(Message::Text("hello".into()))).await.unwrap();
     assert_eq!(text.close_reason().await.map(|problem| problem.code), Some(ErrorCode::Malformed));
-    let mut old = TestConnection::connect(&hub.live()).await;
+    let mut old = TestConnection::connect(&relay.live()).await;
     within("send", old.0.send(Message::Binary(vec![VERSION + 1, 0].into()))).await.unwrap();
     assert_eq!(old.close_reason().await.map(|problem| problem.code), Some(ErrorCode::WrongVersion));
-    let mut large = TestConnection::join(&hub.live(), Role::Controller, &tokens().controller).await;
+    let mut large = TestConnection::join(&relay.live(), Role::Controller, &tokens().controller).await;
     // The relay may hang up before all of it is sent.
     let _ = within("send", large.0.send(Message::Binary(vec![VERSION; MAX_REQUEST_BYTES + 1].into()))).await;
     large.close_reason().await;
 
     host.send(&records(None, vec![record(NodeId(0), None, 1, Body::Ended)])).await;
     watcher.until("the others are served", |view| view.ended).await;
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test]
 async fn relay_reports_rate_limit() {
-    let hub = TestRelay::start().await;
-    let mut wire = TestConnection::join(&hub.live(), Role::Observer, &tokens().observer).await;
+    let relay = TestRelay::start().await;
+    let mut wire = TestConnection::join(&relay.live(), Role::Observer, &tokens().observer).await;
     for _ in 0..1_000 {
         if wire.0.feed(Message::Binary(Frame::Resync { round: 0 }.encode())).await.is_err() {
             break;
@@ -91,17 +91,17 @@ async fn relay_reports_rate_limit() {
     }
     let _ = within("send", wire.0.flush()).await;
     assert_eq!(wire.close_reason().await.map(|problem| problem.code), Some(ErrorCode::TooFast));
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_observer_resyncs_without_blocking_others() {
-    let hub = TestRelay::start().await;
-    let _host = fake_host(&hub).await;
-    let mut node = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
-    let mut slow = Watcher::observer(&hub).await;
+    let relay = TestRelay::start().await;
+    let _host = fake_host(&relay).await;
+    let mut node = TestConnection::join(&relay.peer(), Role::Node(N1), &tokens().node).await;
+    let mut slow = Watcher::observer(&relay).await;
     slow.until("it is in", |view| view.nodes.contains_key(&N1)).await;
-    let mut fast = Watcher::observer(&hub).await;
+    let mut fast = Watcher::observer(&relay).await;
 
     // More data than a socket buffers, from a sender that reports its state as real nodes do.
     let text = "x".repeat(8 << 10);
@@ -132,14 +132,14 @@ async fn slow_observer_resyncs_without_blocking_others() {
     slow.until("the state of the node", |view| view.nodes[&N1].incarnation == Incarnation(7)).await;
     assert!(slow.view.gaps > 0);
     answering.abort();
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test]
 async fn relay_bounces_undeliverable_and_rejects_spoofed_records() {
-    let hub = TestRelay::start().await;
-    let _host = fake_host(&hub).await;
-    let mut node = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+    let relay = TestRelay::start().await;
+    let _host = fake_host(&relay).await;
+    let mut node = TestConnection::join(&relay.peer(), Role::Node(N1), &tokens().node).await;
     let id = RecordId { origin: N1, sequence: 3 };
     let envelope =
         quorumscope_core::wire::Envelope { from: N1, to: NodeId(2), id, cause: None, message: Vec::new().into() };
@@ -153,31 +153,31 @@ async fn relay_bounces_undeliverable_and_rejects_spoofed_records() {
     }
     node.send(&records(None, vec![record(NodeId(2), Some(NodeId(2)), 1, Body::Paused)])).await;
     assert_eq!(node.close_reason().await.map(|problem| problem.code), Some(ErrorCode::NotAllowed));
-    hub.stop().await;
+    relay.stop().await;
 }
 
 #[tokio::test]
 async fn duplicate_node_is_rejected_while_first_is_connected() {
-    let hub = TestRelay::start().await;
-    let mut first = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+    let relay = TestRelay::start().await;
+    let mut first = TestConnection::join(&relay.peer(), Role::Node(N1), &tokens().node).await;
     assert_eq!(first.next().await, Some(Frame::Welcome(Role::Node(N1))));
-    let second = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await.close_reason().await;
+    let second = TestConnection::join(&relay.peer(), Role::Node(N1), &tokens().node).await.close_reason().await;
     assert_eq!(second.map(|problem| problem.code), Some(ErrorCode::Taken));
     drop(first);
     within("the name is free", async {
         loop {
-            let mut third = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+            let mut third = TestConnection::join(&relay.peer(), Role::Node(N1), &tokens().node).await;
             if let Some(Frame::Welcome(_)) = third.next().await {
                 break;
             }
         }
     })
     .await;
-    hub.stop().await;
+    relay.stop().await;
 }
 
-async fn fake_host(hub: &TestRelay) -> TestConnection {
-    let mut host = TestConnection::join(&hub.peer(), Role::Host, &tokens().host).await;
+async fn fake_host(relay: &TestRelay) -> TestConnection {
+    let mut host = TestConnection::join(&relay.peer(), Role::Host, &tokens().host).await;
     let cluster = ClusterInfo {
         id: 1,
         name: "test".into(),

@@ -20,7 +20,8 @@ async fn switch(max_connections: usize) -> (String, oneshot::Sender<()>) {
     let settings =
         Settings { listen: "127.0.0.1:0".parse().unwrap(), page: None, allowed_hosts: Vec::new(), rooms: Vec::new() };
     let relay = Relay::bind(settings).await.unwrap();
-    let (url, (stop, stopped)) = (format!("ws://{}{}", relay.address(), frame::PATH), oneshot::channel());
+    let url = format!("ws://{}{}", relay.address(), frame::PATH);
+    let (stop, stopped) = oneshot::channel();
     let switch = Switch::new(SwitchSettings { token: TOKEN.into(), max_connections });
     tokio::spawn(relay.with_switch(Arc::new(switch)).run(async { drop(stopped.await) }));
     (url, stop)
@@ -30,30 +31,34 @@ fn key(byte: u8) -> Key {
     Key::new([byte; 32])
 }
 
-struct Party(TestConnection);
+/// A host, a node or a guest that is connected to the switch.
+struct SwitchClient {
+    connection: TestConnection,
+}
 
-impl Party {
+impl SwitchClient {
     /// Enters the room of key 1, and returns the relay's response.
     async fn enter(url: &str, token: &str, (credential, key): (Credential, Key), start: u64) -> (Self, DownFrame) {
-        let mut party = Self(TestConnection::connect(url).await);
-        let challenge = match party.next().await {
+        let mut client = Self { connection: TestConnection::connect(url).await };
+        let challenge = match client.next().await {
             DownFrame::Challenge(challenge) => challenge,
-            rejection => return (party, rejection),
+            rejection => return (client, rejection),
         };
         let room = Room::new(token, &self::key(1).public());
-        party.send(&UpFrame::Enter(Box::new(Registration::new(&challenge, room, credential, start, &key)))).await;
-        let answer = party.next().await;
-        (party, answer)
+        client.send(&UpFrame::Enter(Box::new(Registration::new(&challenge, room, credential, start, &key)))).await;
+        let response = client.next().await;
+        (client, response)
     }
 
-    async fn of(url: &str, who: (Credential, Key)) -> Self {
-        let (address, (party, answer)) = (who.0.address(), Self::enter(url, TOKEN, who, 5).await);
-        assert_eq!(answer, DownFrame::Entered(address));
-        party
+    async fn join(url: &str, (credential, key): (Credential, Key)) -> Self {
+        let address = credential.address();
+        let (client, response) = Self::enter(url, TOKEN, (credential, key), 5).await;
+        assert_eq!(response, DownFrame::Entered(address));
+        client
     }
 
     async fn send(&mut self, frame: &UpFrame) {
-        self.0.0.send(Message::Binary(frame::encode(frame))).await.unwrap();
+        self.connection.0.send(Message::Binary(frame::encode(frame))).await.unwrap();
     }
 
     async fn send_packet(&mut self, to: Address, text: &'static str) {
@@ -61,7 +66,7 @@ impl Party {
     }
 
     async fn next(&mut self) -> DownFrame {
-        frame::decode(&within("a frame", self.0.0.next()).await.unwrap().unwrap().into_data()).unwrap()
+        frame::decode(&within("a frame", self.connection.0.next()).await.unwrap().unwrap().into_data()).unwrap()
     }
 }
 
@@ -83,28 +88,29 @@ fn guest(byte: u8) -> (Credential, Key) {
 async fn relay_reports_distinct_close_reasons() {
     let (url, stop) = switch(8).await;
     assert_eq!(
-        Party::enter(&url, "another token", host(), 1).await.1,
+        SwitchClient::enter(&url, "another token", host(), 1).await.1,
         DownFrame::Rejected(RelayRejection::NotAdmitted)
     );
     assert_eq!(
-        Party::enter(&url, TOKEN, (node().0, key(9)), 1).await.1,
+        SwitchClient::enter(&url, TOKEN, (node().0, key(9)), 1).await.1,
         DownFrame::Rejected(RelayRejection::NotAdmitted)
     );
-    let mut host = Party::of(&url, host()).await;
+    let mut host = SwitchClient::join(&url, host()).await;
     drop(stop);
     assert_eq!(host.next().await, DownFrame::Rejected(RelayRejection::Stopping));
 
     let (url, _stop) = switch(1).await;
-    let _first = Party::of(&url, guest(8)).await;
-    assert_eq!(Party::enter(&url, TOKEN, guest(9), 1).await.1, DownFrame::Rejected(RelayRejection::Full));
+    let _first = SwitchClient::join(&url, guest(8)).await;
+    assert_eq!(SwitchClient::enter(&url, TOKEN, guest(9), 1).await.1, DownFrame::Rejected(RelayRejection::Full));
 }
 
 #[tokio::test]
 async fn only_newer_incarnation_replaces_connection() {
     let (url, _stop) = switch(8).await;
-    let (mut host, mut frozen) = (Party::of(&url, host()).await, Party::of(&url, node()).await);
-    assert_eq!(Party::enter(&url, TOKEN, node(), 4).await.1, DownFrame::Rejected(RelayRejection::Replaced));
-    let (mut next, _) = Party::enter(&url, TOKEN, node(), 6).await;
+    let mut host = SwitchClient::join(&url, host()).await;
+    let mut frozen = SwitchClient::join(&url, node()).await;
+    assert_eq!(SwitchClient::enter(&url, TOKEN, node(), 4).await.1, DownFrame::Rejected(RelayRejection::Replaced));
+    let (mut next, _) = SwitchClient::enter(&url, TOKEN, node(), 6).await;
     assert_eq!(frozen.next().await, DownFrame::Rejected(RelayRejection::Replaced));
     next.send_packet(Address::Host, "here").await;
     assert_eq!(host.next().await, DownFrame::Deliver { from: N4, packet: "here".into() }, "the node has not left");
@@ -115,35 +121,36 @@ async fn only_newer_incarnation_replaces_connection() {
 #[tokio::test]
 async fn guest_is_rate_limited_and_reaches_only_host() {
     let (url, _stop) = switch(8).await;
-    let (mut host, mut node) = (Party::of(&url, host()).await, Party::of(&url, node()).await);
-    let (mut stranger, mut flooder) = (Party::of(&url, guest(8)).await, Party::of(&url, guest(9)).await);
-    stranger.send_packet(N4, "not for a node").await;
-    stranger.send(&UpFrame::Broadcast("not for all".into())).await;
-    assert_eq!(stranger.next().await, DownFrame::Rejected(RelayRejection::Malformed));
+    let mut host = SwitchClient::join(&url, host()).await;
+    let mut node = SwitchClient::join(&url, node()).await;
+    let mut intruder = SwitchClient::join(&url, guest(8)).await;
+    let mut flooder = SwitchClient::join(&url, guest(9)).await;
+    intruder.send_packet(N4, "not for a node").await;
+    intruder.send(&UpFrame::Broadcast("not for all".into())).await;
+    assert_eq!(intruder.next().await, DownFrame::Rejected(RelayRejection::Malformed));
     host.send_packet(N4, "first").await;
     assert_eq!(node.next().await, DownFrame::Deliver { from: Address::Host, packet: "first".into() });
 
     let frame = Message::Binary(frame::encode(&UpFrame::Send { to: N4, lane: Lane::Control, packet: "again".into() }));
     for _ in 0..200 {
-        flooder.0.0.feed(frame.clone()).await.unwrap();
+        flooder.connection.0.feed(frame.clone()).await.unwrap();
     }
-    flooder.0.0.flush().await.unwrap();
+    flooder.connection.0.flush().await.unwrap();
     assert_eq!(flooder.next().await, DownFrame::Rejected(RelayRejection::TooFast));
 }
 
 #[tokio::test]
 async fn stalled_follower_does_not_block_bulletins() {
     let (url, _stop) = switch(8).await;
-    let (mut host, _stalled) = (Party::of(&url, host()).await, Party::of(&url, guest(8)).await);
-    let mut follower = Party::of(&url, guest(9)).await;
+    let mut host = SwitchClient::join(&url, host()).await;
+    let _stalled = SwitchClient::join(&url, guest(8)).await;
+    let mut follower = SwitchClient::join(&url, guest(9)).await;
     // Far more than the stalled follower's socket and queue hold.
     for number in 0..600_u32 {
         let bulletin = number.to_le_bytes().repeat(frame::FRAGMENT_BYTES / 4);
         host.send(&UpFrame::Broadcast(bulletin.clone().into())).await;
-        assert_eq!(
-            [host.next().await, follower.next().await],
-            [(); 2].map(|()| DownFrame::Broadcast(bulletin.clone().into()))
-        );
+        assert_eq!(host.next().await, DownFrame::Broadcast(bulletin.clone().into()));
+        assert_eq!(follower.next().await, DownFrame::Broadcast(bulletin.into()));
         if number % 50 == 0 {
             follower.send(&UpFrame::Ping).await;
             assert_eq!(follower.next().await, DownFrame::Pong);

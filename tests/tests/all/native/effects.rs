@@ -3,8 +3,8 @@
 use std::fs;
 
 use quorumscope_tests::cluster::{Cluster, number};
-use quorumscope_tests::eventually;
 use quorumscope_tests::federation::{AgentClient, agent, send_request};
+use quorumscope_tests::{eventually, wait_until};
 use serde_json::{Value, json};
 
 use super::federation::{launch, retry};
@@ -12,13 +12,21 @@ use super::federation::{launch, retry};
 /// The number 1, as the counter reads it.
 const ONE: &str = "\u{1}\0\0\0\0\0\0\0";
 
+/// The position of a message in a mailbox, and in its sender's history.
+#[derive(Debug)]
+struct Delivery {
+    number: u64,
+    epoch: u64,
+    record: u64,
+}
+
 fn mailbox(cluster: &Cluster, name: &str) -> Value {
     send_request(cluster, &format!("GET /federation/mailboxes/{name}"), &Value::Null)
 }
 
 /// An agent's count after it has run all its effects.
 fn count(cluster: &Cluster, name: &str) -> Value {
-    eventually("the mailbox is empty", || (mailbox(cluster, name)["waiting"] == 0).then_some(()));
+    wait_until("the mailbox is empty", || mailbox(cluster, name)["waiting"] == 0);
     // A write follows all accepted records, and an empty one changes no count.
     send_request(cluster, &format!("POST /federation/agents/{name}/call"), &json!({}))["number"].clone()
 }
@@ -35,8 +43,10 @@ fn effects_run_exactly_once_despite_host_crashes() {
     let request = json!({ "text": format!("{} counter,lamp {ONE}", ["own"; 20].join(",")) });
     for name in ["own", "counter"] {
         let host = eventually("the agent has a host", || number(&agent(&cluster, name)["host"]));
-        (0..2).for_each(|_| drop(relay.call(request.clone())));
-        eventually("an effect has run", || (mailbox(&cluster, "lamp")["waiting"] != 0).then_some(()));
+        for _ in 0..2 {
+            relay.call(request.clone());
+        }
+        wait_until("an effect has run", || mailbox(&cluster, "lamp")["waiting"] != 0);
         cluster.kill(&[host]);
         relay.repeat(request.clone());
         relay.call(request.clone());
@@ -49,19 +59,20 @@ fn effects_run_exactly_once_despite_host_crashes() {
     eventually("the list lacks the agent", || (!cluster.try_run("agent list").ok()?.contains("own")).then_some(()));
     cluster.kill(&cluster.nodes());
     cluster.start_all();
-    let mut got = Vec::new();
+    let mut deliveries = Vec::new();
     while let Some(effects) = mailbox(&cluster, "lamp")["effects"].as_array().filter(|effects| !effects.is_empty()) {
         assert_eq!(mailbox(&cluster, "lamp")["effects"][0], effects[0], "a message stays until it is acknowledged");
-        got.extend(effects.iter().map(|it| ["number", "epoch", "record"].map(|key| it[key].as_u64().unwrap())));
-        send_request(
-            &cluster,
-            "POST /federation/mailboxes/lamp/acknowledge",
-            &json!({ "number": got[got.len() - 1][0] }),
-        );
+        for effect in effects {
+            let field = |name: &str| effect[name].as_u64().unwrap();
+            deliveries.push(Delivery { number: field("number"), epoch: field("epoch"), record: field("record") });
+        }
+        let last_number = deliveries[deliveries.len() - 1].number;
+        send_request(&cluster, "POST /federation/mailboxes/lamp/acknowledge", &json!({ "number": last_number }));
     }
-    assert_eq!(got.len(), 120);
-    assert!(got.is_sorted_by(|one, next| one[0] < next[0] && one[1] <= next[1] && one[2] < next[2]), "{got:?}");
-    assert!(got[0][1] < got[119][1], "the sender had several epochs");
+    assert_eq!(deliveries.len(), 120);
+    let is_in_order = deliveries.is_sorted_by(|a, b| a.number < b.number && a.epoch <= b.epoch && a.record < b.record);
+    assert!(is_in_order, "{deliveries:?}");
+    assert!(deliveries[0].epoch < deliveries[119].epoch, "the sender had several epochs");
 }
 
 /// A full mailbox rejects clients, delays effects, and reports that it is full.
@@ -73,7 +84,7 @@ fn full_mailbox_applies_backpressure() {
     // Each of these effects sends 8 times 60 kB to an agent that does not exist. The sixth does not fit.
     let flood = format!("{} {} {}", ["relay"; 6].join(","), ["late"; 8].join(","), "x".repeat(60_000));
     relay.call(json!({ "text": flood }));
-    eventually("the list shows the wait", || retry(&cluster, "agent list").contains("1, waits for late").then_some(()));
+    wait_until("the list shows the wait", || retry(&cluster, "agent list").contains("1, waits for late"));
     assert!(retry(&cluster, "agent mailboxes").lines().any(|row| row.starts_with("late") && row.contains("40, full")));
     let rejected = cluster.retry("POST /federation/agents/relay/call", "", r#"{"text":"late x"}"#);
     assert!(rejected.status == 422 && rejected.text("detail").unwrap().contains("is full"), "{rejected:?}");
@@ -81,7 +92,7 @@ fn full_mailbox_applies_backpressure() {
     retry(&cluster, "agent run relay --name late");
     assert_eq!([count(&cluster, "relay"), count(&cluster, "late")], [7, 48]);
     relay.call(json!({ "text": "late no/name x" }));
-    eventually("the list shows the fault", || retry(&cluster, "agent list").contains("0, 1 failed").then_some(()));
+    wait_until("the list shows the fault", || retry(&cluster, "agent list").contains("0, 1 failed"));
 
     let acknowledge = |cluster: &Cluster, name: &str| {
         cluster.retry(&format!("POST /federation/mailboxes/{name}/acknowledge"), "", r#"{"number":1}"#).status

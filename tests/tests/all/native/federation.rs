@@ -3,8 +3,8 @@
 use std::fs;
 
 use quorumscope_tests::cluster::{Cluster, number};
-use quorumscope_tests::eventually;
 use quorumscope_tests::federation::{self, AgentClient, agent, status};
+use quorumscope_tests::{eventually, wait_until};
 use serde_json::{Value, json};
 
 use super::binary;
@@ -29,9 +29,9 @@ pub(super) fn retry(cluster: &Cluster, command: &str) -> String {
 }
 
 pub(super) fn move_to(cluster: &Cluster, name: &str, node: u16) {
-    eventually("the agent has moved", || {
+    wait_until("the agent has moved", || {
         let _ = cluster.try_run(&format!("agent migrate {name} --to n{node}"));
-        (host(cluster, name) == node).then_some(())
+        host(cluster, name) == node
     });
 }
 
@@ -71,8 +71,8 @@ fn agent_survives_migration_kill_and_full_restart() {
     let mut cluster = launch(3);
     retry(&cluster, "agent run own.wat --replicas 2");
     retry(&cluster, "agent run queue");
-    let (mut counter, mut queue) =
-        (AgentClient::new(&cluster, "own", "s", 0), AgentClient::new(&cluster, "queue", "s", 1));
+    let mut counter = AgentClient::new(&cluster, "own", "s", 0);
+    let mut queue = AgentClient::new(&cluster, "queue", "s", 1);
     // The queue's state needs several loads.
     let job = |number: usize| format!("{number:09}").repeat(7_000);
     for number in 0..20 {
@@ -83,20 +83,22 @@ fn agent_survives_migration_kill_and_full_restart() {
         move_to(&cluster, name, host(&cluster, name) % 3 + 1);
     }
     let before = counter.increment();
-    eventually("`why` names the holder", || retry(&cluster, "agent why own").contains("holder").then_some(()));
+    wait_until("`why` names the holder", || retry(&cluster, "agent why own").contains("holder"));
 
-    let killed = host(&cluster, "own");
-    cluster.kill(&[killed]);
+    let killed_host = host(&cluster, "own");
+    cluster.kill(&[killed_host]);
     assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], before["number"], "a retry gets the first response");
-    assert_ne!(number(&counter.increment()["host"]), Some(killed));
+    assert_ne!(number(&counter.increment()["host"]), Some(killed_host));
 
-    cluster.kill(&cluster.others(killed));
+    cluster.kill(&cluster.others(killed_host));
     cluster.start_all();
     assert_eq!(counter.increment()["number"], 23);
     assert_eq!(cluster.run("agent call own --number 7 --timeout 60s"), "30\n");
     assert_eq!(retry(&cluster, "agent call own --number 7 --read"), "37\n");
     assert_eq!(retry(&cluster, "agent call own --read"), "30\n");
-    (0..20).for_each(|number| assert!(queue.call(json!({ "text": "-" }))["text"] == job(number), "job {number}"));
+    for number in 0..20 {
+        assert!(queue.call(json!({ "text": "-" }))["text"] == job(number), "job {number}");
+    }
 
     let _ = cluster.try_run("agent delete own --timeout 60s");
     eventually("the list lacks the agent", || (!cluster.try_run("agent list").ok()?.contains("own")).then_some(()));
@@ -107,11 +109,11 @@ fn agent_survives_migration_kill_and_full_restart() {
 fn agents_move_off_node_with_hung_disk() {
     let cluster = launch(3);
     retry(&cluster, "agent run counter");
-    let slow = host(&cluster, "counter");
-    let mut counter = AgentClient::new(&cluster, "counter", "s", slow.into());
-    cluster.inject(slow, &json!({ "disk_hangs": true }));
-    eventually("another node answers", || (number(&counter.increment()["host"]) != Some(slow)).then_some(()));
-    await_health(&cluster, slow, 503, &[("consensus", "critical")]);
+    let slow_host = host(&cluster, "counter");
+    let mut counter = AgentClient::new(&cluster, "counter", "s", slow_host.into());
+    cluster.inject(slow_host, &json!({ "disk_hangs": true }));
+    wait_until("another node answers", || number(&counter.increment()["host"]) != Some(slow_host));
+    await_health(&cluster, slow_host, 503, &[("consensus", "critical")]);
 }
 
 /// The hosts join later and must fetch the program first.
@@ -149,25 +151,30 @@ fn agent_survives_host_departure_and_quarantine() {
 
 #[test]
 fn invalid_invitations_get_distinct_errors() {
-    let (cluster, other) = (launch(1), launch(1));
-    (0..2).for_each(|_| drop(cluster.run("config add-node --dir cluster")));
-    let (good, expired) = (invite(&cluster, ""), invite(&cluster, "--expires 1ms"));
+    let cluster = launch(1);
+    let other = launch(1);
+    for _ in 0..2 {
+        cluster.run("config add-node --dir cluster");
+    }
+    let valid = invite(&cluster, "");
+    let expired = invite(&cluster, "--expires 1ms");
     // This character is in the signature, which precedes the 43 characters of the secret.
-    let mut forged = good.trim().as_bytes().to_vec();
-    let place = forged.len() - 70;
-    forged[place] = if forged[place] == b'A' { b'B' } else { b'A' };
-    join(&cluster, 2, &good).unwrap();
+    let mut forged = valid.trim().as_bytes().to_vec();
+    let offset = forged.len() - 70;
+    forged[offset] = if forged[offset] == b'A' { b'B' } else { b'A' };
+    join(&cluster, 2, &valid).unwrap();
     let entries = || status(&cluster)["applied"].as_u64().unwrap();
     let before = entries();
     for (invitation, sentence) in [
         (expired, "the token has expired"),
         (String::from_utf8(forged).unwrap(), "the token was not signed by a member of this cluster"),
         (invite(&other, ""), "the token is for another cluster"),
-        (good, "this token was already used by n2"),
+        (valid, "this token was already used by n2"),
         (invite(&cluster, "--no-host"), "the token does not grant the requested permissions"),
     ] {
         let rejection = eventually("the outcome is known", || {
-            Some(join(&cluster, 3, &invitation).unwrap_err()).filter(|error| !error.contains("outcome is unknown"))
+            let error = join(&cluster, 3, &invitation).unwrap_err();
+            if error.contains("outcome is unknown") { None } else { Some(error) }
         });
         assert!(
             rejection.starts_with(&format!("quorumscope: {sentence}")) && rejection.lines().count() == 1,
@@ -181,11 +188,13 @@ fn invalid_invitations_get_distinct_errors() {
 #[test]
 fn token_is_scoped_to_own_agents_and_sessions() {
     let mut cluster = launch(1);
-    ["app-1", "other"].iter().for_each(|name| drop(retry(&cluster, &format!("agent run counter --name {name}"))));
+    for name in ["app-1", "other"] {
+        retry(&cluster, &format!("agent run counter --name {name}"));
+    }
     AgentClient::new(&cluster, "app-1", "s", 0).increment();
     cluster.token = cluster.run("config token --dir cluster --subject app --allow set --prefix app-").trim().into();
-    let answer: Value = AgentClient::new(&cluster, "app-1", "s", 0).call(json!({ "number": 1 }));
-    assert_eq!(answer["number"], 2, "sessions are scoped to their subject");
+    let response: Value = AgentClient::new(&cluster, "app-1", "s", 0).call(json!({ "number": 1 }));
+    assert_eq!(response["number"], 2, "sessions are scoped to their subject");
     let earlier = r#"{"number":1,"session":{"id":"s","number":0}}"#;
     let earlier = cluster.retry("POST /federation/agents/app-1/call", "", earlier);
     assert_eq!((earlier.status, earlier.text("code").as_deref()), (409, Some("forgotten")));

@@ -21,14 +21,15 @@ fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], nam
     let tokens = [String::new(), token("get,set,delete --prefix other"), token("get,set,delete --prefix own")];
     let document = send_request(cluster, "GET /openapi.json", &json!(null));
     for (path, item) in document["paths"].as_object().unwrap() {
-        let own: Vec<_> = path.split('/').map(|part| if part.starts_with('{') { "own" } else { part }).collect();
+        let segments: Vec<_> = path.split('/').map(|part| if part.starts_with('{') { "own" } else { part }).collect();
         for method in item.as_object().unwrap().keys().filter(|name| *name != "parameters") {
-            let request = format!("{} {}", method.to_uppercase(), own.join("/"));
+            let request = format!("{} {}", method.to_uppercase(), segments.join("/"));
             // A watch with a valid cursor would never end.
             let line = format!("{request}{}", if path.starts_with("/watch") { "?after=none" } else { "" });
             let rejections = tokens.each_ref().map(|token| {
                 let reply = Connection::new(cluster.sandbox.port + 1, token.trim(), TIMEOUT).request(&line, "{}");
-                Some(reply.unwrap().status).filter(|status| matches!(status, 401 | 403))
+                let status = reply.unwrap().status;
+                if matches!(status, 401 | 403) { Some(status) } else { None }
             });
             let expected = match request.as_str() {
                 "GET /raft/status" | "GET /health" | "GET /ready" | "GET /metrics" | "GET /openapi.json" => [None; 3],
@@ -46,7 +47,8 @@ fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], nam
 fn all_federation_routes_require_token() {
     let mut cluster = launch(federation::plan(&binary(), 1, ""));
     send_request(&cluster, "POST /federation/agents", &json!({ "name": "own", "program": "counter" }));
-    let (call, acknowledge) = ("POST /federation/agents/own/call", "POST /federation/mailboxes/own/acknowledge");
+    let call = "POST /federation/agents/own/call";
+    let acknowledge = "POST /federation/mailboxes/own/acknowledge";
     let named = ["GET /federation/agents/own", call, "GET /federation/mailboxes/own", acknowledge];
     assert_tokens_are_checked(&cluster, &["POST /federation/join"], &["GET /federation/status"], &named);
     assert_eq!(cluster.retry("PUT /faults", "", "{}").status, 403, "the configuration allows no faults");
@@ -72,7 +74,8 @@ fn all_sharded_routes_require_token() {
 #[test]
 fn federation_rejects_requests_over_limits() {
     let cluster = launch(federation::plan(&binary(), 1, ""));
-    let (spawn, call) = ("POST /federation/agents", "POST /federation/agents/own/call");
+    let spawn = "POST /federation/agents";
+    let call = "POST /federation/agents/own/call";
     send_request(&cluster, spawn, &json!({ "name": "own", "program": "cache" }));
     let padded = |text: &str, bytes: usize| format!("{text}{}", " ".repeat(bytes - text.len()));
     let text = |bytes: usize| json!({ "text": "=".repeat(bytes) }).to_string();

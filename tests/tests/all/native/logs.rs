@@ -4,13 +4,15 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quorumscope_tests::cluster::Cluster;
-use quorumscope_tests::eventually;
+use quorumscope_tests::wait_until;
 use serde_json::{Value, json};
 
 use super::raft;
 
 /// A node does not log short stalls.
 const LONG_FAULT: Duration = Duration::from_millis(500);
+
+const MAX_ATTEMPTS: usize = 5;
 
 fn analysis(cluster: &Cluster) -> Value {
     let mut command = cluster.command("analyze --json");
@@ -19,9 +21,9 @@ fn analysis(cluster: &Cluster) -> Value {
 }
 
 /// Repeats `fault` on the leader until the analysis names `cause`. A chance election can make a fault miss the leader.
-fn names(cause: &str, fault: impl Fn(&mut Cluster, u16)) {
+fn assert_diagnoses(cause: &str, fault: impl Fn(&mut Cluster, u16)) {
     let mut cluster = Cluster::launch(raft());
-    let named = (0..5).any(|_| {
+    for _ in 0..MAX_ATTEMPTS {
         cluster.set("key", "before");
         let leader = cluster.leader();
         fault(&mut cluster, leader);
@@ -29,17 +31,19 @@ fn names(cause: &str, fault: impl Fn(&mut Cluster, u16)) {
         cluster.await_applied(leader, index);
         let analysis = analysis(&cluster);
         assert_eq!(analysis["checks"][0]["holds"], true, "{analysis:#}");
-        analysis["leaders"].as_array().expect("a list").iter().any(|led| {
-            let lane = &analysis["lanes"][led["leader"].as_u64().expect("a lane") as usize];
-            lane["name"] == format!("n{leader}") && led["ending"]["cause"] == cause
-        })
-    });
-    assert!(named, "no `{cause}` in {:#}", analysis(&cluster)["leaders"]);
+        for tenure in analysis["leaders"].as_array().expect("a list") {
+            let lane = &analysis["lanes"][tenure["leader"].as_u64().expect("a lane") as usize];
+            if lane["name"] == format!("n{leader}") && tenure["ending"]["cause"] == cause {
+                return;
+            }
+        }
+    }
+    panic!("no `{cause}` in {:#}", analysis(&cluster)["leaders"]);
 }
 
 #[test]
 fn analyzer_diagnoses_killed_leader() {
-    names("process_ended", |cluster, leader| {
+    assert_diagnoses("process_ended", |cluster, leader| {
         cluster.kill(&[leader]);
         cluster.leader();
         cluster.start(leader);
@@ -48,7 +52,7 @@ fn analyzer_diagnoses_killed_leader() {
 
 #[test]
 fn analyzer_diagnoses_leader_shutdown() {
-    names("shutdown", |cluster, leader| {
+    assert_diagnoses("shutdown", |cluster, leader| {
         cluster.terminate(leader);
         cluster.leader();
         cluster.start(leader);
@@ -57,7 +61,7 @@ fn analyzer_diagnoses_leader_shutdown() {
 
 #[test]
 fn analyzer_diagnoses_paused_leader() {
-    names("paused", |cluster, leader| {
+    assert_diagnoses("paused", |cluster, leader| {
         cluster.pause(leader);
         cluster.set("key", "meanwhile");
         sleep(LONG_FAULT);
@@ -67,10 +71,10 @@ fn analyzer_diagnoses_paused_leader() {
 
 #[test]
 fn analyzer_diagnoses_hung_disk() {
-    names("slow_disk", |cluster, leader| {
+    assert_diagnoses("slow_disk", |cluster, leader| {
         cluster.inject(leader, &json!({ "disk_hangs": true }));
         cluster.set("key", "meanwhile");
-        eventually("another node leads", || (cluster.leader() != leader).then_some(()));
+        wait_until("another node leads", || cluster.leader() != leader);
         sleep(LONG_FAULT);
         cluster.inject(leader, &json!({}));
     });

@@ -22,10 +22,15 @@ fn get(cluster: &Cluster, node: u16, path: &str) -> Option<Reply> {
 
 /// Waits until one scrape has each series within its range, and returns that scrape.
 #[track_caller]
-pub fn await_series(cluster: &Cluster, node: u16, all: &[(&str, RangeInclusive<f64>)]) -> String {
-    eventually(&format!("n{node} reports {all:?}"), || {
+pub fn await_series(cluster: &Cluster, node: u16, expected: &[(&str, RangeInclusive<f64>)]) -> String {
+    eventually(&format!("n{node} reports {expected:?}"), || {
         let text = get(cluster, node, "/metrics")?.body;
-        all.iter().all(|(name, range)| metric(&text, name).is_some_and(|it| range.contains(&it))).then_some(text)
+        for (name, range) in expected {
+            if !range.contains(&metric(&text, name)?) {
+                return None;
+            }
+        }
+        Some(text)
     })
 }
 
@@ -40,9 +45,10 @@ pub fn await_health(cluster: &Cluster, node: u16, status: u16, checks: &[(&str, 
 
 /// Prometheus rejects a page that repeats a header or a series. docs/how-to/monitoring.md must explain each metric.
 fn assert_well_formed(text: &str) {
-    let (mut seen, docs) = (BTreeSet::new(), include_str!("../../../../docs/how-to/monitoring.md"));
+    let mut unique_series = BTreeSet::new();
+    let docs = include_str!("../../../../docs/how-to/monitoring.md");
     for (start, _) in text.lines().filter_map(|line| line.rsplit_once(' ')) {
-        assert!(seen.insert(start), "{start} appears twice");
+        assert!(unique_series.insert(start), "{start} appears twice");
         let name = start.strip_prefix("# TYPE ").filter(|name| !name.starts_with("consensus_proposals"));
         assert!(name.is_none_or(|name| docs.contains(name)), "the documentation lacks {start}");
     }
@@ -57,9 +63,9 @@ fn federation_monitoring_tracks_migration_and_quorum_loss() {
         let text = get(&cluster, 1, "/metrics")?.body;
         metric(&text, r#"consensus_federation_migrations_total{stage="done"}"#).filter(|done| *done > 0.0)
     });
-    let mut at_n1 = cluster.connect(1, TIMEOUT);
+    let mut connection = cluster.connect(1, TIMEOUT);
     eventually("n1 passes a call on", || {
-        at_n1.request("POST /federation/agents/counter/call", "{}").ok().filter(|reply| reply.status == 200)
+        connection.request("POST /federation/agents/counter/call", "{}").ok().filter(|reply| reply.status == 200)
     });
     assert_eq!(get(&cluster, 1, "/federation/status").unwrap().status, 401);
     await_health(
@@ -68,7 +74,7 @@ fn federation_monitoring_tracks_migration_and_quorum_loss() {
         200,
         &[("consensus", "healthy"), ("replication", "healthy"), ("connectivity", "healthy")],
     );
-    let calm = [
+    let healthy_series = [
         ("consensus_has_leader", 3.0..=3.0),
         (r#"consensus_commit_index{group="data"}"#, SOME),
         (r#"consensus_view_changes_total{group="programs"}"#, SOME),
@@ -81,7 +87,7 @@ fn federation_monitoring_tracks_migration_and_quorum_loss() {
         ("consensus_federation_call_latency_seconds_count", ONE),
         (r#"consensus_api_errors_total{status="401"}"#, ONE),
     ];
-    assert_well_formed(&await_series(&cluster, 1, &calm));
+    assert_well_formed(&await_series(&cluster, 1, &healthy_series));
 
     let host = eventually("the agent has a host", || number(&agent(&cluster, "counter")["host"]));
     let [watcher, last] = cluster.others(host)[..] else { panic!("there are three voters") };
@@ -96,14 +102,14 @@ fn federation_monitoring_tracks_migration_and_quorum_loss() {
         let reply = cluster.connect(watcher, TIMEOUT).request("POST /federation/agents/large/call", "{}").ok()?;
         (reply.status == 503 && reply.text("code")? == "no-host").then_some(())
     });
-    let one_lost = [
+    let degraded_series = [
         (r#"consensus_federation_nodes{health="down"}"#, ONE),
         (r#"consensus_federation_nodes{health="up"}"#, 2.0..=2.0),
         (r#"consensus_federation_suspicions_total{stage="confirmed"}"#, SOME),
         (r#"consensus_federation_agents{state="pending"}"#, ONE),
         ("consensus_peer_connected", ONE),
     ];
-    await_series(&cluster, watcher, &one_lost);
+    await_series(&cluster, watcher, &degraded_series);
     await_health(
         &cluster,
         watcher,
@@ -112,22 +118,22 @@ fn federation_monitoring_tracks_migration_and_quorum_loss() {
     );
 
     cluster.kill(&[last]);
-    let alone = [
+    let no_quorum_series = [
         ("consensus_has_leader", NONE),
         ("consensus_federation_lease_seconds", NONE),
         ("consensus_federation_phi_max", 15.0..=15.0),
         ("consensus_rpc_failures_total", SOME),
     ];
-    await_series(&cluster, watcher, &alone);
+    await_series(&cluster, watcher, &no_quorum_series);
     await_health(&cluster, watcher, 503, &[("consensus", "critical"), ("connectivity", "critical")]);
 
     // It applies the move again, and must not count it.
     cluster.start(last);
-    let again = [
+    let restarted_series = [
         (r#"consensus_federation_agents{state="pending"}"#, ONE),
         (r#"consensus_federation_migrations_total{stage="begun"}"#, NONE),
     ];
-    await_series(&cluster, last, &again);
+    await_series(&cluster, last, &restarted_series);
 }
 
 #[test]
@@ -135,9 +141,9 @@ fn shard_monitoring_tracks_writes_and_peer_loss() {
     let mut cluster = Cluster::launch(ClusterPlan { shards: Some(2), ..raft() }.with("NODE_SEGMENT_BYTES", 65_536));
     // The slot of "abc" is in g2.
     assert_eq!(cluster.retry("PUT /kv/abc", "", "1").status, 200);
-    let mut at_n1 = cluster.connect(1, TIMEOUT);
+    let mut connection = cluster.connect(1, TIMEOUT);
     for request in ["PUT /local/abc", "GET /local/abc"] {
-        assert_eq!(at_n1.request(request, "").unwrap().status, 200);
+        assert_eq!(connection.request(request, "").unwrap().status, 200);
     }
     await_health(
         &cluster,
@@ -145,7 +151,7 @@ fn shard_monitoring_tracks_writes_and_peer_loss() {
         200,
         &[("consensus", "healthy"), ("replication", "healthy"), ("connectivity", "healthy")],
     );
-    let calm = [
+    let healthy_series = [
         ("consensus_has_leader", 4.0..=4.0),
         ("consensus_shard_ranges", 2.0..=2.0),
         (r#"consensus_shard_keys{group="g1"}"#, NONE),
@@ -157,12 +163,12 @@ fn shard_monitoring_tracks_writes_and_peer_loss() {
         (r#"consensus_reads_total{group="local-n1"}"#, ONE),
         ("consensus_proposals_pending", NONE),
     ];
-    assert_well_formed(&await_series(&cluster, 1, &calm));
+    assert_well_formed(&await_series(&cluster, 1, &healthy_series));
 
     cluster.kill(&[2]);
     await_health(&cluster, 1, 200, &[("consensus", "healthy"), ("connectivity", "warning")]);
     cluster.kill(&[3]);
     await_health(&cluster, 1, 503, &[("consensus", "critical"), ("connectivity", "critical")]);
-    let alone = [(r#"consensus_has_leader{group="local-n1"}"#, ONE), ("consensus_has_leader", ONE)];
-    await_series(&cluster, 1, &alone);
+    let no_quorum_series = [(r#"consensus_has_leader{group="local-n1"}"#, ONE), ("consensus_has_leader", ONE)];
+    await_series(&cluster, 1, &no_quorum_series);
 }

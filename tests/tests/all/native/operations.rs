@@ -19,7 +19,9 @@ fn survives_sigkill_of_one_and_of_all(protocol: &str) {
     cluster.start_all();
     assert_eq!(cluster.get("without-one/9").as_deref(), Some("without-one 9"));
     let index = fill(&cluster, "after-all", 2, &mut pairs);
-    cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, index, &pairs));
+    for node in cluster.nodes() {
+        cluster.assert_holds(node, index, &pairs);
+    }
 }
 
 /// The peers hold such a snapshot only in its file.
@@ -27,18 +29,22 @@ fn survives_sigkill_of_one_and_of_all(protocol: &str) {
 fn node_installs_large_snapshot_and_restarts() {
     for protocol in ["raft", "paxos"] {
         let mut cluster = Cluster::launch(ClusterPlan::new(&binary(), protocol).with_snapshots_every(128));
-        let (behind, mut pairs) = (cluster.others(cluster.leader())[0], Vec::new());
-        cluster.kill(&[behind]);
+        let lagging_node = cluster.others(cluster.leader())[0];
+        let mut pairs = Vec::new();
+        cluster.kill(&[lagging_node]);
         for number in 0..260 {
-            let (key, value) = (format!("large/{number}"), format!("{number:04}").repeat(16_384));
+            let key = format!("large/{number}");
+            let value = format!("{number:04}").repeat(16_384);
             cluster.set(&key, &value);
-            pairs.extend((number % 37 == 0).then_some((key, value)));
+            if number % 37 == 0 {
+                pairs.push((key, value));
+            }
         }
         let index = fill(&cluster, "small", 130, &mut pairs);
         for _ in 0..2 {
-            cluster.start(behind);
-            cluster.assert_holds(behind, index, &pairs);
-            cluster.kill(&[behind]);
+            cluster.start(lagging_node);
+            cluster.assert_holds(lagging_node, index, &pairs);
+            cluster.kill(&[lagging_node]);
         }
     }
 }
@@ -70,7 +76,8 @@ fn hybrid_survives_node_and_cluster_sigkill() {
 
 #[test]
 fn restored_cluster_keeps_data_and_sessions() {
-    let (mut old, mut pairs) = (Cluster::launch(raft()), Vec::new());
+    let mut old = Cluster::launch(raft());
+    let mut pairs = Vec::new();
     let headers = session(&old);
     assert_eq!(old.retry("PUT /kv/once", &headers, "first").status, 200);
     old.set("once", "second");
@@ -86,7 +93,9 @@ fn restored_cluster_keeps_data_and_sessions() {
     assert_eq!(new.get("late"), None);
     let index = new.set("new", "write");
     assert!(index > old_index + (1 << 32), "indexes continue far above the old cluster's, not at {index}");
-    new.nodes().into_iter().for_each(|node| new.assert_holds(node, index, &pairs));
+    for node in new.nodes() {
+        new.assert_holds(node, index, &pairs);
+    }
 }
 
 #[test]

@@ -3,37 +3,37 @@
 use std::fs;
 
 use quorumscope_tests::cluster::{Cluster, number};
-use quorumscope_tests::eventually;
 use quorumscope_tests::federation::{self, AgentClient, processes, region_of};
+use quorumscope_tests::{eventually, wait_until};
 use serde_json::{Value, json};
 
 use super::binary;
 
 /// Runs a command with the endpoints of one region.
-fn within(cluster: &Cluster, region: &str, command: &str) -> Result<String, String> {
+fn run_in_region(cluster: &Cluster, region: &str, command: &str) -> Result<String, String> {
     cluster.try_run(&format!("{command} --client cluster/client-{region}.toml"))
 }
 
 /// The command must be safe to repeat.
 fn retry(cluster: &Cluster, region: &str, command: &str) -> String {
-    eventually(&format!("`{command}` succeeds in {region}"), || within(cluster, region, command).ok())
+    eventually(&format!("`{command}` succeeds in {region}"), || run_in_region(cluster, region, command).ok())
 }
 
 fn await_rejection(cluster: &Cluster, command: &str, sentence: &str) {
-    eventually(&format!("`{command}` is rejected with `{sentence}`"), || {
-        cluster.try_run(command).unwrap_err().contains(sentence).then_some(())
+    wait_until(&format!("`{command}` is rejected with `{sentence}`"), || {
+        cluster.try_run(command).unwrap_err().contains(sentence)
     });
 }
 
-fn served_in(answer: &Value) -> &'static str {
-    region_of(number(&answer["host"]).expect("a response names its host"))
+fn serving_region(response: &Value) -> &'static str {
+    region_of(number(&response["host"]).expect("a response names its host"))
 }
 
 /// Moves the global agent until a write is answered in this region.
 fn move_to(cluster: &Cluster, global: &mut AgentClient, region: &str) {
-    eventually(&format!("the global agent serves in {region}"), || {
-        let _ = within(cluster, region, &format!("agent migrate visits --to {region}"));
-        (served_in(&global.increment()) == region).then_some(())
+    wait_until(&format!("the global agent serves in {region}"), || {
+        let _ = run_in_region(cluster, region, &format!("agent migrate visits --to {region}"));
+        serving_region(&global.increment()) == region
     });
 }
 
@@ -54,12 +54,14 @@ fn agents_survive_outage_of_other_level() {
 
     retry(&cluster, "eu", "agent run counter --name own");
     retry(&cluster, "ap", "agent run visits.wat --global");
-    let mut own = AgentClient::through(&cluster, &[4], "own", "s");
+    let mut regional = AgentClient::through(&cluster, &[4], "own", "s");
     let mut global = AgentClient::through(&cluster, &[1, 2, 3], "visits", "s");
-    own.increment();
+    regional.increment();
     move_to(&cluster, &mut global, "us");
     // From here on the gateway of us knows none of its region's voters.
-    ["promote n8", "demote n5"].iter().for_each(|change| drop(retry(&cluster, "us", &format!("federation {change}"))));
+    for change in ["promote n8", "demote n5"] {
+        retry(&cluster, "us", &format!("federation {change}"));
+    }
     move_to(&cluster, &mut global, "eu");
     let count = global.increment()["number"].clone();
     for (region, agent) in [("eu", "visits"), ("us", "g1"), ("ap", "visits")] {
@@ -87,30 +89,32 @@ fn agents_survive_outage_of_other_level() {
     let eu = processes(&cluster, "eu");
     cluster.kill(&eu);
     assert_eq!(global.repeat(json!({ "number": 1 }))["number"], count, "a retry gets the first response");
-    assert_ne!(served_in(&global.increment()), "eu");
+    assert_ne!(serving_region(&global.increment()), "eu");
     for (command, rows) in
         [("federation status", &["n1 eu yes down"][..]), ("agent why visits", &["us holder", "ap holder"])]
     {
-        eventually(&format!("`{command}` shows the global level"), || {
+        wait_until(&format!("`{command}` shows the global level"), || {
             let output = retry(&cluster, "ap", command).split_whitespace().collect::<Vec<_>>().join(" ");
-            rows.iter().any(|row| output.contains(row)).then_some(())
+            rows.iter().any(|row| output.contains(row))
         });
     }
     await_rejection(&cluster, "agent call own --client cluster/client-ap.toml", "no running agent");
 
     // The region returns with its own agent, and gives up the global one.
-    eu.iter().for_each(|node| cluster.start(*node));
-    own.increment();
-    eventually("eu has released the global agent", || {
+    for node in &eu {
+        cluster.start(*node);
+    }
+    regional.increment();
+    wait_until("eu has released the global agent", || {
         move_to(&cluster, &mut global, "us");
-        (!retry(&cluster, "eu", "agent list").contains("g1")).then_some(())
+        !retry(&cluster, "eu", "agent list").contains("g1")
     });
 
     cluster.kill(&[2, 3]);
-    eventually("the last gateway has lost its lease", || (!cluster.has_applied(1, 0)).then_some(()));
-    own.increment();
+    wait_until("the last gateway has lost its lease", || !cluster.has_applied(1, 0));
+    regional.increment();
     retry(&cluster, "eu", "agent run queue");
-    assert_eq!(within(&cluster, "eu", "agent call queue +job --timeout 60s").map(drop), Ok(()));
+    assert_eq!(run_in_region(&cluster, "eu", "agent call queue +job --timeout 60s").map(drop), Ok(()));
 
     cluster.start(3);
     global.increment();
@@ -118,10 +122,8 @@ fn agents_survive_outage_of_other_level() {
     let before: u64 = read().trim().parse().unwrap();
     super::federation::write_doubling_counter(&cluster);
     retry(&cluster, "eu", "agent upgrade g1 doubling.wat");
-    within(&cluster, "eu", "agent call g1 --number 1 --timeout 60s").unwrap();
+    run_in_region(&cluster, "eu", "agent call g1 --number 1 --timeout 60s").unwrap();
     assert_eq!(read().trim(), (before + 2).to_string());
-    let _ = within(&cluster, "eu", "agent delete g1 --timeout 60s");
-    eventually("the global agent is gone", || {
-        (!retry(&cluster, "eu", "agent list --global").contains("g1")).then_some(())
-    });
+    let _ = run_in_region(&cluster, "eu", "agent delete g1 --timeout 60s");
+    wait_until("the global agent is gone", || !retry(&cluster, "eu", "agent list --global").contains("g1"));
 }

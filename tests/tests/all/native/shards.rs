@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorumscope_tests::cluster::{Cluster, ClusterPlan};
 use quorumscope_tests::http::{Connection, Reply};
-use quorumscope_tests::{TIMEOUT, eventually};
+use quorumscope_tests::{TIMEOUT, eventually, wait_until};
 use serde_json::Value;
 
 use super::{raft, session};
@@ -36,16 +36,20 @@ fn retry(nodes: &mut [Connection], request: &str, headers: &str, body: &str) -> 
 /// Sets new keys to their own names until it is stopped. A write that ran twice would find a previous value.
 fn write(mut nodes: Vec<Connection>, writer: usize, stop: &AtomicBool, count: &AtomicUsize) -> Vec<String> {
     let session = retry(&mut nodes, "POST /sessions", "", "").text("session").expect("a session opens");
-    let set = |number| {
-        let (key, headers) =
-            (format!("w{writer}-{number}"), format!("Session: {session}\r\nRequest-Number: {number}\r\n"));
+    let mut keys = Vec::new();
+    for number in 2.. {
+        if stop.load(Relaxed) {
+            break;
+        }
+        let key = format!("w{writer}-{number}");
+        let headers = format!("Session: {session}\r\nRequest-Number: {number}\r\n");
         let reply = retry(&mut nodes, &format!("PUT /kv/{key}"), &headers, &key);
         assert!(reply.status == 200 && reply.text("previous").is_none(), "{key}: {reply:?}");
         count.fetch_add(1, Relaxed);
         thread::sleep(Duration::from_millis(10));
-        key
-    };
-    (2..).take_while(|_| !stop.load(Relaxed)).map(set).collect()
+        keys.push(key);
+    }
+    keys
 }
 
 /// Requests a move until it has ended at its target. On a busy machine the target may reject it.
@@ -66,10 +70,11 @@ fn writes_apply_once_during_splits_moves_and_kills() {
     assert_eq!(cluster.retry("PUT /global/abc", "", "global").status, 200);
     assert_eq!(retry(&mut connections(&cluster)[..1], "PUT /local/abc", "", "local").status, 200);
 
-    let (stop, count) = (&AtomicBool::new(false), &AtomicUsize::new(0));
-    let more_writes = || {
+    let stop = &AtomicBool::new(false);
+    let count = &AtomicUsize::new(0);
+    let await_more_writes = || {
         let goal = count.load(Relaxed) + 40;
-        eventually("clients write", || (count.load(Relaxed) >= goal).then_some(()));
+        wait_until("clients write", || count.load(Relaxed) >= goal);
     };
     let keys: Vec<String> = thread::scope(|scope| {
         let stopper = Stop(stop);
@@ -78,34 +83,34 @@ fn writes_apply_once_during_splits_moves_and_kills() {
             scope.spawn(move || write(nodes, writer, stop, count))
         };
         let writers: Vec<_> = (0..4).map(start).collect();
-        more_writes();
+        await_more_writes();
         cluster.run("shards split 56000 --timeout 60s");
         move_range(&cluster, 47_736, "g1");
-        more_writes();
+        await_more_writes();
         // n1 prefers to lead the global group, so it drives the move. It dies as soon as n2 shows the order.
-        let mut orders = Vec::new();
+        let mut move_requests = Vec::new();
         eventually("the second move begins", || {
             // Closing the connection would cancel the request.
-            let mut order = cluster.connect(2, TIMEOUT);
-            order.send("POST /shards/move", "", r#"{"slot":0,"to":"g2"}"#).ok()?;
-            orders.truncate(8);
-            orders.insert(0, order);
+            let mut move_request = cluster.connect(2, TIMEOUT);
+            move_request.send("POST /shards/move", "", r#"{"slot":0,"to":"g2"}"#).ok()?;
+            move_requests.truncate(8);
+            move_requests.insert(0, move_request);
             map(&cluster, 2).filter(|map| map["moves"] != 0 || map["ranges"][0]["group"] == "g2")
         });
         cluster.kill(&[1]);
         move_range(&cluster, 0, "g2");
-        more_writes();
+        await_more_writes();
         cluster.start(1);
-        more_writes();
+        await_more_writes();
         drop(stopper);
         writers.into_iter().flat_map(|writer| writer.join().expect("each write ran once")).collect()
     });
 
     cluster.kill(&[1, 2, 3]);
     cluster.start_all();
-    let again = cluster.retry("PUT /kv/abc", &headers, "abc").json();
-    assert_eq!([&again["revision"], &again["previous"]], [&first.json()["revision"], &Value::Null]);
-    assert_eq!(again["group"], "g1", "the session moved with its range");
+    let retried = cluster.retry("PUT /kv/abc", &headers, "abc").json();
+    assert_eq!([&retried["revision"], &retried["previous"]], [&first.json()["revision"], &Value::Null]);
+    assert_eq!(retried["group"], "g1", "the session moved with its range");
     let mut nodes = connections(&cluster);
     for key in &keys {
         assert_eq!(retry(&mut nodes, &format!("GET /kv/{key}"), "", "").text("value").as_ref(), Some(key));
@@ -115,9 +120,9 @@ fn writes_apply_once_during_splits_moves_and_kills() {
     assert_eq!([local(0), local(1)], [Some("local".into()), None]);
     eventually("n1 holds each key once, and each node leads a shard", || {
         let shards = map(&cluster, 1)?["groups"].as_array()?[1..=3].to_vec();
-        let held: u64 = shards.iter().filter_map(|group| group["keys"].as_u64()).sum();
+        let key_count: u64 = shards.iter().filter_map(|group| group["keys"].as_u64()).sum();
         let leaders: BTreeSet<_> = shards.iter().filter_map(|group| group["leader"].as_str()).collect();
-        (held == keys.len() as u64 + 1 && leaders.len() == 3).then_some(())
+        (key_count == keys.len() as u64 + 1 && leaders.len() == 3).then_some(())
     });
 
     cluster.run("kv delete abc --timeout 60s");

@@ -3,8 +3,8 @@
 use std::fs;
 
 use quorumscope_tests::cluster::{Cluster, number};
-use quorumscope_tests::eventually;
 use quorumscope_tests::federation::{AgentClient, status};
+use quorumscope_tests::{eventually, wait_until};
 use serde_json::json;
 
 use super::federation::{invite, launch, move_to, retry};
@@ -26,7 +26,9 @@ fn add(cluster: &mut Cluster, node: u16) {
 
 fn restart(cluster: &mut Cluster, nodes: &[u16]) {
     cluster.kill(nodes);
-    nodes.iter().for_each(|node| cluster.start(*node));
+    for node in nodes {
+        cluster.start(*node);
+    }
 }
 
 /// A voter that returns with an empty disk does not get its vote back.
@@ -36,7 +38,9 @@ fn agents_survive_replacing_all_initial_voters() {
     retry(&cluster, "agent run own.wat --replicas 2");
     let mut counter = AgentClient::new(&cluster, "own", "s", 0);
     // A new voter needs a snapshot.
-    (0..20).for_each(|_| drop(counter.increment()));
+    for _ in 0..20 {
+        counter.increment();
+    }
 
     cluster.kill(&[2]);
     fs::remove_dir_all(cluster.sandbox.dir.join("cluster/n2/data")).unwrap();
@@ -46,15 +50,16 @@ fn agents_survive_replacing_all_initial_voters() {
     cluster.start(2);
     assert!(!cluster.await_exit(2).success());
     assert!(cluster.log(2).contains("n2 has lost its data directory"));
-    eventually("n2 is down", || (status(&cluster)["nodes"][1]["health"] == "down").then_some(()));
-    let rejected = |command| {
+    wait_until("n2 is down", || status(&cluster)["nodes"][1]["health"] == "down");
+    let rejection_of = |command| {
         eventually("the rejection is known", || {
-            Some(cluster.try_run(command).unwrap_err())
-                .filter(|error| error.contains(": n2 ") || error.contains("without"))
+            let error = cluster.try_run(command).unwrap_err();
+            let is_definitive = error.contains(": n2 ") || error.contains("without");
+            if is_definitive { Some(error) } else { None }
         })
     };
-    assert!(rejected("federation demote n1").contains("lose their majority"));
-    assert!(rejected("federation leave n2").contains("demote it and wait"));
+    assert!(rejection_of("federation demote n1").contains("lose their majority"));
+    assert!(rejection_of("federation leave n2").contains("demote it and wait"));
 
     add(&mut cluster, 4);
     counter.add_node(&cluster, 4);
@@ -73,7 +78,7 @@ fn agents_survive_replacing_all_initial_voters() {
     retry(&cluster, "federation promote n5");
     retry(&cluster, "federation quarantine n3");
     assert!(!cluster.await_exit(3).success());
-    eventually("no founder votes", || (voters(&cluster) == ["n4", "n5"]).then_some(()));
+    wait_until("no founder votes", || voters(&cluster) == ["n4", "n5"]);
 
     // Each process starts with the founders as its voters, and none of them runs.
     restart(&mut cluster, &[4, 5]);
@@ -124,12 +129,13 @@ fn voter_is_kept_despite_undetected_peer_failure() {
         let leader = eventually("all founders are up", || {
             let status = status(&cluster);
             let are_up = status["nodes"].as_array()?.iter().all(|node| node["health"] == "up");
-            number(&status["leaders"]["cluster"]).filter(|_| are_up)
+            if are_up { number(&status["leaders"]["cluster"]) } else { None }
         });
-        let (dead, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+        let dead = leader % 3 + 1;
+        let other = (leader + 1) % 3 + 1;
         cluster.kill(&[dead]);
-        eventually("the leader rejects", || {
-            cluster.try_run(&format!("federation {command} n{other}")).unwrap_err().contains("majority").then_some(())
+        wait_until("the leader rejects", || {
+            cluster.try_run(&format!("federation {command} n{other}")).unwrap_err().contains("majority")
         });
         cluster.start(dead);
         cluster.await_applied(dead, 0);

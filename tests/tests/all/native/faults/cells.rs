@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use quorumscope_tests::cluster::Cluster;
-use quorumscope_tests::eventually;
+use quorumscope_tests::{eventually, wait_until};
 use serde_json::json;
 
 use super::CellResult;
@@ -13,7 +13,7 @@ use super::trial::{Trial, plan};
 use crate::native::federation::invite;
 
 /// Adds the seconds in the file `$SHIFT_FILE` to the process's wall clock.
-const SHIFT: &str = r#"
+const CLOCK_SHIFT_SOURCE: &str = r#"
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -38,10 +38,11 @@ fn shift_file(cluster: &Cluster, node: u16) -> PathBuf {
 
 /// Lets [`shift`] move each node's wall clock. It needs a C compiler.
 fn with_movable_clocks(cluster: &mut Cluster) {
-    let (source, library) = (cluster.sandbox.dir.join("shift.c"), cluster.sandbox.dir.join("shift.so"));
-    fs::write(&source, SHIFT).unwrap();
-    let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl").status();
-    assert!(built.expect("`cc` exists").success());
+    let source = cluster.sandbox.dir.join("shift.c");
+    let library = cluster.sandbox.dir.join("shift.so");
+    fs::write(&source, CLOCK_SHIFT_SOURCE).unwrap();
+    let status = Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl").status();
+    assert!(status.expect("`cc` exists").success());
     for node in cluster.nodes() {
         shift(cluster, node, 0);
         let variables = vec![("LD_PRELOAD", library.clone()), ("SHIFT_FILE", shift_file(cluster, node))];
@@ -82,19 +83,24 @@ pub(super) fn three_days_off(kind: &'static str) -> CellResult {
     trial.write(5);
     take_lock(&trial);
     trial.cluster.kill(&nodes);
-    nodes.iter().for_each(|node| shift(&trial.cluster, *node, 3 * 24 * 3_600));
+    for node in &nodes {
+        shift(&trial.cluster, *node, 3 * 24 * 3_600);
+    }
     trial.cluster.start_all();
     let command = if trial.has_keys() { "kv set x 1" } else { "agent call cache-1 ~=1" };
     trial.cluster.run(command);
     let expired = if trial.has_keys() { ", and a key of 30 minutes has expired" } else { "" };
     assert!(!trial.has_keys() || trial.cluster.get("lock").is_none(), "three days have passed");
-    let kept = trial.verify();
-    eventually("the clocks are healthy", || {
-        nodes.iter().all(|node| trial.check(*node, "clock").as_deref() == Some("healthy")).then_some(())
+    let key_count = trial.verify();
+    wait_until("the clocks are healthy", || {
+        nodes.iter().all(|node| trial.health_status(*node, "clock").as_deref() == Some("healthy"))
     });
     let command: Vec<_> = command.split(' ').take(2).collect();
     CellResult {
-        client: format!("the first `{}` after `/ready` works; all {kept} values are there{expired}", command.join(" ")),
+        client: format!(
+            "the first `{}` after `/ready` works; all {key_count} values are there{expired}",
+            command.join(" ")
+        ),
         operator: "all nodes become ready, and `clock` is healthy".into(),
     }
 }
@@ -104,21 +110,25 @@ pub(super) fn three_days_off(kind: &'static str) -> CellResult {
 pub(super) fn clock_jump(kind: &'static str) -> CellResult {
     let mut trial = Trial::start(kind, with_movable_clocks);
     take_lock(&trial);
-    let (nodes, victim) = (trial.cluster.nodes(), *trial.by_leads().last().unwrap());
+    let nodes = trial.cluster.nodes();
+    let victim = *trial.nodes_by_groups_led().last().unwrap();
     shift(&trial.cluster, victim, 3_600);
     trial.write(5);
-    let (status, (_, line)) = (trial.await_unhealthy(&nodes, "clock"), trial.logged(&[victim], "jumped"));
+    let status = trial.await_unhealthy(&nodes, "clock");
+    let (_, line) = trial.await_log_message(&[victim], "jumped");
     trial.write(5);
     shift(&trial.cluster, victim, 0);
     let mut client = "writes go on".to_owned();
     if trial.has_keys() {
         trial.retry("kv set --ttl 1s short lived");
-        eventually("a key of one second expires", || trial.cluster.get("short").is_none().then_some(()));
+        wait_until("a key of one second expires", || trial.cluster.get("short").is_none());
         assert!(trial.cluster.get("lock").is_some(), "one wrong clock expired a lock");
         client.push_str("; a key of 30 minutes stays, and one of a second expires");
     }
     trial.verify();
-    eventually("the clock is healthy again", || trial.check(victim, "clock").filter(|status| status == "healthy"));
+    eventually("the clock is healthy again", || {
+        trial.health_status(victim, "clock").filter(|status| status == "healthy")
+    });
     if trial.has_keys() {
         for node in &nodes {
             shift(&trial.cluster, *node, 3_600);
@@ -144,15 +154,17 @@ pub(super) fn clocks_corrected_at_restart(kind: &'static str) {
     for node in &running {
         shift(&trial.cluster, *node, 3_600);
     }
-    eventually("log time follows the clocks", || trial.cluster.get("lock").is_none().then_some(()));
+    wait_until("log time follows the clocks", || trial.cluster.get("lock").is_none());
     trial.cluster.kill(&running);
     for node in trial.cluster.others(2) {
         shift(&trial.cluster, node, 0);
         trial.cluster.start(node);
     }
     assert_eq!(trial.cluster.retry("PUT /kv/lock?ttl_ms=1000", "", "mine").status, 200);
-    eventually("a lock of one second expires", || trial.cluster.get("lock").is_none().then_some(()));
-    eventually("n3 reports that log time is ahead", || trial.check(3, "clock").filter(|status| status == "warning"));
+    wait_until("a lock of one second expires", || trial.cluster.get("lock").is_none());
+    eventually("n3 reports that log time is ahead", || {
+        trial.health_status(3, "clock").filter(|status| status == "warning")
+    });
     trial.cluster.run("kv set x 1");
 }
 
@@ -161,9 +173,9 @@ fn write_through(trial: &mut Trial, node: u16) {
     let applied = |trial: &Trial| trial.metric(node, "consensus_applied_index", "");
     let before = applied(trial);
     trial.write(10);
-    eventually(&format!("n{node} applies the writes"), || {
+    wait_until(&format!("n{node} applies the writes"), || {
         trial.write(1);
-        (applied(trial) >= before + 20).then_some(())
+        applied(trial) >= before + 20
     });
 }
 
@@ -196,7 +208,7 @@ pub(super) fn old_copy(kind: &'static str) -> CellResult {
     let copy = trial.cluster.sandbox.dir.join("copy");
     // Paxos has no Pre-Vote, so the node can become the leader after a long pause.
     let victim = eventually("the copied node is still a follower", || {
-        let node = trial.by_leads()[0];
+        let node = trial.nodes_by_groups_led()[0];
         copy_directory(&mut trial, node, &copy);
         write_through(&mut trial, node);
         let is_paxos_leader = kind == "paxos" && trial.metric(node, "consensus_role", r#"role="leader""#) > 0;
@@ -210,7 +222,7 @@ pub(super) fn old_copy(kind: &'static str) -> CellResult {
     trial.cluster.kill(&[victim]);
     fs::remove_dir_all(&data).and_then(|()| fs::rename(&copy, &data)).unwrap();
     trial.cluster.start(victim);
-    let (peer, line) = trial.logged(&others, "has lost entries");
+    let (peer, line) = trial.await_log_message(&others, "has lost entries");
     let status = trial.await_unhealthy(&[peer], "replication");
     eventually("`admin status` fails", || trial.cluster.try_run("admin status").err());
     trial.write(5);
@@ -221,43 +233,57 @@ pub(super) fn old_copy(kind: &'static str) -> CellResult {
 }
 
 /// Flips one bit of the first copy of `value` in each store below `dir`. Returns whether it found one.
-fn flip(dir: &Path, value: &[u8]) -> bool {
+fn flip_bit(dir: &Path, value: &[u8]) -> bool {
     let mut paths: Vec<_> = dir.read_dir().unwrap().map(|file| file.unwrap().path()).collect();
     paths.sort();
-    let stores = paths.iter().filter(|path| path.is_dir() && flip(path, value)).count();
+    let mut has_flipped = false;
+    for store in paths.iter().filter(|path| path.is_dir()) {
+        has_flipped |= flip_bit(store, value);
+    }
+    if has_flipped {
+        return true;
+    }
+
     paths.retain(|path| path.file_name().unwrap().to_string_lossy().starts_with("log-"));
-    stores > 0
-        || paths.iter().any(|path| {
-            let mut bytes = fs::read(path).unwrap();
-            let found = bytes.windows(value.len()).position(|part| part == value);
-            found.inspect(|at| bytes[*at] ^= 1).inspect(|_| fs::write(path, &bytes).unwrap()).is_some()
-        })
+    for segment in &paths {
+        let mut bytes = fs::read(segment).unwrap();
+        if let Some(offset) = bytes.windows(value.len()).position(|window| window == value) {
+            bytes[offset] ^= 1;
+            fs::write(segment, &bytes).unwrap();
+            return true;
+        }
+    }
+    false
 }
 
 pub(super) fn flipped_bit(kind: &'static str) -> CellResult {
     let mut trial = Trial::start(kind, |_| {});
-    let victim = trial.by_leads()[0];
+    let victim = trial.nodes_by_groups_led()[0];
     write_through(&mut trial, victim);
     trial.cluster.kill(&[victim]);
-    assert!(flip(&trial.data(victim), trial.stored[&0].as_bytes()), "the log holds the first value");
+    assert!(flip_bit(&trial.data(victim), trial.stored[&0].as_bytes()), "the log holds the first value");
     trial.cluster.start(victim);
     // A peer can repair a Raft group's own store, but not the shared log of a node with several groups.
     let is_repairing = eventually("the node notices the damage", || {
         let log = trial.cluster.log(victim);
-        log.contains("`config add-node`").then(|| log.contains("waiting for a peer that can repair it"))
+        if !log.contains("`config add-node`") {
+            return None;
+        }
+        Some(log.contains("waiting for a peer that can repair it"))
     });
     assert!(is_repairing || kind != "raft");
     let operator = if is_repairing {
-        let (_, line) = trial.logged(&[victim], "repaired");
+        let (_, line) = trial.await_log_message(&[victim], "repaired");
         trial.cluster.await_applied(victim, 0);
         format!("the node logs \"{line}\" and becomes ready")
     } else {
-        let (code, log) = (trial.cluster.await_exit(victim).code().unwrap(), trial.cluster.log(victim));
+        let code = trial.cluster.await_exit(victim).code().unwrap();
+        let log = trial.cluster.log(victim);
         let error = log.lines().last().unwrap();
         let advised: Vec<_> = error.split('`').skip(1).step_by(2).map(|command| format!("`{command}`")).collect();
         // Under shards and agents, the later values may all be in the shared log.
-        let names_it = error.contains("damaged") || error.contains("the log ends at frame");
-        assert!(code != 0 && names_it && error.contains("`config add-node`"), "{error}");
+        let names_damage = error.contains("damaged") || error.contains("the log ends at frame");
+        assert!(code != 0 && names_damage && error.contains("`config add-node`"), "{error}");
         assert!(!error.contains("from a peer"), "no peer can repair this store: {error}");
         format!("the node names the damage, exits with {code}, and advises {}", advised.join(", "))
     };
@@ -272,7 +298,7 @@ pub(super) fn backup_and_restore(kind: &'static str) -> CellResult {
     old.cluster.kill(&old.cluster.nodes());
     let cluster = Cluster::restore(plan(kind), &old.cluster.sandbox.dir.join("saved"));
     let mut new = Trial { kind, cluster, stored: old.stored.clone(), one_off_writes: old.one_off_writes.clone() };
-    let kept = new.verify();
+    let key_count = new.verify();
     new.write(5);
     new.verify();
     std::mem::swap(&mut new.cluster.token, &mut old.cluster.token);
@@ -280,7 +306,7 @@ pub(super) fn backup_and_restore(kind: &'static str) -> CellResult {
     let rejection = new.cluster.retry(&request, "", &body).status;
     assert_eq!(rejection, 401, "a restore creates a new cluster");
     CellResult {
-        client: format!("the new cluster has all {kept} values and takes writes; an old token gets {rejection}"),
+        client: format!("the new cluster has all {key_count} values and takes writes; an old token gets {rejection}"),
         operator: format!(
             "`admin backup` says \"{}\"; `node --restore` formats each node",
             output.lines().next().unwrap()
@@ -292,7 +318,8 @@ pub(super) fn backup_and_restore(kind: &'static str) -> CellResult {
 pub(super) fn replacement(kind: &'static str) -> CellResult {
     let mut trial = Trial::start(kind, |_| {});
     trial.write(10);
-    let (old, new) = (trial.cluster.plan.nodes, trial.cluster.plan.nodes + 1);
+    let old = trial.cluster.plan.nodes;
+    let new = trial.cluster.plan.nodes + 1;
     trial.cluster.kill(&[old]);
     fs::remove_dir_all(trial.data(old)).unwrap();
     let (before, after): (&[&str], &[&str]) = match kind {
@@ -301,8 +328,11 @@ pub(super) fn replacement(kind: &'static str) -> CellResult {
         _ if trial.is_byzantine() => (&[], &["admin add NEW --replaces OLD"]),
         _ => (&[], &["admin add NEW", "admin promote NEW", "admin remove OLD"]),
     };
-    let named = |command: &&str| command.replace("OLD", &format!("n{old}")).replace("NEW", &format!("n{new}"));
-    before.iter().map(named).for_each(|command| drop(trial.retry(&command)));
+    let with_node_names =
+        |command: &&str| command.replace("OLD", &format!("n{old}")).replace("NEW", &format!("n{new}"));
+    for command in before.iter().map(with_node_names) {
+        trial.retry(&command);
+    }
     trial.cluster.run("config add-node --dir cluster");
     let format = if trial.has_keys() {
         trial.cluster.format(new, "--init");
@@ -314,13 +344,15 @@ pub(super) fn replacement(kind: &'static str) -> CellResult {
     };
     trial.cluster.start(new);
     trial.write(5);
-    after.iter().map(named).for_each(|command| drop(trial.retry(&command)));
+    for command in after.iter().map(with_node_names) {
+        trial.retry(&command);
+    }
     trial.cluster.await_applied(new, 0);
     write_through(&mut trial, new);
     trial.cluster.kill(&[1]);
     trial.write(5);
     let commands = [before, &["config add-node", format], after].concat();
-    let commands: Vec<_> = commands.iter().map(|command| format!("`{}`", named(command))).collect();
+    let commands: Vec<_> = commands.iter().map(|command| format!("`{}`", with_node_names(command))).collect();
     CellResult {
         client: format!("writes go on, also after a second node dies; all {} values are there", trial.verify()),
         operator: format!("runs {}", commands.join(", ")),

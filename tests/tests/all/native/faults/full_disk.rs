@@ -4,13 +4,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use quorumscope_tests::cluster::Cluster;
-use quorumscope_tests::eventually;
 use quorumscope_tests::http::Reply;
+use quorumscope_tests::{eventually, wait_until};
 use rand_core::{Rng as _, SeedableRng as _};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
@@ -32,15 +32,17 @@ impl Mounts {
         let mut command = Command::new("unshare");
         command.args(["-rm", "sh", "-c", &script, "sh"]).args(dirs).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut mounts = Self(command.spawn().ok()?);
-        let said = BufReader::new(mounts.0.stdout.take()?).read_line(&mut String::new()).ok()?;
-        (said > 0).then_some(mounts)
+        let bytes_read = BufReader::new(mounts.0.stdout.take()?).read_line(&mut String::new()).ok()?;
+        (bytes_read > 0).then_some(mounts)
     }
 
     /// Gives each node a disk.
     fn under(cluster: &Cluster, mib: u64) -> Self {
         let root = fs::canonicalize(&cluster.sandbox.dir).unwrap();
         let disks: Vec<_> = cluster.nodes().iter().map(|node| root.join(format!("disk-{node}"))).collect();
-        disks.iter().for_each(|disk| fs::create_dir(disk).unwrap());
+        for disk in &disks {
+            fs::create_dir(disk).unwrap();
+        }
         let mounts = Self::new(&disks, mib).expect("`unshare -rm` can mount a tmpfs");
         for (node, disk) in cluster.nodes().into_iter().zip(disks) {
             let data = PathBuf::from(format!("/proc/{}/root{}/data", mounts.0.id(), disk.display()));
@@ -63,16 +65,19 @@ pub(super) fn can_mount() -> bool {
 }
 
 pub(super) fn at_all_sizes(kind: &'static str) -> CellResult {
-    let asked = std::env::var("FAULTS_SIZES").ok().filter(|sizes| !sizes.is_empty());
-    let parse = |sizes: String| sizes.split(',').map(|size| size.parse().expect("a size in MiB")).collect();
-    let sizes: Vec<u64> = asked.map_or(SIZES_MIB.into(), parse);
-    let runs: Vec<_> = sizes.iter().map(|mib| survive(kind, *mib)).collect();
-    let shares = || runs.iter().map(|(percent, _)| *percent);
-    let (least, most, CellResult { client, operator }) = (shares().min().unwrap(), shares().max().unwrap(), &runs[0].1);
-    let (first, last) = (sizes.iter().min().unwrap(), sizes.iter().max().unwrap());
+    let sizes: Vec<u64> = match std::env::var("FAULTS_SIZES") {
+        Ok(list) if !list.is_empty() => list.split(',').map(|size| size.parse().expect("a size in MiB")).collect(),
+        _ => SIZES_MIB.into(),
+    };
+    let (percentages, results): (Vec<_>, Vec<_>) = sizes.iter().map(|mib| survive(kind, *mib)).unzip();
+    let min_percent = percentages.iter().min().unwrap();
+    let max_percent = percentages.iter().max().unwrap();
+    let min_mib = sizes.iter().min().unwrap();
+    let max_mib = sizes.iter().max().unwrap();
+    let CellResult { client, operator } = &results[0];
     CellResult {
-        client: format!("after values of {least} to {most} % of the disk, {client}"),
-        operator: format!("{operator}; no node exits at {} sizes from {first} to {last} MiB", sizes.len()),
+        client: format!("after values of {min_percent} to {max_percent} % of the disk, {client}"),
+        operator: format!("{operator}; no node exits at {} sizes from {min_mib} to {max_mib} MiB", sizes.len()),
     }
 }
 
@@ -83,16 +88,19 @@ pub(super) fn survive(kind: &'static str, mib: u64) -> (u64, CellResult) {
     let mut trial = Trial::start(kind, |cluster| mounts = Some(Mounts::under(cluster, mib)));
     let nodes = trial.cluster.nodes();
     let rejection = fill(&mut trial, mib);
-    let percent = (trial.stored.values().map(|value| value.len() as u64).sum::<u64>() * 100 / mib) >> 20;
-    let (_, line) = trial.logged(&nodes, "the disk is nearly full");
+    let stored_bytes: u64 = trial.stored.values().map(|value| value.len() as u64).sum();
+    let percent = stored_bytes * 100 / (mib << 20);
+    let (_, line) = trial.await_log_message(&nodes, "the disk is nearly full");
     restart(&mut trial);
     trial.verify();
 
     let keys = std::mem::take(&mut trial.stored).into_keys();
-    let deletes: Vec<_> = match trial.has_keys() {
+    let deletes: Vec<_> = if trial.has_keys() {
         // The key after the last one may exist too.
-        true => (0..=keys.max().expect("the disk took a value") + 1).map(|key| format!("DELETE /kv/k{key}")).collect(),
-        false => (1..=CACHES).map(|cache| format!("DELETE /federation/agents/cache-{cache}")).collect(),
+        let last_key = keys.max().expect("the disk took a value") + 1;
+        (0..=last_key).map(|key| format!("DELETE /kv/k{key}")).collect()
+    } else {
+        (1..=CACHES).map(|cache| format!("DELETE /federation/agents/cache-{cache}")).collect()
     };
     for request in deletes {
         let reply = trial.cluster.retry(&request, "", "");
@@ -104,22 +112,28 @@ pub(super) fn survive(kind: &'static str, mib: u64) -> (u64, CellResult) {
 
     // A node may free some space by a snapshot. The other program takes that too.
     let fillers: Vec<_> = nodes.iter().map(|node| trial.data(*node).join("../filler")).collect();
-    let take_all = || fillers.iter().for_each(take_all);
-    await_fullness(&trial, true, take_all);
+    let fill_disks = || {
+        for filler in &fillers {
+            fill_disk(filler);
+        }
+    };
+    await_fullness(&trial, true, fill_disks);
     let health = eventually("the health is critical", || {
-        take_all();
-        trial.check(1, "capacity").filter(|status| status == "critical")
+        fill_disks();
+        trial.health_status(1, "capacity").filter(|status| status == "critical")
     });
     trial.cluster.kill(&nodes);
-    take_all();
+    fill_disks();
     trial.cluster.start_all();
     trial.verify();
-    fillers.iter().for_each(|filler| fs::remove_file(filler).unwrap());
+    for filler in &fillers {
+        fs::remove_file(filler).unwrap();
+    }
     trial.write(3);
     trial.verify();
 
-    let (code, deletes) =
-        (rejection.text("code").unwrap(), if trial.has_keys() { "deletes" } else { "`agent delete`" });
+    let code = rejection.text("code").unwrap();
+    let deletes = if trial.has_keys() { "deletes" } else { "`agent delete`" };
     let client = format!("writes get {} `{code}`; reads and {deletes} work, and then writes do", rejection.status);
     let operator = format!("`capacity` is {health}, and the log says \"{line}\"; all nodes start on full disks");
     drop(trial);
@@ -128,14 +142,15 @@ pub(super) fn survive(kind: &'static str, mib: u64) -> (u64, CellResult) {
 
 /// Writes incompressible values until the cluster keeps rejecting them. Returns the error.
 fn fill(trial: &mut Trial, mib: u64) -> Reply {
-    let (mut draws, mut nodes) = (Xoshiro256PlusPlus::seed_from_u64(mib), trial.cluster.nodes().into_iter().cycle());
-    let (mut node, length) = (1, if trial.has_keys() { 400_000 } else { 60_000 });
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(mib);
+    let mut nodes = trial.cluster.nodes().into_iter().cycle();
+    let mut node = 1;
+    let length = if trial.has_keys() { 400_000 } else { 60_000 };
     for key in 0.. {
         assert!(key * length < (mib as usize) << 20, "{} never rejects a write on {mib} MiB", trial.kind);
-        let letters = (0..length / 8).flat_map(|_| draws.next_u64().to_le_bytes()).map(|byte| b'?' + byte % 64);
-        let value =
-            String::from_utf8(letters.map(|letter| if letter == b'\\' { b'0' } else { letter }).collect()).unwrap();
-        let ((request, body), mut rejected_since) = (trial.request(key, Some(&value)), None);
+        let value = random_text(&mut rng, length);
+        let (request, body) = trial.request(key, Some(&value));
+        let mut rejected_since = None;
         let reply = eventually("a write is taken or rejected", || {
             trial.cluster.assert_alive();
             let reply = trial.send(node, &request, &body);
@@ -145,7 +160,8 @@ fn fill(trial: &mut Trial, mib: u64) -> Reply {
             node = nodes.next()?;
             let rejection = reply.filter(|reply| reply.text("code").as_deref() == Some("disk-full"))?;
             std::thread::sleep(Duration::from_millis(100));
-            (rejected_since.get_or_insert_with(Instant::now).elapsed() > REJECTION_TIMEOUT).then_some(rejection)
+            let rejected_for = rejected_since.get_or_insert_with(Instant::now).elapsed();
+            if rejected_for > REJECTION_TIMEOUT { Some(rejection) } else { None }
         });
         if reply.status != 200 {
             return reply;
@@ -153,6 +169,18 @@ fn fill(trial: &mut Trial, mib: u64) -> Reply {
         trial.stored.insert(key, value);
     }
     unreachable!("the assertion ends the loop")
+}
+
+/// Returns printable characters that need no escaping in JSON. `length` must be a multiple of 8.
+fn random_text(rng: &mut Xoshiro256PlusPlus, length: usize) -> String {
+    let mut text = String::with_capacity(length);
+    for _ in 0..length / 8 {
+        for byte in rng.next_u64().to_le_bytes() {
+            let letter = char::from(b'?' + byte % 64);
+            text.push(if letter == '\\' { '0' } else { letter });
+        }
+    }
+    text
 }
 
 fn restart(trial: &mut Trial) {
@@ -163,15 +191,15 @@ fn restart(trial: &mut Trial) {
 /// Waits until each node has reported that its disk is full, or that it is not.
 fn await_fullness(trial: &Trial, is_full: bool, meanwhile: impl Fn()) {
     for node in trial.cluster.nodes() {
-        eventually(&format!("{}: n{node} reports full = {is_full}", trial.kind), || {
+        wait_until(&format!("{}: n{node} reports full = {is_full}", trial.kind), || {
             meanwhile();
-            ((trial.metric(node, "consensus_disk_full", "") > 0) == is_full).then_some(())
+            (trial.metric(node, "consensus_disk_full", "") > 0) == is_full
         });
     }
 }
 
 /// Appends to a file until its disk is full.
-fn take_all(filler: &PathBuf) {
+fn fill_disk(filler: &Path) {
     let mut file = File::options().create(true).append(true).open(filler).unwrap();
     let copied = io::copy(&mut File::open("/dev/zero").unwrap().take(1 << 30), &mut file);
     assert_eq!(copied.unwrap_err().kind(), ErrorKind::StorageFull);

@@ -67,27 +67,36 @@ fn clusters_survive_fault_matrix() {
     assert!(
         !cells.is_empty(),
         "no cell is selected; the rows are {CLUSTER_KINDS:?}, the columns {:?}",
-        FAULTS.map(|it| it.0)
+        FAULTS.map(|(name, _)| name)
     );
-    let (cells, failed) = (Mutex::new(cells.into_iter()), Mutex::new(Vec::new()));
+    let cells = Mutex::new(cells.into_iter());
+    let failures = Mutex::new(Vec::new());
     let next = || cells.lock().unwrap().next();
     let work = || {
         while let Some((kind, column)) = next() {
-            let ((fault, cell), began) = (FAULTS[column], Instant::now());
-            let seen = panic::catch_unwind(|| cell(kind)).ok();
-            let text = seen.as_ref().map_or("**The test failed.**".into(), |CellResult { client, operator }| {
-                format!("**Client:** {client}. **Operator:** {operator}.")
-            });
-            println!("{kind}, {fault}, {} s: {text}", began.elapsed().as_secs());
-            let mut failed = failed.lock().unwrap();
-            failed.extend(seen.is_none().then_some((kind, fault)));
+            let (fault, cell) = FAULTS[column];
+            let start = Instant::now();
+            let result = panic::catch_unwind(|| cell(kind));
+            let text = match &result {
+                Ok(CellResult { client, operator }) => format!("**Client:** {client}. **Operator:** {operator}."),
+                Err(_) => "**The test failed.**".to_owned(),
+            };
+            println!("{kind}, {fault}, {} s: {text}", start.elapsed().as_secs());
+            let mut failures = failures.lock().unwrap();
+            if result.is_err() {
+                failures.push((kind, fault));
+            }
             if env::var_os("BLESS").is_some() && DOCUMENTED_KINDS.contains(&kind) {
                 fs::write(page(), with_cell(&fs::read_to_string(page()).unwrap(), kind, column, &text)).unwrap();
             }
         }
     };
-    thread::scope(|scope| (0..WORKERS).for_each(|_| drop(scope.spawn(work))));
-    assert_eq!(failed.into_inner().unwrap(), []);
+    thread::scope(|scope| {
+        for _ in 0..WORKERS {
+            scope.spawn(work);
+        }
+    });
+    assert_eq!(failures.into_inner().unwrap(), []);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorumscope_tests::cluster::{Cluster, ClusterPlan};
 use quorumscope_tests::http::Reply;
-use quorumscope_tests::{eventually, federation};
+use quorumscope_tests::{eventually, federation, wait_until};
 use serde_json::{Value, json};
 
 use crate::native::binary;
@@ -19,7 +19,7 @@ use crate::native::federation::retry;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A cache has 256 slots. Keys of two characters from these alphabets never share one.
-const KEYS_OF_A_CACHE: (&[u8], &[u8]) = (b"abcdefgh", b"abcdefghijklmnopqrstuvwxyz");
+const CACHE_KEY_ALPHABETS: (&[u8], &[u8]) = (b"abcdefgh", b"abcdefghijklmnopqrstuvwxyz");
 
 /// The caches of a federation hold more than the largest disk.
 pub(super) const CACHES: usize = 8;
@@ -50,7 +50,9 @@ impl Trial {
     pub(super) fn start(kind: &'static str, prepare: impl FnOnce(&mut Cluster)) -> Self {
         let mut cluster = Cluster::generate(plan(kind), None);
         prepare(&mut cluster);
-        cluster.nodes().iter().for_each(|node| cluster.format(*node, "--init"));
+        for node in cluster.nodes() {
+            cluster.format(node, "--init");
+        }
         cluster.start_all();
         let trial = Self { kind, cluster, stored: BTreeMap::new(), one_off_writes: Vec::new() };
         trial.run_caches();
@@ -69,10 +71,10 @@ impl Trial {
     pub(super) fn run_caches(&self) {
         if !self.has_keys() {
             let body = json!({ "name": "cache", "program": "cache", "count": CACHES }).to_string();
-            eventually("the caches run", || {
+            wait_until("the caches run", || {
                 self.cluster.retry("POST /federation/agents", "", &body);
-                let shown = self.cluster.retry("GET /federation/agents/cache-1", "", "");
-                (shown.json()["state"] == "placed").then_some(())
+                let agent = self.cluster.retry("GET /federation/agents/cache-1", "", "");
+                agent.json()["state"] == "placed"
             });
         }
     }
@@ -80,9 +82,14 @@ impl Trial {
     /// The request that writes a key, or reads it.
     pub(super) fn request(&self, key: usize, value: Option<&str>) -> (String, String) {
         if self.has_keys() {
-            return (format!("{} /kv/k{key}", value.map_or("GET", |_| "PUT")), value.unwrap_or_default().into());
+            return match value {
+                Some(value) => (format!("PUT /kv/k{key}"), value.to_owned()),
+                None => (format!("GET /kv/k{key}"), String::new()),
+            };
         }
-        let (cache, slot, (first, second)) = (key % CACHES + 1, key / CACHES, KEYS_OF_A_CACHE);
+        let cache = key % CACHES + 1;
+        let slot = key / CACHES;
+        let (first, second) = CACHE_KEY_ALPHABETS;
         let name = String::from_iter([first[slot / second.len()], second[slot % second.len()]].map(char::from));
         let text = value.map_or(name.clone(), |value| format!("{name}={value}"));
         (
@@ -93,7 +100,8 @@ impl Trial {
 
     /// Writes this many further keys.
     pub(super) fn write(&mut self, count: usize) {
-        for key in (self.stored.last_key_value().map_or(0, |(key, _)| key + 1)..).take(count) {
+        let first_key = self.stored.last_key_value().map_or(0, |(key, _)| key + 1);
+        for key in first_key..first_key + count {
             let value = format!("the value of key {key}.");
             let (request, body) = self.request(key, Some(&value));
             if self.has_keys() && self.one_off_writes.len() < REPLAYED_WRITES {
@@ -131,8 +139,9 @@ impl Trial {
         }
         for (key, value) in &self.stored {
             let (request, body) = self.request(*key, None);
-            let found = self.cluster.retry(&request, "", &body).text(if self.has_keys() { "value" } else { "text" });
-            assert!(found.as_ref() == Some(value), "{}: the acknowledged key {key} is lost", self.kind);
+            let field = if self.has_keys() { "value" } else { "text" };
+            let actual = self.cluster.retry(&request, "", &body).text(field);
+            assert!(actual.as_ref() == Some(value), "{}: the acknowledged key {key} is lost", self.kind);
         }
         self.cluster.assert_alive();
         self.stored.len()
@@ -153,14 +162,15 @@ impl Trial {
 
     /// The sum of a node's series whose line begins with `name` and contains `label`.
     pub(super) fn metric(&self, node: u16, name: &str, label: &str) -> u64 {
-        let text =
-            eventually("the node has metrics", || self.send(node, "GET /metrics", "").filter(|it| it.status == 200));
+        let text = eventually("the node has metrics", || {
+            self.send(node, "GET /metrics", "").filter(|reply| reply.status == 200)
+        });
         let series = text.body.lines().filter(|line| line.starts_with(name) && line.contains(label));
         series.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
     }
 
     /// The nodes by the number of groups that they lead, the fewest first.
-    pub(super) fn by_leads(&self) -> Vec<u16> {
+    pub(super) fn nodes_by_groups_led(&self) -> Vec<u16> {
         let mut nodes = self.cluster.active();
         nodes.reverse();
         nodes.sort_by_cached_key(|node| self.metric(*node, "consensus_role", r#"role="leader""#));
@@ -168,24 +178,24 @@ impl Trial {
     }
 
     /// The status of a health check, if the node answers.
-    pub(super) fn check(&self, node: u16, name: &str) -> Option<String> {
+    pub(super) fn health_status(&self, node: u16, name: &str) -> Option<String> {
         self.send(node, "GET /health", "")?.json()["checks"][name]["status"].as_str().map(str::to_owned)
     }
 
     /// Waits until a node's check is not healthy. Returns its status.
     pub(super) fn await_unhealthy(&self, nodes: &[u16], name: &str) -> String {
         eventually(&format!("the check `{name}` complains"), || {
-            nodes.iter().filter_map(|node| self.check(*node, name)).find(|status| status != "healthy")
+            nodes.iter().filter_map(|node| self.health_status(*node, name)).find(|status| status != "healthy")
         })
     }
 
     /// Waits until a node logs a message with these words. Returns that node, and the message up to its advice.
-    pub(super) fn logged(&self, nodes: &[u16], words: &str) -> (u16, String) {
+    pub(super) fn await_log_message(&self, nodes: &[u16], words: &str) -> (u16, String) {
         let find = |node: &u16| {
             let lines = self.cluster.log(*node);
             let message = |line: &str| Some(serde_json::from_str::<Value>(line).ok()?["message"].as_str()?.to_owned());
-            let found = lines.lines().filter_map(message).find(|message| message.contains(words))?;
-            Some((*node, found.split(';').next()?.to_owned()))
+            let matching = lines.lines().filter_map(message).find(|message| message.contains(words))?;
+            Some((*node, matching.split(';').next()?.to_owned()))
         };
         eventually(&format!("a node logs \"{words}\""), || nodes.iter().find_map(find))
     }

@@ -98,13 +98,12 @@ impl Proxy {
         let size = batch.requests.len();
         match self.attack_on(&batch) {
             Attack::AlterResults => {
-                let genuine = BatchResponse::decode(&self.forward(&batch).await?.1, size)?;
-                let executions =
-                    batch.requests.iter().zip(genuine.executions).map(|(request, it)| invent(request, it.index));
-                Some((
-                    200,
-                    BatchResponse { executions: executions.collect(), receipt: genuine.receipt }.encode().into(),
-                ))
+                let (_, body) = self.forward(&batch).await?;
+                let genuine = BatchResponse::decode(&body, size)?;
+                let pairs = batch.requests.iter().zip(genuine.executions);
+                let executions = pairs.map(|(request, execution)| invent(request, execution.index)).collect();
+                let altered = BatchResponse { executions, receipt: genuine.receipt };
+                Some((200, altered.encode().into()))
             }
             Attack::SignAlone => Some(self.forge(&batch, &[1])),
             Attack::Impersonate => Some(self.forge(&batch, &[1, 2])),
@@ -128,7 +127,10 @@ impl Proxy {
                 self.forward(&batch).await;
                 Some((403, br#"{"code":"forbidden","detail":"this client may not use set"}"#.into()))
             }
-            Attack::Withhold => self.forward(&batch).await.and(None),
+            Attack::Withhold => {
+                self.forward(&batch).await;
+                None
+            }
         }
     }
 
@@ -181,7 +183,9 @@ fn invent(request: &Request, index: LogIndex) -> Execution {
 async fn read_body(stream: &mut BufReader<TcpStream>) -> Option<Vec<u8>> {
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
-        stream.read_line(&mut head).await.ok().filter(|read| *read > 0)?;
+        if stream.read_line(&mut head).await.ok()? == 0 {
+            return None;
+        }
     }
     assert!(!head.contains("authorization"), "a verifying client must not send its token");
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: "))?.parse().ok()?;
