@@ -43,7 +43,7 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
     }
 
     fn censor(message: P::Message, censored: &dyn Fn(ClientId) -> bool) -> Option<P::Message> {
-        match P::sort(message) {
+        match P::classify(message) {
             Classified::Own(message) => P::censor(message, censored),
             Classified::Later(epoch, message) => {
                 P::censor(message, censored).map(|remainder| P::in_later_epoch(epoch, remainder))
