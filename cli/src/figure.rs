@@ -117,7 +117,7 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let (width, height) = (arguments.width.into(), arguments.height.map(f64::from));
     let frame_options = FrameOptions { width, height, panels, theme, ..FrameOptions::default() };
     if lanes {
-        let half = figure.lanes_span(&frame_options) as u64 / 2;
+        let half = figure.lanes_span(&frame_options).whole() / 2;
         let around = (Time(at.0.saturating_sub(half)), Time(at.0.max(half) + half));
         let window = Some(from.zip(until).unwrap_or(around));
         return Ok(figure.frame(at, &FrameOptions { panels: vec![Panel::Lanes], window, ..frame_options }));
