@@ -122,7 +122,7 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let height = arguments.height.map(f64::from);
     let frame_options = FrameOptions { width, height, panels, theme, ..FrameOptions::default() };
     if lanes {
-        let half_span = figure.lanes_span(&frame_options) as u64 / 2;
+        let half_span = figure.lanes_span(&frame_options).whole() / 2;
         let default_window = (Time(at.0.saturating_sub(half_span)), Time(at.0.max(half_span) + half_span));
         let window = Some(from.zip(until).unwrap_or(default_window));
         return Ok(figure.frame(at, &FrameOptions { panels: vec![Panel::Lanes], window, ..frame_options }));

@@ -137,7 +137,7 @@ pub(crate) struct Links<M> {
     busy_until: LiteMap<(Endpoint, Endpoint), Time>,
     rng: Rng,
     slots: Vec<Option<Box<Flight<M>>>>,
-    free: Vec<u32>,
+    free_slots: Vec<u32>,
     last_number: u64,
 }
 

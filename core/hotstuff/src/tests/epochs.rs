@@ -331,7 +331,7 @@ fn membership_changes_are_safe_and_live_under_faults() {
     for seed in costly_seeds(0..300) {
         let mut cluster = start_with(4, seed, small_limits).with_new_nodes(4);
         let mut changes = 0;
-        cluster.run_with_faults(None, |cluster| {
+        cluster.run_fault_rounds(None, |cluster| {
             if cluster.rng.below(6) == 0 {
                 changes += 1;
                 submit_random_change(cluster, changes);

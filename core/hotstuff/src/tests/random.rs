@@ -12,7 +12,7 @@ use super::cluster::{Cluster, ClusterExt as _, FAULTY_NETWORK, n, small_limits, 
 pub(super) impl Cluster {
     /// Runs forty rounds of requests with message loss, slow disks, partitions and crashes. Calls `each_round` once per
     /// round. The node `absent` crashes early and stays down.
-    fn run_with_faults(&mut self, absent: Option<NodeId>, mut each_round: impl FnMut(&mut Self)) {
+    fn run_fault_rounds(&mut self, absent: Option<NodeId>, mut each_round: impl FnMut(&mut Self)) {
         self.network = FAULTY_NETWORK;
         self.network.delay.1 = 1_000 + self.rng.below(200_000);
         self.network.loss_ppm = [0, 10_000, 100_000, 200_000][self.rng.below(4) as usize];
@@ -52,7 +52,7 @@ pub(super) impl Cluster {
 pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
     let mut cluster = start_with(nodes, seed, small_limits);
     let absent = if seed.is_multiple_of(5) { Some(cluster.any_node()) } else { None };
-    cluster.run_with_faults(absent, |_| {});
+    cluster.run_fault_rounds(absent, |_| {});
     cluster.heal_and_finish(8_000);
     cluster
 }
