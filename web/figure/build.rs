@@ -33,8 +33,8 @@ fn scenario(id: &str) -> Result<String, String> {
 }
 
 fn rows(file: &Path) -> Result<String, Box<dyn Error>> {
-    let (id, lesson) =
-        (file.file_stem().unwrap_or_default().to_string_lossy(), Lesson::read(&fs::read_to_string(file)?)?);
+    let id = file.file_stem().unwrap_or_default().to_string_lossy();
+    let lesson = Lesson::read(&fs::read_to_string(file)?)?;
     let mut rows = String::new();
     for (number, page) in (1..).zip(&lesson.pages) {
         let mut toml = lesson.script(page, &scenario)?.text;
@@ -42,7 +42,8 @@ fn rows(file: &Path) -> Result<String, Box<dyn Error>> {
             writeln!(toml, "#: {} {}", event.at.as_ref().map_or("", |at| &at.text), event.statement)?;
         }
         let show: Vec<_> = page.show.iter().map(|word| &word.text).collect();
-        let (start, end) = (&page.at.text, page.until.as_ref().map_or("", |until| &until.text));
+        let start = &page.at.text;
+        let end = page.until.as_ref().map_or("", |until| &until.text);
         writeln!(
             rows,
             "NamedRun {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, span: [{start:?}, {end:?}], show: &{show:?} }},"

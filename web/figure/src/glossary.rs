@@ -58,7 +58,8 @@ fn marks(text: &str) -> impl Iterator<Item = TermSpan<'_>> {
 #[must_use]
 pub fn segments(text: &str) -> Vec<Segment<'_>> {
     let between = |from, to| text.get(from..to).filter(|plain: &&str| !plain.is_empty()).map(Segment::Plain);
-    let (mut pieces, mut from) = (Vec::new(), 0);
+    let mut pieces = Vec::new();
+    let mut from = 0;
     for mark in marks(text) {
         if let Some(term) = index(mark.name) {
             pieces.extend(between(from, mark.start));
@@ -99,7 +100,8 @@ mod tests {
 
     #[test]
     fn only_bracketed_words_become_terms() {
-        let (leader, term) = (index("leader").unwrap(), index("term").unwrap());
+        let leader = index("leader").unwrap();
+        let term = index("term").unwrap();
         assert_eq!(segments("Draw round the block."), [Segment::Plain("Draw round the block.")]);
         assert_eq!(
             segments("[[Leader]] of two [[terms|term]]"),

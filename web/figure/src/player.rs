@@ -40,13 +40,22 @@ const MAX_FILM_BYTES: usize = 8 << 20;
 pub struct Figure {
     script: Script,
     recording: Recording,
-    /// The cached space-time diagram and its cache key: the time window and the number of records up to its end.
-    lanes: (Lanes, Option<(Time, Time, u64)>),
+    /// The cached space-time diagram.
+    lanes: Lanes,
+    /// The cache key of `lanes`: the time window and the number of records up to its end.
+    lanes_key: Option<(Time, Time, u64)>,
     /// The cached chart of the most recently drawn round.
-    chart: (Chart, Charts),
-    /// A pending command and the new run that includes it, kept until that run reaches the command's time.
-    replay: Option<((Time, String), Recording)>,
-    filming: Option<AnimationJob>,
+    chart: Chart,
+    charts: Charts,
+    pending_command: Option<PendingCommand>,
+    animation: Option<AnimationJob>,
+}
+
+/// A command and the new run that includes it, kept until that run reaches the command's time.
+struct PendingCommand {
+    at: Time,
+    step: String,
+    replay: Recording,
 }
 
 /// A partially rendered animation.
@@ -66,10 +75,12 @@ impl Figure {
         Ok(Self {
             script,
             recording,
-            lanes: Default::default(),
-            chart: Default::default(),
-            replay: None,
-            filming: None,
+            lanes: Lanes::default(),
+            lanes_key: None,
+            chart: Chart::default(),
+            charts: Charts::default(),
+            pending_command: None,
+            animation: None,
         })
     }
 
@@ -106,25 +117,30 @@ impl Figure {
     pub fn advance(&mut self, at: Time, real_ms: f64) -> Time {
         self.prepare(at);
         let Script { scenario, captions, start, end, .. } = &self.script;
-        let said = self.recording.lines.iter().chain(captions).map(|(at, _)| *at);
+        let narration = self.recording.lines.iter().chain(captions).map(|(at, _)| *at);
         let steps = scenario.steps.iter().map(|step| step.at);
         // Pre-votes are not narrated, so assume that one starts a round trip before each election.
         let elections = self.recording.timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Election);
         let pre_votes = elections.map(|mark| Time(mark.at.0.saturating_sub(2 * latency(scenario) as u64)));
-        let (mut last, mut next) = (at.min(*start), self.known());
-        for beat in said.chain(steps).chain(pre_votes).chain(self.events().iter().map(|event| event.at)) {
-            if beat <= at {
-                last = last.max(beat);
+        let mut previous = at.min(*start);
+        let mut next = self.known();
+        for moment in narration.chain(steps).chain(pre_votes).chain(self.events().iter().map(|event| event.at)) {
+            if moment <= at {
+                previous = previous.max(moment);
             } else {
-                next = next.min(beat);
+                next = next.min(moment);
             }
         }
-        let (speed, time) = (self.script.speed(), at.0 as f64);
-        let silence = speed.idle_until(time, (last.0 as f64, next.0 as f64), true);
-        let hurried = silence.map_or(time, |end| end.min(time + speed.fast_span(real_ms)));
-        let wanted = Time(hurried.max(time + speed.span(real_ms)).ceil() as u64);
+
+        let speed = self.script.speed();
+        let time = at.0 as f64;
+        let fast_forwarded = match speed.idle_until(time, (previous.0 as f64, next.0 as f64), true) {
+            Some(idle_end) => idle_end.min(time + speed.fast_span(real_ms)),
+            None => time,
+        };
+        let target = Time(fast_forwarded.max(time + speed.span(real_ms)).ceil() as u64);
         let caption = captions.iter().map(|(at, _)| *at).find(|caption| *caption > at);
-        wanted.min(caption.unwrap_or(*end)).min(*end).min(self.known()).max(at)
+        target.min(caption.unwrap_or(*end)).min(*end).min(self.known()).max(at)
     }
 
     /// Picks a time for the initial frame. Call `prepare` for the script's [`poster`](Script::poster) time first.
@@ -135,9 +151,9 @@ impl Figure {
     pub fn opening(&self) -> Time {
         let Script { scenario, captions, start, end, .. } = &self.script;
         let events = || self.events().iter().filter(|event| (*start..=*end).contains(&event.at));
-        let is_broken = events().any(|event| matches!(event.kind, EventKind::Violation(_)));
+        let has_violation = events().any(|event| matches!(event.kind, EventKind::Violation(_)));
         match events().rfind(|event| matches!(event.kind, EventKind::Commit(..) | EventKind::Fault)) {
-            Some(Event { at, kind: EventKind::Commit(..), .. }) if captions.is_empty() && !is_broken => {
+            Some(Event { at, kind: EventKind::Commit(..), .. }) if captions.is_empty() && !has_violation => {
                 Time(at.0.saturating_sub(latency(scenario) as u64 / 2)).max(*start)
             }
             Some(_) | None => self.script.poster(),
@@ -152,7 +168,7 @@ impl Figure {
 
     /// Renders the frame at time `at` as an SVG document.
     pub fn frame(&mut self, at: Time, options: &FrameOptions) -> String {
-        self.moment(at, options).svg(options)
+        self.frame_data(at, options).svg(options)
     }
 
     /// Adds one frame to an animated SVG document, and returns the document after the last frame.
@@ -167,27 +183,27 @@ impl Figure {
         if from >= to {
             return Err(Error::Option("an animation must start before it ends and before the run ends".into()));
         }
-        let order = (from, to, options.clone());
-        let begun = self.filming.take().filter(|filming| filming.request == order);
-        let mut filming = begun.unwrap_or(AnimationJob { request: order, next: from, film: Film::default() });
-        let frame = FrameOptions { playing: filming.next < to, ..options.clone() };
-        filming.film.add(&self.moment(filming.next, &frame), options);
-        if filming.film.bytes > MAX_FILM_BYTES {
-            let reached = filming.next.0 / 1_000;
+        let request = (from, to, options.clone());
+        let running_job = self.animation.take().filter(|job| job.request == request);
+        let mut job = running_job.unwrap_or(AnimationJob { request, next: from, film: Film::default() });
+        let frame = FrameOptions { playing: job.next < to, ..options.clone() };
+        job.film.add(&self.frame_data(job.next, &frame), options);
+        if job.film.bytes > MAX_FILM_BYTES {
+            let reached = job.next.0 / 1_000;
             return Err(Error::Option(format!("the animation exceeds 8 MB at {reached}ms: end it before that")));
         }
-        if filming.next >= to {
-            return Ok(Some(filming.film.svg(options, &self.script.scenario.name)));
+        if job.next >= to {
+            return Ok(Some(job.film.svg(options, &self.script.scenario.name)));
         }
-        filming.next = self.advance(filming.next, FRAME_MS).min(to);
-        self.filming = Some(filming);
+        job.next = self.advance(job.next, FRAME_MS).min(to);
+        self.animation = Some(job);
         Ok(None)
     }
 
     /// Returns the latest line of narration at or before `at`, or an empty string.
     #[must_use]
     pub fn narration(&self, at: Time) -> &str {
-        self.recording.lines.iter().rfind(|(said, _)| *said <= at).map_or("", |(_, text)| text)
+        self.recording.lines.iter().rfind(|(time, _)| *time <= at).map_or("", |(_, text)| text)
     }
 
     /// The events simulated so far, in chronological order.
@@ -209,13 +225,12 @@ impl Figure {
     /// # Errors
     /// Fails if the step is invalid or cannot be executed. The figure is then unchanged.
     pub fn command(&mut self, at: Time, step: &str) -> Result<bool, Error> {
-        let order = (at, step.to_owned());
-        let mut replay = match self.replay.take() {
-            Some((begun, replay)) if begun == order => replay,
+        let mut replay = match self.pending_command.take() {
+            Some(pending) if pending.at == at && pending.step == step => pending.replay,
             Some(_) | None => self.with_step(at, step)?,
         };
         if !replay.extend(at) {
-            self.replay = Some((order, replay));
+            self.pending_command = Some(PendingCommand { at, step: step.to_owned(), replay });
             return Ok(false);
         }
         if replay.is_full() {
@@ -228,8 +243,10 @@ impl Figure {
         self.script.scenario = replay.scenario().clone();
         self.script.captions.retain(|(caption, _)| *caption <= at);
         self.script.end = self.script.end.max(self.script.settled(at));
-        (self.recording, self.lanes.1, self.filming) = (replay, None, None);
-        self.chart.1 = Charts::default();
+        self.recording = replay;
+        self.lanes_key = None;
+        self.animation = None;
+        self.charts = Charts::default();
         Ok(true)
     }
 
@@ -258,41 +275,50 @@ impl Figure {
         self.script.speed().span(real_ms)
     }
 
-    fn moment(&mut self, at: Time, options: &FrameOptions) -> FrameData<'_> {
+    fn frame_data(&mut self, at: Time, options: &FrameOptions) -> FrameData<'_> {
         let at = at.min(self.known());
-        let (time, linger) = (at.0 as f64, self.span(LINGER_MS));
+        let time = at.0 as f64;
+        let linger = self.span(LINGER_MS);
         let window = match options.window {
             Some((from, to)) => (from.0 as f64, to.max(from).0 as f64),
             None => lanes::window(time, self.lanes_span(options), 0.0),
         };
         let details = self.script.details;
-        let (weakened, glide) = (is_weakened(&self.script.scenario), self.span(GLIDE_MS));
+        let weakened = is_weakened(&self.script.scenario);
+        let glide = self.span(GLIDE_MS);
         let timeline = &mut self.recording.timeline;
-        let (from, to) = (Time(window.0 as u64), Time(window.1 as u64));
+
+        let (window_start, window_end) = window;
+        let from = Time(window_start as u64);
+        let to = Time(window_end as u64);
         let key = Some((from, to, timeline.position_at(to)));
-        if options.panels.contains(&Panel::Lanes) && self.lanes.1 != key {
-            self.lanes = (timeline.lanes(from, to), key);
+        if options.panels.contains(&Panel::Lanes) && self.lanes_key != key {
+            self.lanes = timeline.lanes(from, to);
+            self.lanes_key = key;
         }
-        if let Some(chart) = options.panels.contains(&Panel::Round).then(|| self.chart.1.follow(timeline, at)).flatten()
+        if options.panels.contains(&Panel::Round)
+            && let Some(chart) = self.charts.follow(timeline, at)
         {
-            self.chart.0 = chart;
+            self.chart = chart;
         }
         let position = timeline.position_at(at);
         let recent = (position.saturating_sub(RECENT)..position).filter_map(|back| timeline.record(back));
         let losses = recent.filter_map(|record| Loss::of(record, timeline)).collect();
-        let ahead = if options.playing && options.pace == Pace::Smooth {
-            timeline.position_at(Time(at.0 + glide as u64))
-        } else {
-            0
-        };
-        let change = (position..ahead).filter_map(|next| timeline.record(next)).find_map(|record| match &record.body {
-            Body::LinksCut { cut } => {
-                Some((small_sort::set(cut.iter().copied()), 1.0 - (record.at.0 as f64 - time) / glide))
+
+        // During playback, the nodes start to move before the links change.
+        let mut change = None;
+        if options.playing && options.pace == Pace::Smooth {
+            let glide_end = timeline.position_at(Time(at.0 + glide as u64));
+            for record in (position..glide_end).filter_map(|next| timeline.record(next)) {
+                if let Body::LinksCut { cut } = &record.body {
+                    let share = 1.0 - (record.at.0 as f64 - time) / glide;
+                    change = Some((small_sort::set(cut.iter().copied()), share));
+                    break;
+                }
             }
-            _ => None,
-        });
+        }
         let view = timeline.view_at(position);
         let outlook = RingInputs { weakened, details, coming: change.map(|(cut, share)| (split(view, &cut), share)) };
-        FrameData { view, time, losses, linger, outlook, lanes: &self.lanes.0, window, chart: &self.chart.0 }
+        FrameData { view, time, losses, linger, outlook, lanes: &self.lanes, window, chart: &self.chart }
     }
 }

@@ -101,7 +101,8 @@ impl Recording {
     }
 
     fn collect_records(&mut self) {
-        let (records, marks) = (self.timeline.len(), self.timeline.marks().len());
+        let records = self.timeline.len();
+        let marks = self.timeline.marks().len();
         self.timeline.push(self.run.take_records());
         for position in records..self.timeline.len() {
             if let Some((at, line)) = self.line(position).filter(|(_, line)| line.importance == Importance::Headline) {

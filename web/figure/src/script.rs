@@ -171,7 +171,9 @@ fn overridden(text: &str, options: &Overrides) -> Result<(Scenario, bool), Error
         ("nodes", options.nodes.map(|nodes| nodes.to_string()), if signs { "4" } else { "5" }),
         ("seed", options.seed.map(|seed| seed.to_string()), "1"),
     ];
-    let (mut edited, mut added, mut removed) = (String::new(), 0, Vec::new());
+    let mut edited = String::new();
+    let mut added = 0;
+    let mut removed = Vec::new();
     for (name, option, default) in keys {
         if option.is_some() || find(name).is_none() {
             edited.extend([name, " = ", option.as_deref().unwrap_or(default), "\n"]);

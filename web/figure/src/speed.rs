@@ -8,17 +8,20 @@ use quorumscope_lab::scenario::Scenario;
 use crate::scene::motion::Micros;
 
 /// How long playback stays at normal speed after and before a narrated event, in milliseconds.
-const AROUND_MS: (f64, f64) = (1_400.0, 1_000.0);
+const AFTER_EVENT_MS: f64 = 1_400.0;
+const BEFORE_EVENT_MS: f64 = 1_000.0;
 /// Idle periods shorter than this, in milliseconds of playback, are not fast-forwarded.
-const SHORT_MS: f64 = 1_500.0;
+const MIN_IDLE_MS: f64 = 1_500.0;
 /// The fast-forward speed: a multiple of the current speed, and a lower bound as a fraction of real time.
-const FAST_FORWARD: (f64, f64) = (40.0, 0.4);
+const FAST_FORWARD_FACTOR: f64 = 40.0;
+const MIN_FAST_FORWARD_RATIO: f64 = 0.4;
 
 /// The mean latency of a scenario's slowest link.
 #[must_use]
 pub fn latency(Scenario { network, .. }: &Scenario) -> Micros {
     let latencies = network.between.iter().map(|pair| pair.latency).chain([network.latency]);
-    (latencies.map(|(least, most)| least.0 + most.0).max().unwrap_or_default() / 2) as f64
+    let means = latencies.map(|(min, max)| (min.0 + max.0) / 2);
+    means.max().unwrap_or_default() as f64
 }
 
 /// A playback speed, chosen from a fixed list.
@@ -61,7 +64,7 @@ impl Speed {
     /// Returns the speed at `index`, or `None` if it is out of range.
     #[must_use]
     pub fn nth(index: usize) -> Option<Self> {
-        (index < SPEEDS.len()).then_some(Self(index))
+        if index < SPEEDS.len() { Some(Self(index)) } else { None }
     }
 
     /// The index of this speed in `all`.
@@ -85,13 +88,15 @@ impl Speed {
     /// The display name, such as `1/100`.
     #[must_use]
     pub fn name(self) -> &'static str {
-        SPEEDS[self.0].0
+        let (name, _) = SPEEDS[self.0];
+        name
     }
 
     /// The ratio of simulated time to real time, or `None` for as fast as possible.
     #[must_use]
     pub fn factor(self) -> Option<f64> {
-        SPEEDS[self.0].1
+        let (_, factor) = SPEEDS[self.0];
+        factor
     }
 
     /// Converts milliseconds of real time to microseconds of simulated time. The unbounded speed counts as four times
@@ -104,16 +109,17 @@ impl Speed {
     /// Like [`span`](Self::span), but while fast-forwarding through an idle period.
     #[must_use]
     pub fn fast_span(self, real_ms: f64) -> Micros {
-        (self.span(real_ms) * FAST_FORWARD.0).max(real_ms * 1_000.0 * FAST_FORWARD.1)
+        (self.span(real_ms) * FAST_FORWARD_FACTOR).max(real_ms * 1_000.0 * MIN_FAST_FORWARD_RATIO)
     }
 
     /// Returns the time up to which playback may fast-forward from `time`, given the `last` and `next` events.
-    /// `hurries` is true if playback is already fast-forwarding.
+    /// `is_fast_forwarding` is true if playback is already fast-forwarding.
     #[must_use]
-    pub fn idle_until(self, time: Micros, (last, next): (Micros, Micros), hurries: bool) -> Option<Micros> {
-        let end = next - self.span(AROUND_MS.1);
-        let worth = if hurries { 0.0 } else { self.span(SHORT_MS) };
-        (time >= last + self.span(AROUND_MS.0) && end > time + worth).then_some(end)
+    pub fn idle_until(self, time: Micros, (last, next): (Micros, Micros), is_fast_forwarding: bool) -> Option<Micros> {
+        let idle_start = last + self.span(AFTER_EVENT_MS);
+        let idle_end = next - self.span(BEFORE_EVENT_MS);
+        let min_duration = if is_fast_forwarding { 0.0 } else { self.span(MIN_IDLE_MS) };
+        if time >= idle_start && idle_end > time + min_duration { Some(idle_end) } else { None }
     }
 }
 

@@ -40,7 +40,8 @@ fn texts(svg: &str) -> Vec<String> {
 
 /// Computes the view that the web app would show at time `at`.
 fn view_of(scenario: &Scenario, at: Time) -> View {
-    let (mut run, mut timeline) = (Run::new(scenario).expect("it can run"), Timeline::new());
+    let mut run = Run::new(scenario).expect("it can run");
+    let mut timeline = Timeline::new();
     run.run_until(at);
     timeline.push(run.take_records());
     timeline.view_at(u64::MAX).clone()
@@ -128,7 +129,8 @@ fn options_override_keys_and_preserve_error_lines() {
 #[test]
 fn playback_stops_at_captions_and_skips_idle_time() {
     let mut figure = prepared("until = '5s'\n#: 3s Later\n#: 1234us Sooner", Time(0));
-    let (mut at, mut visited) = (Time(0), Vec::new());
+    let mut at = Time(0);
+    let mut visited = Vec::new();
     while at < ms(5_000) {
         at = figure.advance(at, 20.0);
         visited.push(at);
@@ -145,7 +147,8 @@ fn playback_stops_at_captions_and_skips_idle_time() {
 #[test]
 fn command_preserves_past_and_updates_link() {
     let mut figure = prepared("#: 100ms Stays\n#: 2s Goes", ms(2_000));
-    let (past, leader) = (figure.view(ms(799)).clone(), figure.view(ms(800)).leader().expect("a leader"));
+    let past = figure.view(ms(799)).clone();
+    let leader = figure.view(ms(800)).leader().expect("a leader");
     command(&mut figure, ms(800), "crash = 'leader'").expect("there is a leader");
     while !figure.prepare(ms(1_600)) {}
     assert_eq!(*figure.view(ms(799)), past);
@@ -198,7 +201,8 @@ fn nodes_fit_without_overlap_at_any_size() {
 
 #[test]
 fn animation_endpoints_match_static_frames() {
-    let (mut figure, frame_options) = (prepared("leader-crash", Time(0)), all_panels());
+    let mut figure = prepared("leader-crash", Time(0));
+    let frame_options = all_panels();
     let mut calls =
         core::iter::repeat_with(|| figure.animation(ms(600), ms(900), &frame_options).expect("it is short"));
     let svg = calls.find_map(|svg| svg).expect("it ends");
@@ -254,7 +258,8 @@ fn built_in_captions_align_with_events() {
         let figure = prepared(name, *last);
         // The first caption sets the scene.
         for (at, text) in &captions[1..] {
-            let (before, after) = (Time(at.0.saturating_sub(30_000)), Time(at.0 + 5_000));
+            let before = Time(at.0.saturating_sub(30_000));
+            let after = Time(at.0 + 5_000);
             let has_step = scenario.steps.iter().any(|step| (before..=*at).contains(&step.at));
             assert!(has_step || figure.narration(before) != figure.narration(after), "{name}: {text}");
         }

@@ -51,7 +51,10 @@ pub fn translate(from: &Scenario, protocol: ProtocolName) -> Result<Scenario, St
 
 /// The scenario without steps and expectations, with the other protocol's default settings.
 fn setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
-    let (steps, expect, about, settings) = (Vec::new(), Vec::new(), String::new(), Settings::default());
+    let steps = Vec::new();
+    let expect = Vec::new();
+    let about = String::new();
+    let settings = Settings::default();
     let name = name_under(&from.name, from.protocol, protocol);
     let mut to = Scenario { name, about, protocol, settings, steps, expect, ..from.clone() };
     to.rules_off.retain(|rule| protocol.has(*rule));
@@ -91,8 +94,8 @@ fn adapted(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> 
         }
         StepCommand::ProposeAs { to, operation, .. } if !early => StepCommand::Propose { to, operation },
         StepCommand::Ask { client, to, operation, class, consistency } => {
-            let (class, consistency) =
-                (class.filter(|_| early), consistency.filter(|consistency| protocol.reads(*consistency)));
+            let class = class.filter(|_| early);
+            let consistency = consistency.filter(|consistency| protocol.reads(*consistency));
             StepCommand::Ask { client, to, operation, class, consistency }
         }
         other => other,

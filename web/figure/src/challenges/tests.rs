@@ -69,7 +69,8 @@ fn all_attempts(challenge: &Challenge, moves: &[Move]) -> Vec<Attempt> {
 /// The closing explanation says that no choice of moves sells the seat twice.
 #[test]
 fn correct_quorum_survives_every_attack() {
-    let (weak, correct) = (built_in("sell-twice"), built_in("correct-quorum"));
+    let weak = built_in("sell-twice");
+    let correct = built_in("correct-quorum");
     assert_eq!(weak.kinds, correct.kinds);
     let attack = Challenge::read(&weak.file.text.replace("\"pbft.quorum\" = false", "")).expect("only a rule changes");
     assert_eq!(attack.scenario.setup().rules, correct.scenario.setup().rules);

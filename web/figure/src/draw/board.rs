@@ -15,7 +15,7 @@ use super::text_fit::{LEADING, MARGIN, SMALL, label, legend, lines, scaled, smal
 use super::{chain, lanes, logs, vote_rows, wording};
 use crate::scene::board::{CELL, GROUP_GAP, ROW_NAMES, grids_that_fit};
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Anchor, Size};
+use crate::scene::layout::{Anchor, NARROW, Size};
 use crate::shape::colour::{ACCENT, BAD, FAINT, FOREGROUND, GOOD, LINE, MUTED, SOFT, SURFACE};
 use crate::shape::{Colour, Font, Paint, Selection, Shape, fill, font, stroke, tint};
 
@@ -26,6 +26,10 @@ const ROW: f64 = 16.0;
 const GRID_HEAD: f64 = 72.0;
 /// The column width of the table of accepted values.
 const TABLE_COLUMN: f64 = 112.0;
+/// The width and height of the mark of one vote.
+const MARK_SIZE: (f64, f64) = (16.0, ROW - 3.5);
+/// The scales at which a board is tried in a panel of fixed size, in order of preference.
+const SCALES: [f64; 5] = [1.0, 0.85, 0.7, 0.55, 0.4];
 
 /// Draws the board at `width` and returns its shapes and height, or `None` if the protocol has no board. If `tall` is
 /// true, the grids use two rows, so that each can show more sequence numbers, and a recent new-view message is shown.
@@ -38,22 +42,25 @@ pub fn draw(
     selection: Option<Selection>,
     compared: Option<&Compared>,
 ) -> Option<(Vec<Shape>, f64)> {
-    let nodes = view.nodes.len();
-    let (across, groups) = grids_that_fit(width - 2.0 * MARGIN, if tall { nodes.div_ceil(2) } else { nodes });
-    let columns = (((width - 2.0 * MARGIN) / TABLE_COLUMN) as usize).saturating_sub(1).max(1);
-    Some(match view_model::board(view, groups.max(columns))? {
-        Board::Grids(all) => {
+    let inner_width = width - 2.0 * MARGIN;
+    let wanted_per_row = if tall { view.nodes.len().div_ceil(2) } else { view.nodes.len() };
+    let (grids_per_row, max_groups) = grids_that_fit(inner_width, wanted_per_row);
+    let max_columns = ((inner_width / TABLE_COLUMN) as usize).saturating_sub(1).max(1);
+
+    match view_model::board(view, max_groups.max(max_columns))? {
+        Board::Grids(grids) => {
+            let selected = selection.and_then(Selection::node);
             let (mut shapes, mut height) =
-                grids(view, &all, width, (across, groups), selection.and_then(Selection::node), compared);
-            if let Some(begun) = vote_rows::new_view(view, &all).filter(|_| tall) {
-                shapes.push(vote_rows::view_changes(begun, Point::new(MARGIN, height), width - 2.0 * MARGIN));
+                draw_grids(view, &grids, width, grids_per_row, max_groups, selected, compared);
+            if tall && let Some(new_view) = vote_rows::new_view(view, &grids) {
+                shapes.push(vote_rows::view_changes(new_view, Point::new(MARGIN, height), inner_width));
                 height += vote_rows::VIEW_CHANGES;
             }
-            (shapes, height)
+            Some((shapes, height))
         }
-        Board::Table(table) => self::table(&table, width, columns),
-        Board::Tree(_) => chain::draw(view, width),
-    })
+        Board::Table(table) => Some(draw_table(&table, width, max_columns)),
+        Board::Tree(_) => Some(chain::draw(view, width)),
+    }
 }
 
 /// Draws the board, scaled to fit `size`. Draws the logs instead if the protocol has no board.
@@ -64,51 +71,77 @@ pub fn within(view: &View, size: Size, compared: Option<&Compared>) -> Vec<Shape
         Some(Board::Table(_)) => true,
         Some(Board::Tree(_)) | None => false,
     };
-    let mut drawn = (Vec::new(), 1.0);
+
     // On a phone, shrink the board slightly so that two Paxos instances fit.
     let is_narrow = is_table && size.width < 2.0 * MARGIN + 3.0 * TABLE_COLUMN;
-    for scale in [1.0, 0.85, 0.7, 0.55, 0.4].into_iter().skip(is_narrow.into()) {
+    let scales = if is_narrow { &SCALES[1..] } else { &SCALES[..] };
+
+    let mut board = Vec::new();
+    let mut board_scale = 1.0;
+    for &scale in scales {
         let Some((shapes, height)) = draw(view, size.width / scale, false, None, None) else {
             return logs::draw(view, size, None, None);
         };
-        drawn = (shapes, (size.height / height).min(scale));
+        board = shapes;
+        board_scale = (size.height / height).min(scale);
         if height * scale <= size.height {
             break;
         }
     }
-    scaled(drawn.0, Point::default(), drawn.1)
+    scaled(board, Point::default(), board_scale)
 }
 
-fn grids(
+/// Draws all vote grids and their legend, and returns the shapes and their height.
+fn draw_grids(
     view: &View,
     grids: &[Grid],
     width: f64,
-    (across, groups): (usize, usize),
+    grids_per_row: usize,
+    max_groups: usize,
     selected: Option<NodeId>,
     compared: Option<&Compared>,
 ) -> (Vec<Shape>, f64) {
-    let voters = grids.first().map_or(0, |grid| grid.rows.len());
-    let (wide, high) = ((width - 2.0 * MARGIN) / across as f64, GRID_HEAD + voters as f64 * ROW + 18.0);
+    let voter_count = grids.first().map_or(0, |grid| grid.rows.len());
+    let grid_width = (width - 2.0 * MARGIN) / grids_per_row as f64;
+    let grid_height = GRID_HEAD + voter_count as f64 * ROW + 18.0;
+
     // Non-voters do not take part in voting, so list them last.
-    let ordered = grids.iter().filter(|grid| grid.votes).chain(grids.iter().filter(|grid| !grid.votes));
-    let place = |(number, of): (usize, &Grid)| {
-        let at = Point::new(MARGIN + (number % across) as f64 * wide, 4.0 + (number / across) as f64 * high);
-        let shapes = grid(of, wide - 8.0, groups, selected == Some(of.node), compared, &|group| {
-            is_conflict(view, grids, of, group)
-        });
-        let shape = Shape::placed(at, 1.0, shapes).class("grid").test(format!("grid-{}", of.node));
-        shape.with("role", "group").with("aria-label", wording::grid(of.node))
-    };
-    let mut shapes: Vec<Shape> = ordered.enumerate().map(place).collect();
-    let sample = |of| Some(Shape::group(mark(of, false, Point::new(-5.0, -5.0), (10.0, 10.0), SOFT)));
-    let mut key = vec![(sample(VoteMark::Received), wording::RECEIVED), (sample(VoteMark::Awaited), wording::AWAITED)];
-    if grids.iter().flat_map(|grid| &grid.groups).any(|group| group.batch.is_some()) {
-        key.push((None, wording::BATCHES));
+    let voters = grids.iter().filter(|grid| grid.votes);
+    let non_voters = grids.iter().filter(|grid| !grid.votes);
+    let mut shapes = Vec::new();
+    for (index, grid) in voters.chain(non_voters).enumerate() {
+        let left = MARGIN + (index % grids_per_row) as f64 * grid_width;
+        let top = 4.0 + (index / grids_per_row) as f64 * grid_height;
+        let is_selected = selected == Some(grid.node);
+        let has_conflict = |group: &VoteGroup| is_conflict(view, grids, grid, group);
+        let parts = draw_grid(grid, grid_width - 8.0, max_groups, is_selected, compared, &has_conflict);
+        let shape = Shape::placed(Point::new(left, top), 1.0, parts).class("grid").test(format!("grid-{}", grid.node));
+        shapes.push(shape.with("role", "group").with("aria-label", wording::grid(grid.node)));
     }
-    key.extend([(sample(VoteMark::Counts), wording::COUNTS), (None, wording::SHORT_OF)]);
-    let (top, most) = (4.0 + grids.len().div_ceil(across) as f64 * high, if width < 560.0 { 2 } else { 1 });
-    shapes.push(legend(key, (MARGIN, top), width, most));
-    (shapes, top + most as f64 * LEADING + 4.0)
+
+    let legend_top = 4.0 + grids.len().div_ceil(grids_per_row) as f64 * grid_height;
+    let legend_lines = if width < NARROW { 2 } else { 1 };
+    shapes.push(legend(legend_items(grids), (MARGIN, legend_top), width, legend_lines));
+    (shapes, legend_top + legend_lines as f64 * LEADING + 4.0)
+}
+
+fn legend_items(grids: &[Grid]) -> Vec<(Option<Shape>, &'static str)> {
+    let mut items = vec![
+        (Some(legend_sample(VoteMark::Received)), wording::RECEIVED),
+        (Some(legend_sample(VoteMark::Awaited)), wording::AWAITED),
+    ];
+    let has_batch_letters = grids.iter().flat_map(|grid| &grid.groups).any(|group| group.batch.is_some());
+    if has_batch_letters {
+        items.push((None, wording::BATCHES));
+    }
+    items.push((Some(legend_sample(VoteMark::Counts)), wording::COUNTS));
+    items.push((None, wording::SHORT_OF));
+    items
+}
+
+/// Draws the mark of `vote` for a legend, centred on the origin.
+pub(super) fn legend_sample(vote: VoteMark) -> Shape {
+    Shape::group(mark(vote, false, Point::new(-5.0, -5.0), (10.0, 10.0), SOFT))
 }
 
 /// Whether `grid` and another honest replica have committed different batches for `group`.
@@ -121,72 +154,101 @@ pub(super) fn is_conflict(view: &View, grids: &[Grid], grid: &Grid, group: &Vote
         && others.any(|other| is_decided(other) && other.label == group.label && other.batch != group.batch)
 }
 
-fn grid(
+/// Draws one replica's grid with its last `max_groups` groups.
+fn draw_grid(
     grid: &Grid,
     width: f64,
-    most: usize,
-    selected: bool,
+    max_groups: usize,
+    is_selected: bool,
     compared: Option<&Compared>,
     is_conflict: &dyn Fn(&VoteGroup) -> bool,
 ) -> Vec<Shape> {
-    let (name, title) = (grid.node.to_string(), font(if grid.up { FOREGROUND } else { MUTED }, 12.5).bold());
-    let button = title.width(&name) + 8.0;
-    let paint = if selected { fill(SURFACE).stroke(ACCENT, 1.5) } else { Paint::default() };
-    let back = Shape::rect(Point::new(-4.0, 0.0), (button, 24.0), 5.0, paint).class("back");
-    let owner = vec![
-        back.button(Selection::Node(grid.node), name.clone(), selected),
-        label(Point::new(0.0, 12.0), name, title.anchor(Anchor::Start)).aria_hidden(),
-    ];
-    let (words, max_width) = (if grid.up { &grid.description } else { wording::DOWN }, width - button);
-    let rise = if small(MUTED).width(words) > max_width { 6.0 } else { 0.0 };
-    let mut shapes = vec![
-        Shape::group(owner).class("lane-name").selects(Selection::Node(grid.node)),
-        Shape::group(lines(Point::new(button, 12.0 - rise), words, small(MUTED), max_width, 2)).class("says"),
-    ];
-    let groups = grid.groups.get(grid.groups.len().saturating_sub(most)..).unwrap_or_default();
+    let mut shapes = grid_header(grid, width, is_selected);
+    let first_shown = grid.groups.len().saturating_sub(max_groups);
+    let groups = &grid.groups[first_shown..];
     if groups.is_empty() {
         let text = if grid.up && grid.votes { wording::NOTHING } else { "" };
         shapes.extend(lines(Point::new(0.0, GRID_HEAD), text, small(MUTED), width, 3));
         return shapes;
     }
-    let voter = |(row, voter): (usize, &NodeId)| {
-        label(Point::new(0.0, GRID_HEAD + (row as f64 + 0.5) * ROW - 1.0), voter.to_string(), small(SOFT))
-    };
-    shapes.push(Shape::group(grid.rows.iter().enumerate().map(voter).collect()).aria_hidden());
-    for (number, of) in groups.iter().enumerate() {
-        let left = ROW_NAMES + number as f64 * (3.0 * CELL + GROUP_GAP);
-        shapes.push(Shape::placed(Point::new(left, 0.0), 1.0, group(of, grid, is_conflict(of), compared)));
+
+    let mut voter_names = Vec::new();
+    for (row, voter) in grid.rows.iter().enumerate() {
+        let y = GRID_HEAD + (row as f64 + 0.5) * ROW - 1.0;
+        voter_names.push(label(Point::new(0.0, y), voter.to_string(), small(SOFT)));
+    }
+    shapes.push(Shape::group(voter_names).aria_hidden());
+
+    for (index, group) in groups.iter().enumerate() {
+        let left = ROW_NAMES + index as f64 * (3.0 * CELL + GROUP_GAP);
+        let parts = draw_group(group, grid, is_conflict(group), compared);
+        shapes.push(Shape::placed(Point::new(left, 0.0), 1.0, parts));
     }
     shapes
 }
 
+/// Draws the replica's name as a button, and its status beside it.
+fn grid_header(grid: &Grid, width: f64, is_selected: bool) -> Vec<Shape> {
+    let name = grid.node.to_string();
+    let name_font = font(if grid.up { FOREGROUND } else { MUTED }, 12.5).bold();
+    let button_width = name_font.width(&name) + 8.0;
+    let paint = if is_selected { fill(SURFACE).stroke(ACCENT, 1.5) } else { Paint::default() };
+    let background = Shape::rect(Point::new(-4.0, 0.0), (button_width, 24.0), 5.0, paint).class("back");
+    let button = vec![
+        background.button(Selection::Node(grid.node), name.clone(), is_selected),
+        label(Point::new(0.0, 12.0), name, name_font.anchor(Anchor::Start)).aria_hidden(),
+    ];
+
+    let status = if grid.up { &grid.description } else { wording::DOWN };
+    let status_width = width - button_width;
+    let needs_two_lines = small(MUTED).width(status) > status_width;
+    let status_y = if needs_two_lines { 6.0 } else { 12.0 };
+    let status_lines = lines(Point::new(button_width, status_y), status, small(MUTED), status_width, 2);
+    vec![
+        Shape::group(button).class("lane-name").selects(Selection::Node(grid.node)),
+        Shape::group(status_lines).class("says"),
+    ]
+}
+
 /// Draws the votes on one subject, such as a sequence number, as a group three cells wide.
-fn group(group: &VoteGroup, grid: &Grid, is_conflict: bool, compared: Option<&Compared>) -> Vec<Shape> {
-    let (colour, sign) = match group.reached {
+fn draw_group(group: &VoteGroup, grid: &Grid, is_conflict: bool, compared: Option<&Compared>) -> Vec<Shape> {
+    let mut shapes = vec![group_header(group, is_conflict)];
+    let indent = (3.0 - group.columns.len() as f64) / 2.0;
+    for (index, column) in group.columns.iter().enumerate() {
+        let counted = counted_voters(compared, grid, group, column);
+        let left = (indent + index as f64) * CELL;
+        shapes.push(draw_column(column, &grid.rows, counted, left, lanes::colour(grid.term)));
+    }
+    shapes
+}
+
+/// Draws a group's title and value, and the letter of its batch if it has one.
+fn group_header(group: &VoteGroup, is_conflict: bool) -> Shape {
+    let (colour, suffix) = match group.reached {
         _ if is_conflict => (BAD, " ≠"),
         VoteProgress::Open => (SOFT, ""),
         VoteProgress::Half => (FOREGROUND, ""),
         VoteProgress::Done => (GOOD, " ✓"),
     };
-    let (title, width) = (font(colour, SMALL).bold(), 3.0 * CELL);
-    let told =
-        group.batch.map_or_else(|| group.description.clone(), |letter| wording::batch(&group.description, letter));
-    let at = Point::new(width / 2.0, GRID_HEAD - 38.0);
-    let value = font(if is_conflict { BAD } else { FOREGROUND }, SMALL).mono();
-    let mut head = vec![
-        label(at, format!("{}{sign}", group.label), title),
-        label(at.moved(0.0, 12.0), value.fit(&group.value, width + GROUP_GAP - 4.0), value).class("value"),
-        Shape::line(Point::new(0.0, at.y + 20.0), Point::new(width, at.y + 20.0), stroke(colour, 1.0)),
+    let width = 3.0 * CELL;
+    let title_position = Point::new(width / 2.0, GRID_HEAD - 38.0);
+    let underline_y = title_position.y + 20.0;
+    let value_colour = if is_conflict { BAD } else { FOREGROUND };
+    let value_font = font(value_colour, SMALL).mono();
+    let value = value_font.fit(&group.value, width + GROUP_GAP - 4.0);
+    let mut shapes = vec![
+        label(title_position, format!("{}{suffix}", group.label), font(colour, SMALL).bold()),
+        label(title_position.moved(0.0, 12.0), value, value_font).class("value"),
+        Shape::line(Point::new(0.0, underline_y), Point::new(width, underline_y), stroke(colour, 1.0)),
     ];
-    let letter = font(if is_conflict { BAD } else { FOREGROUND }, SMALL).bold().anchor(Anchor::End);
-    head.extend(group.batch.map(|of| label(Point::new(width, at.y), of, letter).class("batch")));
-    let mut shapes = vec![described(Shape::group(head).class("subject"), told)];
-    let indent = (3.0 - group.columns.len() as f64) / 2.0;
-    for (place, of) in group.columns.iter().enumerate() {
-        let counted = counted_voters(compared, grid, group, of);
-        shapes.push(column(of, &grid.rows, counted, (indent + place as f64) * CELL, lanes::colour(grid.term)));
+
+    let mut description = group.description.clone();
+    if let Some(letter) = group.batch {
+        let letter_font = font(value_colour, SMALL).bold().anchor(Anchor::End);
+        shapes.push(label(Point::new(width, title_position.y), letter, letter_font).class("batch"));
+        description = wording::batch(&group.description, letter);
     }
-    shapes
+    described(Shape::group(shapes).class("subject"), description)
 }
 
 /// Sets `text` as both the tooltip and the accessible name of `shape`.
@@ -194,26 +256,35 @@ pub(super) fn described(shape: Shape, text: String) -> Shape {
     shape.with("role", "img").with("aria-label", text.clone()).title(text)
 }
 
-fn column(column: &VoteColumn, voters: &[NodeId], counted: &[NodeId], left: f64, colour: Colour) -> Shape {
+/// Draws the votes of one phase, and frames those of the voters in `counted`.
+fn draw_column(column: &VoteColumn, voters: &[NodeId], counted: &[NodeId], left: f64, colour: Colour) -> Shape {
     let middle = left + CELL / 2.0;
     let mut shapes = vec![label(Point::new(middle, GRID_HEAD - 10.0), column.letter, font(SOFT, SMALL))];
-    for (row, of) in column.marks.iter().enumerate() {
+    for (row, vote) in column.marks.iter().enumerate() {
         let corner = Point::new(middle - 8.0, GRID_HEAD + row as f64 * ROW);
-        shapes.extend(mark(*of, column.full, corner, (16.0, ROW - 3.5), colour));
+        shapes.extend(mark(*vote, column.full, corner, MARK_SIZE, colour));
         if voters.get(row).is_some_and(|voter| counted.contains(voter)) {
-            shapes.push(frame(corner, (16.0, ROW - 3.5)));
+            shapes.push(frame(corner, MARK_SIZE));
         }
     }
+
     // Omit the count for a quorum of one, and for a decision from an earlier view, whose votes no longer count.
     if column.needed > 1 {
-        let at = Point::new(middle, GRID_HEAD + column.marks.len() as f64 * ROW + 6.0);
-        let font = font(if column.full { GOOD } else { MUTED }, SMALL);
-        let font = Font { size: SMALL.min(SMALL * (CELL - 1.0) / font.width(&wording::of(column))), ..font };
-        shapes.push(label(at, wording::of(column), font).class("count").class_if(column.full, "full"));
+        let count = wording::of(column);
+        let position = Point::new(middle, GRID_HEAD + column.marks.len() as f64 * ROW + 6.0);
+        let full_size_font = font(if column.full { GOOD } else { MUTED }, SMALL);
+        let size = SMALL.min(SMALL * (CELL - 1.0) / full_size_font.width(&count));
+        let count_label = label(position, count, Font { size, ..full_size_font });
+        shapes.push(count_label.class("count").class_if(column.full, "full"));
     }
-    let heard =
-        voters.iter().zip(&column.marks).filter(|(_, mark)| matches!(mark, VoteMark::Received | VoteMark::Counts));
-    described(Shape::group(shapes), wording::aria_label(column, &heard.map(|(voter, _)| *voter).collect::<Vec<_>>()))
+
+    let mut senders = Vec::new();
+    for (voter, vote) in voters.iter().zip(&column.marks) {
+        if matches!(vote, VoteMark::Received | VoteMark::Counts) {
+            senders.push(*voter);
+        }
+    }
+    described(Shape::group(shapes), wording::aria_label(column, &senders))
 }
 
 /// The voters whose cells in `column` the debugger's selected rule has read.
@@ -224,8 +295,9 @@ pub(super) fn counted_voters<'a>(
     column: &VoteColumn,
 ) -> &'a [NodeId] {
     let Some(compared) = compared else { return &[] };
-    let is_subject = compared.sequence.is_none_or(|sequence| group.label == format!("s{sequence}"));
-    if is_subject && compared.node == grid.node && compared.phase == column.name { &compared.voters } else { &[] }
+    let is_same_sequence = compared.sequence.is_none_or(|sequence| group.label == format!("s{sequence}"));
+    let is_same_column = compared.node == grid.node && compared.phase == column.name;
+    if is_same_sequence && is_same_column { &compared.voters } else { &[] }
 }
 
 /// Draws the frame around the cell of a counted vote.
@@ -234,63 +306,69 @@ pub(super) fn frame(corner: Point, (width, height): (f64, f64)) -> Shape {
         .test("compared-cell")
 }
 
-/// Draws one voter's cell. A missing vote is drawn fainter if it is no longer needed (`spare`).
+/// Draws one voter's cell. A missing vote is drawn fainter if the quorum is already complete.
 pub(super) fn mark(
-    mark: VoteMark,
-    spare: bool,
+    vote: VoteMark,
+    has_quorum: bool,
     corner: Point,
     (width, height): (f64, f64),
     colour: Colour,
 ) -> Vec<Shape> {
     let square = |paint| Shape::rect(corner, (width, height), 2.5, paint);
-    match mark {
+    match vote {
         VoteMark::Never => Vec::new(),
-        VoteMark::Awaited => vec![square(stroke(if spare { LINE } else { FAINT }, 1.2))],
+        VoteMark::Awaited => vec![square(stroke(if has_quorum { LINE } else { FAINT }, 1.2))],
         VoteMark::Received => vec![square(fill(colour).stroke(colour, 1.2)).class("heard")],
         VoteMark::Counts => {
-            let half = format!("M{corner}L{}L{}Z", corner.moved(width, 0.0), corner.moved(0.0, height));
-            vec![square(stroke(colour, 1.2)), Shape::path(half, fill(colour))]
+            let triangle = format!("M{corner}L{}L{}Z", corner.moved(width, 0.0), corner.moved(0.0, height));
+            vec![square(stroke(colour, 1.2)), Shape::path(triangle, fill(colour))]
         }
     }
 }
 
-/// Draws the last `fit` columns of `table`, and returns the shapes and their height.
-fn table(table: &Table, width: f64, fit: usize) -> (Vec<Shape>, f64) {
-    const HEAD: f64 = 44.0;
-    const PITCH: f64 = 22.0;
-    let hidden = table.columns.len().saturating_sub(fit);
-    let left = |column: usize| MARGIN + TABLE_COLUMN + 14.0 + column as f64 * (TABLE_COLUMN - 4.0);
-    let (wide, mut shapes) = (TABLE_COLUMN - 8.0, Vec::new());
-    for (number, heading) in table.columns.iter().skip(hidden).enumerate() {
-        let (colour, sign) = match heading.reached {
+/// Draws the last `max_columns` columns of `table`, and returns the shapes and their height.
+fn draw_table(table: &Table, width: f64, max_columns: usize) -> (Vec<Shape>, f64) {
+    const HEADER_HEIGHT: f64 = 44.0;
+    const ROW_HEIGHT: f64 = 22.0;
+    const CELL_WIDTH: f64 = TABLE_COLUMN - 8.0;
+    let hidden_columns = table.columns.len().saturating_sub(max_columns);
+    let column_left = |column: usize| MARGIN + TABLE_COLUMN + 14.0 + column as f64 * (TABLE_COLUMN - 4.0);
+
+    let mut shapes = Vec::new();
+    for (column, heading) in table.columns.iter().skip(hidden_columns).enumerate() {
+        let (colour, suffix) = match heading.reached {
             VoteProgress::Open => (MUTED, ""),
             VoteProgress::Half => (FOREGROUND, ""),
             VoteProgress::Done => (GOOD, " ✓"),
         };
-        let at = Point::new(left(number) + wide / 2.0, 11.0);
-        shapes.push(label(at, wording::instance(&heading.label) + sign, font(colour, SMALL).bold()));
-        shapes.push(
-            Shape::group(lines(at.moved(0.0, 12.5), &heading.state, font(colour, SMALL), wide, 2)).class("state"),
-        );
+        let position = Point::new(column_left(column) + CELL_WIDTH / 2.0, 11.0);
+        shapes.push(label(position, wording::instance(&heading.label) + suffix, font(colour, SMALL).bold()));
+        let state = lines(position.moved(0.0, 12.5), &heading.state, font(colour, SMALL), CELL_WIDTH, 2);
+        shapes.push(Shape::group(state).class("state"));
     }
-    for (number, row) in table.rows.iter().enumerate() {
-        let (at, name) = (Point::new(MARGIN, HEAD + (number as f64 + 0.5) * PITCH), small(FOREGROUND).bold());
-        let text = format!("{}{}", row.node, if row.up { "" } else { " ✕" });
-        let indent = name.width(&text) + 4.0;
-        let note = small(MUTED).fit(&row.note, left(0) - MARGIN - indent - 2.0);
-        let mut parts = vec![label(at, text, name), label(at.moved(indent, 0.0), note, small(MUTED))];
-        let cells = row.cells.iter().skip(hidden).enumerate();
-        parts.extend(cells.map(|(column, of)| cell(of, Point::new(left(column), at.y), wide)));
+
+    let name_font = small(FOREGROUND).bold();
+    for (index, row) in table.rows.iter().enumerate() {
+        let start = Point::new(MARGIN, HEADER_HEIGHT + (index as f64 + 0.5) * ROW_HEIGHT);
+        let name = format!("{}{}", row.node, if row.up { "" } else { " ✕" });
+        let indent = name_font.width(&name) + 4.0;
+        let note = small(MUTED).fit(&row.note, column_left(0) - MARGIN - indent - 2.0);
+        let mut parts = vec![label(start, name, name_font), label(start.moved(indent, 0.0), note, small(MUTED))];
+        for (column, cell) in row.cells.iter().skip(hidden_columns).enumerate() {
+            parts.push(draw_cell(cell, Point::new(column_left(column), start.y), CELL_WIDTH));
+        }
         shapes.push(Shape::group(parts).test(format!("board-{}", row.node)));
     }
-    let top = HEAD + table.rows.len() as f64 * PITCH + 10.0;
-    let count = wrap(table.key, small(MUTED), width - 2.0 * MARGIN).len();
-    let key = lines(Point::new(MARGIN, top), table.key, small(MUTED), width - 2.0 * MARGIN, count);
-    shapes.push(Shape::group(key).class("key"));
-    (shapes, top + count as f64 * (SMALL + 2.0))
+
+    let legend_top = HEADER_HEIGHT + table.rows.len() as f64 * ROW_HEIGHT + 10.0;
+    let legend_width = width - 2.0 * MARGIN;
+    let line_count = wrap(table.key, small(MUTED), legend_width).len();
+    let legend_lines = lines(Point::new(MARGIN, legend_top), table.key, small(MUTED), legend_width, line_count);
+    shapes.push(Shape::group(legend_lines).class("key"));
+    (shapes, legend_top + line_count as f64 * (SMALL + 2.0))
 }
 
-fn cell(cell: &Cell, at: Point, width: f64) -> Shape {
+fn draw_cell(cell: &Cell, left_middle: Point, width: f64) -> Shape {
     let colour = cell.term.map_or(LINE, lanes::colour);
     let paint = match cell.reached {
         VoteProgress::Open => stroke(colour, 1.3).dashed(3.0, 3.5),
@@ -298,7 +376,7 @@ fn cell(cell: &Cell, at: Point, width: f64) -> Shape {
         VoteProgress::Done => tint(colour, 0.25).stroke(colour, 1.5),
     };
     let font = font(FOREGROUND, SMALL).mono();
-    let text = label(at.moved(width / 2.0, 0.0), font.fit(&cell.text, width - 4.0), font);
-    let shapes = vec![Shape::rect(at.moved(0.0, -9.0), (width, 18.0), 3.0, paint), text];
+    let text = label(left_middle.moved(width / 2.0, 0.0), font.fit(&cell.text, width - 4.0), font);
+    let shapes = vec![Shape::rect(left_middle.moved(0.0, -9.0), (width, 18.0), 3.0, paint), text];
     described(Shape::group(shapes).class("cell"), cell.description.clone())
 }

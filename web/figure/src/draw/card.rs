@@ -116,7 +116,8 @@ fn draw(
         return symbol(kind, dot.class("glyph"), message.held.then_some(0.6));
     }
 
-    let (letters, length) = ((layout.space.font_size * 0.9).max(10.0), lane.from.distance(lane.to));
+    let letters = (layout.space.font_size * 0.9).max(10.0);
+    let length = lane.from.distance(lane.to);
     let is_all_to_all = matches!(
         display.kind,
         MessageKind::Prepare | MessageKind::Commit | MessageKind::Checkpoint | MessageKind::ViewChange

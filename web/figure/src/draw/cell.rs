@@ -86,9 +86,9 @@ impl CellStyle {
         let [long_term, term] = self.term(value);
         let has_two_lines = height >= TWO_LINES * self.letters;
         let indent = if has_two_lines { 0.0 } else { self.indent(&term) };
-        let space = width - indent - padding * 1.5;
-        let value_font = shrunk(wording::value(value), self.value_font(value, colour), space);
-        let text = value_font.fit(wording::value(value), space);
+        let max_width = width - indent - padding * 1.5;
+        let value_font = shrunk(wording::value(value), self.value_font(value, colour), max_width);
+        let text = value_font.fit(wording::value(value), max_width);
 
         let middle = corner.moved(width / 2.0, height / 2.0);
         let term_font = font(colour, self.letters);
@@ -96,46 +96,48 @@ impl CellStyle {
             fitted(middle, &term, term_font.bold(), width - 2.0)
         } else if has_two_lines {
             let term = if term_font.width(&long_term) <= width * 0.75 { long_term } else { term };
-            fitted(middle.moved(0.0, -height * 0.19), &term, term_font, space)
+            fitted(middle.moved(0.0, -height * 0.19), &term, term_font, max_width)
         } else {
-            line(
-                corner.moved(f64::midpoint(indent, padding), height / 2.0),
-                term,
-                font(colour, (self.letters * TERM_SIZE).max(self.letters.min(TINY))),
-            )
+            let size = (self.letters * TERM_SIZE).max(self.letters.min(TINY));
+            line(corner.moved(f64::midpoint(indent, padding), height / 2.0), term, font(colour, size))
         };
-        let at = middle.moved(indent / 2.0, if has_two_lines { height * 0.19 } else { 0.0 });
-        let texts = vec![term.class("entry-term"), line(at, text, value_font).class("what")];
-        [plate(block, stage.paint(hue, weight(block.1))), Shape::group(texts)]
+        let value_position = middle.moved(indent / 2.0, if has_two_lines { height * 0.19 } else { 0.0 });
+        let texts = vec![term.class("entry-term"), line(value_position, text, value_font).class("what")];
+        [plate(block, stage.paint(hue, weight((width, height)))), Shape::group(texts)]
     }
 
     /// Draws a snapshot with as much of its state as fits. `titles` are its names, longest first.
     pub fn snapshot(self, titles: &[String], contents: Option<&SnapshotContents>, block: Block) -> Shape {
         let (corner, (width, height)) = block;
         let middle = corner.moved(width / 2.0, height / 2.0);
-        let space = width - 6.0;
+        let max_width = width - 6.0;
         let title_font = font(BACKGROUND, (self.letters * TERM_SIZE).max(self.letters.min(10.0)));
-        let title = |space: f64| first_fit(titles.iter().cloned(), title_font, space);
-        let bold = font(BACKGROUND, self.letters).bold();
-        let smallest = Font { size: title_font.size, ..bold };
+        let title = |max_width: f64| first_fit(titles.iter().cloned(), title_font, max_width);
+        let bold_font = font(BACKGROUND, self.letters).bold();
+        let smallest_font = Font { size: title_font.size, ..bold_font };
         let has_two_lines = height >= TWO_LINES * self.letters;
-        let state_space =
-            if has_two_lines { space } else { space - title_font.width(&title(space / 2.0)) - self.letters / 2.0 };
-        let state =
-            contents.map(|contents| first_fit(wording::contents(contents), smallest, state_space)).unwrap_or_default();
-        let state_font = shrunk(&state, bold, state_space);
+        let max_state_width = if has_two_lines {
+            max_width
+        } else {
+            max_width - title_font.width(&title(max_width / 2.0)) - self.letters / 2.0
+        };
+        let state = match contents {
+            Some(contents) => first_fit(wording::contents(contents), smallest_font, max_state_width),
+            None => String::new(),
+        };
+        let state_font = shrunk(&state, bold_font, max_state_width);
 
         let mut shapes = vec![plate(block, fill(SOFT).stroke(BACKGROUND, 1.0))];
         if state.is_empty() {
-            shapes.push(line(middle, title(space), title_font));
+            shapes.push(line(middle, title(max_width), title_font));
         } else if has_two_lines {
-            shapes.push(line(middle.moved(0.0, -height * 0.21), title(space), title_font));
+            shapes.push(line(middle.moved(0.0, -height * 0.21), title(max_width), title_font));
             shapes.push(line(middle.moved(0.0, height * 0.18), state, state_font));
         } else {
-            let taken = state_font.width(&state) + self.letters / 2.0;
-            let title = title(space - taken);
+            let state_width = state_font.width(&state) + self.letters / 2.0;
+            let title = title(max_width - state_width);
             let indent = if title.is_empty() { 0.0 } else { title_font.width(&title) + self.letters / 2.0 };
-            shapes.push(line(middle.moved(-taken / 2.0, 0.0), title, title_font));
+            shapes.push(line(middle.moved(-state_width / 2.0, 0.0), title, title_font));
             shapes.push(line(middle.moved(indent / 2.0, 0.0), state, state_font));
         }
         Shape::group(shapes).test("snapshot-block")
@@ -143,8 +145,10 @@ impl CellStyle {
 
     /// The term in a long and a short form: `term 3` and `t3`.
     fn term(self, value: &ShownValue) -> [String; 2] {
-        let forms = |(era, term)| [wording::term(era, term), wording::short_term(era, term)];
-        self.era.zip(value.term).map(forms).unwrap_or_default()
+        match (self.era, value.term) {
+            (Some(era), Some(term)) => [wording::term(era, term), wording::short_term(era, term)],
+            (None, _) | (_, None) => Default::default(),
+        }
     }
 
     /// The width in pixels that `term` takes from a cell with one line.
@@ -166,7 +170,9 @@ pub(super) fn carried_snapshot<'a>(
 ) -> (&'static str, Option<&'a SnapshotContents>) {
     let is_whole = display.chunk.is_some_and(|chunk| chunk.bytes >= chunk.total);
     let title = if is_whole { wording::SNAPSHOT } else { wording::SNAPSHOT_PART };
-    if view.nodes.iter().any(|(id, node)| node.is_byzantine && Endpoint::Node(*id) == message.from) {
+    let is_sender_byzantine =
+        view.nodes.iter().any(|(id, node)| node.is_byzantine && Endpoint::Node(*id) == message.from);
+    if is_sender_byzantine {
         return (title, None);
     }
     (title, display.snapshot.and_then(|digest| view.snapshots.contents(digest)))

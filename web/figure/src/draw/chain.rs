@@ -15,10 +15,10 @@ use crate::shape::colour::{BACKGROUND, BAD, FOREGROUND, MUTED, SOFT};
 use crate::shape::{Shape, fill, font, stroke, tint};
 
 /// The height above the blocks, which holds the bracket.
-const HEAD: f64 = 30.0;
+const HEADER_HEIGHT: f64 = 30.0;
 /// The height of a block, and of a lane of blocks including the labels below them.
-const HEIGHT: f64 = 40.0;
-const LANE: f64 = 74.0;
+const BLOCK_HEIGHT: f64 = 40.0;
+const LANE_HEIGHT: f64 = 74.0;
 /// The maximum number of views shown, regardless of the available width.
 const MAX_VIEWS: usize = 12;
 
@@ -35,24 +35,29 @@ pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
     let max_width = width - 2.0 * MARGIN;
     let gap = (max_width / 16.0).clamp(20.0, 30.0);
     let pitch = ((max_width + gap) / 4.0).min(106.0);
-    let tree = match view_model::board(view, (((max_width + gap) / pitch + 0.01) as usize).min(MAX_VIEWS)) {
+    let view_count = (((max_width + gap) / pitch + 0.01) as usize).min(MAX_VIEWS);
+    let tree = match view_model::board(view, view_count) {
         Some(Board::Tree(tree)) if !tree.blocks.is_empty() => tree,
         Some(_) | None => {
-            return (vec![label(Point::new(MARGIN, HEAD + HEIGHT / 2.0), wording::NOTHING, small(MUTED))], HEAD + LANE);
+            return (
+                vec![label(Point::new(MARGIN, HEADER_HEIGHT + BLOCK_HEIGHT / 2.0), wording::NOTHING, small(MUTED))],
+                HEADER_HEIGHT + LANE_HEIGHT,
+            );
         }
     };
     let grid = Grid { placed: place(&tree), pitch, width: pitch - gap };
-    let voters = if view.voters.is_empty() { view.nodes.len() } else { view.voters.len() };
+    let voter_count = if view.voters.is_empty() { view.nodes.len() } else { view.voters.len() };
     let mut shapes: Vec<Shape> = bracket(&tree, &grid, width).into_iter().collect();
     let mut blocks = Vec::new();
-    for (number, of) in tree.blocks.iter().enumerate() {
-        let corner = grid.corner(number);
+    for (index, block) in tree.blocks.iter().enumerate() {
+        let corner = grid.corner(index);
         // Locking a block also locks its ancestors.
-        let is_locked = !of.locked.is_empty()
-            || tree.blocks.iter().any(|child| child.parent == Some(number) && !child.locked.is_empty());
-        blocks.push(block(of, is_locked, corner, grid.width, voters));
-        let Some(parent) = of.parent.map(|parent| grid.corner(parent)) else { continue };
-        let (from, to) = (corner.moved(0.0, HEIGHT / 2.0), parent.moved(grid.width + 1.0, HEIGHT / 2.0));
+        let has_locked_child = tree.blocks.iter().any(|child| child.parent == Some(index) && !child.locked.is_empty());
+        let is_locked = !block.locked.is_empty() || has_locked_child;
+        blocks.push(draw_block(block, is_locked, corner, grid.width, voter_count));
+        let Some(parent) = block.parent.map(|parent| grid.corner(parent)) else { continue };
+        let from = corner.moved(0.0, BLOCK_HEIGHT / 2.0);
+        let to = parent.moved(grid.width + 1.0, BLOCK_HEIGHT / 2.0);
         // An arrow to a parent in another lane follows the child's lane, and bends in the gap next to the parent.
         let bend = Point::new(to.x + gap - 3.0, from.y);
         shapes.push(Shape::line(from, bend, stroke(SOFT, 1.5)));
@@ -62,7 +67,7 @@ pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
         }
     }
     shapes.push(Shape::group(blocks).class("tree").with("role", "list").with("aria-label", wording::TREE));
-    (shapes, HEAD + grid.placed.lanes as f64 * LANE)
+    (shapes, HEADER_HEIGHT + grid.placed.lanes as f64 * LANE_HEIGHT)
 }
 
 /// Maps blocks to pixel positions.
@@ -75,7 +80,7 @@ struct Grid {
 impl Grid {
     fn corner(&self, block: usize) -> Point {
         let (column, lane) = self.placed.at.get(block).copied().unwrap_or_default();
-        Point::new(MARGIN + column as f64 * self.pitch, HEAD + lane as f64 * LANE)
+        Point::new(MARGIN + column as f64 * self.pitch, HEADER_HEIGHT + lane as f64 * LANE_HEIGHT)
     }
 }
 
@@ -85,42 +90,58 @@ fn arrow(from: Point, to: Point) -> Vec<Shape> {
 
 fn bracket(tree: &Tree, grid: &Grid, width: f64) -> Option<Shape> {
     let proof = tree.proof.as_ref()?;
-    let (from, to) = (grid.corner(proof.first).x, grid.corner(proof.last).x + grid.width);
-    let (middle, font) = (f64::midpoint(from, to), font(FOREGROUND, SMALL).bold());
+    let from = grid.corner(proof.first).x;
+    let to = grid.corner(proof.last).x + grid.width;
+    let middle = f64::midpoint(from, to);
+    let font = font(FOREGROUND, SMALL).bold();
     let text = first_fit(proof.description.iter().cloned(), font, 2.0 * middle.min(width - middle) - 4.0);
-    let path = format!("M{}v-5H{}v5", Point::new(from, HEAD - 4.0), FixedDecimal(to, 1));
-    let shapes = vec![Shape::path(path, stroke(FOREGROUND, 1.5)), label(Point::new(middle, HEAD - 18.0), text, font)];
+    let path = format!("M{}v-5H{}v5", Point::new(from, HEADER_HEIGHT - 4.0), FixedDecimal(to, 1));
+    let shapes =
+        vec![Shape::path(path, stroke(FOREGROUND, 1.5)), label(Point::new(middle, HEADER_HEIGHT - 18.0), text, font)];
     Some(Shape::group(shapes).test("chain-of-three"))
 }
 
-fn block(block: &Block, is_locked: bool, corner: Point, width: f64, voters: usize) -> Shape {
+fn draw_block(block: &Block, is_locked: bool, corner: Point, width: f64, voter_count: usize) -> Shape {
     let hue = lanes::colour(block.term);
-    let (state, colour, paint, by) = match (block.committed.is_empty(), !is_locked, block.certified) {
-        (false, ..) => (wording::COMMITTED, FOREGROUND, fill(hue).stroke(hue, 1.6), &block.committed[..]),
-        (true, false, _) => (wording::LOCKED, FOREGROUND, tint(hue, 0.3).stroke(hue, 3.2), &block.locked[..]),
-        (true, true, true) => (wording::PREPARED, SOFT, tint(hue, 0.12).stroke(hue, 1.6), &block.high[..]),
-        (true, true, false) => (wording::PROPOSED, MUTED, stroke(hue, 1.4).dashed(4.0, 4.0), &[][..]),
+    let is_committed = !block.committed.is_empty();
+    let (state, state_colour, paint, holders) = if is_committed {
+        (wording::COMMITTED, FOREGROUND, fill(hue).stroke(hue, 1.6), &block.committed[..])
+    } else if is_locked {
+        (wording::LOCKED, FOREGROUND, tint(hue, 0.3).stroke(hue, 3.2), &block.locked[..])
+    } else if block.certified {
+        (wording::PREPARED, SOFT, tint(hue, 0.12).stroke(hue, 1.6), &block.high[..])
+    } else {
+        (wording::PROPOSED, MUTED, stroke(hue, 1.4).dashed(4.0, 4.0), &[][..])
     };
-    let on = |plain| if block.committed.is_empty() { plain } else { BACKGROUND };
-    let (middle, view) = (corner.moved(width / 2.0, 0.0), block.term.within_instance().0);
-    let command =
-        if block.commands.is_empty() { font(on(MUTED), SMALL) } else { font(on(FOREGROUND), 12.0).bold().mono() };
+    let is_twin = block.twin > 0;
+    let paint = if is_twin { paint.stroke(BAD, 2.4) } else { paint };
+    // A committed block is filled, so its text takes the background colour.
+    let text_colour = |colour| if is_committed { BACKGROUND } else { colour };
+
+    let view = block.term.within_instance().0;
+    let name_font = font(text_colour(if is_twin { BAD } else { SOFT }), SMALL);
+    let name = first_fit([format!("view {view}"), view.to_string()], name_font, width);
+    let command_font = if block.commands.is_empty() {
+        font(text_colour(MUTED), SMALL)
+    } else {
+        font(text_colour(FOREGROUND), 12.0).bold().mono()
+    };
     let commands = match block.commands.as_slice() {
         [] => wording::EMPTY.into(),
-        [only] => command.fit(only, width - 4.0),
-        all @ [first, rest @ ..] => first_fit(
-            [all.join(" "), format!("{first} +{}", rest.len()), format!("{} ×", all.len())],
-            command,
-            width - 4.0,
-        ),
+        [command] => command_font.fit(command, width - 4.0),
+        all @ [first, rest @ ..] => {
+            let candidates = [all.join(" "), format!("{first} +{}", rest.len()), format!("{} ×", all.len())];
+            first_fit(candidates, command_font, width - 4.0)
+        }
     };
-    let (name, plain) = (font(on(if block.twin > 0 { BAD } else { SOFT }), SMALL), font(MUTED, SMALL));
+
+    let top_middle = corner.moved(width / 2.0, 0.0);
     let shapes = vec![
-        Shape::rect(corner, (width, HEIGHT), 6.0, if block.twin > 0 { paint.stroke(BAD, 2.4) } else { paint }),
-        label(middle.moved(0.0, 11.0), first_fit([format!("view {view}"), view.to_string()], name, width), name),
-        label(middle.moved(0.0, 27.0), commands, command).class("commands"),
-        label(middle.moved(0.0, HEIGHT + 10.0), state, font(colour, SMALL).bold()),
-        label(middle.moved(0.0, HEIGHT + 23.0), wording::at(by, voters), plain),
+        Shape::rect(corner, (width, BLOCK_HEIGHT), 6.0, paint),
+        label(top_middle.moved(0.0, 11.0), name, name_font),
+        label(top_middle.moved(0.0, 27.0), commands, command_font).class("commands"),
+        label(top_middle.moved(0.0, BLOCK_HEIGHT + 10.0), state, font(state_colour, SMALL).bold()),
+        label(top_middle.moved(0.0, BLOCK_HEIGHT + 23.0), wording::at(holders, voter_count), font(MUTED, SMALL)),
     ];
     let shape = Shape::group(shapes).class("block").class(state).test("block").title(&block.description);
     shape.with("role", "listitem").with("aria-label", &block.description).with("data-view", view.to_string())

@@ -16,39 +16,41 @@ use crate::shape::{Bounds, Font, Selection, Shape, fill, font, tint};
 pub(super) const PERSON: &str = "M-10 0a10 9 0 0 1 20 0ZM0-10.5a5.2 5.2 0 1 1 .01 0Z";
 
 /// The width of a bubble's text, in multiples of the font size. The minimum keeps the labels around it in place.
-const TEXT_WIDTH: (f64, f64) = (5.6, 12.0);
+const MIN_TEXT_WIDTH: f64 = 5.6;
+const MAX_TEXT_WIDTH: f64 = 12.0;
 
 /// The name below a client, with its baseline.
-fn name(id: ClientId, at: Point, layout: &Layout, details: Details) -> (Point, String, Font) {
-    let has_both = details.client_ids && layout.space.size.width >= NARROW;
+fn name(id: ClientId, center: Point, layout: &Layout, details: Details) -> (Point, String, Font) {
+    let shows_id = details.client_ids && layout.space.size.width >= NARROW;
     let text = match view_model::client_name(id) {
-        Some(name) if has_both => format!("{name} ({id})"),
+        Some(name) if shows_id => format!("{name} ({id})"),
         Some(name) => name.into(),
         None => id.to_string(),
     };
-    let plain = font(FOREGROUND, (layout.space.font_size * 0.9).max(11.0));
-    (at.moved(0.0, layout.client - plain.size * 0.25), text, Font { bold: !has_both, ..plain })
+    let regular = font(FOREGROUND, (layout.space.font_size * 0.9).max(11.0));
+    (center.moved(0.0, layout.client - regular.size * 0.25), text, Font { bold: !shows_id, ..regular })
 }
 
 /// The space that a client and its name occupy.
-pub(super) fn bounds(id: ClientId, at: Point, layout: &Layout, details: Details) -> Bounds {
-    let (baseline, text, font) = name(id, at, layout, details);
-    Bounds::new(at, 0.0, 0.0).grown(layout.client).with(Bounds::of_text(baseline, &text, font))
+pub(super) fn bounds(id: ClientId, center: Point, layout: &Layout, details: Details) -> Bounds {
+    let (baseline, text, font) = name(id, center, layout, details);
+    Bounds::new(center, 0.0, 0.0).grown(layout.client).with(Bounds::of_text(baseline, &text, font))
 }
 
-pub(super) fn draw((id, at): (ClientId, Point), layout: &Layout, details: Details, selected: bool) -> Shape {
-    let (half, (baseline, text, font)) = (layout.client, name(id, at, layout, details));
-    let Bounds { from, to } = bounds(id, at, layout, details);
-    let paint = if selected { tint(BACKGROUND, 0.0).stroke(ACCENT, 1.5) } else { tint(BACKGROUND, 0.0) };
+pub(super) fn draw((id, center): (ClientId, Point), layout: &Layout, details: Details, is_selected: bool) -> Shape {
+    let radius = layout.client;
+    let (baseline, text, font) = name(id, center, layout, details);
+    let Bounds { from, to } = bounds(id, center, layout, details);
+    let paint = if is_selected { tint(BACKGROUND, 0.0).stroke(ACCENT, 1.5) } else { tint(BACKGROUND, 0.0) };
     let plate = Shape::rect(from, (to.x - from.x, to.y - from.y), 5.0, paint);
     let feet = baseline.moved(0.0, -font.size * 0.95);
-    let person = Shape::glyph(PERSON, feet, (feet.y - at.y + half - 1.0) / 21.0, fill(SOFT));
+    let person = Shape::glyph(PERSON, feet, (feet.y - center.y + radius - 1.0) / 21.0, fill(SOFT));
     let label = format!("client {text}");
     let client = Shape::group(vec![plate, person, Shape::text(baseline, text, font).label()]);
     let client = client.class("client").test(format!("client-{id}")).key(id.to_string());
     let selection = Selection::Client(id);
     if details.controls && details.tools {
-        client.button(selection, label, selected).selects(selection)
+        client.button(selection, label, is_selected).selects(selection)
     } else {
         client
     }
@@ -75,15 +77,16 @@ pub(super) fn requests(
             status.state = format!("stale: {value}");
         }
         let bubble = bubble(&status, bounds(id, at, layout, details), layout, floor);
-        bubbles.extend(
-            bubble.map(|bubble| bubble.class("request").test(format!("request-{id}")).key(format!("request {id}"))),
-        );
+        if let Some(bubble) = bubble {
+            bubbles.push(bubble.class("request").test(format!("request-{id}")).key(format!("request {id}")));
+        }
     }
     bubbles
 }
 
 fn bubble(status: &RequestStatus, client: Bounds, layout: &Layout, floor: &mut Occupancy) -> Option<Shape> {
-    let (size, letters) = (layout.space.size, (layout.space.font_size * 0.9).max(10.5));
+    let size = layout.space.size;
+    let letters = (layout.space.font_size * 0.9).max(10.5);
     let (sign, state_colour) = match status.glyph {
         // A read can succeed and still return a stale value, so its result gets no check mark.
         Some(Glyph::Plus) if status.state != "ok" => ("", FOREGROUND),
@@ -92,16 +95,14 @@ fn bubble(status: &RequestStatus, client: Bounds, layout: &Layout, floor: &mut O
         Some(Glyph::Question) => ("? ", FOREGROUND),
         None => ("", SOFT),
     };
-    let waits = if status.glyph.is_none() { "…" } else { "" };
-    let lines = [
-        (status.request.clone(), font(FOREGROUND, letters).bold()),
-        (
-            format!("{sign}{}{waits}", status.state),
-            Font { bold: status.glyph.is_some(), ..font(state_colour, letters) },
-        ),
-    ]
-    .map(|(text, font)| (font.fit(&text, letters * TEXT_WIDTH.1), font));
-    let width = lines.iter().map(|(text, font)| font.width(text)).fold(letters * TEXT_WIDTH.0, f64::max) + letters;
+    let ellipsis = if status.glyph.is_none() { "…" } else { "" };
+    let max_text_width = letters * MAX_TEXT_WIDTH;
+    let request_font = font(FOREGROUND, letters).bold();
+    let request = request_font.fit(&status.request, max_text_width);
+    let state_font = Font { bold: status.glyph.is_some(), ..font(state_colour, letters) };
+    let state = state_font.fit(&format!("{sign}{}{ellipsis}", status.state), max_text_width);
+    let text_width = request_font.width(&request).max(state_font.width(&state));
+    let width = text_width.max(letters * MIN_TEXT_WIDTH) + letters;
     let height = letters * 2.75;
 
     let middle = client.center();
@@ -123,14 +124,11 @@ fn bubble(status: &RequestStatus, client: Bounds, layout: &Layout, floor: &mut O
     floor.boxes.push(bounds);
 
     let paint = fill(BACKGROUND).stroke(SOFT, 1.4);
-    let mut shapes = vec![Shape::rect(
-        bounds.from,
-        (width, height),
-        letters * 0.7,
-        if status.glyph.is_none() { paint.dashed(3.0, 3.5) } else { paint },
-    )];
-    for ((text, font), drop) in lines.into_iter().zip([1.15, 2.3]) {
-        shapes.push(Shape::text(Point::new(bounds.center().x, bounds.from.y + letters * drop), text, font).label());
-    }
-    Some(Shape::group(shapes))
+    let paint = if status.glyph.is_none() { paint.dashed(3.0, 3.5) } else { paint };
+    let baseline = |offset_em: f64| Point::new(bounds.center().x, bounds.from.y + letters * offset_em);
+    Some(Shape::group(vec![
+        Shape::rect(bounds.from, (width, height), letters * 0.7, paint),
+        Shape::text(baseline(1.15), request, request_font).label(),
+        Shape::text(baseline(2.3), state, state_font).label(),
+    ]))
 }

@@ -30,7 +30,8 @@ impl ClusterPicture {
     pub fn compared_tags(&self, view: &View, compared: &Compared) -> Vec<Shape> {
         let mut tags = Vec::new();
         for (node, state) in view.nodes.iter() {
-            if let Some(ComparedEntries { first, last, .. }) = compared.entries.iter().find(|it| it.node == *node) {
+            let entries = compared.entries.iter().find(|entries| entries.node == *node);
+            if let Some(ComparedEntries { first, last, .. }) = entries {
                 let text = match state.term_at(*first) {
                     _ if first < last => format!("log[{first}–{last}]"),
                     Some(term) => format!("log[{first}]: {}", wording::term(view.era(), term)),
@@ -46,7 +47,7 @@ impl ClusterPicture {
         tags
     }
 
-    fn tag(&self, node: NodeId, text: String, colour: Colour, test: &str) -> Option<Shape> {
+    fn tag(&self, node: NodeId, text: String, colour: Colour, test_id: &str) -> Option<Shape> {
         let font = font(BACKGROUND, (self.layout.space.font_size * 0.9).max(SMALL)).bold();
         let width = font.width(&text) + font.size;
         let height = font.size * 1.5;
@@ -55,6 +56,6 @@ impl ClusterPicture {
         let mut centre = self.layout.node(node)?.moved(0.0, self.layout.radius + height / 2.0 - overlap);
         centre.x = centre.x.min(self.layout.space.size.width - width / 2.0).max(width / 2.0);
         let plate = Shape::rect(centre.moved(-width / 2.0, -height / 2.0), (width, height), 5.0, fill(colour));
-        Some(Shape::group(vec![plate, label(centre, text, font)]).class("tag").test(test))
+        Some(Shape::group(vec![plate, label(centre, text, font)]).class("tag").test(test_id))
     }
 }

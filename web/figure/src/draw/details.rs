@@ -77,7 +77,8 @@ impl Details {
         let [terms, roles, timers, disks, clients, heartbeats, values, commits, legend] =
             ["terms", "roles", "timers", "disks", "clients", "heartbeats", "values", "commits", "legend"].map(&shows);
         let plain = Self { actions: false, controls: false, tools: false, ..Self::default() };
-        let (entries, quorums) = (shows("entries"), shows("quorums"));
+        let entries = shows("entries");
+        let quorums = shows("quorums");
         Self { terms, roles, timers, disks, clients, heartbeats, values, commits, entries, quorums, legend, ..plain }
     }
 

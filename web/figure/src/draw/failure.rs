@@ -18,11 +18,12 @@ use crate::shape::{Bounds, Shape, fill, font, stroke};
 /// Says who did what: `n2, n3 voted no`.
 #[must_use]
 pub fn title(failure: &Failure) -> String {
-    format!("{} {}", Vec::from_iter(failure.nodes.iter().map(ToString::to_string)).join(", "), failure.predicate)
+    let names: Vec<String> = failure.nodes.iter().map(ToString::to_string).collect();
+    format!("{} {}", names.join(", "), failure.predicate)
 }
 
-/// Draws the failures of `view`, and reserves their callouts in `floor`. The arrows avoid `labels`.
-pub(super) fn draw(view: &View, layout: &Layout, labels: &[Bounds], floor: &mut Occupancy) -> Layers {
+/// Draws the failures of `view`, and reserves their callouts in `occupancy`. The arrows avoid `labels`.
+pub(super) fn draw(view: &View, layout: &Layout, labels: &[Bounds], occupancy: &mut Occupancy) -> Layers {
     let mut arrows = Vec::new();
     let mut callouts = Vec::new();
     for failure in &view.failures {
@@ -37,22 +38,27 @@ pub(super) fn draw(view: &View, layout: &Layout, labels: &[Bounds], floor: &mut 
             arrows.push(Shape::circle(lane.at(0.1), 8.0, fill(BAD)));
             arrows.push(Shape::path(glyph::cross(lane.at(0.1), 3.2), stroke(BACKGROUND, 2.0)));
         }
-        callouts.extend(anchor.and_then(|anchor| callout(failure, anchor, layout, floor)));
+        if let Some(anchor) = anchor
+            && let Some(shape) = callout(failure, anchor, layout, occupancy)
+        {
+            callouts.push(shape);
+        }
     }
     let above = if callouts.is_empty() { callouts } else { vec![Shape::group(callouts).key("failures")] };
     Layers { below: arrows, above }
 }
 
 /// Returns `None` if even a small callout would cover a node or a label.
-fn callout(failure: &Failure, anchor: Point, layout: &Layout, floor: &mut Occupancy) -> Option<Shape> {
+fn callout(failure: &Failure, anchor: Point, layout: &Layout, occupancy: &mut Occupancy) -> Option<Shape> {
     let title = title(failure);
     for scale in [1.1, 0.85] {
         let size = layout.space.font_size * scale;
         let title_font = font(BAD, size).bold();
         let reason_font = font(FOREGROUND, size);
-        let extent = (title_font.width(&title).max(reason_font.width(&failure.reason)) + size, size * 2.9);
-        let Some(bounds) = floor.nearest(anchor, extent, layout.area) else { continue };
-        floor.boxes.push(bounds);
+        let text_width = title_font.width(&title).max(reason_font.width(&failure.reason));
+        let extent = (text_width + size, size * 2.9);
+        let Some(bounds) = occupancy.nearest(anchor, extent, layout.area) else { continue };
+        occupancy.boxes.push(bounds);
         let shapes = vec![
             Shape::rect(bounds.from, extent, size * 0.5, fill(BACKGROUND).stroke(BAD, 2.0)),
             label(bounds.center().moved(0.0, -size * 0.6), title, title_font),

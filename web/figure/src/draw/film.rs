@@ -12,7 +12,7 @@ use crate::shape::Motion;
 pub const FRAME_MS: f64 = 100.0;
 
 /// The number of frames for which the last frame is held before the animation repeats.
-const HOLD: usize = 20;
+const HOLD_FRAMES: usize = 20;
 
 /// The estimated output size per track, and per frame of a track.
 const TRACK_BYTES: usize = 200;
@@ -37,13 +37,13 @@ pub struct Film {
 }
 
 impl Film {
-    pub fn add(&mut self, moment: &FrameData<'_>, options: &FrameOptions) {
-        let mut before = core::mem::take(&mut self.live);
-        for sprite in moment.sprites(options) {
-            let same = |other: &Sprite| other.key == sprite.key && other.markup == sprite.markup;
+    pub fn add(&mut self, frame: &FrameData<'_>, options: &FrameOptions) {
+        let mut previous_tracks = core::mem::take(&mut self.live);
+        for sprite in frame.sprites(options) {
+            let is_same = |other: &Sprite| other.key == sprite.key && other.markup == sprite.markup;
             let motion = sprite.motion;
-            let track = match before.iter().position(|track| same(&self.tracks[*track].sprite)) {
-                Some(found) => before.remove(found),
+            let track = match previous_tracks.iter().position(|track| is_same(&self.tracks[*track].sprite)) {
+                Some(index) => previous_tracks.remove(index),
                 None => {
                     self.bytes += sprite.markup.len() + TRACK_BYTES;
                     self.tracks.push(Track { sprite, first: self.frames, motions: Vec::new() });
@@ -71,30 +71,41 @@ impl Film {
 
     fn visibility(&self, track: &Track) -> String {
         let end = track.first + track.motions.len();
-        let before = (track.first > 0).then(|| (0, "none".into()));
-        let after = (end < self.frames).then(|| (end, "none".into()));
-        let keys: Vec<_> = [before, Some((track.first, "inline".into())), after].into_iter().flatten().collect();
-        self.animate("animate calcMode=\"discrete\"", "display", &keys)
+        let mut keyframes: Vec<(usize, String)> = Vec::new();
+        if track.first > 0 {
+            keyframes.push((0, "none".into()));
+        }
+        keyframes.push((track.first, "inline".into()));
+        if end < self.frames {
+            keyframes.push((end, "none".into()));
+        }
+        self.animate("animate calcMode=\"discrete\"", "display", &keyframes)
     }
 
     fn motion(&self, track: &Track) -> String {
-        let Some((attribute, first)) = parts(track.sprite.motion) else { return String::new() };
-        let mut keys = vec![(0, first)];
-        keys.extend((track.first..).zip(track.motions.iter().filter_map(|motion| Some(parts(*motion)?.1))));
-        keys.extend(keys.last().map(|(_, last)| (self.frames + HOLD, last.clone())));
-        let moves = matches!(track.sprite.motion, Motion::At(_));
-        self.animate(if moves { "animateTransform type=\"translate\"" } else { "animate" }, attribute, &keys)
+        let Some((attribute, first)) = smil_attribute(track.sprite.motion) else { return String::new() };
+        let mut keyframes = vec![(0, first)];
+        let values = track.motions.iter().filter_map(|motion| smil_attribute(*motion)).map(|(_, value)| value);
+        keyframes.extend((track.first..).zip(values));
+        if let Some((_, last)) = keyframes.last() {
+            keyframes.push((self.frames + HOLD_FRAMES, last.clone()));
+        }
+        let is_translation = matches!(track.sprite.motion, Motion::At(_));
+        let element = if is_translation { "animateTransform type=\"translate\"" } else { "animate" };
+        self.animate(element, attribute, &keyframes)
     }
 
-    /// Returns a SMIL element that animates `attribute` through the keyframes `keys`, or an empty string if the value
+    /// Returns a SMIL element that animates `attribute` through `keyframes`, or an empty string if the value
     /// is constant.
-    fn animate(&self, element: &str, attribute: &str, keys: &[(usize, String)]) -> String {
-        if keys.iter().all(|(_, value)| *value == keys[0].1) {
+    fn animate(&self, element: &str, attribute: &str, keyframes: &[(usize, String)]) -> String {
+        let (_, first_value) = &keyframes[0];
+        if keyframes.iter().all(|(_, value)| value == first_value) {
             return String::new();
         }
-        let length = (self.frames + HOLD) as f64;
-        let times: Vec<_> = keys.iter().map(|(frame, _)| FixedDecimal(*frame as f64 / length, 5).to_string()).collect();
-        let values: Vec<_> = keys.iter().map(|(_, value)| value.as_str()).collect();
+        let length = (self.frames + HOLD_FRAMES) as f64;
+        let times: Vec<_> =
+            keyframes.iter().map(|(frame, _)| FixedDecimal(*frame as f64 / length, 5).to_string()).collect();
+        let values: Vec<_> = keyframes.iter().map(|(_, value)| value.as_str()).collect();
         format!(
             "<{element} attributeName=\"{attribute}\" dur=\"{}ms\" repeatCount=\"indefinite\" keyTimes=\"{}\" values=\"{}\"/>",
             FixedDecimal(length * FRAME_MS, 0),
@@ -105,6 +116,6 @@ impl Film {
 }
 
 /// Returns the attribute that `motion` sets, and its value in SMIL syntax.
-fn parts(motion: Motion) -> Option<(&'static str, String)> {
+fn smil_attribute(motion: Motion) -> Option<(&'static str, String)> {
     if let Motion::At(at) = motion { Some(("transform", at.to_string())) } else { motion.attribute() }
 }

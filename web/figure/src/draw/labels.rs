@@ -3,6 +3,7 @@
 //! A label takes the first free position outside the ring. If there is none, it wraps, and then it shrinks. If it still
 //! does not fit, its last lines are omitted; the node's outline and accessible name carry the same information.
 
+use quorumscope_core::record::Endpoint;
 use quorumscope_lab::presentation::state::state_of;
 use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::view::View;
@@ -22,7 +23,7 @@ use crate::shape::{Bounds, Font, Shape, font};
 const LEADING: f64 = 1.22;
 
 /// The maximum number of state machine values shown next to a node.
-const VALUES: usize = 2;
+const MAX_VALUES: usize = 2;
 
 /// In a ring of more browser tabs, names and logs only fit radially outside their nodes.
 const MAX_CENTRED_TABS: usize = 5;
@@ -43,108 +44,187 @@ pub(super) struct NodeLabel {
     pub is_complete: bool,
 }
 
-/// Lays out a node's label relative to the node's centre, and reserves its space in `floor`.
-pub(super) fn of_node(
-    view: &View,
-    (shape, name): (&NodeShape, Option<&str>),
-    layout: &Layout,
-    (details, notes, logs): (Details, bool, Option<&LogTailRows>),
-    floor: &mut Occupancy,
-) -> NodeLabel {
-    let mut lines = lines(view, shape, layout.space, details);
-    lines.retain(|line| line.class != "role" || !node::has_role_inside(shape, layout, details));
-    let named = |name: &str| LabelLine {
-        text: name.into(),
-        font: font(FOREGROUND, layout.space.font_size * 1.3).bold(),
-        class: "role chosen",
-    };
-    lines.splice(..0, name.filter(|name| !name.is_empty()).map(named));
-    lines.retain(|line| (notes && !details.entries) || line.class != "role note");
-    let Some(at) = layout.goal(shape.id).filter(|_| !lines.is_empty() || logs.is_some()) else {
-        return NodeLabel { shapes: Vec::new(), bounds: None, is_complete: true };
-    };
-    let (within, mut middle) = layout.home(shape.id);
-    let mut outward = 0.0;
-    if logs.is_some() && (view.tabs.roster.tabs.len() <= MAX_CENTRED_TABS || !layout.sides.is_empty()) {
-        // Logs are easiest to compare if they are centred on their nodes: above the top node, and below the others.
-        // The sides of a partition are narrow, so all their upper nodes count as top nodes.
-        let is_central = (at.x - middle.x).abs() < layout.radius || !layout.sides.is_empty();
-        let is_top = at.y < middle.y - layout.radius && is_central;
-        // A log below a node at the side moves outwards, away from the link to the next node.
-        if !is_top && at.y < middle.y + layout.radius && layout.sides.is_empty() {
-            outward = (layout.radius * 1.1).copysign(at.x - middle.x);
-        }
-        middle = at.moved(outward, if is_top { 1.0 } else { -1.0 });
-    }
-    let forms = [(false, 1.0), (true, 1.0), (false, 0.9), (true, 0.9)].map(|(wrap, scale)| (false, wrap, scale));
-    let inward = [(true, false, 1.0), (true, false, 0.9), (true, true, 0.9), (true, false, 0.78), (true, true, 0.78)];
-    let tried = |count| forms.into_iter().chain(inward).map(move |form| (count, form));
-    let log_size = |scale: f64| logs.map_or((0.0, 0.0), |logs| logs.size(layout.space.font_size * scale));
-    let found =
-        (usize::from(logs.is_none())..=lines.len()).rev().flat_map(tried).find_map(|(count, (inward, wrap, scale))| {
-            let lines: Vec<LabelLine> = lines[..count].iter().flat_map(|line| line.set(wrap, scale)).collect();
-            let width = lines.iter().map(|line| line.font.width(&line.text)).fold(log_size(scale).0, f64::max);
-            let height = lines.iter().map(|line| line.font.size * LEADING).sum::<f64>() + log_size(scale).1;
-            let request = PlacementRequest {
-                at: at.moved(outward, 0.0),
-                reach: layout.radius + RIM + 1.0,
-                middle,
-                within,
-                inward,
-            };
-            Some((floor.beside(request, (width, height))?, lines, count, scale))
-        });
-    let Some((bounds, placed, count, scale)) = found else {
-        return NodeLabel { shapes: Vec::new(), bounds: None, is_complete: false };
-    };
-    let is_complete = lines[count..].iter().all(|line| line.class == "role value");
-    floor.boxes.push(bounds);
-    let (x, anchor) = match (bounds.from.x > at.x, bounds.to.x < at.x) {
-        (true, _) => (bounds.from.x, Anchor::Start),
-        (_, true) => (bounds.to.x, Anchor::End),
-        (false, false) => (bounds.center().x, Anchor::Middle),
-    };
-    let (mut y, mut named) = (bounds.from.y, false);
-    let text = |LabelLine { text, font, class }| {
-        y += font.size * LEADING;
-        let at = Point::new(x - at.x, y - font.size * 0.33 - at.y);
-        let text = Shape::text(at, text, Font { anchor, halo: layout.sides.is_empty(), ..font }).class(class).label();
-        let is_first = class == "role differs" && !core::mem::replace(&mut named, true);
-        if is_first { text.test(format!("differs-{}", shape.id)) } else { text }
-    };
-    let mut shapes: Vec<Shape> = placed.into_iter().map(text).collect();
-    let (width, height) = log_size(scale);
-    let corner = Point::new(bounds.center().x - width / 2.0 - at.x, bounds.to.y - height - at.y);
-    shapes.extend(logs.map(|logs| logs.draw(shape.id, corner, layout.space.font_size * scale)));
-    NodeLabel { shapes, bounds: Some(bounds), is_complete }
+/// The optional parts of a node's label.
+#[derive(Clone, Copy)]
+pub(super) struct LabelContent<'a> {
+    pub details: Details,
+    pub has_notes: bool,
+    /// The log tails, if each label ends with one.
+    pub logs: Option<&'a LogTailRows>,
 }
 
-fn lines(view: &View, shape: &NodeShape, space: Space, details: Details) -> Vec<LabelLine> {
-    let letters = space.font_size;
+/// One way to set a label.
+#[derive(Clone, Copy)]
+struct LabelForm {
+    /// Whether the label may face the middle of the ring.
+    inward: bool,
+    /// Whether long lines are split.
+    wrap: bool,
+    scale: f64,
+}
+
+/// The forms of a label, in order of preference.
+const FORMS: [LabelForm; 9] = [
+    LabelForm { inward: false, wrap: false, scale: 1.0 },
+    LabelForm { inward: false, wrap: true, scale: 1.0 },
+    LabelForm { inward: false, wrap: false, scale: 0.9 },
+    LabelForm { inward: false, wrap: true, scale: 0.9 },
+    LabelForm { inward: true, wrap: false, scale: 1.0 },
+    LabelForm { inward: true, wrap: false, scale: 0.9 },
+    LabelForm { inward: true, wrap: true, scale: 0.9 },
+    LabelForm { inward: true, wrap: false, scale: 0.78 },
+    LabelForm { inward: true, wrap: true, scale: 0.78 },
+];
+
+/// Lays out a node's label relative to the node's centre, and reserves its space in `occupancy`.
+pub(super) fn of_node(
+    view: &View,
+    shape: &NodeShape,
+    layout: &Layout,
+    content: LabelContent<'_>,
+    occupancy: &mut Occupancy,
+) -> NodeLabel {
+    let logs = content.logs;
+    let lines = shown_lines(view, shape, layout, content);
+    let center = match layout.goal(shape.id) {
+        Some(center) if !lines.is_empty() || logs.is_some() => center,
+        Some(_) | None => return NodeLabel { shapes: Vec::new(), bounds: None, is_complete: true },
+    };
+    let request = placement_request(view, shape, layout, center, logs.is_some());
+
+    // Omit the last line only after every form has failed. A log may stand alone.
+    let min_lines = if logs.is_some() { 0 } else { 1 };
+    for line_count in (min_lines..=lines.len()).rev() {
+        let (kept, omitted) = lines.split_at(line_count);
+        for LabelForm { inward, wrap, scale } in FORMS {
+            let font_size = layout.space.font_size * scale;
+            let (log_width, log_height) = logs.map_or((0.0, 0.0), |logs| logs.size(font_size));
+            let set_lines: Vec<LabelLine> = kept.iter().flat_map(|line| line.set(wrap, scale)).collect();
+            let width = set_lines.iter().map(|line| line.font.width(&line.text)).fold(log_width, f64::max);
+            let height = set_lines.iter().map(|line| line.font.size * LEADING).sum::<f64>() + log_height;
+            let Some(bounds) = occupancy.beside(PlacementRequest { inward, ..request }, (width, height)) else {
+                continue;
+            };
+
+            occupancy.boxes.push(bounds);
+            let mut shapes = draw_lines(set_lines, bounds, center, shape, layout);
+            if let Some(logs) = logs {
+                let corner =
+                    Point::new(bounds.center().x - log_width / 2.0 - center.x, bounds.to.y - log_height - center.y);
+                shapes.push(logs.draw(shape.id, corner, font_size));
+            }
+            let is_complete = omitted.iter().all(|line| line.class == "role value");
+            return NodeLabel { shapes, bounds: Some(bounds), is_complete };
+        }
+    }
+    NodeLabel { shapes: Vec::new(), bounds: None, is_complete: false }
+}
+
+/// The lines of a node's label, after the name of its browser tab if it has one.
+fn shown_lines(view: &View, shape: &NodeShape, layout: &Layout, content: LabelContent<'_>) -> Vec<LabelLine> {
+    let LabelContent { details, has_notes, .. } = content;
+    let mut lines = all_lines(view, shape, layout.space, details);
+    lines.retain(|line| line.class != "role" || !node::has_role_inside(shape, layout, details));
+    if !has_notes || details.entries {
+        lines.retain(|line| line.class != "role note");
+    }
+    if let Some(name) = view.tabs.name(Endpoint::Node(shape.id))
+        && !name.is_empty()
+    {
+        let font = font(FOREGROUND, layout.space.font_size * 1.3).bold();
+        lines.insert(0, LabelLine { text: name.into(), font, class: "role chosen" });
+    }
+    lines
+}
+
+/// The preferred position of the label of the node at `center`.
+fn placement_request(
+    view: &View,
+    shape: &NodeShape,
+    layout: &Layout,
+    center: Point,
+    has_log: bool,
+) -> PlacementRequest {
+    let (within, middle) = layout.home(shape.id);
+    let request = PlacementRequest { at: center, reach: layout.radius + RIM + 1.0, middle, within, inward: false };
+    let is_partitioned = !layout.sides.is_empty();
+    let is_centred = has_log && (view.tabs.roster.tabs.len() <= MAX_CENTRED_TABS || is_partitioned);
+    if !is_centred {
+        return request;
+    }
+
+    // Logs are easiest to compare if they are centred on their nodes: above the top node, and below the others.
+    // The sides of a partition are narrow, so all their upper nodes count as top nodes.
+    let is_central = (center.x - middle.x).abs() < layout.radius || is_partitioned;
+    let is_top = center.y < middle.y - layout.radius && is_central;
+    // A log below a node at the side moves outwards, away from the link to the next node.
+    let is_at_side = !is_top && center.y < middle.y + layout.radius && !is_partitioned;
+    let shift = if is_at_side { (layout.radius * 1.1).copysign(center.x - middle.x) } else { 0.0 };
+    PlacementRequest {
+        at: center.moved(shift, 0.0),
+        middle: center.moved(shift, if is_top { 1.0 } else { -1.0 }),
+        ..request
+    }
+}
+
+/// Draws `lines` in `bounds`, aligned towards the node and relative to its `center`.
+fn draw_lines(lines: Vec<LabelLine>, bounds: Bounds, center: Point, shape: &NodeShape, layout: &Layout) -> Vec<Shape> {
+    let (x, anchor) = if bounds.from.x > center.x {
+        (bounds.from.x, Anchor::Start)
+    } else if bounds.to.x < center.x {
+        (bounds.to.x, Anchor::End)
+    } else {
+        (bounds.center().x, Anchor::Middle)
+    };
+    let first_difference = lines.iter().position(|line| line.class == "role differs");
+
+    let mut shapes = Vec::new();
+    let mut y = bounds.from.y;
+    for (index, LabelLine { text, font, class }) in lines.into_iter().enumerate() {
+        y += font.size * LEADING;
+        let baseline = Point::new(x - center.x, y - font.size * 0.33 - center.y);
+        let font = Font { anchor, halo: layout.sides.is_empty(), ..font };
+        let mut line = Shape::text(baseline, text, font).class(class).label();
+        if first_difference == Some(index) {
+            line = line.test(format!("differs-{}", shape.id));
+        }
+        shapes.push(line);
+    }
+    shapes
+}
+
+fn all_lines(view: &View, shape: &NodeShape, space: Space, details: Details) -> Vec<LabelLine> {
+    let font_size = space.font_size;
     let value_scale = if space.size.width < NARROW { 1.1 } else { 1.5 };
     let mut lines = Vec::new();
     let mut add = |text, font, class| lines.push(LabelLine { text, font, class });
-    let down = shape.role_display.ring == RingStyle::Crossed;
-    if details.roles || down {
+    let is_down = shape.role_display.ring == RingStyle::Crossed;
+    if details.roles || is_down {
         let role = match shape.role_display.ring {
-            _ if down || shape.is_byzantine => font(BAD, letters),
-            RingStyle::Crowned => font(FOREGROUND, letters).bold(),
+            _ if is_down || shape.is_byzantine => font(BAD, font_size),
+            RingStyle::Crowned => font(FOREGROUND, font_size).bold(),
             RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused | RingStyle::Crossed => {
-                font(MUTED, letters)
+                font(MUTED, font_size)
             }
         };
         add(shape.status_label(), role, "role");
     }
-    if let Some(differs) = shape.differs.as_ref().filter(|_| details.commits && !details.values) {
-        add(differs.clone(), font(BAD, letters).bold(), "role differs");
+    if let Some(differs) = &shape.differs
+        && details.commits
+        && !details.values
+    {
+        add(differs.clone(), font(BAD, font_size).bold(), "role differs");
     }
     for note in &shape.notes {
-        add(note.clone(), font(if down { MUTED } else { FOREGROUND }, letters), "role note");
+        add(note.clone(), font(if is_down { MUTED } else { FOREGROUND }, font_size), "role note");
     }
-    let state = details.values.then(|| state_of(view, shape.id, |_| None)).flatten();
-    for (name, value) in state.iter().flat_map(|(_, rows)| rows).take(VALUES) {
-        let font = font(FOREGROUND, letters * value_scale).bold();
-        add(font.fit(&format!("{name} = {value}"), letters * 11.0), font, "role value");
+    if details.values
+        && let Some((_, rows)) = state_of(view, shape.id, |_| None)
+    {
+        for (name, value) in rows.iter().take(MAX_VALUES) {
+            let font = font(FOREGROUND, font_size * value_scale).bold();
+            add(font.fit(&format!("{name} = {value}"), font_size * 11.0), font, "role value");
+        }
     }
     lines
 }
@@ -152,26 +232,43 @@ fn lines(view: &View, shape: &NodeShape, space: Space, details: Details) -> Vec<
 impl LabelLine {
     /// Scales this line. If `wrap` is true, splits a long line at a space near its middle, preferably after a comma.
     fn set(&self, wrap: bool, scale: f64) -> Vec<Self> {
-        let (text, font) = (self.text.as_str(), Font { size: self.font.size * scale, ..self.font });
-        let badness = |at: &usize| at.abs_diff(text.len() / 2) + if text[..*at].ends_with([',', ':']) { 0 } else { 5 };
-        let seam = text.match_indices(' ').map(|(at, _)| at).min_by_key(badness).filter(|_| wrap && text.len() > 12);
-        let parts = seam.map_or_else(|| vec![text], |at| vec![&text[..at], &text[at + 1..]]);
-        parts.into_iter().map(|part| Self { text: part.into(), font, class: self.class }).collect()
+        const MAX_UNWRAPPED_BYTES: usize = 12;
+        let font = Font { size: self.font.size * scale, ..self.font };
+        let line = |text: &str| Self { text: text.into(), font, class: self.class };
+        if wrap
+            && self.text.len() > MAX_UNWRAPPED_BYTES
+            && let Some(space) = best_break(&self.text)
+        {
+            return vec![line(&self.text[..space]), line(&self.text[space + 1..])];
+        }
+        vec![line(&self.text)]
     }
 }
 
-/// Draws the quorum caption at the top of a side's box, on one or two lines.
-pub(super) fn of_side(side: &PartitionSide, verdict: &QuorumCheck, letters: f64) -> Shape {
-    let QuorumCheck { count, label: words, has_quorum: enough } = verdict;
-    let (max_width, top) = (side.bounds.to.x - side.bounds.from.x - 12.0, side.bounds.from.y + 3.0);
-    let plain = font(if *enough { GOOD } else { SOFT }, letters * 1.08).bold();
-    let lines = match side.inside.from.y - top > letters * 2.7 {
-        true => vec![count.clone(), (*words).into()],
-        false => vec![format!("{count}: {words}")],
+/// The byte offset of the space at which `text` is best split.
+fn best_break(text: &str) -> Option<usize> {
+    let cost = |offset: &usize| {
+        let follows_punctuation = text[..*offset].ends_with([',', ':']);
+        let penalty = if follows_punctuation { 0 } else { 5 };
+        offset.abs_diff(text.len() / 2) + penalty
     };
+    text.match_indices(' ').map(|(offset, _)| offset).min_by_key(cost)
+}
+
+/// Draws the quorum caption at the top of a side's box, on one or two lines.
+pub(super) fn of_side(side: &PartitionSide, verdict: &QuorumCheck, font_size: f64) -> Shape {
+    let QuorumCheck { count, label, has_quorum } = verdict;
+    let max_width = side.bounds.to.x - side.bounds.from.x - 12.0;
+    let top = side.bounds.from.y + 3.0;
+    let full_size_font = font(if *has_quorum { GOOD } else { SOFT }, font_size * 1.08).bold();
+    let has_two_lines = side.inside.from.y - top > font_size * 2.7;
+    let lines = if has_two_lines { vec![count.clone(), (*label).into()] } else { vec![format!("{count}: {label}")] };
     let line = |(index, text): (usize, String)| {
-        let font = Font { size: plain.size * (max_width / plain.width(&text)).clamp(0.0, 1.0), ..plain };
-        Shape::text(Point::new(side.bounds.center().x, top + letters * 1.25 * (index + 1) as f64), text, font)
+        let font = Font {
+            size: full_size_font.size * (max_width / full_size_font.width(&text)).clamp(0.0, 1.0),
+            ..full_size_font
+        };
+        Shape::text(Point::new(side.bounds.center().x, top + font_size * 1.25 * (index + 1) as f64), text, font)
     };
     Shape::group(lines.into_iter().enumerate().map(line).collect()).label().test("quorum")
 }

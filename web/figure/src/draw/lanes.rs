@@ -3,6 +3,8 @@
 //! The output of [`static_layer`] is constant until the time window moves, and the [`cursor`] is drawn on top of it.
 //! See `round` for the same lanes with one equal-width column per phase.
 
+use core::ops::Range;
+
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{Term, Time};
 use quorumscope_lab::presentation::lanes::{Flight, FlightEnd, Lanes, Round, StateInterval};
@@ -31,7 +33,9 @@ const MIN_NAMED_WIDTH: f64 = 12.0;
 #[must_use]
 pub fn draw(view: &View, lanes: &Lanes, frame: &LanesLayout, time: Option<Micros>) -> Vec<Shape> {
     let mut shapes = static_layer(lanes, frame, None);
-    shapes.extend(time.into_iter().flat_map(|time| cursor(frame, time)));
+    if let Some(time) = time {
+        shapes.extend(cursor(frame, time));
+    }
     shapes.extend(names::names(view, frame, None));
     shapes
 }
@@ -44,42 +48,63 @@ pub(super) fn colour(term: Term) -> Colour {
 /// Draws everything that does not depend on the cursor.
 #[must_use]
 pub fn static_layer(lanes: &Lanes, frame: &LanesLayout, selection: Option<Selection>) -> Vec<Shape> {
-    let mut ground: Vec<Shape> = Vec::new();
-    let rows = frame.rows(&lanes.rounds);
-    let ends = |round: &Round| (x(frame, Some(round.span().0)), x(frame, round.span().1));
-    for (index, (row, round)) in rows.iter().enumerate() {
-        // Adjacent rounds in a row split the gap between them.
-        let beside = |(other, round): &(usize, &Round)| (other == row).then(|| ends(round));
-        let (from, to) = ends(round);
-        let edge = if *row == 0 { 0.0 } else { frame.gutter };
-        let left = rows[..index].iter().rev().find_map(beside).map_or(edge, |(_, end)| end.midpoint(from));
-        let right = rows[index + 1..].iter().find_map(beside).map_or(frame.size.width, |(next, _)| next.midpoint(to));
-        ground.extend(phases(*row, round, frame, (left, right)));
-    }
-    ground.extend(axis(frame));
-    ground.extend(lanes.intervals.iter().filter_map(|part| stretch(part, frame)));
-    let is_chosen = |flight: &Flight| selection == Some(Selection::Message(flight.key.0, flight.key.1));
+    let mut background = round_labels(&lanes.rounds, frame);
+    background.extend(axis(frame));
+    background.extend(lanes.intervals.iter().filter_map(|interval| state_segment(interval, frame)));
+
     let mut arrows = Vec::new();
     for flight in &lanes.flights {
         let Some(line) = frame.visible(flight) else { continue };
-        arrows.push(arrow(flight, line, flight.display.term.map_or(SOFT, colour), is_chosen(flight)));
+        let (record, copy) = flight.key;
+        let is_selected = selection == Some(Selection::Message(record, copy));
+        arrows.push(arrow(flight, line, flight.display.term.map_or(SOFT, colour), is_selected));
     }
+
     let mut symbols = Vec::new();
-    for (node, index, at) in &lanes.learned {
+    for (node, index, time) in &lanes.learned {
         let Some(y) = frame.y(Endpoint::Node(*node)) else { continue };
-        let at = Point::new(x(frame, Some(*at)), y);
-        let sign = Shape::path(format!("M{at}m-2.4 0l1.8 2 3-4"), stroke(GOOD, 1.5));
-        let mark = Shape::group(vec![Shape::circle(at, 5.3, fill(BACKGROUND).stroke(GOOD, 1.3)), sign]);
-        symbols.push(mark.class("learned").title(wording::learned(*node, *index)));
+        let center = Point::new(clamped_x(frame, Some(*time)), y);
+        let circle = Shape::circle(center, 5.3, fill(BACKGROUND).stroke(GOOD, 1.3));
+        let check_mark = Shape::path(format!("M{center}m-2.4 0l1.8 2 3-4"), stroke(GOOD, 1.5));
+        symbols.push(Shape::group(vec![circle, check_mark]).class("learned").title(wording::learned(*node, *index)));
     }
     if lanes.flights.len() <= MAX_NAMED {
         add_message_names(&lanes.flights, frame, &mut symbols);
     }
     if lanes.omitted > 0 {
-        let at = Point::new(frame.size.width - 12.0, frame.ends.1 - 3.0);
-        symbols.push(Shape::text(at, wording::left_out(lanes.omitted), font(SOFT, 11.0).anchor(Anchor::End).halo()));
+        let position = Point::new(frame.size.width - 12.0, frame.ends.1 - 3.0);
+        let font = font(SOFT, 11.0).anchor(Anchor::End).halo();
+        symbols.push(Shape::text(position, wording::left_out(lanes.omitted), font));
     }
-    [ground, arrows, symbols].map(|shapes| Shape::group(shapes).on(Layer::Background)).into()
+    [background, arrows, symbols].map(|shapes| Shape::group(shapes).on(Layer::Background)).into()
+}
+
+/// Draws the phases of `rounds` in the rows above the lanes.
+fn round_labels(rounds: &[Round], frame: &LanesLayout) -> Vec<Shape> {
+    let rows = frame.rows(rounds);
+    let x_range = |round: &Round| {
+        let (start, end) = round.span();
+        clamped_x(frame, Some(start))..clamped_x(frame, end)
+    };
+
+    let mut shapes = Vec::new();
+    for (index, (row, round)) in rows.iter().enumerate() {
+        // Adjacent rounds in a row split the gap between them.
+        let previous = rows[..index].iter().rfind(|(other_row, _)| other_row == row);
+        let next = rows[index + 1..].iter().find(|(other_row, _)| other_row == row);
+        let range = x_range(round);
+        let left = match previous {
+            Some((_, previous)) => x_range(previous).end.midpoint(range.start),
+            None if *row == 0 => 0.0,
+            None => frame.gutter,
+        };
+        let right = match next {
+            Some((_, next)) => x_range(next).start.midpoint(range.end),
+            None => frame.size.width,
+        };
+        shapes.extend(phases(*row, round, frame, left..right));
+    }
+    shapes
 }
 
 /// Adds the names of messages to `shapes`, wherever they cover none of those. A broadcast has one name, and a heartbeat
@@ -135,32 +160,39 @@ fn short_name(display: &MessageDisplay) -> &str {
 /// Draws the cursor and an overlay that dims everything after it.
 #[must_use]
 pub fn cursor(frame: &LanesLayout, time: Micros) -> Vec<Shape> {
-    let (top, bottom) = (Point::new(0.0, frame.ends.0 - 16.0), Point::new(0.0, frame.ends.1));
-    let veil = Shape::rect(top, (frame.size.width, bottom.y - top.y), 0.0, tint(BACKGROUND, 0.62)).class("future");
+    let top = Point::new(0.0, frame.ends.0 - 16.0);
+    let bottom = Point::new(0.0, frame.ends.1);
+    let overlay = Shape::rect(top, (frame.size.width, bottom.y - top.y), 0.0, tint(BACKGROUND, 0.62)).class("future");
     let line = Shape::line(top, bottom, stroke(ACCENT, 1.4)).class("cursor");
-    let at = Motion::At(Point::new(frame.x(time).max(frame.gutter), 0.0));
-    vec![Shape::group(vec![veil, line]).on(Layer::Moving).moving(at).key((frame.window().0 as u64).to_string())]
+    let motion = Motion::At(Point::new(frame.x(time).max(frame.gutter), 0.0));
+    let (window_start, _) = frame.window();
+    let key = (window_start as u64).to_string();
+    vec![Shape::group(vec![overlay, line]).on(Layer::Moving).moving(motion).key(key)]
 }
 
 /// The x coordinate of `time`, clamped to the window. `None` means the end of the window.
-fn x(frame: &LanesLayout, time: Option<Time>) -> f64 {
+fn clamped_x(frame: &LanesLayout, time: Option<Time>) -> f64 {
     let (from, to) = frame.window();
     frame.x(time.map_or(to, |time| (time.0 as f64).max(from).min(to)))
 }
 
 fn axis(frame: &LanesLayout) -> Vec<Shape> {
     let mut shapes = Vec::new();
-    for y in frame.lanes().iter().filter(|lane| matches!(lane, Endpoint::Client(_))).filter_map(|lane| frame.y(*lane)) {
-        let [from, to] = [Some(Time(0)), None].map(|time| Point::new(x(frame, time), y));
+    for lane in frame.lanes().iter().filter(|lane| matches!(lane, Endpoint::Client(_))) {
+        let Some(y) = frame.y(*lane) else { continue };
+        let from = Point::new(clamped_x(frame, Some(Time(0))), y);
+        let to = Point::new(clamped_x(frame, None), y);
         shapes.push(Shape::line(from, to, stroke(LINE, 1.2).dashed(2.0, 4.0)));
     }
-    let (ticks, font) = (frame.ticks(), font(MUTED, SMALL));
+    let ticks = frame.ticks();
+    let font = font(MUTED, SMALL);
     let step = if let [first, second, ..] = ticks[..] { second - first } else { 1_000.0 };
     for tick in ticks {
-        let (at, text) = (Point::new(frame.x(tick), frame.ends.1 - 3.0), ruler::label(tick, step));
-        shapes.push(Shape::line(at, at.moved(0.0, 4.0), stroke(MUTED, 1.0)));
-        if at.x + font.width(&text) / 2.0 < frame.size.width {
-            shapes.push(label(at.moved(0.0, 13.0), text, font));
+        let position = Point::new(frame.x(tick), frame.ends.1 - 3.0);
+        let text = ruler::label(tick, step);
+        shapes.push(Shape::line(position, position.moved(0.0, 4.0), stroke(MUTED, 1.0)));
+        if position.x + font.width(&text) / 2.0 < frame.size.width {
+            shapes.push(label(position.moved(0.0, 13.0), text, font));
         }
     }
     shapes
@@ -170,57 +202,76 @@ fn axis(frame: &LanesLayout) -> Vec<Shape> {
 ///
 /// The first and last label may extend into the x range `free` around the round. A label that still does not fit
 /// appears only in the tooltip.
-fn phases(row: usize, round: &Round, frame: &LanesLayout, free: (f64, f64)) -> Vec<Shape> {
-    let (top, font) = (frame.head + row as f64 * ROW, small(SOFT));
+fn phases(row: usize, round: &Round, frame: &LanesLayout, free: Range<f64>) -> Vec<Shape> {
+    let top = frame.head + row as f64 * ROW;
+    let font = small(SOFT);
     let mut shapes = Vec::new();
-    for (place, phase) in round.phases.iter().enumerate() {
-        let left = x(frame, Some(phase.from));
-        let (width, both) = (x(frame, phase.to) - left - 1.5, format!("{} {}", round.name, phase.name));
-        let whole = (place == 0 && font.width(&both) <= width - 5.0).then(|| both.clone());
-        let text = whole.unwrap_or_else(|| phase.name.into());
-        let from = if place == 0 { free.0 } else { left } + 1.5;
-        let to = if place + 1 == round.phases.len() { free.1 - 1.5 } else { left + width };
-        let font = shrunk(&text, font, to - from);
-        let start = (left + 3.0).min(to - font.width(&text));
-        let text = if start >= from && width >= MIN_NAMED_WIDTH { text } else { String::new() };
-        let mut step = vec![
+    for (index, phase) in round.phases.iter().enumerate() {
+        let is_first = index == 0;
+        let is_last = index + 1 == round.phases.len();
+        let left = clamped_x(frame, Some(phase.from));
+        let width = clamped_x(frame, phase.to) - left - 1.5;
+        let full_name = format!("{} {}", round.name, phase.name);
+        let shows_round = is_first && font.width(&full_name) <= width - 5.0;
+        let text = if shows_round { full_name.clone() } else { phase.name.into() };
+
+        let min_x = if is_first { free.start + 1.5 } else { left + 1.5 };
+        let max_x = if is_last { free.end - 1.5 } else { left + width };
+        let font = shrunk(&text, font, max_x - min_x);
+        let start = (left + 3.0).min(max_x - font.width(&text));
+        let fits = start >= min_x && width >= MIN_NAMED_WIDTH;
+        let text = if fits { text } else { String::new() };
+
+        let mut parts = vec![
             Shape::rect(Point::new(left, top), (width, ROW - 3.0), 3.0, fill(SURFACE)),
             label(Point::new(start, top + ROW / 2.0 - 1.5), text, font),
         ];
         if row == 0 {
             let height = frame.ends.1 - frame.ends.0 + 7.0;
-            step.push(Shape::rect(Point::new(left, frame.ends.0 - 12.0), (width, height), 3.0, tint(SURFACE, 0.7)));
+            parts.push(Shape::rect(Point::new(left, frame.ends.0 - 12.0), (width, height), 3.0, tint(SURFACE, 0.7)));
         }
-        shapes.push(Shape::group(step).test("step").with("data-step", both.clone()).title(both));
+        shapes.push(Shape::group(parts).test("step").with("data-step", full_name.clone()).title(full_name));
     }
     shapes
 }
 
-fn stretch(stretch: &StateInterval, frame: &LanesLayout) -> Option<Shape> {
-    let y = frame.y(Endpoint::Node(stretch.node))?;
-    let [from, to] = [Some(stretch.from), stretch.to].map(|time| Point::new(x(frame, time), y));
-    let (state, colour) = (stretch.state, colour(stretch.state.term));
+/// Draws the part of a node's lane during which its state is constant, with an icon at the start.
+fn state_segment(interval: &StateInterval, frame: &LanesLayout) -> Option<Shape> {
+    let y = frame.y(Endpoint::Node(interval.node))?;
+    let from = Point::new(clamped_x(frame, Some(interval.from)), y);
+    let to = Point::new(clamped_x(frame, interval.to), y);
+    let state = interval.state;
+    let colour = colour(interval.state.term);
     let (name, paint) = match state.liveness {
         Liveness::Up if state.leads => ("leads", stroke(colour, 3.0)),
         Liveness::Up => ("up", stroke(LINE, 1.4)),
         Liveness::Paused => ("paused", stroke(LINE, 1.4).dashed(3.0, 5.0)),
         Liveness::Down | Liveness::Crashed | Liveness::Halted => ("down", stroke(FAINT, 1.4).dashed(0.5, 6.0)),
     };
-    let lies = state.is_byzantine && state.liveness == Liveness::Up;
-    let line = Shape::line(from, to, if lies { stroke(BAD, 1.8).dashed(7.0, 5.0) } else { paint });
-    let sign = match state.liveness {
-        Liveness::Crashed | Liveness::Halted => Some(Shape::path(glyph::cross(from, 4.5), stroke(BAD, 2.3))),
-        Liveness::Paused => Some(Shape::path(format!("M{from}m0-5v10m4.5-10v10"), stroke(FOREGROUND, 2.2))),
-        Liveness::Up if state.leads => Some(Shape::glyph(glyph::CROWN, from.moved(7.0, -8.0), 0.55, fill(colour))),
-        Liveness::Up | Liveness::Down => None,
-    };
-    let shape = Shape::group([line].into_iter().chain(sign).collect()).test("stretch");
-    Some(shape.with("data-of", stretch.node.to_string()).with("data-state", name))
+    let is_attacking = state.is_byzantine && state.liveness == Liveness::Up;
+    let paint = if is_attacking { stroke(BAD, 1.8).dashed(7.0, 5.0) } else { paint };
+
+    let mut shapes = vec![Shape::line(from, to, paint)];
+    match state.liveness {
+        Liveness::Crashed | Liveness::Halted => shapes.push(Shape::path(glyph::cross(from, 4.5), stroke(BAD, 2.3))),
+        Liveness::Paused => shapes.push(Shape::path(format!("M{from}m0-5v10m4.5-10v10"), stroke(FOREGROUND, 2.2))),
+        Liveness::Up if state.leads => {
+            shapes.push(Shape::glyph(glyph::CROWN, from.moved(7.0, -8.0), 0.55, fill(colour)))
+        }
+        Liveness::Up | Liveness::Down => {}
+    }
+    let shape = Shape::group(shapes).test("stretch");
+    Some(shape.with("data-of", interval.node.to_string()).with("data-state", name))
 }
 
-fn arrow(flight: &Flight, MessageLine { from, to, lost, open }: MessageLine, colour: Colour, chosen: bool) -> Shape {
-    let (colour, width) = if chosen { (ACCENT, 3.0) } else { (colour, 1.2) };
-    let opacity = if flight.display.letter.is_empty() && !chosen { 0.45 } else { 1.0 };
+fn arrow(
+    flight: &Flight,
+    MessageLine { from, to, lost, open }: MessageLine,
+    colour: Colour,
+    is_selected: bool,
+) -> Shape {
+    let (colour, width) = if is_selected { (ACCENT, 3.0) } else { (colour, 1.2) };
+    let opacity = if flight.display.letter.is_empty() && !is_selected { 0.45 } else { 1.0 };
     let paint = stroke(colour, width).opacity(opacity);
     let mut shapes = vec![Shape::line(from, to, if lost { paint.dashed(3.0, 4.0) } else { paint }).class("line")];
     if lost {
@@ -228,17 +279,23 @@ fn arrow(flight: &Flight, MessageLine { from, to, lost, open }: MessageLine, col
     } else if !open {
         shapes.push(Shape::path(glyph::tip(from, to), tint(colour, opacity)));
     }
-    selectable(flight, (from, to), shapes, chosen)
+    selectable(flight, (from, to), shapes, is_selected)
 }
 
 /// Groups the shapes of a message, and adds a tooltip and a wide, invisible click target.
-pub(super) fn selectable(flight: &Flight, (from, to): (Point, Point), mut shapes: Vec<Shape>, chosen: bool) -> Shape {
+pub(super) fn selectable(
+    flight: &Flight,
+    (from, to): (Point, Point),
+    mut shapes: Vec<Shape>,
+    is_selected: bool,
+) -> Shape {
+    let (record, copy) = flight.key;
     shapes.push(Shape::line(from, to, Paint::default()).class("reach"));
     Shape::group(shapes)
         .class("flight")
         .class_if(matches!(flight.end, FlightEnd::Lost(..)), "lost")
-        .class_if(chosen, "selected")
+        .class_if(is_selected, "selected")
         .test("flight")
         .title(wording::flight(flight))
-        .selects(Selection::Message(flight.key.0, flight.key.1))
+        .selects(Selection::Message(record, copy))
 }

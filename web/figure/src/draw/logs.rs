@@ -47,111 +47,131 @@ const SCROLL_BAR: f64 = 0.3;
 #[must_use]
 pub fn draw(view: &View, size: Size, scroll: Option<LogIndex>, selection: Option<Selection>) -> Vec<Shape> {
     let sheet = Sheet::new(view, size, scroll);
-    let mut shapes = vec![indices(&sheet)];
-    for (number, row) in sheet.table.rows.iter().enumerate() {
-        shapes.extend(notes::band(&sheet, number));
-        let mut parts = row_header(view, row, &sheet, number, selection);
-        parts.extend(snapshot::stored(&sheet, row, number));
-        let coming = row.arriving.map_or(0..0, |arriving| arriving.after..arriving.after + arriving.cells);
-        for (place, content) in row.cells.iter().enumerate().filter(|(place, _)| !coming.contains(place)) {
-            parts.push(slot::draw(content, row, &sheet, (number, row.compacted.0 as usize + place), selection));
+    let mut shapes = vec![index_header(&sheet)];
+    for (row_index, row) in sheet.table.rows.iter().enumerate() {
+        shapes.extend(notes::band(&sheet, row_index));
+        let mut parts = row_header(view, row, &sheet, row_index, selection);
+        parts.extend(snapshot::stored(&sheet, row, row_index));
+        let arriving_cells = row.arriving.map_or(0..0, |arriving| arriving.after..arriving.after + arriving.cells);
+        let (compacted_columns, _) = row.compacted;
+        for (offset, cell) in row.cells.iter().enumerate() {
+            if !arriving_cells.contains(&offset) {
+                let column = compacted_columns as usize + offset;
+                parts.push(slot::draw(cell, row, &sheet, (row_index, column), selection));
+            }
         }
-        parts.extend(snapshot::arriving(&sheet, row, number));
-        parts.extend(notes::draw(view, &sheet, row, number));
+        parts.extend(snapshot::arriving(&sheet, row, row_index));
+        parts.extend(notes::draw(view, &sheet, row, row_index));
         if let Some(index) = failure::decisive_entry(view, row.node)
             && let Some(column) = sheet.table.columns.iter().position(|column| *column == Column::Index(index))
         {
-            parts.push(failure::highlight((sheet.corner(number, column), sheet.cells(1))));
+            parts.push(failure::highlight((sheet.corner(row_index, column), sheet.cells(1))));
         }
         shapes.push(Shape::group(parts).class("row").with("data-of", row.node.to_string()));
     }
-    shapes.extend(key(&sheet, size));
+    shapes.extend(draw_legend(&sheet, size));
     shapes
 }
 
-fn indices(sheet: &Sheet) -> Shape {
+fn index_header(sheet: &Sheet) -> Shape {
     let Table { columns, decided, divergence, unknown, .. } = &sheet.table;
+    let (cell_width, _) = sheet.cells(1);
     let middle = sheet.top + sheet.head / 2.0;
     let mut shapes = vec![label(Point::new(MARGIN, middle), wording::INDEX, small(MUTED))];
     for (column, (content, decided)) in columns.iter().zip(decided).enumerate() {
-        let at = Point::new(sheet.corner(0, column).x + sheet.cells(1).0 / 2.0, middle);
+        let position = Point::new(sheet.corner(0, column).x + cell_width / 2.0, middle);
         let index = match content {
             Column::Snapshot => continue,
             Column::Index(index) => index,
             Column::Fold(first, last) => {
                 let font = font(MUTED, SMALL);
-                shapes.push(label(at, first_fit(wording::range(*first, *last), font, sheet.column - 2.0), font));
+                shapes.push(label(position, first_fit(wording::range(*first, *last), font, sheet.column - 2.0), font));
                 continue;
             }
         };
         let is_conflict = divergence.conflict == Some(*index);
-        let (sign, colour) = match decided {
+        let (suffix, colour) = match decided {
             _ if is_conflict => (" ≠", BAD),
             true => (" ✓", GOOD),
             false if divergence.mismatch == Some(*index) => (" ≠", FOREGROUND),
             false => ("", MUTED),
         };
-        if is_conflict || unknown.is_some_and(|(first, last)| (first..=last).contains(index)) {
-            let size = (sheet.column, sheet.corner(sheet.table.rows.len(), 0).y - sheet.top - 3.0);
+        let is_unknown_commit = unknown.is_some_and(|(first, last)| (first..=last).contains(index));
+        if is_conflict || is_unknown_commit {
+            let height = sheet.corner(sheet.table.rows.len(), 0).y - sheet.top - 3.0;
+            let corner = Point::new(position.x - sheet.column / 2.0, sheet.top + 2.0);
             let paint = if is_conflict { tint(BAD, 0.22) } else { tint(GOOD, 0.13) };
-            shapes.push(Shape::rect(Point::new(at.x - size.0 / 2.0, sheet.top + 2.0), size, 5.0, paint));
+            shapes.push(Shape::rect(corner, (sheet.column, height), 5.0, paint));
         }
-        let text = first_fit([format!("{}{sign}", index.0), index.0.to_string()], small(colour), sheet.column);
-        let large = font(colour, (sheet.head * 0.5).min(sheet.column * 0.45)).bold();
-        let fits = sheet.is_large && large.width(&text) < sheet.column;
-        shapes.push(label(at, text, if fits { large } else { font(colour, SMALL) }));
+        let text = first_fit([format!("{}{suffix}", index.0), index.0.to_string()], small(colour), sheet.column);
+        let large_font = font(colour, (sheet.head * 0.5).min(sheet.column * 0.45)).bold();
+        let fits = sheet.is_large && large_font.width(&text) < sheet.column;
+        shapes.push(label(position, text, if fits { large_font } else { font(colour, SMALL) }));
     }
     Shape::group(shapes).on(Layer::Background)
 }
 
 /// Draws a row header: the node's name and status icon. A large row adds its role and term, and a small row its commit
 /// index.
-fn row_header(view: &View, row: &Row, sheet: &Sheet, number: usize, selection: Option<Selection>) -> Vec<Shape> {
-    let status = view.nodes.get(&row.node).filter(|_| sheet.is_large).map(|node| status(view, row, node));
-    let status = status.unwrap_or_default();
-    let letters = if sheet.is_large { (sheet.pitch * 0.2).clamp(12.5, 18.0) } else { sheet.font_size().min(11.5) };
-    let detail = font(MUTED, (letters * 0.74).max(SMALL)).anchor(Anchor::Start);
-    let lines = status.len().min(if sheet.pitch < 52.0 { 1 } else { 2 });
-    let leading = detail.size + 2.5;
-    let middle = sheet.corner(number, 0).y + sheet.cells(1).1 / 2.0;
-    let at = Point::new(MARGIN, middle - lines as f64 * leading / 2.0);
-    let idle = !row.up || matches!(row.part, MemberStatus::Spare | MemberStatus::Standby);
-    let name = font(if idle { MUTED } else { FOREGROUND }, letters * 1.17).bold().anchor(Anchor::Start);
-    let sign = at.moved(name.width(&row.node.to_string()) + letters * 0.75, 0.0);
-    let this = Selection::Node(row.node);
-    let back = Shape::rect(
-        Point::new(2.0, sheet.corner(number, 0).y),
-        (sheet.gutter - 6.0, sheet.cells(1).1),
+fn row_header(view: &View, row: &Row, sheet: &Sheet, row_index: usize, selection: Option<Selection>) -> Vec<Shape> {
+    let status = match view.nodes.get(&row.node) {
+        Some(node) if sheet.is_large => status_lines(view, row, node),
+        Some(_) | None => Vec::new(),
+    };
+    let (_, cell_height) = sheet.cells(1);
+    let font_size = if sheet.is_large { (sheet.pitch * 0.2).clamp(12.5, 18.0) } else { sheet.font_size().min(11.5) };
+    let detail_font = font(MUTED, (font_size * 0.74).max(SMALL)).anchor(Anchor::Start);
+    let line_count = status.len().min(if sheet.pitch < 52.0 { 1 } else { 2 });
+    let leading = detail_font.size + 2.5;
+    let middle = sheet.corner(row_index, 0).y + cell_height / 2.0;
+    let name_position = Point::new(MARGIN, middle - line_count as f64 * leading / 2.0);
+    let is_idle = !row.up || matches!(row.part, MemberStatus::Spare | MemberStatus::Standby);
+    let name_font = font(if is_idle { MUTED } else { FOREGROUND }, font_size * 1.17).bold().anchor(Anchor::Start);
+    let icon_position = name_position.moved(name_font.width(&row.node.to_string()) + font_size * 0.75, 0.0);
+
+    let target = Selection::Node(row.node);
+    let button = Shape::rect(
+        Point::new(2.0, sheet.corner(row_index, 0).y),
+        (sheet.gutter - 6.0, cell_height),
         5.0,
         Paint::default(),
     );
-    let back = back.class("row-name").selects(this).button(this, row.node.to_string(), selection == Some(this));
-    let mut shapes = vec![back.with("data-stop", "names"), label(at, row.node.to_string(), name)];
+    let button =
+        button.class("row-name").selects(target).button(target, row.node.to_string(), selection == Some(target));
+    let mut shapes = vec![button.with("data-stop", "names"), label(name_position, row.node.to_string(), name_font)];
     if row.leads {
-        shapes.push(Shape::glyph(glyph::CROWN, sign, letters / 20.0, fill(FOREGROUND)).title(wording::LEADS));
+        shapes
+            .push(Shape::glyph(glyph::CROWN, icon_position, font_size / 20.0, fill(FOREGROUND)).title(wording::LEADS));
     } else if !row.up {
-        shapes.push(Shape::path(glyph::cross(sign, letters * 0.3), stroke(BAD, 1.8)));
+        shapes.push(Shape::path(glyph::cross(icon_position, font_size * 0.3), stroke(BAD, 1.8)));
     } else if let Some(part) = wording::part(row.part) {
-        shapes.push(label(sign, part, font(SOFT, letters)).title(view_model::member_status_label(row.part)));
+        shapes.push(label(icon_position, part, font(SOFT, font_size)).title(view_model::member_status_label(row.part)));
     }
-    for (line, text) in status.iter().take(lines).enumerate() {
-        let below = at.moved(0.0, letters * 0.25 + (line + 1) as f64 * leading);
-        let space = sheet.gutter - MARGIN - 3.0;
+
+    for (line, text) in status.iter().take(line_count).enumerate() {
+        let position = name_position.moved(0.0, font_size * 0.25 + (line + 1) as f64 * leading);
+        let max_width = sheet.gutter - MARGIN - 3.0;
         // A role loses its remark, as in `follower, joining`, before it shrinks.
-        let text = if detail.width(text) > space { text.split(',').next().unwrap_or_default() } else { text.as_str() };
-        let font = shrunk(text, detail, space);
-        shapes.push(label(below, font.fit(text, space), font));
+        let text = if detail_font.width(text) > max_width {
+            text.split(',').next().unwrap_or_default()
+        } else {
+            text.as_str()
+        };
+        let font = shrunk(text, detail_font, max_width);
+        shapes.push(label(position, font.fit(text, max_width), font));
     }
-    let (right, font) = (sheet.gutter - 8.0, font(MUTED, letters.min(SMALL)).anchor(Anchor::End));
-    let commit = first_fit([format!("✓{}", row.commit.0)], font, right - sign.x - 7.0);
+
+    let right = sheet.gutter - 8.0;
+    let font = font(MUTED, font_size.min(SMALL)).anchor(Anchor::End);
+    let commit = first_fit([format!("✓{}", row.commit.0)], font, right - icon_position.x - 7.0);
     if !sheet.is_large && !commit.is_empty() {
-        shapes.push(label(Point::new(right, at.y), commit, font).title(wording::COMMIT_INDEX));
+        shapes.push(label(Point::new(right, name_position.y), commit, font).title(wording::COMMIT_INDEX));
     }
     shapes
 }
 
 /// A node's role and term. While the node knows no leader, its vote replaces the role.
-fn status(view: &View, row: &Row, node: &NodeView) -> Vec<String> {
+fn status_lines(view: &View, row: &Row, node: &NodeView) -> Vec<String> {
     if !row.up {
         return vec![wording::DOWN.into()];
     }
@@ -165,37 +185,58 @@ fn status(view: &View, row: &Row, node: &NodeView) -> Vec<String> {
 }
 
 /// Draws the legend for the styles in use, preceded by a notice if entries are committed without any node knowing yet.
-fn key(sheet: &Sheet, size: Size) -> Vec<Shape> {
+fn draw_legend(sheet: &Sheet, size: Size) -> Vec<Shape> {
     let top = sheet.corner(sheet.table.rows.len(), 0).y + 1.0;
-    let (mut shapes, mut left) = (Vec::new(), MARGIN);
+    let mut shapes = Vec::new();
+    let mut left = MARGIN;
     if let Some((first, last)) = sheet.table.unknown {
         let font = small(GOOD).bold();
         let text = wording::unknown(first, last);
-        let font = if font.width(&text) > size.width - MARGIN { small(GOOD) } else { font };
+        let max_width = size.width - MARGIN;
+        let font = if font.width(&text) > max_width { small(GOOD) } else { font };
         left += font.width(&text) + 14.0;
-        shapes.push(
-            label(Point::new(MARGIN, top + LEADING / 2.0), font.fit(&text, size.width - MARGIN), font).test("unknown"),
-        );
+        let position = Point::new(MARGIN, top + LEADING / 2.0);
+        shapes.push(label(position, font.fit(&text, max_width), font).test("unknown"));
     }
-    let has = |holds: &dyn Fn(&Cell) -> bool| sheet.table.rows.iter().flat_map(|row| &row.cells).any(holds);
-    let stage = |stage: Stage, text| {
-        (has(&|cell| cell.entry.is_some() && slot::stage(cell) == stage), swatch(stage.paint(SOFT, 0.8)), text)
-    };
-    let bar = |path: &str, paint: Paint| Some(Shape::path(path, paint));
+
     let cell_key = wording::cell_key(sheet.era);
-    let items = [
-        stage(Stage::InMemory, wording::NOT_ON_DISK),
-        stage(Stage::Uncommitted, wording::NOT_KNOWN),
-        stage(Stage::Committed, wording::COMMITTED),
-        (sheet.tally_legend.is_some(), swatch(fill(FOREGROUND)), sheet.tally_legend.unwrap_or_default()),
-        (sheet.table.rows.iter().any(|row| row.retained > 0), swatch(snapshot::outline()), wording::RETAINED),
-        (has(&|cell| cell.entry.is_some() && cell.matched), bar("M-6 4h12", stroke(SOFT, 1.8)), wording::MATCHED),
-        (has(&|cell| cell.next), bar("M3-5v10", stroke(FOREGROUND, 2.0)), wording::NEXT),
-        (has(&|cell| cell.entry.is_some()), None, cell_key.as_str()),
-    ];
-    let shown = items.into_iter().filter(|(shown, ..)| *shown).map(|(_, sample, text)| (sample, text));
+    let items = legend_items(sheet, &cell_key);
     let is_folded = sheet.table.columns.iter().any(|column| matches!(column, Column::Fold(..)));
     let width = if is_folded { size.width * (1.0 - SCROLL_BAR) } else { size.width };
-    shapes.push(legend(shown.collect(), (left, top), width, sheet.legend_lines));
+    shapes.push(legend(items, (left, top), width, sheet.legend_lines));
     shapes
+}
+
+/// The sample and the text for each style that the table uses. `cell_key` explains the text in a cell.
+fn legend_items<'a>(sheet: &Sheet, cell_key: &'a str) -> Vec<(Option<Shape>, &'a str)> {
+    let any_cell =
+        |predicate: &dyn Fn(&Cell) -> bool| sheet.table.rows.iter().flat_map(|row| &row.cells).any(predicate);
+    let stages = [
+        (Stage::InMemory, wording::NOT_ON_DISK),
+        (Stage::Uncommitted, wording::NOT_KNOWN),
+        (Stage::Committed, wording::COMMITTED),
+    ];
+
+    let mut items = Vec::new();
+    for (stage, text) in stages {
+        if any_cell(&|cell| cell.entry.is_some() && slot::stage(cell) == stage) {
+            items.push((swatch(stage.paint(SOFT, 0.8)), text));
+        }
+    }
+    if let Some(text) = sheet.tally_legend {
+        items.push((swatch(fill(FOREGROUND)), text));
+    }
+    if sheet.table.rows.iter().any(|row| row.retained > 0) {
+        items.push((swatch(snapshot::outline()), wording::RETAINED));
+    }
+    if any_cell(&|cell| cell.entry.is_some() && cell.matched) {
+        items.push((Some(Shape::path("M-6 4h12", stroke(SOFT, 1.8))), wording::MATCHED));
+    }
+    if any_cell(&|cell| cell.next) {
+        items.push((Some(Shape::path("M3-5v10", stroke(FOREGROUND, 2.0))), wording::NEXT));
+    }
+    if any_cell(&|cell| cell.entry.is_some()) {
+        items.push((None, cell_key));
+    }
+    items
 }

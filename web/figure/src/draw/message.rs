@@ -13,14 +13,14 @@ pub const REACH: f64 = 13.5;
 
 /// Draws the symbol of a message in `colour`.
 #[must_use]
-pub fn symbol(display: &MessageDisplay, colour: Colour, at: Point, scale: f64) -> Shape {
+pub fn symbol(display: &MessageDisplay, colour: Colour, position: Point, scale: f64) -> Shape {
     let letter = display.glyph.map_or(display.letter, |sign| sign.text());
     let shapes = if display.kind == MessageKind::Snapshot {
         chunk(letter)
     } else {
-        outline((display.shape, letter, display.filled), colour)
+        outline(display.shape, letter, display.filled, colour)
     };
-    Shape::placed(at, scale, shapes).class("glyph")
+    Shape::placed(position, scale, shapes).class("glyph")
 }
 
 /// Draws a label with the subject of a vote, next to a symbol at the origin.
@@ -32,14 +32,11 @@ pub fn tag(subject: impl Into<String>) -> Shape {
 
 /// Draws the legend symbol for a message kind, in grey.
 #[must_use]
-pub fn sample(kind: MessageKind, at: Point, scale: f64) -> Shape {
-    let (shape, letter, filled) = kind.appearance();
+pub fn sample(kind: MessageKind, position: Point, scale: f64) -> Shape {
+    let (shape, letter, is_filled) = kind.appearance();
     let letter = if kind.is_response() && !letter.is_empty() { "±" } else { letter };
-    Shape::placed(
-        at,
-        scale,
-        if kind == MessageKind::Snapshot { chunk(letter) } else { outline((shape, letter, filled), MUTED) },
-    )
+    let shapes = if kind == MessageKind::Snapshot { chunk(letter) } else { outline(shape, letter, is_filled, MUTED) };
+    Shape::placed(position, scale, shapes)
 }
 
 /// Draws a snapshot chunk, grey like a snapshot in a log.
@@ -50,20 +47,21 @@ fn chunk(letter: &str) -> Vec<Shape> {
     ]
 }
 
-fn outline((shape, letter, filled): (view_model::Shape, &str, bool), colour: Colour) -> Vec<Shape> {
-    let (ground, text) = if filled { (colour, BACKGROUND) } else { (BACKGROUND, colour) };
-    let paint = fill(ground).stroke(colour, 1.9);
-    let mut shapes = vec![match shape {
+fn outline(shape: view_model::Shape, letter: &str, is_filled: bool, colour: Colour) -> Vec<Shape> {
+    let (fill_colour, text_colour) = if is_filled { (colour, BACKGROUND) } else { (BACKGROUND, colour) };
+    let paint = fill(fill_colour).stroke(colour, 1.9);
+    let body = match shape {
         view_model::Shape::Square => Shape::rect(Point::new(-10.5, -10.5), (21.0, 21.0), 4.0, paint),
         view_model::Shape::Pill => Shape::rect(Point::new(-13.0, -8.5), (26.0, 17.0), 8.5, paint),
         view_model::Shape::Dot => Shape::circle(Point::default(), 4.2, paint),
         view_model::Shape::Diamond => Shape::path(glyph::DIAMOND, paint),
         view_model::Shape::Triangle => Shape::path(glyph::TRIANGLE, paint),
         view_model::Shape::Block => Shape::path(glyph::BLOCK, paint),
-    }];
+    };
+    let mut shapes = vec![body];
     if !letter.is_empty() {
-        let at = Point::new(0.0, if shape == view_model::Shape::Triangle { 6.5 } else { 4.2 });
-        shapes.push(Shape::text(at, letter, font(text, 12.5).bold()));
+        let position = Point::new(0.0, if shape == view_model::Shape::Triangle { 6.5 } else { 4.2 });
+        shapes.push(Shape::text(position, letter, font(text_colour, 12.5).bold()));
     }
     shapes
 }

@@ -153,32 +153,34 @@ impl Theme {
 }
 
 impl FrameOptions {
-    fn chosen(&self) -> impl Iterator<Item = (Panel, f64)> {
+    fn shown_panels(&self) -> impl Iterator<Item = (Panel, f64)> {
         PANELS.into_iter().filter(|(panel, _)| self.panels.contains(panel))
     }
 
     fn default_height(&self) -> f64 {
-        self.chosen().map(|(_, height)| height).sum()
+        self.shown_panels().map(|(_, height)| height).sum()
     }
 
     /// The size of the whole figure.
     #[must_use]
     pub fn size(&self) -> Size {
-        let within = |value: f64, least: f64| value.max(least).min(MAX_SIDE);
+        let clamp = |value: f64, min: f64| value.max(min).min(MAX_SIDE);
         let default = self.default_height();
-        Size { width: within(self.width, 280.0), height: within(self.height.unwrap_or(default), default / 2.0) }
+        Size { width: clamp(self.width, 280.0), height: clamp(self.height.unwrap_or(default), default / 2.0) }
     }
 
-    fn sized(&self) -> impl Iterator<Item = (Panel, Size)> {
+    fn panel_sizes(&self) -> impl Iterator<Item = (Panel, Size)> {
         let size = self.size();
         let scale = size.height / self.default_height();
-        self.chosen().map(move |(panel, height)| (panel, Size { height: height * scale, ..size }))
+        self.shown_panels().map(move |(panel, height)| (panel, Size { height: height * scale, ..size }))
     }
 
     /// Returns the node positions for `view`, or `None` if the cluster panel is not shown.
     #[must_use]
     pub fn layout(&self, view: &View, details: cluster::Details) -> Option<Layout> {
-        self.sized().find(|(panel, _)| *panel == Panel::Cluster).map(|(_, size)| ring::layout(view, size, details))
+        self.panel_sizes()
+            .find(|(panel, _)| *panel == Panel::Cluster)
+            .map(|(_, size)| ring::layout(view, size, details))
     }
 }
 
@@ -202,9 +204,10 @@ impl FrameData<'_> {
     pub fn svg(&self, options: &FrameOptions) -> String {
         let body = svg::layered(&self.sprites(options));
         let mut label = format!("{} at {}", self.view.name, self.clock());
-        for node in crate::scene::ring::nodes(self.view, &ring::layout(self.view, options.size(), self.outlook.details))
-        {
-            label.extend([". ", &node.label()]);
+        let layout = ring::layout(self.view, options.size(), self.outlook.details);
+        for node in crate::scene::ring::nodes(self.view, &layout) {
+            label += ". ";
+            label += &node.label();
         }
         document(options, &label, &body)
     }
@@ -214,14 +217,16 @@ impl FrameData<'_> {
     }
 
     fn sprites(&self, options: &FrameOptions) -> Vec<Sprite> {
-        let (whole, mut corner) = (options.size(), Point::default());
-        let ground = Shape::rect(corner, (whole.width, whole.height), 0.0, fill(BACKGROUND)).on(Layer::Background);
-        let mut sprites: Vec<Sprite> = svg::sprites(vec![ground], corner, options.theme).collect();
-        for (panel, size) in options.sized() {
+        let figure_size = options.size();
+        let mut corner = Point::default();
+        let background =
+            Shape::rect(corner, (figure_size.width, figure_size.height), 0.0, fill(BACKGROUND)).on(Layer::Background);
+        let mut sprites: Vec<Sprite> = svg::sprites(vec![background], corner, options.theme).collect();
+        for (panel, size) in options.panel_sizes() {
             let mut shapes = self.panel(panel, size, options);
             if corner.y > 0.0 {
-                let rule = Shape::line(Point::new(0.0, 0.5), Point::new(size.width, 0.5), stroke(LINE, 0.6));
-                shapes.push(rule.on(Layer::Background));
+                let separator = Shape::line(Point::new(0.0, 0.5), Point::new(size.width, 0.5), stroke(LINE, 0.6));
+                shapes.push(separator.on(Layer::Background));
             }
             sprites.extend(svg::sprites(shapes, corner, options.theme));
             corner.y += size.height;
@@ -256,7 +261,8 @@ pub fn still_image(shapes: Vec<Shape>, options: &FrameOptions, label: &str) -> S
 
 fn document(options: &FrameOptions, label: &str, body: &str) -> String {
     let size = options.size();
-    let (width, height) = (FixedDecimal(size.width, 0), FixedDecimal(size.height, 0));
+    let width = FixedDecimal(size.width, 0);
+    let height = FixedDecimal(size.height, 0);
     let style = if options.theme == Theme::Auto { format!("<style>{}</style>", stylesheet()) } else { String::new() };
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"qs\" width=\"{width}\" height=\"{height}\" \

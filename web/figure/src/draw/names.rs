@@ -1,7 +1,7 @@
 //! Draws the lane names of the space-time and round diagrams, with each node's role at the cursor.
 
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{NodeView, View};
 
@@ -14,75 +14,92 @@ use crate::shape::colour::{BAD, FOREGROUND, MUTED, SOFT, SURFACE};
 use crate::shape::{Paint, Selection, Shape, fill, font};
 
 /// The minimum gutter width and lane spacing for showing roles, in pixels.
-const ROLES_MIN_SIZE: (f64, f64) = (60.0, 28.0);
+const ROLES_MIN_GUTTER: f64 = 60.0;
+const ROLES_MIN_PITCH: f64 = 28.0;
 
 /// Draws the names of all lanes.
 #[must_use]
 pub fn names(view: &View, frame: &LanesLayout, selected: Option<NodeId>) -> Vec<Shape> {
-    let name = |lane: &Endpoint| {
-        let at = Point::new(frame.gutter - 8.0, frame.y(*lane)?);
+    let mut shapes = Vec::new();
+    for lane in frame.lanes() {
+        let Some(y) = frame.y(*lane) else { continue };
+        let position = Point::new(frame.gutter - 8.0, y);
         let shape = match *lane {
-            Endpoint::Node(id) => node(view, (id, view.nodes.get(&id)?), frame, at, selected == Some(id)),
-            Endpoint::Client(id) => {
-                let font = font(SOFT, frame.pitch().min(12.0)).bold().anchor(Anchor::End);
-                let fitting = view_model::client_name(id).filter(|name| font.width(name) <= frame.gutter - 9.0);
-                let name = fitting.map_or_else(|| id.to_string(), String::from);
-                let back = back(frame, at, Paint::default()).button(Selection::Client(id), name.clone(), false);
-                Shape::group(vec![back, label(at, name, font).class("name").aria_hidden()])
-                    .selects(Selection::Client(id))
+            Endpoint::Node(id) => {
+                let Some(node) = view.nodes.get(&id) else { continue };
+                node_name(view, id, node, frame, position, selected == Some(id))
             }
+            Endpoint::Client(id) => client_name(id, frame, position),
         };
-        Some(shape.class("lane-name").test(format!("lane-{lane}")).key(lane.to_string()))
-    };
-    frame.lanes().iter().filter_map(name).collect()
+        shapes.push(shape.class("lane-name").test(format!("lane-{lane}")).key(lane.to_string()));
+    }
+    shapes
 }
 
-fn back(frame: &LanesLayout, at: Point, paint: Paint) -> Shape {
+fn client_name(id: ClientId, frame: &LanesLayout, position: Point) -> Shape {
+    let font = font(SOFT, frame.pitch().min(12.0)).bold().anchor(Anchor::End);
+    let name = match view_model::client_name(id) {
+        Some(name) if font.width(name) <= frame.gutter - 9.0 => String::from(name),
+        Some(_) | None => id.to_string(),
+    };
+    let button = background(frame, position, Paint::default()).button(Selection::Client(id), name.clone(), false);
+    Shape::group(vec![button, label(position, name, font).class("name").aria_hidden()]).selects(Selection::Client(id))
+}
+
+fn background(frame: &LanesLayout, position: Point, paint: Paint) -> Shape {
     let height = frame.pitch().min(30.0);
-    Shape::rect(Point::new(2.0, at.y - height / 2.0), (frame.gutter - 6.0, height), 5.0, paint).class("back")
+    Shape::rect(Point::new(2.0, position.y - height / 2.0), (frame.gutter - 6.0, height), 5.0, paint).class("back")
 }
 
-fn node(view: &View, (id, node): (NodeId, &NodeView), frame: &LanesLayout, at: Point, selected: bool) -> Shape {
-    let convicted = view.convicted.contains_key(&id);
-    let standing = view_model::marked(
-        &view_model::status_label(view.role_display(node), view.member_status(id)),
-        node.is_byzantine,
-        convicted,
-    );
-    let letters =
-        frame.pitch().min(13.0).min((frame.gutter - 9.0) / font(FOREGROUND, 1.0).bold().width(&id.to_string()));
-    let colour = |plain| if node.is_byzantine { BAD } else { plain };
-    let (name, role) = (font(colour(FOREGROUND), letters).bold(), font(colour(MUTED), SMALL));
-    let (name, role) = (name.anchor(Anchor::End), role.anchor(Anchor::End));
+fn node_name(
+    view: &View,
+    id: NodeId,
+    node: &NodeView,
+    frame: &LanesLayout,
+    position: Point,
+    is_selected: bool,
+) -> Shape {
+    let is_wide = frame.gutter >= ROLES_MIN_GUTTER;
+    let has_two_lines = frame.pitch() >= ROLES_MIN_PITCH;
+    let max_width = frame.gutter - 10.0;
+    let fitting_size = (frame.gutter - 9.0) / font(FOREGROUND, 1.0).bold().width(&id.to_string());
+    let font_size = frame.pitch().min(13.0).min(fitting_size);
+    let colour = |usual| if node.is_byzantine { BAD } else { usual };
+    let name_font = font(colour(FOREGROUND), font_size).bold().anchor(Anchor::End);
+    let role_font = font(colour(MUTED), SMALL).anchor(Anchor::End);
+
     // A convicted node is marked with § instead of a word. In a narrow gutter, § is shown in place of the role.
-    let (seal, max_width) = (if convicted { "§" } else { "" }, frame.gutter - 10.0);
-    let (before, below) = match (frame.gutter >= ROLES_MIN_SIZE.0, frame.pitch() >= ROLES_MIN_SIZE.1) {
-        (true, true) => {
-            let short = view_model::short_role(view, id, node);
-            let told = view_model::marked(&short, node.is_byzantine, false);
-            (seal, if node.is_byzantine && role.width(&told) > max_width { "lies".into() } else { told })
-        }
-        (true, false) => (seal, String::new()),
-        (false, true) => ("", seal.into()),
-        (false, false) => ("", String::new()),
+    let is_convicted = view.convicted.contains_key(&id);
+    let conviction_mark = if is_convicted { "§" } else { "" };
+    let prefix = if is_wide { conviction_mark } else { "" };
+    let name = match view.tabs.name(Endpoint::Node(id)) {
+        Some(tab_name) if is_wide => name_font.fit(&format!("{prefix}{tab_name}"), max_width),
+        Some(_) | None => format!("{prefix}{id}"),
     };
-    let role = shrunk(&below, role, max_width);
-    let below = role.fit(&below, max_width);
-    let rise = if below.is_empty() { 0.0 } else { 6.0 };
-    let chosen = view.tabs.name(Endpoint::Node(id)).filter(|_| frame.gutter >= ROLES_MIN_SIZE.0);
-    let title = chosen.map_or_else(|| format!("{before}{id}"), |it| name.fit(&format!("{before}{it}"), max_width));
+    let role: String = if !has_two_lines {
+        String::new()
+    } else if is_wide {
+        let role = view_model::marked(&view_model::short_role(view, id, node), node.is_byzantine, false);
+        if node.is_byzantine && role_font.width(&role) > max_width { "lies".into() } else { role }
+    } else {
+        conviction_mark.into()
+    };
+    let role_font = shrunk(&role, role_font, max_width);
+    let role = role_font.fit(&role, max_width);
+    let rise = if role.is_empty() { 0.0 } else { 6.0 };
     let texts = vec![
-        label(at.moved(0.0, -rise), title, name).class("name"),
-        label(at.moved(0.0, 7.0), below, role).class("role"),
+        label(position.moved(0.0, -rise), name, name_font).class("name"),
+        label(position.moved(0.0, 7.0), role, role_font).class("role"),
     ];
-    let back = back(frame, at, if selected { fill(SURFACE) } else { Paint::default() });
-    Shape::group(vec![
-        back.button(Selection::Node(id), format!("{id}, {standing}"), selected),
-        Shape::group(texts).aria_hidden(),
-    ])
-    .selects(Selection::Node(id))
-    .with("data-node", id.to_string())
-    .with("data-role", node.status.role.name())
-    .with("data-term", node.status.term.0.to_string())
-    .with("data-status", status_name(node.liveness))
+
+    let status = view_model::status_label(view.role_display(node), view.member_status(id));
+    let status = view_model::marked(&status, node.is_byzantine, is_convicted);
+    let paint = if is_selected { fill(SURFACE) } else { Paint::default() };
+    let button = background(frame, position, paint).button(Selection::Node(id), format!("{id}, {status}"), is_selected);
+    Shape::group(vec![button, Shape::group(texts).aria_hidden()])
+        .selects(Selection::Node(id))
+        .with("data-node", id.to_string())
+        .with("data-role", node.status.role.name())
+        .with("data-term", node.status.term.0.to_string())
+        .with("data-status", status_name(node.liveness))
 }

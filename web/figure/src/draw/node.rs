@@ -25,43 +25,53 @@ const SEAL: (f64, f64) = (-1.0, -1.0);
 /// Draws a node and its label. The circle is the button, and its accessible name describes the node's state.
 pub(super) fn node(
     shape: &NodeShape,
-    words: &[Shape],
+    label: &[Shape],
     layout: &Layout,
     details: Details,
-    pointed: &Highlights,
+    highlights: &Highlights,
 ) -> Shape {
-    let (id, full) = (shape.id, layout.radius);
+    let id = shape.id;
+    let full_radius = layout.radius;
     let ring = if details.roles || shape.role_display.ring == RingStyle::Crossed {
         shape.role_display.ring
     } else {
         RingStyle::Plain
     };
     let colour = TERMS[if details.terms { shape.hue as usize } else { 1 }];
-    let radius = if ring == RingStyle::Small { (full * 0.88).max(full.min(MIN_RADIUS)) } else { full };
-    let (selected, chosen) = (pointed.selection.and_then(Selection::node) == Some(id), pointed.chosen.contains(&id));
-    let halo = match (chosen, selected) {
-        (true, _) => stroke(ACCENT, 2.5).dashed(5.0, 5.0),
-        (false, true) => stroke(ACCENT, 1.8),
-        (false, false) if shape.differs.is_some() && layout.banner.is_some() => stroke(BAD, 4.0),
-        (false, false) => Paint::default(),
+    let radius =
+        if ring == RingStyle::Small { (full_radius * 0.88).max(full_radius.min(MIN_RADIUS)) } else { full_radius };
+    let is_selected = highlights.selection.and_then(Selection::node) == Some(id);
+    let is_chosen = highlights.chosen.contains(&id);
+    let is_in_violation = shape.differs.is_some() && layout.banner.is_some();
+    let halo_paint = if is_chosen {
+        stroke(ACCENT, 2.5).dashed(5.0, 5.0)
+    } else if is_selected {
+        stroke(ACCENT, 1.8)
+    } else if is_in_violation {
+        stroke(BAD, 4.0)
+    } else {
+        Paint::default()
     };
     let mut body = Shape::circle(CENTER, radius, outline(ring, shape.part, colour)).class("body");
-    body = match details.controls {
-        true => body.button(Selection::Node(id), shape.label(), selected),
-        false => body.with("role", "img").with("aria-label", shape.label()),
+    body = if details.controls {
+        body.button(Selection::Node(id), shape.label(), is_selected)
+    } else {
+        body.with("role", "img").with("aria-label", shape.label())
     };
-    if let Some((_, definition)) = &pointed.term {
+    if let Some((_, definition)) = &highlights.term {
         body = body.with("aria-describedby", definition);
     }
-    let mut drawn = inside(shape, (ring, colour), radius, layout, details, pointed);
-    drawn.extend(icons(shape, colour, full, details));
-    drawn.extend_from_slice(words);
-    let ground = Shape::circle(CENTER, radius, fill(BACKGROUND));
-    let halo = Shape::circle(CENTER, full + RIM - 1.0, halo).class("halo");
-    let mut node = Shape::group(vec![ground, halo, body, Shape::group(drawn).aria_hidden()]).class("node");
-    node = node.class_if(selected, "selected").class_if(chosen, "chosen").class_if(shape.is_byzantine, "liar");
+
+    let mut contents = interior(shape, ring, colour, radius, layout, details, highlights);
+    contents.extend(icons(shape, colour, full_radius, details));
+    contents.extend_from_slice(label);
+    let background = Shape::circle(CENTER, radius, fill(BACKGROUND));
+    let halo = Shape::circle(CENTER, full_radius + RIM - 1.0, halo_paint).class("halo");
+
+    let mut node = Shape::group(vec![background, halo, body, Shape::group(contents).aria_hidden()]).class("node");
+    node = node.class_if(is_selected, "selected").class_if(is_chosen, "chosen").class_if(shape.is_byzantine, "liar");
     node = node.with("data-node", id.to_string()).with("data-role", shape.role.name());
-    node = node.with("data-part", part_name(shape.part)).with("data-term", shape.term.0.to_string());
+    node = node.with("data-part", membership_name(shape.part)).with("data-term", shape.term.0.to_string());
     node = node.with("data-status", status_name(shape.liveness));
     if let Some(threat) = &shape.threat {
         node = node.with("data-threat", threat.level);
@@ -69,18 +79,19 @@ pub(super) fn node(
     node.test(format!("node-{id}")).key(id.to_string()).selects(Selection::Node(id)).moving(Motion::At(shape.position))
 }
 
-/// Draws the timer around the node at `at`, of which the fraction `left` remains. It is a circle with one long dash, so
+/// Draws the timer around the node at `center`, with the share `remaining`. It is a circle with one long dash, so
 /// that the dash offset alone animates it.
-pub(super) fn timer(at: Point, node_radius: f64, colour: Colour, left: f64) -> Shape {
+pub(super) fn timer(center: Point, node_radius: f64, colour: Colour, remaining: f64) -> Shape {
     let radius = node_radius + 6.0;
-    let length = core::f64::consts::TAU * radius;
-    let paint = if left < 0.12 { stroke(colour, 4.2) } else { stroke(colour, 2.8).opacity(0.75) };
-    let circle = Shape::circle(CENTER, radius, paint.dashed(length, length + 8.0));
-    let timer = Shape::turned(at, -90.0, vec![circle]).class("timer");
-    timer.moving(Motion::DashOffset(length * (1.0 - left))).on(Layer::Background)
+    let circumference = core::f64::consts::TAU * radius;
+    let is_about_to_expire = remaining < 0.12;
+    let paint = if is_about_to_expire { stroke(colour, 4.2) } else { stroke(colour, 2.8).opacity(0.75) };
+    let circle = Shape::circle(CENTER, radius, paint.dashed(circumference, circumference + 8.0));
+    let timer = Shape::turned(center, -90.0, vec![circle]).class("timer");
+    timer.moving(Motion::DashOffset(circumference * (1.0 - remaining))).on(Layer::Background)
 }
 
-fn outline(ring: RingStyle, part: MemberStatus, colour: Colour) -> Paint {
+fn outline(ring: RingStyle, membership: MemberStatus, colour: Colour) -> Paint {
     let plain = tint(colour, 0.14).stroke(colour, 2.0);
     let paint = match ring {
         RingStyle::Plain => plain,
@@ -90,7 +101,7 @@ fn outline(ring: RingStyle, part: MemberStatus, colour: Colour) -> Paint {
         RingStyle::Paused => plain.dashed(1.0, 5.0),
         RingStyle::Crossed => fill(SURFACE).stroke(FAINT, 1.6).dashed(2.0, 5.0),
     };
-    if matches!(part, MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired) {
+    if matches!(membership, MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired) {
         paint.dashed(0.5, 4.0)
     } else {
         paint
@@ -110,16 +121,18 @@ fn small_font(layout: &Layout) -> Font {
 }
 
 /// Draws the inside of a node. From top to bottom: the role icon, the name, the role and the term.
-fn inside(
+fn interior(
     shape: &NodeShape,
-    (ring, colour): (RingStyle, Colour),
+    ring: RingStyle,
+    colour: Colour,
     radius: f64,
     layout: &Layout,
     details: Details,
-    pointed: &Highlights,
+    highlights: &Highlights,
 ) -> Vec<Shape> {
-    let (letters, down) = (layout.space.font_size, ring == RingStyle::Crossed);
-    let (strong, soft) = match ring {
+    let font_size = layout.space.font_size;
+    let is_down = ring == RingStyle::Crossed;
+    let (name_colour, detail_colour) = match ring {
         RingStyle::Crowned => (BACKGROUND, BACKGROUND),
         RingStyle::Crossed => (MUTED, SOFT),
         RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused => (FOREGROUND, SOFT),
@@ -127,64 +140,82 @@ fn inside(
     let has_role = has_role_inside(shape, layout, details);
     let term_label = if details.terms { shape.term_label.as_ref() } else { None };
     // In multiples of the radius: the size of the name, its baseline, and the height of the icon above the centre.
-    let (size, baseline, icon) = match (has_role, term_label.is_some()) {
+    let (name_scale, baseline, icon) = match (has_role, term_label.is_some()) {
         (true, true) => (0.42, -0.11, 0.7),
         (false, false) => (0.5, 0.2, 0.6),
         (true, false) | (false, true) => (0.5, 0.08, 0.62),
     };
-    let small = Font { colour: soft, ..small_font(layout) };
-    let large = font(strong, (radius * size).max(letters).min(radius * 0.66)).bold();
-    let name = if shape.has_name { small } else { large };
-    let mut at = Point::new(0.0, radius * baseline);
-    let mut drawn = vec![Shape::text(at, shape.id.to_string(), name).class("name").label()];
-    at.y += name.size * 0.2 + small.size * 0.78 + radius * 0.02;
+
+    let detail_font = Font { colour: detail_colour, ..small_font(layout) };
+    let large_font = font(name_colour, (radius * name_scale).max(font_size).min(radius * 0.66)).bold();
+    let name_font = if shape.has_name { detail_font } else { large_font };
+    let mut position = Point::new(0.0, radius * baseline);
+    let mut shapes = vec![Shape::text(position, shape.id.to_string(), name_font).class("name").label()];
+    position.y += name_font.size * 0.2 + detail_font.size * 0.78 + radius * 0.02;
     if has_role {
-        let is_faulty = down || (shape.is_byzantine && ring != RingStyle::Crowned);
-        let role = Font { colour: if is_faulty { BAD } else { soft }, ..small };
-        drawn.push(Shape::text(at, shape.status_label(), role).class("role").label());
-        at.y += small.size * 1.05;
+        let is_faulty = is_down || (shape.is_byzantine && ring != RingStyle::Crowned);
+        let role_font = Font { colour: if is_faulty { BAD } else { detail_colour }, ..detail_font };
+        shapes.push(Shape::text(position, shape.status_label(), role_font).class("role").label());
+        position.y += detail_font.size * 1.05;
     }
     if let Some(label) = term_label {
-        let chord = 2.0 * (radius * radius - at.y * at.y).max(0.0).sqrt();
+        let chord = 2.0 * (radius * radius - position.y * position.y).max(0.0).sqrt();
         let number = shape.term.within_instance().0.to_string();
-        let term = label.rsplit(", ").next().filter(|term| small.width(term) <= chord).unwrap_or(&number);
-        let text = Shape::text(at, term, small).class("term");
-        drawn.push(match &pointed.term {
+        let short_label = label.rsplit(", ").next();
+        let term = short_label.filter(|term| detail_font.width(term) <= chord).unwrap_or(&number);
+        let text = Shape::text(position, term, detail_font).class("term");
+        shapes.push(match &highlights.term {
             Some((word, _)) => text.with("data-word", word).with("data-drawn", ""),
             None => text,
         });
     }
-    let top = Point::new(0.0, -radius * icon);
-    drawn.extend(match ring {
-        RingStyle::Crowned => Some(Shape::glyph(glyph::CROWN, top, radius / 52.0, fill(BACKGROUND)).class("crown")),
-        RingStyle::Crossed => {
-            Some(Shape::path(glyph::cross(top, radius * 0.13), stroke(BAD, (radius * 0.07).max(2.4))))
+
+    let icon_position = Point::new(0.0, -radius * icon);
+    if let Some(icon) = role_icon(ring, shape.part, icon_position, radius, colour) {
+        shapes.push(icon);
+    }
+    if ring == RingStyle::Dashed {
+        shapes.extend(vote_dots(&shape.votes, radius, colour));
+    }
+    shapes
+}
+
+/// Draws the icon above a node's name, if its role has one.
+fn role_icon(ring: RingStyle, membership: MemberStatus, position: Point, radius: f64, colour: Colour) -> Option<Shape> {
+    match ring {
+        RingStyle::Crowned => {
+            Some(Shape::glyph(glyph::CROWN, position, radius / 52.0, fill(BACKGROUND)).class("crown"))
         }
-        RingStyle::Paused => Some(Shape::glyph("M-4-5v9M4-5v9", top, radius / 44.0, stroke(FOREGROUND, 3.0))),
-        RingStyle::Small if shape.part == MemberStatus::Observer => {
-            Some(Shape::glyph(glyph::EYE, top, radius / 32.0, stroke(colour, 1.5)))
+        RingStyle::Crossed => {
+            Some(Shape::path(glyph::cross(position, radius * 0.13), stroke(BAD, (radius * 0.07).max(2.4))))
+        }
+        RingStyle::Paused => Some(Shape::glyph("M-4-5v9M4-5v9", position, radius / 44.0, stroke(FOREGROUND, 3.0))),
+        RingStyle::Small if membership == MemberStatus::Observer => {
+            Some(Shape::glyph(glyph::EYE, position, radius / 32.0, stroke(colour, 1.5)))
         }
         RingStyle::Plain | RingStyle::Dashed | RingStyle::Small => None,
-    });
-    if ring == RingStyle::Dashed {
-        drawn.extend(votes(&shape.votes, radius, colour));
     }
-    drawn
 }
 
 /// Draws one dot per voter along the top of the node.
-fn votes(votes: &[VoteDot], radius: f64, colour: Colour) -> impl Iterator<Item = Shape> {
-    let step = (2.4 / votes.len() as f64).min(0.4);
-    let (first, size) = (-core::f64::consts::FRAC_PI_2 - step * (votes.len() as f64 - 1.0) / 2.0, radius * step * 0.27);
+fn vote_dots(votes: &[VoteDot], radius: f64, colour: Colour) -> impl Iterator<Item = Shape> {
+    let angle_step = (2.4 / votes.len() as f64).min(0.4);
+    let first_angle = -core::f64::consts::FRAC_PI_2 - angle_step * (votes.len() as f64 - 1.0) / 2.0;
+    let dot_radius = radius * angle_step * 0.27;
     votes.iter().enumerate().map(move |(index, vote)| {
-        let at = CENTER.polar(first + step * index as f64, radius * 0.76);
-        match vote {
-            VoteDot::Granted => Shape::circle(at, size, fill(colour).stroke(colour, 1.2)).class("vote have"),
-            VoteDot::InFlight => Shape::circle(at, size, tint(colour, 0.4).stroke(colour, 1.2)).class("vote coming"),
-            VoteDot::Open => Shape::circle(at, size, fill(BACKGROUND).stroke(colour, 1.2)).class("vote"),
-            VoteDot::Rejected => Shape::path(glyph::cross(at, size * 0.8), stroke(MUTED, 1.4)).class("vote rejected"),
-        }
+        let center = CENTER.polar(first_angle + angle_step * index as f64, radius * 0.76);
+        vote_dot(vote, center, dot_radius, colour)
     })
+}
+
+fn vote_dot(vote: &VoteDot, center: Point, radius: f64, colour: Colour) -> Shape {
+    let dot = |paint: Paint| Shape::circle(center, radius, paint.stroke(colour, 1.2));
+    match vote {
+        VoteDot::Granted => dot(fill(colour)).class("vote have"),
+        VoteDot::InFlight => dot(tint(colour, 0.4)).class("vote coming"),
+        VoteDot::Open => dot(fill(BACKGROUND)).class("vote"),
+        VoteDot::Rejected => Shape::path(glyph::cross(center, radius * 0.8), stroke(MUTED, 1.4)).class("vote rejected"),
+    }
 }
 
 /// The position and scale of the icon in a corner of a node.
@@ -207,46 +238,44 @@ pub(super) fn discs(shape: &NodeShape, radius: f64) -> impl Iterator<Item = (Poi
         (BADGE, has_badge),
         (SEAL, shape.verdict.is_some()),
     ];
-    let signs = corners.into_iter().filter(|(_, has)| *has).map(move |(which, _)| corner(which, radius));
-    signs.map(|(at, scale)| (at, 13.0 * scale)).chain([(CENTER, radius + RIM)])
+    let icon_corners =
+        corners.into_iter().filter(|(_, is_shown)| *is_shown).map(move |(direction, _)| corner(direction, radius));
+    icon_corners.map(|(center, scale)| (center, 13.0 * scale)).chain([(CENTER, radius + RIM)])
 }
 
 fn icons(shape: &NodeShape, colour: Colour, radius: f64, details: Details) -> Vec<Shape> {
-    let sign = |which, shapes| {
-        let (at, scale) = corner(which, radius);
-        Shape::placed(at, scale, shapes)
+    let in_corner = |direction, shapes| {
+        let (position, scale) = corner(direction, radius);
+        Shape::placed(position, scale, shapes)
     };
-    let mut signs = Vec::new();
+    let mut icon_shapes = Vec::new();
     if details.disks && shape.is_writing {
-        signs.push(sign(DISK, disk()).class("disk"));
+        icon_shapes.push(in_corner(DISK, disk()).class("disk"));
     }
     if let Some(threat) = &shape.threat {
-        signs.push(sign(METER, meter(threat.step)).class("meter"));
+        icon_shapes.push(in_corner(METER, meter(threat.step)).class("meter"));
     } else if shape.is_tab {
-        signs.push(sign(METER, browser_tab()).test(format!("tab-{}", shape.id)));
+        icon_shapes.push(in_corner(METER, browser_tab()).test(format!("tab-{}", shape.id)));
     }
     // Byzantine protocols have no joining or leaving voters, so the mask can reuse the corner of the membership badge.
     if shape.is_byzantine {
         let rim = Shape::circle(CENTER, 13.0, fill(BACKGROUND).stroke(BAD, 1.6)).solid();
-        let display = [Shape::path(glyph::MASK, fill(BAD)), Shape::path(glyph::MASK_EYES, stroke(BACKGROUND, 1.8))];
-        signs.push(
-            sign(BADGE, [rim].into_iter().chain(display).collect()).class("mask").test(format!("liar-{}", shape.id)),
-        );
+        let mask = Shape::path(glyph::MASK, fill(BAD));
+        let eyes = Shape::path(glyph::MASK_EYES, stroke(BACKGROUND, 1.8));
+        icon_shapes.push(in_corner(BADGE, vec![rim, mask, eyes]).class("mask").test(format!("liar-{}", shape.id)));
     } else if let Some(letter) = badge(shape.part) {
         let rim = Shape::circle(CENTER, 10.0, fill(BACKGROUND).stroke(colour, 1.6)).solid();
-        signs.push(sign(
-            BADGE,
-            vec![rim, Shape::text(Point::new(0.0, 5.0), letter, font(FOREGROUND, 15.0).bold().mono())],
-        ));
+        let text = Shape::text(Point::new(0.0, 5.0), letter, font(FOREGROUND, 15.0).bold().mono());
+        icon_shapes.push(in_corner(BADGE, vec![rim, text]));
     }
     if let Some(verdict) = &shape.verdict {
-        signs.push(sign(SEAL, seal()).class("seal").title(verdict).test(format!("convicted-{}", shape.id)));
+        icon_shapes.push(in_corner(SEAL, seal()).class("seal").title(verdict).test(format!("convicted-{}", shape.id)));
     }
-    signs
+    icon_shapes
 }
 
-fn badge(part: MemberStatus) -> Option<&'static str> {
-    match part {
+fn badge(membership: MemberStatus) -> Option<&'static str> {
+    match membership {
         MemberStatus::Joining => Some("+"),
         MemberStatus::Leaving => Some("−"),
         MemberStatus::Edge => Some("E"),
@@ -277,10 +306,11 @@ pub fn browser_tab() -> Vec<Shape> {
 #[must_use]
 pub fn meter(step: u8) -> Vec<Shape> {
     let colour = if step > view_model::STEPS / 2 { BAD } else { FOREGROUND };
-    let bar = |place: u8| {
-        let (x, height) = (f64::from(place) * 5.0 - 9.0, 4.0 + 3.0 * f64::from(place));
-        let paint = if place < step { fill(colour).stroke(colour, 1.0) } else { fill(BACKGROUND).stroke(FAINT, 1.0) };
-        Shape::rect(Point::new(x, 7.0 - height), (3.6, height), 0.0, paint).class_if(place < step, "full")
+    let bar = |index: u8| {
+        let x = f64::from(index) * 5.0 - 9.0;
+        let height = 4.0 + 3.0 * f64::from(index);
+        let paint = if index < step { fill(colour).stroke(colour, 1.0) } else { fill(BACKGROUND).stroke(FAINT, 1.0) };
+        Shape::rect(Point::new(x, 7.0 - height), (3.6, height), 0.0, paint).class_if(index < step, "full")
     };
     (0..view_model::STEPS).map(bar).collect()
 }
@@ -292,8 +322,8 @@ pub fn seal() -> Vec<Shape> {
     vec![plate, Shape::text(Point::new(0.0, 5.0), "§", font(BACKGROUND, 16.0).bold().mono())]
 }
 
-fn part_name(part: MemberStatus) -> &'static str {
-    match part {
+fn membership_name(membership: MemberStatus) -> &'static str {
+    match membership {
         MemberStatus::Voter => "voter",
         MemberStatus::Joining => "joining",
         MemberStatus::Leaving => "leaving",

@@ -12,10 +12,12 @@ use crate::scene::occupancy::Occupancy;
 use crate::shape::colour::{BACKGROUND, FOREGROUND};
 use crate::shape::{Bounds, Colour, Shape, fill, font, stroke};
 
-/// Draws the sets of `view`, and reserves the space of their captions in `floor`.
-pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut Occupancy) -> Layers {
-    let (sets, mut layers) = (view_model::node_sets(view), Layers::default());
-    let (voters, mut colours) = (view.members().voters.len(), Vec::new());
+/// Draws the sets of `view`, and reserves the space of their captions in `occupancy`.
+pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &mut Occupancy) -> Layers {
+    let sets = view_model::node_sets(view);
+    let mut layers = Layers::default();
+    let voter_count = view.members().voters.len();
+    let mut colours = Vec::new();
     // A single set of all nodes says nothing that the nodes do not.
     if matches!(&sets[..], [only] if only.nodes.len() == view.nodes.len()) {
         return layers;
@@ -26,20 +28,25 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut O
         // Rival candidates and conflicting values can share a term. Any hue would suggest another term.
         colours.push(if colours.contains(&colour) { FOREGROUND } else { colour });
         layers.below.push(hull(nodes, layout, colours[rank], rank));
-        let text = format!("{} of {voters} {predicate}", nodes.len());
+        let text = format!("{} of {voter_count} {predicate}", nodes.len());
         // A caption belongs to the part of its set that the other set does not cover.
         let is_shared = |node: &&NodeId| sets.len() > 1 && sets.iter().all(|set| set.nodes.contains(node));
-        let own: Vec<NodeId> = nodes.iter().filter(|node| !is_shared(node)).copied().collect();
-        let at = centroid(nodes, layout).towards(centroid(if own.is_empty() { nodes } else { &own }, layout), 0.6);
-        layers.above.extend(caption((&text, colours[rank]), at, nodes, layout, floor));
+        let unshared: Vec<NodeId> = nodes.iter().filter(|node| !is_shared(node)).copied().collect();
+        let own_centroid = centroid(if unshared.is_empty() { nodes } else { &unshared }, layout);
+        let position = centroid(nodes, layout).towards(own_centroid, 0.6);
+        if let Some(caption) = caption(&text, colours[rank], position, nodes, layout, occupancy) {
+            layers.above.push(caption);
+        }
     }
-    if let [one, other] = &sets[..] {
-        let shared: Vec<NodeId> = one.nodes.iter().filter(|node| other.nodes.contains(node)).copied().collect();
+    if let [first, second] = &sets[..] {
+        let shared: Vec<NodeId> = first.nodes.iter().filter(|node| second.nodes.contains(node)).copied().collect();
         let names: Vec<String> = shared.iter().map(ToString::to_string).collect();
         let text = if shared.is_empty() { "no node in both".into() } else { format!("in both: {}", names.join(", ")) };
         let middle = layout.area.center();
-        let at = if shared.is_empty() { middle } else { centroid(&shared, layout).towards(middle, 0.45) };
-        layers.above.extend(caption((&text, FOREGROUND), at, &[], layout, floor));
+        let position = if shared.is_empty() { middle } else { centroid(&shared, layout).towards(middle, 0.45) };
+        if let Some(caption) = caption(&text, FOREGROUND, position, &[], layout, occupancy) {
+            layers.above.push(caption);
+        }
     }
     layers.above = vec![Shape::group(layers.above).class("node-set").key("sets")];
     layers
@@ -52,42 +59,50 @@ pub(super) fn hull(nodes: &[NodeId], layout: &Layout, colour: Colour, rank: usiz
     let mut corners: Vec<(f64, Point)> = nodes
         .iter()
         .filter_map(|node| layout.node(*node))
-        .map(|at| (atan2(at.y - middle.y, at.x - middle.x), at))
+        .map(|position| (atan2(position.y - middle.y, position.x - middle.x), position))
         .collect();
-    small_sort::sort(&mut corners, |a, b| a.0 < b.0);
+    small_sort::sort(&mut corners, |(angle, _), (other_angle, _)| angle < other_angle);
     let Some((_, first)) = corners.first() else { return Shape::group(Vec::new()) };
     let reach = layout.radius + RIM - 1.0 + 4.0 * rank as f64;
     // A wide stroke with round joins grows the polygon by `reach`.
-    let outline = corners.iter().fold(format!("M{first}"), |path, (_, at)| format!("{path}L{at}")) + "Z";
+    let mut outline = format!("M{first}");
+    for (_, corner) in &corners {
+        outline += &format!("L{corner}");
+    }
+    outline.push('Z');
     let mut shapes = vec![Shape::path(outline, fill(colour).stroke(colour, 2.0 * reach).opacity(0.13))];
     let ring = if rank == 0 { stroke(colour, 2.2) } else { stroke(colour, 3.0).dashed(9.0, 8.0) };
-    shapes.extend(corners.iter().map(|(_, at)| Shape::circle(*at, reach, ring)));
+    shapes.extend(corners.iter().map(|(_, position)| Shape::circle(*position, reach, ring)));
     Shape::group(shapes).class("node-set")
 }
 
 fn centroid(nodes: &[NodeId], layout: &Layout) -> Point {
-    let places = nodes.iter().filter_map(|node| layout.node(*node));
-    let (sum, count) =
-        places.fold((Point::default(), 0.0_f64), |(sum, count), at| (sum.moved(at.x, at.y), count + 1.0));
+    let mut sum = Point::default();
+    let mut count = 0.0_f64;
+    for position in nodes.iter().filter_map(|node| layout.node(*node)) {
+        sum = sum.moved(position.x, position.y);
+        count += 1.0;
+    }
     Point::new(sum.x / count.max(1.0), sum.y / count.max(1.0))
 }
 
-/// Draws a caption near `at`, or else near one of `members`. If there are members, the closest node is one of them:
-/// beside another node, the caption would seem to describe that node.
+/// Draws a caption near `position`, or else near one of `members`. If there are members, the closest node is one of
+/// them: beside another node, the caption would seem to describe that node.
 fn caption(
-    (text, colour): (&str, Colour),
-    at: Point,
+    text: &str,
+    colour: Colour,
+    position: Point,
     members: &[NodeId],
     layout: &Layout,
-    floor: &mut Occupancy,
+    occupancy: &mut Occupancy,
 ) -> Option<Shape> {
     let bold = font(colour, (layout.space.font_size * 0.9).max(10.5)).bold();
     let size = (bold.width(text) + bold.size * 0.8, bold.size * 1.6);
     let is_clear =
         |bounds: &Bounds| members.is_empty() || closest(*bounds, layout).is_some_and(|node| members.contains(&node));
-    let mut starts = core::iter::once(at).chain(members.iter().filter_map(|node| layout.node(*node)));
-    let bounds = starts.find_map(|start| floor.free_positions(start, size, layout.area).find(is_clear))?;
-    floor.boxes.push(bounds);
+    let mut starts = core::iter::once(position).chain(members.iter().filter_map(|node| layout.node(*node)));
+    let bounds = starts.find_map(|start| occupancy.free_positions(start, size, layout.area).find(is_clear))?;
+    occupancy.boxes.push(bounds);
     let plate = Shape::rect(bounds.from, size, 5.0, fill(BACKGROUND).stroke(colour, 1.0));
     Some(Shape::group(vec![
         plate,
@@ -97,8 +112,16 @@ fn caption(
 
 /// The node that is closest to the centre of `bounds`.
 fn closest(bounds: Bounds, layout: &Layout) -> Option<NodeId> {
-    let distances = layout.nodes().map(|(node, at)| (node, at.distance(bounds.center())));
-    distances.reduce(|best, other| if other.1 < best.1 { other } else { best }).map(|(node, _)| node)
+    let mut closest_node = None;
+    let mut min_distance = f64::INFINITY;
+    for (node, position) in layout.nodes() {
+        let distance = position.distance(bounds.center());
+        if distance < min_distance {
+            closest_node = Some(node);
+            min_distance = distance;
+        }
+    }
+    closest_node
 }
 
 #[cfg(test)]
@@ -121,11 +144,12 @@ mod tests {
             for (width, height, font_size) in [(795.0, 638.0, 14.0), (488.0, 368.0, 14.0), (390.0, 354.0, 11.5)] {
                 let space = Space { size: Size { width, height }, reserved: (2.0, 2.0), font_size };
                 let picture = ClusterPicture::new(view, Layout::new(space, &details.cast(view)), details, false);
-                let (shapes, sets) = (picture.nodes(&Highlights::default()), view_model::node_sets(view));
+                let shapes = picture.nodes(&Highlights::default());
+                let sets = view_model::node_sets(view);
                 for caption in tagged(&shapes, "node-set") {
-                    let Geometry::Text(at, text, font) = &caption.geometry else { continue };
+                    let Geometry::Text(position, text, font) = &caption.geometry else { continue };
                     let Some(set) = sets.iter().find(|set| text.ends_with(&set.predicate)) else { continue };
-                    let centre = Bounds::new(at.moved(0.0, -font.size * 0.35), 0.0, 0.0);
+                    let centre = Bounds::new(position.moved(0.0, -font.size * 0.35), 0.0, 0.0);
                     let node = closest(centre, &picture.layout).expect("a node");
                     assert!(set.nodes.contains(&node), "page {page} at {width}: `{text}` is beside {node}");
                     checked += 1;

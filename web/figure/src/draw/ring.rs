@@ -15,10 +15,10 @@ use crate::shape::colour::{MUTED, TERMS};
 use crate::shape::{Selection, Shape, fill, font};
 
 /// The height of the legend below the nodes, in pixels.
-const LEGEND: f64 = 22.0;
+const LEGEND_HEIGHT: f64 = 22.0;
 
 /// The width of the clock next to the legend, in pixels.
-const CLOCK: f64 = 66.0;
+const CLOCK_WIDTH: f64 = 66.0;
 
 /// The inputs of the cluster panel that are not part of the view.
 #[derive(Default)]
@@ -33,59 +33,65 @@ pub(crate) struct RingInputs {
 }
 
 fn space(size: Size) -> Space {
-    Space { size, reserved: (2.0, LEGEND), font_size: 11.5 }
+    Space { size, reserved: (2.0, LEGEND_HEIGHT), font_size: 11.5 }
 }
 
 pub(super) fn layout(view: &View, size: Size, details: Details) -> Layout {
     Layout::new(space(size), &details.cast(view))
 }
 
-pub(super) fn shapes(moment: &FrameData<'_>, size: Size, options: &FrameOptions) -> Vec<Shape> {
-    let details = moment.outlook.details;
-    let (view, cast) = (moment.view, details.cast(moment.view));
-    let mut layout = Layout::new(space(size), &cast);
-    if let Some((groups, share)) = moment.outlook.coming.clone().filter(|(groups, _)| *groups != cast.groups) {
-        layout = Layout::new(space(size), &Participants { groups, ..cast }).coming_from(&layout, share);
+pub(super) fn shapes(frame: &FrameData<'_>, size: Size, options: &FrameOptions) -> Vec<Shape> {
+    let details = frame.outlook.details;
+    let view = frame.view;
+    let participants = details.cast(frame.view);
+    let mut layout = Layout::new(space(size), &participants);
+    if let Some((groups, share)) = &frame.outlook.coming
+        && *groups != participants.groups
+    {
+        let next_layout = Layout::new(space(size), &Participants { groups: groups.clone(), ..participants });
+        layout = next_layout.coming_from(&layout, *share);
     }
-    let cluster = ClusterPicture::new(view, layout, details, moment.outlook.weakened);
+    let cluster = ClusterPicture::new(view, layout, details, frame.outlook.weakened);
     let selection = options.selected.map(Selection::Node);
-    let now = TrafficFrame {
-        time: moment.time,
-        pace: options.pace,
-        losses: &moment.losses,
-        linger: moment.linger,
-        selection,
-    };
+    let traffic =
+        TrafficFrame { time: frame.time, pace: options.pace, losses: &frame.losses, linger: frame.linger, selection };
     let mut shapes = cluster.background(view, None);
-    shapes.extend(cluster.timers(view, moment.time));
-    shapes.extend(cluster.messages(view, now, &[]));
-    shapes.extend(cluster.losses(now));
+    shapes.extend(cluster.timers(view, frame.time));
+    shapes.extend(cluster.messages(view, traffic, &[]));
+    shapes.extend(cluster.losses(traffic));
     shapes.extend(cluster.nodes(&Highlights { selection, ..Highlights::default() }));
     if details.legend || details.commits {
         shapes.extend(legend(view, &cluster, size));
     }
     let corner = Point::new(size.width - 10.0, size.height - 9.0);
-    shapes.push(Shape::text(corner, moment.clock(), font(MUTED, 11.0).anchor(Anchor::End)).label());
+    shapes.push(Shape::text(corner, frame.clock(), font(MUTED, 11.0).anchor(Anchor::End)).label());
     shapes
 }
 
 /// Draws as many of the latest terms and of the message symbols in the picture as fit.
 fn legend(view: &View, cluster: &ClusterPicture, size: Size) -> Vec<Shape> {
-    let (mut at, max_width) = (Point::new(10.0, size.height - 9.0), size.width - CLOCK);
-    let plain = font(MUTED, 11.0).anchor(Anchor::Start);
-    let mut item = |sign: Shape, words: &str| {
-        let here = at;
-        at.x += plain.width(words) + 29.0;
-        let words = Shape::text(Point::new(17.0, 0.0), words, plain).label();
-        (at.x <= max_width + 12.0).then(|| Shape::placed(here, 1.0, vec![sign, words]))
-    };
-    let mut shapes = Vec::new();
-    for term in table::legend_terms(view, if cluster.details.terms { (size.width / 200.0) as usize } else { 0 }) {
+    let mut items: Vec<(Shape, String)> = Vec::new();
+    let max_terms = if cluster.details.terms { (size.width / 200.0) as usize } else { 0 };
+    for term in table::legend_terms(view, max_terms) {
         let swatch = Shape::rect(Point::new(2.0, -8.5), (9.0, 9.0), 3.0, fill(TERMS[hue_in(view, term) as usize]));
-        shapes.extend(item(swatch, &view_model::term(view.protocol_name(), view.epoch_of(term), term)));
+        items.push((swatch, view_model::term(view.protocol_name(), view.epoch_of(term), term)));
     }
     for kind in cluster.message_symbols() {
-        shapes.extend(item(message::sample(kind, Point::new(6.0, -4.0), 0.58), wording::kind(view, kind)));
+        items.push((message::sample(kind, Point::new(6.0, -4.0), 0.58), wording::kind(view, kind).into()));
+    }
+
+    let text_font = font(MUTED, 11.0).anchor(Anchor::Start);
+    let max_width = size.width - CLOCK_WIDTH;
+    let mut position = Point::new(10.0, size.height - 9.0);
+    let mut shapes = Vec::new();
+    for (symbol, text) in items {
+        let next = position.moved(text_font.width(&text) + 29.0, 0.0);
+        if next.x > max_width + 12.0 {
+            break;
+        }
+        let text = Shape::text(Point::new(17.0, 0.0), text, text_font).label();
+        shapes.push(Shape::placed(position, 1.0, vec![symbol, text]));
+        position = next;
     }
     shapes
 }

@@ -24,7 +24,11 @@ use crate::shape::colour::{ACCENT, BAD, FAINT, FOREGROUND, LINE, MUTED, SOFT};
 use crate::shape::{Colour, Layer, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// The opacity of a message that has not been sent yet.
-const AHEAD: f64 = 0.2;
+const UNSENT_OPACITY: f64 = 0.2;
+/// The share of its arrow after which a message that the network drops ends.
+const LOST_SHARE: f64 = 0.58;
+/// Above this number of messages, a column uses thinner arrows, so that they stay distinguishable.
+const CROWDED_COLUMN: usize = 30;
 
 /// Draws the whole round, leaving `reserved` pixels free to the right of the title.
 #[must_use]
@@ -42,7 +46,8 @@ pub fn state_layer(view: &View, chart: &Chart, steps: &RoundLayout, selection: O
     let mut shapes = names::names(view, &steps.frame, selection.and_then(Selection::node));
     for (id, _) in view.nodes.iter().filter(|(_, node)| node.is_byzantine) {
         let Some(y) = steps.frame.y(Endpoint::Node(*id)) else { continue };
-        let [from, to] = [0, steps.shown.len()].map(|index| Point::new(steps.x(index), y));
+        let from = Point::new(steps.x(0), y);
+        let to = Point::new(steps.x(steps.shown.len()), y);
         shapes.push(Shape::line(from, to, stroke(BAD, 1.8).dashed(7.0, 5.0)).on(Layer::Background).class("future"));
     }
     shapes.extend(tally::draw(view, chart, steps));
@@ -53,28 +58,32 @@ pub fn state_layer(view: &View, chart: &Chart, steps: &RoundLayout, selection: O
 #[must_use]
 pub fn static_layer(chart: &Chart, steps: &RoundLayout, selection: Option<Selection>) -> Vec<Shape> {
     let subjects = VoteTags::of(chart.flights().map(|flight| &flight.display));
-    let (mut ground, mut arrows) = (Vec::new(), Vec::new());
+    let mut background = Vec::new();
+    let mut arrows = Vec::new();
     if chart.columns.is_empty() {
-        let at = Point::new(MARGIN, steps.frame.head);
-        ground.push(label(at, wording::NO_ROUND, font(MUTED, 12.0).anchor(Anchor::Start)));
-        ground.extend(lanes(steps, (0, 1), None, &[]));
+        let position = Point::new(MARGIN, steps.frame.head);
+        background.push(label(position, wording::NO_ROUND, font(MUTED, 12.0).anchor(Anchor::Start)));
+        background.extend(lanes(steps, (0, 1), None, &[]));
     }
     for (index, column) in steps.columns(chart) {
-        ground.push(heading(column, steps, index));
-        let before = index.checked_sub(1).and_then(|before| chart.columns.get(steps.shown.start + before));
-        ground.extend(lanes(steps, (index, index + 1), before, &column.down));
+        background.push(heading(column, steps, index));
+        let previous = index.checked_sub(1).and_then(|previous| chart.columns.get(steps.shown.start + previous));
+        background.extend(lanes(steps, (index, index + 1), previous, &column.down));
         for flight in &column.flights {
             let Some(arrow) = Arrow::of(flight, steps, index, &subjects) else { continue };
-            let chosen = selection == Some(Selection::Message(flight.key.0, flight.key.1));
-            let (colour, width, opacity) = if chosen { (ACCENT, 4.0, 1.0) } else { (colour(column), 1.2, AHEAD) };
+            let (record, copy) = flight.key;
+            let is_selected = selection == Some(Selection::Message(record, copy));
+            let (colour, width, opacity) =
+                if is_selected { (ACCENT, 4.0, 1.0) } else { (colour(column), 1.2, UNSENT_OPACITY) };
+            let arrowhead = if arrow.lost { String::new() } else { arrow.end() };
             let shapes = vec![
                 Shape::line(arrow.from, arrow.to, stroke(colour, width).opacity(opacity)).class("line"),
-                Shape::path(if arrow.lost { String::new() } else { arrow.end() }, tint(colour, opacity)),
+                Shape::path(arrowhead, tint(colour, opacity)),
             ];
-            arrows.push(selectable(flight, (arrow.from, arrow.to), shapes, chosen));
+            arrows.push(selectable(flight, (arrow.from, arrow.to), shapes, is_selected));
         }
     }
-    vec![Shape::group(ground).on(Layer::Background), Shape::group(arrows).class("ahead").on(Layer::Background)]
+    vec![Shape::group(background).on(Layer::Background), Shape::group(arrows).class("ahead").on(Layer::Background)]
 }
 
 /// Emphasizes the messages whose votes a rule has counted.
@@ -85,10 +94,11 @@ pub fn counted_votes(chart: &Chart, steps: &RoundLayout, compared: &Compared) ->
     for (index, column) in steps.columns(chart) {
         let is_phase = column.phase.replace('-', " ") == compared.phase.replace('-', " ");
         for flight in &column.flights {
-            if is_phase
-                && flight.to == Endpoint::Node(compared.node)
-                && matches!(flight.from, Endpoint::Node(voter) if compared.voters.contains(&voter))
-                && flight.display.vote_tag.as_ref().map(|tag| tag.number) == compared.sequence
+            let is_to_node = flight.to == Endpoint::Node(compared.node);
+            let is_from_voter = matches!(flight.from, Endpoint::Node(voter) if compared.voters.contains(&voter));
+            let is_same_sequence = flight.display.vote_tag.as_ref().map(|tag| tag.number) == compared.sequence;
+            let is_counted = is_phase && is_to_node && is_from_voter && is_same_sequence;
+            if is_counted
                 && let Some(arrow) = Arrow::of(flight, steps, index, &subjects)
                 && !arrow.lost
             {
@@ -104,49 +114,70 @@ fn colour(column: &PhaseColumn) -> Colour {
     column.term.map_or(SOFT, term_colour)
 }
 
-fn rejects(flight: &Flight) -> bool {
+fn is_rejection(flight: &Flight) -> bool {
     flight.display.glyph == Some(Glyph::Minus)
 }
 
 /// Draws a column's background, phase name and round name.
 fn heading(column: &PhaseColumn, steps: &RoundLayout, index: usize) -> Shape {
-    let (colour, left, width) = (colour(column), steps.x(index), steps.width);
-    let (top, middle, bottom) = (steps.top, left + width / 2.0, steps.frame.ends.1 - 2.0);
-    let rejected = !steps.is_ahead(index) && !column.flights.is_empty() && column.flights.iter().all(rejects);
-    let name = if rejected { wording::REJECTED } else { column.phase };
+    let colour = colour(column);
+    let left = steps.x(index);
+    let width = steps.width;
+    let top = steps.top;
+    let middle = left + width / 2.0;
+    let (_, lanes_bottom) = steps.frame.ends;
+    let bottom = lanes_bottom - 2.0;
+    let is_rejected = !steps.is_ahead(index) && !column.flights.is_empty() && column.flights.iter().all(is_rejection);
+    let name = if is_rejected { wording::REJECTED } else { column.phase };
     let mut shapes = vec![
         Shape::rect(Point::new(left + 1.0, top), (width - 2.0, bottom - top), 5.0, tint(colour, 0.07)),
         Shape::rect(Point::new(left + 1.0, top), (width - 2.0, 3.0), 1.5, fill(colour)),
     ];
-    let (at, font) = (Point::new(middle, top + 13.0), font(colour, steps.font_size));
-    let font = if steps.bold { font.bold() } else { font };
+
+    let name_position = Point::new(middle, top + 13.0);
+    let regular = font(colour, steps.font_size);
+    let name_font = if steps.bold { regular.bold() } else { regular };
     if steps.staggered {
-        let font = shrunk(name, font, 2.0 * width - 6.0);
+        let font = shrunk(name, name_font, 2.0 * width - 6.0);
         let x = middle.min(steps.frame.size.width - font.width(name) / 2.0 - 1.0);
-        shapes.push(label(Point::new(x, at.y + (index % 2) as f64 * 13.0), name, font));
+        shapes.push(label(Point::new(x, name_position.y + (index % 2) as f64 * 13.0), name, font));
     } else {
         // Columns are sized for the phase names, so the replacement text may need to shrink.
-        let font = if rejected { shrunk(name, font, width - 2.0) } else { font };
-        shapes.extend(lines(at, name, font, width - 2.0, if column.round.is_empty() { 2 } else { 1 }));
+        let font = if is_rejected { shrunk(name, name_font, width - 2.0) } else { name_font };
+        let max_lines = if column.round.is_empty() { 2 } else { 1 };
+        shapes.extend(lines(name_position, name, font, width - 2.0, max_lines));
     }
-    let below = crate::shape::font(SOFT, SMALL);
-    let forms = [Some(&*column.round), column.round.split(',').next(), column.round.rsplit(' ').next()];
-    let round = first_fit(forms.into_iter().flatten().map(Into::into), below, width - 3.0);
-    shapes.push(label(at.moved(0.0, 13.5), round, below));
+
+    let round_font = font(SOFT, SMALL);
+    let candidates = [Some(&*column.round), column.round.split(',').next(), column.round.rsplit(' ').next()];
+    let round = first_fit(candidates.into_iter().flatten().map(Into::into), round_font, width - 3.0);
+    shapes.push(label(name_position.moved(0.0, 13.5), round, round_font));
     // The phases of a round are fixed, but the name of a later round would reveal the future.
-    let is_news = !steps.begun || steps.is_ahead(index) && !column.round.is_empty();
-    Shape::group(shapes).class_if(is_news, "ahead").test("phase").with("data-phase", column.phase).title(&column.title)
+    let reveals_future = !steps.begun || (steps.is_ahead(index) && !column.round.is_empty());
+    Shape::group(shapes)
+        .class_if(reveals_future, "ahead")
+        .test("phase")
+        .with("data-phase", column.phase)
+        .title(&column.title)
 }
 
 /// Draws the lane segments between two column boundaries. A cross marks where a node goes down.
-fn lanes(steps: &RoundLayout, (from, to): (usize, usize), before: Option<&PhaseColumn>, down: &[NodeId]) -> Vec<Shape> {
-    let (mut shapes, is_ahead) = (Vec::new(), steps.is_ahead(from));
+fn lanes(
+    steps: &RoundLayout,
+    (first, last): (usize, usize),
+    previous: Option<&PhaseColumn>,
+    down_nodes: &[NodeId],
+) -> Vec<Shape> {
+    let mut shapes = Vec::new();
+    let is_ahead = steps.is_ahead(first);
     for lane in steps.frame.lanes() {
         let Some(y) = steps.frame.y(*lane) else { continue };
-        let [from, to] = [from, to].map(|index| Point::new(steps.x(index), y));
+        let from = Point::new(steps.x(first), y);
+        let to = Point::new(steps.x(last), y);
         let paint = match lane {
-            Endpoint::Node(id) if down.contains(id) => {
-                if before.is_none_or(|before| !before.down.contains(id)) {
+            Endpoint::Node(id) if down_nodes.contains(id) => {
+                let was_up = previous.is_none_or(|previous| !previous.down.contains(id));
+                if was_up {
                     let cross = Shape::path(glyph::cross(from.moved(9.0, 0.0), 5.5), stroke(BAD, 2.6));
                     shapes.push(cross.class_if(is_ahead, "ahead").test("down").with("data-of", id.to_string()));
                 }
@@ -175,16 +206,16 @@ impl Arrow {
         let from = Point::new(steps.x(index) + 1.0, steps.frame.y(flight.from)?);
         let to = Point::new(steps.x(index + 1) - 1.0, steps.frame.y(flight.to)?);
         // Stop arrows short of their shared endpoint, so that each arrowhead stays visible.
-        let short = |pixels: f64| 1.0 - pixels / from.distance(to).max(2.0 * pixels);
+        let share_stopping_short = |pixels: f64| 1.0 - pixels / from.distance(to).max(2.0 * pixels);
         let share = match flight.end {
-            FlightEnd::Lost(_, DropReason::ReceiverDown) => short(12.0),
-            FlightEnd::Lost(..) => 0.58,
-            FlightEnd::Arrived(_) | FlightEnd::InFlight(_) => short(4.0),
+            FlightEnd::Lost(_, DropReason::ReceiverDown) => share_stopping_short(12.0),
+            FlightEnd::Lost(..) => LOST_SHARE,
+            FlightEnd::Arrived(_) | FlightEnd::InFlight(_) => share_stopping_short(4.0),
         };
         let rival =
             subjects.tag(&flight.display).is_some_and(|tag| tag.ends_with(|letter| ('B'..='Z').contains(&letter)));
         let lost = matches!(flight.end, FlightEnd::Lost(..));
-        Some(Self { from, to: from.towards(to, share), lost, rejects: rejects(flight), rival })
+        Some(Self { from, to: from.towards(to, share), lost, rejects: is_rejection(flight), rival })
     }
 
     /// The SVG path of the arrowhead. A rejection ends in a bar instead.
@@ -193,81 +224,104 @@ impl Arrow {
             return glyph::tip(self.from, self.to);
         }
         let step = self.from.towards(self.to, 5.0 / self.from.distance(self.to).max(1.0));
-        let (x, y) = (step.x - self.from.x, step.y - self.from.y);
+        let x = step.x - self.from.x;
+        let y = step.y - self.from.y;
         format!("M{}L{}", self.to.moved(-y, x), self.to.moved(y, -x))
     }
 }
 
 /// The fraction of its flight that a message has completed, or `None` if it has not been sent yet.
 fn progress(flight: &Flight, time: Micros, pace: Pace) -> Option<f64> {
-    let left = flight.departed.0 as f64;
-    let over = match flight.end {
+    let departure = flight.departed.0 as f64;
+    if time < departure {
+        return None;
+    }
+    let end = match flight.end {
         FlightEnd::Arrived(at) | FlightEnd::Lost(at, _) | FlightEnd::InFlight(Some(at)) => Some(at.0 as f64),
         FlightEnd::InFlight(None) => None,
     };
-    (time >= left).then(|| match over {
-        Some(over) if time >= over => 1.0,
-        Some(over) if pace == Pace::Smooth => (time - left) / (over - left),
-        Some(_) | None => 0.5,
-    })
+    match end {
+        Some(end) if time >= end => Some(1.0),
+        Some(end) if pace == Pace::Smooth => Some((time - departure) / (end - departure)),
+        Some(_) | None => Some(0.5),
+    }
 }
 
 /// Merges paths with the same paint, so that a frame has a few long paths instead of one per message.
 #[derive(Default)]
-struct Strokes(Vec<(Paint, String)>);
+struct Strokes {
+    paths: Vec<(Paint, String)>,
+}
 
 impl Strokes {
     fn add(&mut self, paint: Paint, path: &str) {
-        match self.0.iter_mut().find(|(other, _)| *other == paint) {
+        match self.paths.iter_mut().find(|(other, _)| *other == paint) {
             Some((_, paths)) => *paths += path,
-            None => self.0.push((paint, path.into())),
+            None => self.paths.push((paint, path.into())),
         }
     }
 
-    fn shape(self) -> Shape {
-        Shape::group(self.0.into_iter().map(|(paint, path)| Shape::path(path, paint)).collect()).class("filled")
+    /// Adds the part of `arrow` that ends at `to`, with a cross if the message is lost there, or else an arrowhead.
+    fn add_arrow(&mut self, arrow: &Arrow, to: Point, is_lost: bool, colour: Colour, width: f64) {
+        let line = if is_lost {
+            stroke(colour, width).dashed(1.0, 4.5)
+        } else if arrow.rival {
+            stroke(colour, width).dashed(6.0, 5.0)
+        } else {
+            stroke(colour, width)
+        };
+        self.add(line, &format!("M{}L{to}", arrow.from));
+
+        if is_lost {
+            self.add(stroke(BAD, 1.8), &glyph::cross(to, 3.5));
+        } else if arrow.from.distance(to) > 7.0 {
+            let outline_width = if arrow.rejects { 2.0 } else { 0.8 };
+            self.add(fill(colour).stroke(colour, outline_width), &Arrow { to, ..*arrow }.end());
+        }
     }
+
+    fn into_shape(self) -> Shape {
+        Shape::group(self.paths.into_iter().map(|(paint, path)| Shape::path(path, paint)).collect()).class("filled")
+    }
+}
+
+/// Draws the number of messages below the column at `index`.
+fn message_count(steps: &RoundLayout, index: usize, sent: usize, lost: usize) -> Shape {
+    let font = font(if lost > 0 { BAD } else { MUTED }, SMALL);
+    let text = if sent > 0 { first_fit(wording::sent(sent, lost), font, steps.width - 4.0) } else { String::new() };
+    let (_, lanes_bottom) = steps.frame.ends;
+    let position = Point::new(steps.x(index) + steps.width / 2.0, lanes_bottom + 7.0);
+    label(position, text, font).class("count")
 }
 
 /// Draws the title, each message's progress at `time`, and the message count below each phase.
 #[must_use]
 pub fn filled(chart: &Chart, steps: &RoundLayout, time: Micros, pace: Pace) -> Vec<Shape> {
     let subjects = VoteTags::of(chart.flights().map(|flight| &flight.display));
-    let (mut shapes, mut travelling, mut has_rival) = (Vec::new(), Strokes::default(), false);
+    let mut shapes = Vec::new();
+    let mut travelling = Strokes::default();
+    let mut has_rival = false;
     for (index, column) in steps.columns(chart) {
-        let (mut over, mut sent, mut lost) = (Strokes::default(), 0, 0);
-        // Use thinner arrows in a crowded column, so that they stay distinguishable.
-        let width = if column.flights.len() > 30 { 0.9 } else { 1.6 };
+        let mut finished = Strokes::default();
+        let mut sent_count = 0;
+        let mut lost_count = 0;
+        let width = if column.flights.len() > CROWDED_COLUMN { 0.9 } else { 1.6 };
         for flight in &column.flights {
-            let (Some(share), Some(arrow)) = (progress(flight, time, pace), Arrow::of(flight, steps, index, &subjects))
-            else {
-                continue;
-            };
-            let (colour, to) = (colour(column), arrow.from.towards(arrow.to, share));
+            let Some(share) = progress(flight, time, pace) else { continue };
+            let Some(arrow) = Arrow::of(flight, steps, index, &subjects) else { continue };
             let is_lost = arrow.lost && share >= 1.0;
-            let line = match (is_lost, arrow.rival) {
-                (true, _) => stroke(colour, width).dashed(1.0, 4.5),
-                (false, true) => stroke(colour, width).dashed(6.0, 5.0),
-                (false, false) => stroke(colour, width),
-            };
-            let strokes = if share < 1.0 { &mut travelling } else { &mut over };
-            strokes.add(line, &format!("M{}L{to}", arrow.from));
+            let strokes = if share < 1.0 { &mut travelling } else { &mut finished };
+            strokes.add_arrow(&arrow, arrow.from.towards(arrow.to, share), is_lost, colour(column), width);
+            sent_count += 1;
             if is_lost {
-                strokes.add(stroke(BAD, 1.8), &glyph::cross(to, 3.5));
-            } else if arrow.from.distance(to) > 7.0 {
-                strokes.add(
-                    fill(colour).stroke(colour, if arrow.rejects { 2.0 } else { 0.8 }),
-                    &Arrow { to, ..arrow }.end(),
-                );
+                lost_count += 1;
             }
-            (sent, lost, has_rival) = (sent + 1, lost + usize::from(is_lost), has_rival || arrow.rival);
+            has_rival |= arrow.rival;
         }
-        let font = font(if lost > 0 { BAD } else { MUTED }, SMALL);
-        let count = first_fit(wording::sent(sent, lost).into_iter().filter(|_| sent > 0), font, steps.width - 4.0);
-        let at = Point::new(steps.x(index) + steps.width / 2.0, steps.frame.ends.1 + 7.0);
-        shapes.extend([over.shape(), label(at, count, font).class("count")]);
+        shapes.push(finished.into_shape());
+        shapes.push(message_count(steps, index, sent_count, lost_count));
     }
-    shapes.push(travelling.shape().on(Layer::Moving));
+    shapes.push(travelling.into_shape().on(Layer::Moving));
     if let Some(column) = chart.columns.get(steps.current) {
         let font = font(FOREGROUND, 12.0).bold().anchor(Anchor::Start);
         let name = column.title.split(':').next().unwrap_or_default();

@@ -18,7 +18,8 @@ const SIZES: [(f64, f64); 4] = [(706.0, 520.0), (666.0, 215.0), (390.0, 480.0), 
 
 pub(super) fn played(source: &str, ms: u64) -> Timeline {
     let scenario = Script::read(source, &Overrides::default()).expect(source).scenario;
-    let (mut run, mut timeline) = (Run::new(&scenario).expect(source), Timeline::new());
+    let mut run = Run::new(&scenario).expect(source);
+    let mut timeline = Timeline::new();
     run.set_lenient(true);
     run.run_until(Time(ms * 1_000));
     timeline.push(run.take_records());
@@ -81,8 +82,10 @@ fn labels_are_not_covered_or_clipped() {
     ] {
         let mut timeline = played(source, moments[moments.len() - 1] + 100);
         for (ms, (width, height)) in moments.iter().flat_map(|ms| SIZES.map(|size| (*ms, size))) {
-            let (size, time) = (Size { width, height }, ms as f64 * 1_000.0);
-            let (by_phase, span) = (round_at(&mut timeline, ms, (width, height)), window(time, 120_000.0, 0.0));
+            let size = Size { width, height };
+            let time = ms as f64 * 1_000.0;
+            let by_phase = round_at(&mut timeline, ms, (width, height));
+            let span = window(time, 120_000.0, 0.0);
             let in_time = timeline.lanes(Time(span.0 as u64), Time(span.1 as u64));
             let view = timeline.view_at(timeline.position_at(Time(ms * 1_000)));
             let table = Size { width, height: logs::height(view, width) };
@@ -158,7 +161,8 @@ fn three_chain_shows_commands_and_block_status() {
 #[test]
 fn log_flags_commits_unknown_to_all_nodes() {
     let mut timeline = played("log-replication", 1_200);
-    let (size, mut seen) = (Size { width: 700.0, height: 170.0 }, 0);
+    let size = Size { width: 700.0, height: 170.0 };
+    let mut seen = 0;
     for position in (0..timeline.len()).step_by(5) {
         let view = timeline.view_at(position);
         let known = view.nodes.values().map(|node| node.status.commit.0).max().unwrap_or(0);
@@ -171,7 +175,8 @@ fn log_flags_commits_unknown_to_all_nodes() {
 
 #[test]
 fn snapshot_chunk_moves_towards_follower_row() {
-    let (mut timeline, size) = (played("snapshot", 4_200), Size { width: 700.0, height: 120.0 });
+    let mut timeline = played("snapshot", 4_200);
+    let size = Size { width: 700.0, height: 120.0 };
     let mut heights = Vec::new();
     for at in (4_000_000..4_200_000).step_by(2_000) {
         let chunks =
@@ -249,7 +254,8 @@ fn board_text_stays_legible_in_figure_on_phone() {
         };
         shapes.iter().map(size).fold(f64::INFINITY, f64::min)
     }
-    let (mut timeline, size) = (played("pbft-normal-case/4", 256), Size { width: 340.0, height: 180.0 });
+    let mut timeline = played("pbft-normal-case/4", 256);
+    let size = Size { width: 340.0, height: 180.0 };
     let shapes = board::within(timeline.view_at(u64::MAX), size, None);
     assert!(smallest(&shapes) >= 10.0 && !tagged(&shapes, "new-view").is_empty(), "{}", smallest(&shapes));
 }

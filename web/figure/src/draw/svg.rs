@@ -21,10 +21,11 @@ pub(super) struct Sprite {
 /// The sprites of a panel whose upper left corner is at `origin`.
 pub(super) fn sprites(shapes: Vec<Shape>, origin: Point, theme: Theme) -> impl Iterator<Item = Sprite> {
     shapes.into_iter().filter_map(move |shape| {
-        let (layer, motion, key) =
-            (shape.layer, shape.motion, shape.hooks.as_ref().and_then(|hooks| hooks.key.clone()));
+        let layer = shape.layer;
+        let motion = shape.motion;
+        let key = shape.hooks.as_ref().and_then(|hooks| hooks.key.clone());
         let markup = markup(&Shape::placed(origin, 1.0, vec![shape.moving(Motion::Rest)]), theme);
-        (!markup.is_empty()).then_some(Sprite { layer, key, markup, motion })
+        if markup.is_empty() { None } else { Some(Sprite { layer, key, markup, motion }) }
     })
 }
 
@@ -41,12 +42,16 @@ pub(super) fn layered(sprites: &[Sprite]) -> String {
 
 /// Formats `motion` as an SVG attribute with a leading space.
 pub(super) fn attribute(motion: Motion) -> String {
-    motion.attribute().map_or_else(String::new, |(name, value)| format!(" {name}=\"{value}\""))
+    match motion.attribute() {
+        Some((name, value)) => format!(" {name}=\"{value}\""),
+        None => String::new(),
+    }
 }
 
 /// Returns the SVG markup of `shape`, or an empty string if the shape is invisible.
 fn markup(shape: &Shape, theme: Theme) -> String {
-    let (mut attributes, mut classes) = (attribute(shape.motion), Vec::new());
+    let mut attributes = attribute(shape.motion);
+    let mut classes = Vec::new();
     let mut set = |name: &str, value: &str| attributes.extend([" ", name, "=\"", value, "\""]);
     let name = shape.element(&mut |name, value| set(name, &value));
     for (property, part) in [("fill", shape.paint.fill), ("stroke", shape.paint.stroke)] {
@@ -63,9 +68,10 @@ fn markup(shape: &Shape, theme: Theme) -> String {
     if matches!(theme, Theme::Auto | Theme::Page) && !classes.is_empty() {
         set("class", &classes.join(" "));
     }
-    for (name, node) in shape.hooks.iter().flat_map(|hooks| &hooks.attributes).filter(|(name, _)| *name == "data-node")
-    {
-        set(name, &escape(node));
+    for (name, value) in shape.hooks.iter().flat_map(|hooks| &hooks.attributes) {
+        if *name == "data-node" {
+            set(name, &escape(value));
+        }
     }
     let content = match &shape.geometry {
         Geometry::Group { shapes, .. } => shapes.iter().map(|shape| markup(shape, theme)).collect(),
@@ -88,8 +94,8 @@ fn markup(shape: &Shape, theme: Theme) -> String {
 /// Escapes `text` for use as element content or a quoted attribute value. Characters that XML forbids become spaces.
 pub(super) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
+    for character in text.chars() {
+        match character {
             '&' => escaped += "&amp;",
             '<' => escaped += "&lt;",
             '>' => escaped += "&gt;",

@@ -112,23 +112,23 @@ impl KnownCluster {
 
     /// Returns the shapes, and their height in pixels.
     fn shapes(&self) -> (Vec<Shape>, f64) {
-        let own = self.position(self.own.id);
-        let mut lowest = own.y;
+        let own_position = self.position(self.own.id);
+        let mut max_y = own_position.y;
         let mut links = Vec::new();
-        let mut nodes = vec![self.node(&self.own, own)];
+        let mut nodes = vec![self.node(&self.own, own_position)];
         for peer in &self.peers {
-            let at = self.position(peer.id);
-            lowest = lowest.max(at.y);
-            nodes.push(self.node(peer, at));
+            let position = self.position(peer.id);
+            max_y = max_y.max(position.y);
+            nodes.push(self.node(peer, position));
             if peer.is_cut_off {
-                links.push(Shape::line(own, at, stroke(FAINT, 1.0).dashed(2.0, 5.0)));
+                links.push(Shape::line(own_position, position, stroke(FAINT, 1.0).dashed(2.0, 5.0)));
                 // The cross keeps clear of the upper node's name.
-                let cross = own.towards(at, if at.y < own.y { 0.4 } else { 0.62 });
+                let cross = own_position.towards(position, if position.y < own_position.y { 0.4 } else { 0.62 });
                 links.push(Shape::path(glyph::cross(cross, 5.0), stroke(BAD, 2.4)));
             }
         }
-        let timer = node::timer(own, RADIUS, TERMS[self.hue() as usize], 1.0);
-        (vec![timer, Shape::group(links), Shape::group(nodes)], lowest + RADIUS + RIM + NAME_SIZE)
+        let timer = node::timer(own_position, RADIUS, TERMS[self.hue() as usize], 1.0);
+        (vec![timer, Shape::group(links), Shape::group(nodes)], max_y + RADIUS + RIM + NAME_SIZE)
     }
 
     fn hue(&self) -> u64 {
@@ -137,42 +137,47 @@ impl KnownCluster {
 
     /// Places the voters clockwise from the top, as on the projector. The ring grows downwards by a row for each pair.
     fn position(&self, id: NodeId) -> Point {
-        let count = self.peers.len() + usize::from(self.is_voter);
+        let voter_count = if self.is_voter { self.peers.len() + 1 } else { self.peers.len() };
+        // The row of the node that is `steps` positions from the top, in either direction.
         let row = |steps: usize| match steps {
             0 => 0.0,
-            _ if 2 * steps == count => (steps as f64 - 1.0).max(1.0),
+            _ if 2 * steps == voter_count => (steps as f64 - 1.0).max(1.0),
             _ => steps as f64 - 0.5,
         };
-        let last_row = row(count / 2);
+        let last_row = row(voter_count / 2);
         let rows = last_row.max(if self.is_voter { 1.2 } else { 2.0 });
         let top = Point::new(WIDTH / 2.0, RADIUS + RIM);
         if id == self.own.id && !self.is_voter {
-            return top.moved(0.0, if count == 0 { 0.0 } else { ROW * rows / 2.0 });
+            return top.moved(0.0, if voter_count == 0 { 0.0 } else { ROW * rows / 2.0 });
         }
 
-        let seat =
-            self.peers.iter().filter(|peer| peer.id < id).count() + usize::from(self.is_voter && self.own.id < id);
-        let steps = seat.min(count - seat);
+        let mut index = self.peers.iter().filter(|peer| peer.id < id).count();
+        if self.is_voter && self.own.id < id {
+            index += 1;
+        }
+        let steps = index.min(voter_count - index);
         if steps == 0 {
             return top;
         }
-        let on_ellipse = sin(TAU * seat as f64 / count as f64) * (WIDTH - COLUMN) / 2.0;
+        let ellipse_x = sin(TAU * index as f64 / voter_count as f64) * (WIDTH - COLUMN) / 2.0;
         // The distance from the axis that leaves space for the nodes between this one and its mirror image.
-        let clearance = match count - 2 * steps {
+        let clearance = match voter_count - 2 * steps {
             0 => 0.0,
             1 => COLUMN / 2.0,
             _ => COLUMN,
         };
-        top.moved(on_ellipse.abs().max(clearance).copysign(on_ellipse), ROW * rows * row(steps) / last_row)
+        let offset_x = ellipse_x.abs().max(clearance).copysign(ellipse_x);
+        let offset_y = ROW * rows * row(steps) / last_row;
+        top.moved(offset_x, offset_y)
     }
 
     fn node(&self, known: &KnownNode, position: Point) -> Shape {
         let is_own = known.id == self.own.id;
         let has_role = known.role.is_some();
         let radius = if has_role { RADIUS } else { MIN_RADIUS };
-        let style = if known.is_person { font(FOREGROUND, NAME_SIZE).bold() } else { font(MUTED, FONT_SIZE) };
-        let below = Point::new(0.0, radius + if is_own { 14.0 } else { 11.0 });
-        let name = label(below, style.fit(&known.name, COLUMN - 2.0), style);
+        let name_font = if known.is_person { font(FOREGROUND, NAME_SIZE).bold() } else { font(MUTED, FONT_SIZE) };
+        let name_position = Point::new(0.0, radius + if is_own { 14.0 } else { 11.0 });
+        let name = label(name_position, name_font.fit(&known.name, COLUMN - 2.0), name_font);
         if is_own && !has_role {
             let person = Shape::glyph(client::PERSON, Point::new(0.0, radius), 2.0, fill(SOFT));
             return Shape::placed(position, 1.0, vec![person, name]);
@@ -209,12 +214,14 @@ impl KnownCluster {
 /// Draws `entries` as SVG, one in each row. `era` is the protocol's word for a term.
 #[must_use]
 pub fn log(entries: &[KnownEntry], era: &'static str) -> String {
-    const LETTERS: f64 = 13.0;
+    const CELL_FONT_SIZE: f64 = 13.0;
     const GAP: f64 = 4.0;
-    let style = CellStyle { era: Some(era), letters: LETTERS };
-    let numbers = font(MUTED, LETTERS).anchor(Anchor::End);
-    let gutter = entries.iter().map(|entry| numbers.width(&entry.index.to_string())).fold(0.0, f64::max) + 2.0 * GAP;
-    let size = (WIDTH - gutter - 1.0, CELL_HEIGHT * LETTERS);
+    let style = CellStyle { era: Some(era), letters: CELL_FONT_SIZE };
+    let index_font = font(MUTED, CELL_FONT_SIZE).anchor(Anchor::End);
+    let index_width = entries.iter().map(|entry| index_font.width(&entry.index.to_string())).fold(0.0, f64::max);
+    let gutter = index_width + 2.0 * GAP;
+    let cell_width = WIDTH - gutter - 1.0;
+    let cell_height = CELL_HEIGHT * CELL_FONT_SIZE;
 
     let mut corner = Point::new(gutter, 1.0);
     let mut shapes = Vec::new();
@@ -226,10 +233,10 @@ pub fn log(entries: &[KnownEntry], era: &'static str) -> String {
             (Stage::Uncommitted, "not known to be committed")
         };
         let value = ShownValue { client: None, label: text.clone(), term: Some(*term), retries: 0 };
-        shapes.push(label(corner.moved(-1.5 * GAP, size.1 / 2.0), index.to_string(), numbers));
-        shapes.push(style.entry(&value, stage, (corner, size)));
+        shapes.push(label(corner.moved(-1.5 * GAP, cell_height / 2.0), index.to_string(), index_font));
+        shapes.push(style.entry(&value, stage, (corner, (cell_width, cell_height))));
         description += &format!(". {index}: {text}, {}, {status}", wording::term(era, *term));
-        corner.y += size.1 + GAP;
+        corner.y += cell_height + GAP;
     }
     image(shapes, corner.y, &description)
 }

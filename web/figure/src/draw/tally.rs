@@ -19,165 +19,227 @@ use crate::shape::{Shape, font};
 /// The number of a replica's sequence numbers that are searched for the round's votes.
 const POSITIONS: usize = 16;
 /// The width of the node name in front of a tally below the lanes, in pixels.
-const NAME: f64 = 24.0;
+const NAME_WIDTH: f64 = 24.0;
+/// The maximum height of one line of a tally, in pixels.
+const LINE_HEIGHT: f64 = 13.0;
 
-pub(super) fn draw(view: &View, chart: &Chart, steps: &RoundLayout) -> Vec<Shape> {
-    let half = (steps.frame.size.width - MARGIN) / 2.0;
-    let width = match steps.aside {
+/// The drawn tallies of a round, each relative to its own origin.
+struct Tallies {
+    heading: Vec<Shape>,
+    /// The legend for half-filled cells, if one is needed.
+    legend: Option<Vec<Shape>>,
+    nodes: Vec<(NodeId, Vec<Shape>)>,
+}
+
+/// Draws the tallies at the position that `layout` has chosen.
+pub(super) fn draw(view: &View, chart: &Chart, layout: &RoundLayout) -> Vec<Shape> {
+    let half_width = (layout.frame.size.width - MARGIN) / 2.0;
+    let (width, line_height) = match layout.aside {
         TallyPosition::Nowhere => return Vec::new(),
-        TallyPosition::Chain(at, size) => {
+        TallyPosition::Chain(corner, size) => {
             let (shapes, height) = chain::without_legend(view, size.width);
-            return scaled(shapes, at, (size.height / height).min(1.0));
+            return scaled(shapes, corner, (size.height / height).min(1.0));
         }
-        TallyPosition::Beside(_, width) => width,
-        TallyPosition::Below(_) => half - NAME,
+        TallyPosition::Beside(_, width) => (width, (layout.frame.pitch() / 2.0).min(LINE_HEIGHT)),
+        TallyPosition::Below(_) => (half_width - NAME_WIDTH, LINE_HEIGHT),
     };
-    let line = if let TallyPosition::Below(_) = steps.aside { 13.0 } else { (steps.frame.pitch() / 2.0).min(13.0) };
-    let mut key = None;
-    let (heading, tallies): (Vec<Shape>, Vec<(NodeId, Vec<Shape>)>) = match view_model::board(view, POSITIONS) {
-        Some(Board::Grids(grids)) => {
-            key = chart.votes.as_ref().and_then(|votes| half_cell(&grids, votes, width));
-            let tallies = grids.iter().map(|grid| (grid.node, votes(view, chart, grid, (width, line))));
-            (
-                chart.votes.as_ref().map(|_| voters(&view.voters, cell(view.voters.len()))).unwrap_or_default(),
-                tallies.collect(),
-            )
+    let Some(tallies) = Tallies::new(view, chart, width, line_height) else { return Vec::new() };
+
+    let shapes = if let TallyPosition::Below(top) = layout.aside {
+        tallies.place_below(top, half_width)
+    } else {
+        let left = layout.x(layout.shown.len().max(1)) + 8.0;
+        let mut shapes = tallies.place_beside(layout, left);
+        if let Some(votes) = &chart.votes {
+            shapes.extend(reply_counts(view, votes, layout, left, width));
         }
-        Some(Board::Table(table)) => {
-            let name = table.columns.last().map(|last| wording::instance(&last.label));
-            let heading = name.map(|name| label(Point::default(), name, small(MUTED)));
-            (
-                heading.into_iter().collect(),
-                table.rows.iter().map(|row| (row.node, values(row, (width, line)))).collect(),
-            )
-        }
-        Some(Board::Tree(_)) | None => return Vec::new(),
+        shapes
     };
-    let (mut shapes, is_ahead) = (Vec::new(), !steps.begun && chart.votes.is_some());
-    let mut put = |at: Point, parts: Vec<Shape>, test: &str| {
-        shapes.push(Shape::placed(at, 1.0, parts).class_if(is_ahead, "ahead").test(test))
-    };
-    let names = |node: NodeId| format!("tally-{node}");
-    if let TallyPosition::Below(top) = steps.aside {
-        put(Point::new(MARGIN + NAME, top + 7.0), heading, "tallies");
-        if let Some(key) = key {
-            put(Point::new(MARGIN + NAME + half, top + 7.0), key, "half-cell");
+    let is_ahead = !layout.begun && chart.votes.is_some();
+    shapes.into_iter().map(|shape| shape.class_if(is_ahead, "ahead")).collect()
+}
+
+impl Tallies {
+    /// Draws each node's tally, or returns `None` if the protocol has neither votes nor accepted values.
+    fn new(view: &View, chart: &Chart, width: f64, line_height: f64) -> Option<Self> {
+        let mut tallies = Self { heading: Vec::new(), legend: None, nodes: Vec::new() };
+        match view_model::board(view, POSITIONS)? {
+            Board::Grids(grids) => {
+                if let Some(votes) = &chart.votes {
+                    tallies.legend = half_cell_legend(&grids, votes, width);
+                    tallies.heading = voters(&view.voters, cell(view.voters.len()));
+                }
+                for grid in &grids {
+                    tallies.nodes.push((grid.node, draw_votes(view, chart, grid, width, line_height)));
+                }
+            }
+            Board::Table(table) => {
+                if let Some(latest) = table.columns.last() {
+                    tallies.heading.push(label(Point::default(), wording::instance(&latest.label), small(MUTED)));
+                }
+                for row in &table.rows {
+                    tallies.nodes.push((row.node, draw_values(row, width, line_height)));
+                }
+            }
+            Board::Tree(_) => return None,
         }
-        for (number, (node, mut parts)) in tallies.into_iter().enumerate() {
-            let at = Point::new(MARGIN + NAME + (number % 2) as f64 * half, top + 14.0);
-            parts.push(label(
-                Point::new(-5.0, 0.0),
-                node.to_string(),
-                font(FOREGROUND, 11.0).bold().anchor(Anchor::End),
-            ));
-            put(at.moved(0.0, ((number / 2) as f64 + 0.5) * TALLY_ROW), parts, &names(node));
+        Some(tallies)
+    }
+
+    /// Arranges the tallies in two columns below `top`, each behind its node's name.
+    fn place_below(self, top: f64, column_width: f64) -> Vec<Shape> {
+        let left = MARGIN + NAME_WIDTH;
+        let mut shapes = vec![Shape::placed(Point::new(left, top + 7.0), 1.0, self.heading).test("tallies")];
+        if let Some(legend) = self.legend {
+            shapes.push(Shape::placed(Point::new(left + column_width, top + 7.0), 1.0, legend).test("half-cell"));
         }
-        return shapes;
-    }
-    let left = steps.x(steps.shown.len().max(1)) + 8.0;
-    let at = |lane: Endpoint| Point::new(left, steps.frame.y(lane).unwrap_or_default());
-    put(Point::new(left, steps.top + 13.0), heading, "tallies");
-    if let Some(key) = key {
-        put(Point::new(left, steps.frame.ends.1 + 7.0), key, "half-cell");
-    }
-    for (node, parts) in tallies {
-        put(at(Endpoint::Node(node)), parts, &names(node));
-    }
-    for (client, number) in chart.votes.iter().flat_map(|votes| &votes.requests) {
-        let operations = view.clients.get(client).map_or(&[][..], |client| &client.operations);
-        let heard =
-            operations.iter().rfind(|operation| operation.number == *number).map(|operation| &operation.replies);
-        let is_first = chart.votes.as_ref().and_then(|votes| votes.requests.iter().find(|(of, _)| of == client));
-        let best = heard.and_then(|heard| heard.iter().max_by_key(|heard| heard.equal));
-        if let Some(best) = best.filter(|_| is_first == Some(&(*client, *number))) {
-            let font = small(if best.equal < best.needed { SOFT } else { GOOD });
-            let text = font.fit(&wording::replies(best.equal, best.needed), width);
-            put(at(Endpoint::Client(*client)), vec![label(Point::default(), text, font)], "replies");
+        let name_font = font(FOREGROUND, 11.0).bold().anchor(Anchor::End);
+        for (index, (node, mut parts)) in self.nodes.into_iter().enumerate() {
+            let x = left + (index % 2) as f64 * column_width;
+            let y = top + 14.0 + ((index / 2) as f64 + 0.5) * TALLY_ROW;
+            parts.push(label(Point::new(-5.0, 0.0), node.to_string(), name_font));
+            shapes.push(Shape::placed(Point::new(x, y), 1.0, parts).test(format!("tally-{node}")));
         }
+        shapes
+    }
+
+    /// Places each tally at the end of its node's lane.
+    fn place_beside(self, layout: &RoundLayout, left: f64) -> Vec<Shape> {
+        let mut shapes = vec![Shape::placed(Point::new(left, layout.top + 13.0), 1.0, self.heading).test("tallies")];
+        if let Some(legend) = self.legend {
+            let (_, lanes_bottom) = layout.frame.ends;
+            shapes.push(Shape::placed(Point::new(left, lanes_bottom + 7.0), 1.0, legend).test("half-cell"));
+        }
+        for (node, parts) in self.nodes {
+            let y = layout.frame.y(Endpoint::Node(node)).unwrap_or_default();
+            shapes.push(Shape::placed(Point::new(left, y), 1.0, parts).test(format!("tally-{node}")));
+        }
+        shapes
+    }
+}
+
+/// Draws, at the end of each client's lane, how many matching replies its first request of the round has received.
+fn reply_counts(view: &View, votes: &VoteLocation, layout: &RoundLayout, left: f64, width: f64) -> Vec<Shape> {
+    let mut shapes = Vec::new();
+    for (client, number) in &votes.requests {
+        let first_request = votes.requests.iter().find(|(other, _)| other == client);
+        if first_request != Some(&(*client, *number)) {
+            continue;
+        }
+        let Some(client_view) = view.clients.get(client) else { continue };
+        let Some(operation) = client_view.operations.iter().rfind(|operation| operation.number == *number) else {
+            continue;
+        };
+        let Some(reply) = operation.replies.iter().max_by_key(|reply| reply.equal) else { continue };
+
+        let font = small(if reply.equal < reply.needed { SOFT } else { GOOD });
+        let text = font.fit(&wording::replies(reply.equal, reply.needed), width);
+        let y = layout.frame.y(Endpoint::Client(*client)).unwrap_or_default();
+        let parts = vec![label(Point::default(), text, font)];
+        shapes.push(Shape::placed(Point::new(left, y), 1.0, parts).test("replies"));
     }
     shapes
 }
 
 /// Draws the legend for half-filled cells, if any tally has one.
-fn half_cell(grids: &[Grid], votes: &VoteLocation, width: f64) -> Option<Vec<Shape>> {
-    let groups = grids.iter().filter(|grid| grid.up && grid.votes).filter_map(|grid| group(grid, votes));
+fn half_cell_legend(grids: &[Grid], votes: &VoteLocation, width: f64) -> Option<Vec<Shape>> {
+    let groups = grids.iter().filter(|grid| grid.up && grid.votes).filter_map(|grid| round_group(grid, votes));
     let mut columns = groups.flat_map(|group| group.columns.iter().rev().take(votes.phases.len()));
     let text = first_fit([wording::COUNTS.into(), wording::COUNTS_SHORT.into()], small(MUTED), width - 14.0);
-    (!text.is_empty() && columns.any(|column| column.marks.contains(&VoteMark::Counts))).then(|| {
-        let mut shapes = board::mark(VoteMark::Counts, false, Point::new(0.0, -5.0), (10.0, 10.0), SOFT);
-        shapes.push(label(Point::new(14.0, 0.0), text, small(MUTED)));
-        shapes
-    })
+    if text.is_empty() || !columns.any(|column| column.marks.contains(&VoteMark::Counts)) {
+        return None;
+    }
+    let mut shapes = board::mark(VoteMark::Counts, false, Point::new(0.0, -5.0), (10.0, 10.0), SOFT);
+    shapes.push(label(Point::new(14.0, 0.0), text, small(MUTED)));
+    Some(shapes)
 }
 
-/// Draws the voter numbers above tally cells that are `side` pixels apart.
-pub(super) fn voters(voters: &[NodeId], side: f64) -> Vec<Shape> {
+/// Draws the voter numbers above tally cells that are `pitch` pixels apart.
+pub(super) fn voters(voters: &[NodeId], pitch: f64) -> Vec<Shape> {
     let font = font(SOFT, SMALL);
-    let number = |(place, voter): (usize, &NodeId)| {
-        let text = voter.0.to_string();
-        (font.width(&text) < side).then(|| label(Point::new((place as f64 + 0.5) * side - 1.0, 0.0), text, font))
-    };
-    let mut shapes: Vec<Shape> = voters.iter().enumerate().filter_map(number).collect();
-    shapes.push(label(Point::new(side * voters.len() as f64 + 4.0, 0.0), wording::VOTES_FROM, small(MUTED)));
+    let mut shapes = Vec::new();
+    for (column, voter) in voters.iter().enumerate() {
+        let number = voter.0.to_string();
+        if font.width(&number) < pitch {
+            shapes.push(label(Point::new((column as f64 + 0.5) * pitch - 1.0, 0.0), number, font));
+        }
+    }
+    shapes.push(label(Point::new(pitch * voters.len() as f64 + 4.0, 0.0), wording::VOTES_FROM, small(MUTED)));
     shapes
 }
 
 /// Draws one row of cells per voting phase, vertically centred on the origin.
-fn votes(view: &View, chart: &Chart, grid: &Grid, (width, line): (f64, f64)) -> Vec<Shape> {
-    let said = |text: &str| match small(MUTED).width(text) > width && line > 12.0 {
-        true => lines(Point::new(0.0, -6.0), text, small(MUTED), width, 2),
-        false => lines(Point::default(), text, small(MUTED), width, 1),
+fn draw_votes(view: &View, chart: &Chart, grid: &Grid, width: f64, line_height: f64) -> Vec<Shape> {
+    let status = |text: &str| {
+        let uses_two_lines = small(MUTED).width(text) > width && line_height > 12.0;
+        if uses_two_lines {
+            lines(Point::new(0.0, -6.0), text, small(MUTED), width, 2)
+        } else {
+            lines(Point::default(), text, small(MUTED), width, 1)
+        }
     };
-    let Some(votes) = chart.votes.as_ref().filter(|_| grid.up && grid.votes) else {
-        return said(if grid.up { &grid.description } else { wording::DOWN });
+    if !grid.up {
+        return status(wording::DOWN);
+    }
+    let votes = match &chart.votes {
+        Some(votes) if grid.votes => votes,
+        Some(_) | None => return status(&grid.description),
     };
-    let group = group(grid, votes);
+    let group = round_group(grid, votes);
     // A replica reports no votes for a finished round, or for a view change that it has not requested.
     if group.is_none() && chart.has_reached(grid.node, view.at) {
-        return said(&grid.description);
+        return status(&grid.description);
     }
-    let (side, count) = (cell(grid.rows.len()), votes.phases.len());
+    let pitch = cell(grid.rows.len());
+    let phase_count = votes.phases.len();
     let mut shapes = Vec::new();
     for (row, (phase, reached)) in votes.phases.iter().enumerate() {
         let column: Option<&VoteColumn> =
-            group.and_then(|group| group.columns.get((group.columns.len() + row).checked_sub(count)?));
-        let (y, colour) = ((row as f64 - (count - 1) as f64 / 2.0) * line, lanes::colour(votes.term));
-        for place in 0..grid.rows.len() {
-            let mark = column.and_then(|column| column.marks.get(place).copied()).unwrap_or(VoteMark::Awaited);
+            group.and_then(|group| group.columns.get((group.columns.len() + row).checked_sub(phase_count)?));
+        let y = (row as f64 - (phase_count - 1) as f64 / 2.0) * line_height;
+        let colour = lanes::colour(votes.term);
+        for voter in 0..grid.rows.len() {
+            let mark = column.and_then(|column| column.marks.get(voter).copied()).unwrap_or(VoteMark::Awaited);
             let mark = if mark == VoteMark::Never { VoteMark::Awaited } else { mark };
-            let corner = Point::new(place as f64 * side, y - line / 2.0 + 1.5);
-            shapes.extend(board::mark(mark, false, corner, (side - 2.5, line - 3.0), colour));
+            let corner = Point::new(voter as f64 * pitch, y - line_height / 2.0 + 1.5);
+            shapes.extend(board::mark(mark, false, corner, (pitch - 2.5, line_height - 3.0), colour));
         }
-        let text = column.map_or_else(|| (*phase).into(), |column| wording::tally(phase, reached, column));
+
+        let text: String = match column {
+            Some(column) => wording::tally(phase, reached, column),
+            None => (*phase).into(),
+        };
         let batch = group.and_then(|group| group.batch).map(|letter| format!(" {letter}")).unwrap_or_default();
         let font = if column.is_some_and(|column| column.full) { small(colour).bold() } else { small(MUTED) };
-        let left = side * grid.rows.len() as f64 + 4.0;
-        let font = if font.width(&text) + font.width(&batch) > width - left { small(font.colour) } else { font };
+        let left = pitch * grid.rows.len() as f64 + 4.0;
+        let is_too_wide = font.width(&text) + font.width(&batch) > width - left;
+        let font = if is_too_wide { small(font.colour) } else { font };
         let count = column.map(wording::of).unwrap_or_default();
         shapes.push(label(Point::new(left, y), first_fit([text + &batch, count + &batch], font, width - left), font));
     }
     shapes
 }
 
-fn group<'a>(grid: &'a Grid, votes: &VoteLocation) -> Option<&'a view_model::VoteGroup> {
+fn round_group<'a>(grid: &'a Grid, votes: &VoteLocation) -> Option<&'a view_model::VoteGroup> {
     // View-change votes name their view. All other votes belong to the replica's current view.
     let is_in_term = grid.term.within_instance() == votes.term.within_instance();
     grid.groups.iter().find(|group| group.label == votes.label && (is_in_term || group.columns.len() == 1))
 }
 
 /// Draws a node's promise and its value for the latest Paxos instance.
-fn values(row: &Row, (width, line): (f64, f64)) -> Vec<Shape> {
-    let Some(last) = row.cells.last().filter(|_| row.up) else {
-        return vec![label(Point::default(), wording::DOWN, small(MUTED))];
+fn draw_values(row: &Row, width: f64, line_height: f64) -> Vec<Shape> {
+    let latest = match row.cells.last() {
+        Some(cell) if row.up => cell,
+        Some(_) | None => return vec![label(Point::default(), wording::DOWN, small(MUTED))],
     };
-    let (font, text) = match last.reached {
-        VoteProgress::Done => (small(GOOD), wording::chosen(&last.text)),
+    let (font, text) = match latest.reached {
+        VoteProgress::Done => (small(GOOD), wording::chosen(&latest.text)),
         VoteProgress::Half | VoteProgress::Open => {
-            (small(if last.text.is_empty() { MUTED } else { FOREGROUND }), wording::accepted(&last.text))
+            (small(if latest.text.is_empty() { MUTED } else { FOREGROUND }), wording::accepted(&latest.text))
         }
     };
     vec![
-        label(Point::new(0.0, -line / 2.0), small(SOFT).fit(&row.note, width), small(SOFT)),
-        label(Point::new(0.0, line / 2.0), font.fit(&text, width), font).title(&last.description),
+        label(Point::new(0.0, -line_height / 2.0), small(SOFT).fit(&row.note, width), small(SOFT)),
+        label(Point::new(0.0, line_height / 2.0), font.fit(&text, width), font).title(&latest.description),
     ]
 }

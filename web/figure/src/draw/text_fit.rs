@@ -19,9 +19,9 @@ pub(super) fn small(colour: Colour) -> Font {
     font(colour, SMALL).anchor(Anchor::Start)
 }
 
-/// A label that is vertically centred on `at`.
-pub(super) fn label(at: Point, text: impl Into<String>, font: Font) -> Shape {
-    Shape::text(at.moved(0.0, font.size * 0.35), text, font).label()
+/// A label that is vertically centred on `position`.
+pub(super) fn label(position: Point, text: impl Into<String>, font: Font) -> Shape {
+    Shape::text(position.moved(0.0, font.size * 0.35), text, font).label()
 }
 
 /// Returns the first of `texts` that fits into `max_width` pixels, or an empty string.
@@ -32,8 +32,8 @@ pub(super) fn first_fit(texts: impl IntoIterator<Item = String>, font: Font, max
 /// Shrinks `font` so that `text` fits into `max_width` pixels. The size stops at `TINY`, so the text may still
 /// overflow.
 pub(super) fn shrunk(text: &str, font: Font, max_width: f64) -> Font {
-    let fitting = font.size * (max_width - 0.01) / font.width(text).max(1.0);
-    Font { size: fitting.max(TINY).min(font.size), ..font }
+    let fitting_size = font.size * (max_width - 0.01) / font.width(text).max(1.0);
+    Font { size: fitting_size.max(TINY).min(font.size), ..font }
 }
 
 /// Wraps `text` to lines of `max_width` pixels. Each line but the last keeps its trailing space.
@@ -48,13 +48,19 @@ pub(super) fn wrap(text: &str, font: Font, max_width: f64) -> Vec<String> {
     lines
 }
 
-/// Draws `text` wrapped to at most `most` lines, starting at `at`. The last line is truncated if necessary.
-pub(super) fn lines(at: Point, text: &str, font: Font, max_width: f64, most: usize) -> Vec<Shape> {
+/// Draws `text` wrapped to at most `max_lines` lines, starting at `position`. The last line is truncated if necessary.
+pub(super) fn lines(position: Point, text: &str, font: Font, max_width: f64, max_lines: usize) -> Vec<Shape> {
     let mut lines = wrap(text, font, max_width);
-    let rest = lines.split_off(lines.len().min(most.max(1)).saturating_sub(1)).concat();
+    let last_line = lines.len().min(max_lines.max(1)).saturating_sub(1);
+    let rest = lines.split_off(last_line).concat();
     lines.push(font.fit(&rest, max_width));
-    let line = |(number, line)| label(at.moved(0.0, number as f64 * (font.size + 2.0)), line, font);
-    lines.into_iter().enumerate().map(line).collect()
+
+    let line_height = font.size + 2.0;
+    let mut shapes = Vec::new();
+    for (index, line) in lines.into_iter().enumerate() {
+        shapes.push(label(position.moved(0.0, index as f64 * line_height), line, font));
+    }
+    shapes
 }
 
 /// A legend swatch, centred on the origin.
@@ -62,31 +68,41 @@ pub(super) fn swatch(paint: Paint) -> Option<Shape> {
     Some(Shape::rect(Point::new(-6.0, -5.0), (12.0, 10.0), 2.5, paint))
 }
 
-/// Draws a legend of symbols and their descriptions below `top`. Items that do not fit into `most` lines are omitted.
-pub(super) fn legend(items: Vec<(Option<Shape>, &str)>, (left, top): (f64, f64), width: f64, most: usize) -> Shape {
-    let (mut shapes, mut x, mut line) = (Vec::new(), left, 0);
+/// Draws a legend of symbols and their descriptions below `top`. Items beyond `max_lines` lines are omitted.
+pub(super) fn legend(
+    items: Vec<(Option<Shape>, &str)>,
+    (left, top): (f64, f64),
+    width: f64,
+    max_lines: usize,
+) -> Shape {
+    let mut shapes = Vec::new();
+    let mut x = left;
+    let mut line = 0;
     for (sample, text) in items {
         let indent = if sample.is_some() { 17.0 } else { 0.0 };
-        let needed = indent + small(MUTED).width(text);
-        if x + needed > width - MARGIN / 2.0 {
-            if line + 1 >= most || MARGIN + needed > width {
+        let item_width = indent + small(MUTED).width(text);
+        if x + item_width > width - MARGIN / 2.0 {
+            if line + 1 >= max_lines || MARGIN + item_width > width {
                 continue;
             }
-            (x, line) = (MARGIN, line + 1);
+            x = MARGIN;
+            line += 1;
         }
-        let at = Point::new(x, top + (line as f64 + 0.5) * LEADING);
-        shapes.extend(sample.map(|sample| Shape::placed(at.moved(6.0, 0.0), 1.0, vec![sample])));
-        shapes.push(label(at.moved(indent, 0.0), text, small(MUTED)));
-        x += needed + 14.0;
+        let position = Point::new(x, top + (line as f64 + 0.5) * LEADING);
+        if let Some(sample) = sample {
+            shapes.push(Shape::placed(position.moved(6.0, 0.0), 1.0, vec![sample]));
+        }
+        shapes.push(label(position.moved(indent, 0.0), text, small(MUTED)));
+        x += item_width + 14.0;
     }
     Shape::group(shapes).class("key")
 }
 
-/// Scales a picture and moves its upper left corner to `at`. Each shape is wrapped separately to preserve its layer.
-pub(super) fn scaled(shapes: Vec<Shape>, at: Point, scale: f64) -> Vec<Shape> {
+/// Scales a picture and moves its upper left corner to `position`. Wraps each shape separately to keep its layer.
+pub(super) fn scaled(shapes: Vec<Shape>, position: Point, scale: f64) -> Vec<Shape> {
     let place = |shape: Shape| {
         let layer = shape.layer;
-        Shape::placed(at, scale, vec![shape]).on(layer)
+        Shape::placed(position, scale, vec![shape]).on(layer)
     };
     shapes.into_iter().map(place).collect()
 }

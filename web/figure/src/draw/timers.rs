@@ -20,7 +20,7 @@ const LABEL_WIDTH: f64 = 146.0;
 /// Draws a row for each node. The grey bar is the whole timeout, and its filled part is the time left.
 pub(super) fn draw(view: &View, size: Size, time: Micros, details: Details) -> Vec<Shape> {
     let mut scale = MIN_SCALE;
-    while view.nodes.values().any(|node| timer_left(node, time).is_some_and(|(_, whole)| whole > scale)) {
+    while view.nodes.values().any(|node| timer_left(node, time).is_some_and(|(_, timeout)| timeout > scale)) {
         scale *= 2.0;
     }
     let width = size.width - MARGIN - NAME_WIDTH - LABEL_WIDTH;
@@ -30,14 +30,15 @@ pub(super) fn draw(view: &View, size: Size, time: Micros, details: Details) -> V
     for (row, (id, node)) in view.nodes.iter().enumerate() {
         let start = Point::new(MARGIN + NAME_WIDTH, MARGIN / 2.0 + pitch * (row as f64 + 0.5));
         shapes.push(label(start.moved(-NAME_WIDTH, 0.0), id.to_string(), small(FOREGROUND).bold()));
-        let Some((timer, (left, whole))) = node.status.timer.zip(timer_left(node, time)) else { continue };
-        let end = start.moved(width * whole / scale, 0.0);
+        let Some(timer) = node.status.timer else { continue };
+        let Some((remaining, timeout)) = timer_left(node, time) else { continue };
+        let end = start.moved(width * timeout / scale, 0.0);
         let length = end.x - start.x;
         let paint = stroke(details.colour(view, Some(node.status.term)), thickness).dashed(length, width * 2.0);
         let bar = Shape::group(vec![Shape::line(start, end, paint)]);
-        let text = format!("{} ms {}", FixedDecimal(whole / 1_000.0, 0), view_model::timer_label(timer.kind));
+        let text = format!("{} ms {}", FixedDecimal(timeout / 1_000.0, 0), view_model::timer_label(timer.kind));
         shapes.push(Shape::line(start, end, stroke(LINE, thickness)).on(Layer::Background));
-        shapes.push(bar.moving(Motion::DashOffset(length - width * left / scale)));
+        shapes.push(bar.moving(Motion::DashOffset(length - width * remaining / scale)));
         shapes.push(label(end.moved(10.0, 0.0), text, small(SOFT)));
     }
     shapes

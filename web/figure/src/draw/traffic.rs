@@ -40,83 +40,86 @@ impl ClusterPicture {
     /// Draws the timers.
     #[must_use]
     pub fn timers(&self, view: &View, time: Micros) -> Vec<Shape> {
-        let timer = |(id, left): (_, f64)| {
-            let colour = self.details.colour(view, Some(view.nodes.get(&id)?.status.term));
-            Some(node::timer(self.layout.node(id)?, self.layout.radius, colour, left))
-        };
-        motion::timers(view, time).filter(|_| self.details.timers).filter_map(timer).collect()
+        let mut shapes = Vec::new();
+        if !self.details.timers {
+            return shapes;
+        }
+        for (id, remaining) in motion::timers(view, time) {
+            let Some(node) = view.nodes.get(&id) else { continue };
+            let Some(center) = self.layout.node(id) else { continue };
+            let colour = self.details.colour(view, Some(node.status.term));
+            shapes.push(node::timer(center, self.layout.radius, colour, remaining));
+        }
+        shapes
     }
 
     /// Draws the messages in flight, each on an arrow from its sender to its receiver. `view` must be the view that the
     /// picture was made from. The messages keep clear of the shapes in `overlay`.
     #[must_use]
-    pub fn messages(&self, view: &View, now: TrafficFrame<'_>, overlay: &[Shape]) -> Vec<Shape> {
+    pub fn messages(&self, view: &View, frame: TrafficFrame<'_>, overlay: &[Shape]) -> Vec<Shape> {
         // From back to front: neither an arrow nor a symbol may cover a name or a value.
-        let [mut arrows, mut symbols, mut cards] = [const { Vec::new() }; 3];
-        let discs = self.layout.nodes().map(|(_, at)| (at, self.layout.radius + 1.0)).collect();
-        let mut taken = Occupancy { discs, boxes: self.floor.boxes.clone() };
+        let mut arrows = Vec::new();
+        let mut symbols = Vec::new();
+        let mut cards = Vec::new();
+        let discs = self.layout.nodes().map(|(_, position)| (position, self.layout.radius + 1.0)).collect();
+        let mut occupancy = Occupancy { discs, boxes: self.occupancy.boxes.clone() };
         for shape in overlay {
-            taken.boxes.extend(extent(core::slice::from_ref(shape)));
+            occupancy.boxes.extend(extent(core::slice::from_ref(shape)));
         }
         let size = self.layout.space.size;
         let picture =
             Bounds { from: Point::new(0.0, self.layout.area.from.y), to: Point::new(size.width, size.height) };
-        let mut displaced = 0;
+        let mut displaced_count = 0;
         let mut unlabelled: Vec<Point> = Vec::new();
         for card in &self.cards {
             let Some(message) = view.messages.get(&card.key) else { continue };
             let (id, copy) = card.key;
-            let (selection, key) = (Selection::Message(id, copy), format!("{id}/{copy}"));
-            let selected = now.selection == Some(selection);
-            let arrow = if selected { Some((ACCENT, 0.9)) } else { card.arrow.map(|strength| (card.colour, strength)) };
-            arrows.extend(
-                arrow.map(|(colour, strength)| {
-                    self.arrow(message, &card.lane, colour, strength).key(format!("way {key}"))
-                }),
-            );
-            let rim = match (selected, message.held) {
-                (_, true) => Some(stroke(FOREGROUND, 2.0).dashed(2.0, 4.0)),
-                (true, false) => Some(stroke(ACCENT, 1.5)),
-                (false, false) => None,
-            };
-            let (width, height) = (card.size.0 + 9.0, card.size.1 + 9.0);
-            let outline =
-                |paint| Shape::rect(Point::new(-width / 2.0, -height / 2.0), (width, height), height / 2.0, paint);
-            let mut parts = vec![outline(Paint::default()).class("reach")];
-            parts.extend(rim.map(outline));
-            let mut at = motion::position(message, &card.lane, now.time, now.pace);
+            let selection = Selection::Message(id, copy);
+            let key = format!("{id}/{copy}");
+            let is_selected = frame.selection == Some(selection);
+            let arrow =
+                if is_selected { Some((ACCENT, 0.9)) } else { card.arrow.map(|opacity| (card.colour, opacity)) };
+            if let Some((colour, opacity)) = arrow {
+                arrows.push(self.arrow(message, &card.lane, colour, opacity).key(format!("way {key}")));
+            }
+
+            let (card_width, _) = card.size;
+            let mut parts = outlines(card.size, message.held, is_selected);
+            let mut position = motion::position(message, &card.lane, frame.time, frame.pace);
             // Messages that travel together go side by side, so that the user can select each.
             if self.details.controls && card.label.is_none() && unlabelled.len() < MAX_DISPLACED {
                 let Lane { from, to, .. } = card.lane;
-                let companions = unlabelled.iter().filter(|other| other.distance(at) < 0.5).count();
-                let shift = companions.min(MAX_COMPANIONS) as f64 * card.size.0 / from.distance(to).max(1.0);
-                unlabelled.push(at);
-                at = at.moved((from.y - to.y) * shift, (to.x - from.x) * shift);
+                let companions = unlabelled.iter().filter(|other| other.distance(position) < 0.5).count();
+                let shift = companions.min(MAX_COMPANIONS) as f64 * card_width / from.distance(to).max(1.0);
+                unlabelled.push(position);
+                position = position.moved((from.y - to.y) * shift, (to.x - from.x) * shift);
             }
+
             let mut is_crowded_out = false;
             if let Some(label) = card.label
-                && displaced < MAX_DISPLACED
+                && displaced_count < MAX_DISPLACED
             {
-                displaced += 1;
-                let wanted = label.moved(at.x, at.y);
-                let free = displace(wanted, &taken, picture);
+                displaced_count += 1;
+                let preferred_bounds = label.moved(position.x, position.y);
+                let free_bounds = displace(preferred_bounds, &occupancy, picture);
                 // A label without space becomes a dot, unless it is the only one or the user has chosen its message.
-                is_crowded_out = free.is_none() && !cards.is_empty() && !selected && !message.held;
+                is_crowded_out = free_bounds.is_none() && !cards.is_empty() && !is_selected && !message.held;
                 if !is_crowded_out {
-                    let placed = free.unwrap_or(wanted);
-                    taken.boxes.push(placed);
-                    at = placed.from.moved(-label.from.x, -label.from.y);
+                    let bounds = free_bounds.unwrap_or(preferred_bounds);
+                    occupancy.boxes.push(bounds);
+                    position = bounds.from.moved(-label.from.x, -label.from.y);
                 }
             }
+
             if is_crowded_out {
                 parts.push(Shape::circle(Point::default(), self.layout.space.font_size / 2.0, fill(card.colour)));
             } else {
                 parts.extend_from_slice(&card.shapes);
             }
-            let shape = Shape::group(parts).class("message").class_if(selected, "selected");
+            let shape = Shape::group(parts).class("message").class_if(is_selected, "selected");
             let shape = shape.class_if(message.held, "held").test("message").key(key).selects(selection);
             let layer = if card.label.is_some() && !is_crowded_out { &mut cards } else { &mut symbols };
-            layer.push(shape.moving(Motion::At(at)).on(Layer::Background).beneath());
+            layer.push(shape.moving(Motion::At(position)).on(Layer::Background).beneath());
         }
         arrows.extend(symbols);
         arrows.extend(cards);
@@ -130,41 +133,60 @@ impl ClusterPicture {
     }
 
     /// Draws a message's path as an arrow, dashed for client messages.
-    fn arrow(&self, message: &MessageView, lane: &Lane, colour: Colour, strength: f64) -> Shape {
+    fn arrow(&self, message: &MessageView, lane: &Lane, colour: Colour, opacity: f64) -> Shape {
         let scale = (self.layout.radius / 30.0).clamp(0.9, 1.8);
         let between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
         let line = stroke(colour, 1.2 * scale);
         let line = if between_nodes { line } else { line.dashed(2.0, 4.0 * scale) };
         // The arrowhead ends outside the receiver's timer.
         let end = (1.0 - 6.0 / lane.from.distance(lane.to).max(1.0)).max(0.5);
-        let at = lane.at(end);
-        let tip =
-            Shape::glyph(&glyph::tip(lane.bend.moved(-at.x, -at.y), Point::default()), at, 1.25 * scale, fill(colour));
+        let tip_position = lane.at(end);
+        let tip = Shape::glyph(
+            &glyph::tip(lane.bend.moved(-tip_position.x, -tip_position.y), Point::default()),
+            tip_position,
+            1.25 * scale,
+            fill(colour),
+        );
         let arrow = vec![Shape::path(lane.path_until(end - (1.0 - end) * scale), line), tip];
-        Shape::group(arrow).class("way").moving(Motion::Opacity(strength)).on(Layer::Background)
+        Shape::group(arrow).class("way").moving(Motion::Opacity(opacity)).on(Layer::Background)
     }
 
     /// Draws a cross for each recently dropped message. The latest one is labelled with the reason if there is space.
     #[must_use]
-    pub fn losses(&self, now: TrafficFrame<'_>) -> Vec<Shape> {
-        let marks = motion::losses(now.losses, &self.layout, &self.routes, now.time, now.linger);
-        let plain = font(BAD, self.layout.space.font_size * 0.95).anchor(Anchor::Start).halo();
-        let mark = |(index, loss): (usize, &motion::LossMark)| {
-            let mut shapes = vec![Shape::path(glyph::cross(loss.at, 6.0), stroke(BAD, 2.4))];
-            let (at, why) = (loss.at.moved(12.0, 4.0), reason(loss.reason));
+    pub fn losses(&self, frame: TrafficFrame<'_>) -> Vec<Shape> {
+        let marks = motion::losses(frame.losses, &self.layout, &self.routes, frame.time, frame.linger);
+        let label_font = font(BAD, self.layout.space.font_size * 0.95).anchor(Anchor::Start).halo();
+        let mut shapes = Vec::new();
+        for (index, loss) in marks.iter().enumerate() {
+            let mut parts = vec![Shape::path(glyph::cross(loss.at, 6.0), stroke(BAD, 2.4))];
+            let position = loss.at.moved(12.0, 4.0);
+            let text = reason(loss.reason);
+            let is_latest = index + 1 == marks.len();
             // During a partition, the gap between the sides already shows that the link is cut.
-            let is_news = index + 1 == marks.len() && (loss.reason != DropReason::Cut || self.layout.sides.is_empty());
-            if is_news && self.details.tools && self.floor.is_free(Bounds::of_text(at, why, plain), self.layout.area) {
-                shapes.push(Shape::text(at, why, plain));
+            let is_obvious = loss.reason == DropReason::Cut && !self.layout.sides.is_empty();
+            let needs_label = is_latest && !is_obvious && self.details.tools;
+            if needs_label && self.occupancy.is_free(Bounds::of_text(position, text, label_font), self.layout.area) {
+                parts.push(Shape::text(position, text, label_font));
             }
-            Shape::group(shapes)
-                .class("loss")
-                .moving(Motion::Opacity(loss.strength.sqrt()))
-                .on(Layer::Background)
-                .beneath()
-        };
-        marks.iter().enumerate().map(mark).collect()
+            let mark = Shape::group(parts).class("loss").moving(Motion::Opacity(loss.strength.sqrt()));
+            shapes.push(mark.on(Layer::Background).beneath());
+        }
+        shapes
     }
+}
+
+/// Draws the click target around a card of the given size, and a rim if its message is held or selected.
+fn outlines((card_width, card_height): (f64, f64), is_held: bool, is_selected: bool) -> Vec<Shape> {
+    let width = card_width + 9.0;
+    let height = card_height + 9.0;
+    let outline = |paint| Shape::rect(Point::new(-width / 2.0, -height / 2.0), (width, height), height / 2.0, paint);
+    let mut shapes = vec![outline(Paint::default()).class("reach")];
+    if is_held {
+        shapes.push(outline(stroke(FOREGROUND, 2.0).dashed(2.0, 4.0)));
+    } else if is_selected {
+        shapes.push(outline(stroke(ACCENT, 1.5)));
+    }
+    shapes
 }
 
 fn reason(reason: DropReason) -> &'static str {

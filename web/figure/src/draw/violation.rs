@@ -16,66 +16,84 @@ use crate::scene::stale_read::{Interval, StaleRead};
 use crate::shape::colour::{BACKGROUND, BAD, GOOD, SOFT};
 use crate::shape::{Bounds, Font, Shape, fill, font, stroke};
 
+/// The SVG path of the ≠ sign.
+const NOT_EQUAL: &str = "M-5.5-2.5h11M-5.5 2.5h11M3-6.5-3 6.5";
+
 /// Draws `stale`, or else the main violation of `view`, if the layout has a banner. Reserves the space of the ≠ sign in
-/// `floor`.
+/// `occupancy`.
 pub(super) fn draw(
     view: &View,
     layout: &Layout,
     details: Details,
     stale: Option<&StaleRead<'_>>,
-    floor: &mut Occupancy,
+    occupancy: &mut Occupancy,
 ) -> Layers {
     let Some(banner) = layout.banner else { return Layers::default() };
-    let (letters, conflict) = (layout.space.font_size, find_conflict(view).filter(|conflict| conflict.sides.len() > 1));
-    let (width, height) = (banner.to.x - banner.from.x, banner.to.y - banner.from.y);
-    let line = |text: &str, font: Font, y: f64| {
-        // Shrink a long line slightly before truncating it.
-        let font = Font { size: font.size * ((width - 17.0) / font.width(text)).clamp(0.85, 1.0), ..font };
-        Shape::text(Point::new(banner.center().x, banner.from.y + y), font.fit(text, width - 16.0), font).label()
-    };
-    let heading = |text: &str| line(text, font(BACKGROUND, letters * 1.15).bold(), letters * 1.35);
-    let tone = if stale.is_some_and(|stale| stale.is_allowed) { SOFT } else { BAD };
-    let mut above = vec![Shape::rect(banner.from, (width, height), 7.0, fill(tone))];
+    let font_size = layout.space.font_size;
+    let conflict = find_conflict(view).filter(|conflict| conflict.sides.len() > 1);
+    let is_allowed = stale.is_some_and(|stale| stale.is_allowed);
+    let colour = if is_allowed { SOFT } else { BAD };
+    let width = banner.to.x - banner.from.x;
+    let height = banner.to.y - banner.from.y;
+
+    let mut above = vec![Shape::rect(banner.from, (width, height), 7.0, fill(colour))];
     if let Some(stale) = stale {
-        above.push(heading(if stale.is_allowed {
-            "Stale read: this read mode allows it"
-        } else {
-            "Stale read: linearizability is violated"
-        }));
-        let panel = Bounds { from: banner.from.moved(2.0, letters * 1.9), to: banner.to.moved(-2.0, -2.0) };
-        above.extend(intervals(stale, panel, letters));
+        let title =
+            if is_allowed { "Stale read: this read mode allows it" } else { "Stale read: linearizability is violated" };
+        above.push(heading(banner, title, font_size));
+        let panel = Bounds { from: banner.from.moved(2.0, font_size * 1.9), to: banner.to.moved(-2.0, -2.0) };
+        above.extend(intervals(stale, panel, font_size));
     } else if let Some(violation) = main_violation(view) {
         let title = format!("Violated: {}", violation.property);
-        if height > letters * 3.0 {
-            let detail =
-                conflict.as_ref().map_or_else(|| violation.detail.clone(), |it| disagreement(view, it, details));
-            above.push(line(&title, font(BACKGROUND, letters * 1.35).bold(), letters * 1.7));
-            above.push(line(&detail, font(BACKGROUND, letters), letters * 3.25));
+        let fits_detail = height > font_size * 3.0;
+        if fits_detail {
+            let detail = match &conflict {
+                Some(conflict) => disagreement(view, conflict, details),
+                None => violation.detail.clone(),
+            };
+            above.push(banner_line(banner, &title, font(BACKGROUND, font_size * 1.35).bold(), font_size * 1.7));
+            above.push(banner_line(banner, &detail, font(BACKGROUND, font_size), font_size * 3.25));
         } else {
-            above.push(heading(&title));
+            above.push(heading(banner, &title, font_size));
         }
     }
 
-    let frame = (width - 2.0, layout.space.size.height - layout.space.reserved.1 - banner.from.y - 4.0);
-    let mut below = vec![Shape::rect(banner.from.moved(1.0, 1.0), frame, 7.0, stroke(tone, 2.0))];
-    if let Some((one, other)) = conflict.and_then(|conflict| closest_pair(&conflict, layout)) {
+    let (_, reserved_bottom) = layout.space.reserved;
+    let frame_height = layout.space.size.height - reserved_bottom - banner.from.y - 4.0;
+    let mut below =
+        vec![Shape::rect(banner.from.moved(1.0, 1.0), (width - 2.0, frame_height), 7.0, stroke(colour, 2.0))];
+    if let Some(conflict) = &conflict
+        && let Some((from, to)) = closest_pair(conflict, layout)
+    {
         let radius = (layout.radius * 0.42).max(11.0);
-        let sign = floor.near(one.towards(other, 0.5), (2.0 * radius, 2.0 * radius), layout.area);
-        let middle = sign.map_or(one.towards(other, 0.5), Bounds::center);
-        below.push(Shape::path(format!("M{one}L{middle}L{other}"), stroke(BAD, radius * 0.25)));
-        if let Some(sign) = sign {
-            floor.boxes.push(sign);
+        let halfway = from.towards(to, 0.5);
+        let symbol_bounds = occupancy.near(halfway, (2.0 * radius, 2.0 * radius), layout.area);
+        let middle = symbol_bounds.map_or(halfway, Bounds::center);
+        below.push(Shape::path(format!("M{from}L{middle}L{to}"), stroke(BAD, radius * 0.25)));
+        if let Some(bounds) = symbol_bounds {
+            occupancy.boxes.push(bounds);
             above.push(Shape::circle(middle, radius, fill(BAD)));
-            above.push(Shape::glyph(
-                "M-5.5-2.5h11M-5.5 2.5h11M3-6.5-3 6.5",
-                middle,
-                radius / 11.0,
-                stroke(BACKGROUND, 1.7),
-            ));
+            above.push(Shape::glyph(NOT_EQUAL, middle, radius / 11.0, stroke(BACKGROUND, 1.7)));
         }
     }
-    let part = |shapes| Shape::group(shapes).class("violation-mark");
-    Layers { below: vec![part(below)], above: vec![part(above).test("violation-banner").key("violation")] }
+
+    let below = Shape::group(below).class("violation-mark");
+    let above = Shape::group(above).class("violation-mark").test("violation-banner").key("violation");
+    Layers { below: vec![below], above: vec![above] }
+}
+
+/// Draws a title in the first line of `banner`.
+fn heading(banner: Bounds, text: &str, font_size: f64) -> Shape {
+    banner_line(banner, text, font(BACKGROUND, font_size * 1.15).bold(), font_size * 1.35)
+}
+
+/// Draws a centred line whose baseline is `y` pixels below the top of `banner`.
+fn banner_line(banner: Bounds, text: &str, font: Font, y: f64) -> Shape {
+    let width = banner.to.x - banner.from.x;
+    // Shrink a long line slightly before truncating it.
+    let scale = ((width - 17.0) / font.width(text)).clamp(0.85, 1.0);
+    let font = Font { size: font.size * scale, ..font };
+    Shape::text(Point::new(banner.center().x, banner.from.y + y), font.fit(text, width - 16.0), font).label()
 }
 
 /// Draws the write and the read to scale on one time axis, each from its request to its response.
@@ -118,8 +136,8 @@ fn intervals(stale: &StaleRead<'_>, panel: Bounds, letters: f64) -> Vec<Shape> {
 /// The positions of the closest two nodes that disagree. A line between others could cross a node.
 fn closest_pair(conflict: &Conflict, layout: &Layout) -> Option<(Point, Point)> {
     let positions = |side: usize| conflict.sides[side].nodes.iter().filter_map(|node| layout.node(*node));
-    let pairs = positions(0).flat_map(|one| positions(1).map(move |other| (one, other)));
-    pairs.min_by_key(|(one, other)| one.distance(*other) as u32)
+    let pairs = positions(0).flat_map(|from| positions(1).map(move |to| (from, to)));
+    pairs.min_by_key(|(from, to)| from.distance(*to) as u32)
 }
 
 fn disagreement(view: &View, conflict: &Conflict, details: Details) -> String {

@@ -143,7 +143,8 @@ pub(super) fn instance(label: &str) -> String {
 
 /// The votes received out of those needed, or a check mark for a quorum.
 pub(super) fn of(column: &VoteColumn) -> String {
-    let (heard, needed) = (column.received(), column.needed as usize);
+    let heard = column.received();
+    let needed = column.needed as usize;
     match column.full {
         // The node is past this phase without these votes: they belong to an earlier view, or a rule is off.
         true if heard < needed => "–".into(),
@@ -154,8 +155,8 @@ pub(super) fn of(column: &VoteColumn) -> String {
 
 /// The accessible description of one column of a vote grid.
 pub(super) fn aria_label(column: &VoteColumn, by: &[NodeId]) -> String {
-    let (by, end) =
-        (if by.is_empty() { "nobody".into() } else { names(by) }, if column.full { ", quorum reached" } else { "" });
+    let by = if by.is_empty() { "nobody".into() } else { names(by) };
+    let end = if column.full { ", quorum reached" } else { "" };
     format!("{}: received from {by}; {} needed{end}", column.name, column.needed)
 }
 

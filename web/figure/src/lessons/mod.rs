@@ -177,7 +177,8 @@ fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
     scenario.until = scenario.until.max(LONG);
 
     let start = time(file, &page.at)?;
-    let (mut choices, mut deadline) = (Script::default(), start);
+    let mut choices = Script::default();
+    let mut deadline = start;
     for (choice, expect) in page.choices.iter().zip(&claims) {
         match expect.when {
             When::At(at) | When::By(at) if at >= start => deadline = deadline.max(at),

@@ -58,7 +58,8 @@ pub struct PageDisplay {
 
 impl PageDisplay {
     pub(crate) fn read(file: &impl SourceFile, words: &[SpannedString], protocol: ProtocolName) -> Result<Self, Error> {
-        let (known, mut panels) = ([PLACES[0], PLACES[1], &DETAILS].concat(), [None; 2]);
+        let known = [PLACES[0], PLACES[1], &DETAILS].concat();
+        let mut panels = [None; 2];
         for SpannedString { text, offset: place } in words {
             if !known.contains(&text.as_str()) {
                 return Err(file.error(*place, unknown("panel or detail", text, known)));

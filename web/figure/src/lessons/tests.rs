@@ -40,7 +40,8 @@ const EXPLAINED: [&[usize]; 17] = [
 #[test]
 fn built_in_lessons_match_their_runs() {
     for (lesson, explained) in all().zip(EXPLAINED) {
-        let (id, pages) = (lesson.id(), lesson.check().collect::<Vec<_>>());
+        let id = lesson.id();
+        let pages = lesson.check().collect::<Vec<_>>();
         let problems: Vec<_> = pages.iter().flat_map(|page| &page.problems).map(Error::to_string).collect();
         assert_eq!(problems, [""; 0], "{id:?}");
         assert_eq!(pages.iter().filter_map(|page| page.answer).collect::<Vec<_>>(), explained, "{id:?}");

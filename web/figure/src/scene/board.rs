@@ -34,54 +34,59 @@ pub fn width_of_row(grids: usize) -> f64 {
 /// as possible, so that the whole board is visible without scrolling.
 #[must_use]
 pub fn grids_that_fit(width: f64, grids: usize) -> (usize, usize) {
-    let group = 3.0 * CELL + GROUP_GAP;
-    let most = ((width / (GRID_OVERHEAD + group)).floor() as usize).max(1);
-    let across = grids.div_ceil(grids.div_ceil(most).max(1)).max(1);
-    let groups = ((width / across as f64 - GRID_OVERHEAD) / group).floor().max(1.0) as usize;
-    (across, groups.min(8))
+    let group_width = 3.0 * CELL + GROUP_GAP;
+    let max_per_row = ((width / (GRID_OVERHEAD + group_width)).floor() as usize).max(1);
+    let per_row = grids.div_ceil(grids.div_ceil(max_per_row).max(1)).max(1);
+    let groups = ((width / per_row as f64 - GRID_OVERHEAD) / group_width).floor().max(1.0) as usize;
+    (per_row, groups.min(8))
 }
 
 /// Assigns a column and a lane to each block.
 #[must_use]
 pub fn place(tree: &Tree) -> TreeLayout {
-    let main = main_chain(&tree.blocks);
-    let (mut at, mut ends): (Vec<(usize, usize)>, Vec<usize>) = (Vec::new(), vec![0]);
-    let (mut column, mut last) = (0, None);
-    for (place, block) in tree.blocks.iter().enumerate() {
-        if last.is_some_and(|last| last != block.term) {
+    let main_blocks = main_chain(&tree.blocks);
+    let mut positions: Vec<(usize, usize)> = Vec::new();
+    // The first free column of each lane.
+    let mut lane_ends: Vec<usize> = vec![0];
+    let mut column = 0;
+    let mut previous_view = None;
+    for (index, block) in tree.blocks.iter().enumerate() {
+        if previous_view.is_some_and(|previous_view| previous_view != block.term) {
             column += 1;
         }
-        last = Some(block.term);
-        let lane = if main.contains(&place) {
+        previous_view = Some(block.term);
+        let lane = if main_blocks.contains(&index) {
             0
         } else {
-            let above = block.parent.and_then(|parent| at.get(parent)).map_or(0, |(_, lane)| *lane);
-            let free = |lane: &usize| ends.get(*lane).is_none_or(|end| *end <= column);
+            let parent_lane = block.parent.and_then(|parent| positions.get(parent)).map_or(0, |(_, lane)| *lane);
+            let is_free = |lane: &usize| lane_ends.get(*lane).is_none_or(|end| *end <= column);
             // A block on a fork continues in its parent's lane, or takes the next free one.
-            if above > 0 && free(&above) { above } else { (1..).find(free).unwrap_or(1) }
+            if parent_lane > 0 && is_free(&parent_lane) { parent_lane } else { (1..).find(is_free).unwrap_or(1) }
         };
-        if ends.len() <= lane {
-            ends.resize(lane + 1, 0);
+        if lane_ends.len() <= lane {
+            lane_ends.resize(lane + 1, 0);
         }
-        ends[lane] = column + 1;
-        at.push((column, lane));
+        lane_ends[lane] = column + 1;
+        positions.push((column, lane));
     }
-    TreeLayout { lanes: ends.len(), at }
+    TreeLayout { lanes: lane_ends.len(), at: positions }
 }
 
 /// The main chain: the newest certified block, its ancestors, and one branch of its descendants.
 fn main_chain(blocks: &[Block]) -> Vec<usize> {
     let mut chain = Vec::new();
-    let mut tip = blocks.iter().rposition(|block| block.certified).or(blocks.len().checked_sub(1));
-    let certified = tip;
-    while let Some(place) = tip {
-        chain.push(place);
-        tip = blocks.get(place).and_then(|block| block.parent);
+    let mut ancestor = blocks.iter().rposition(|block| block.certified).or(blocks.len().checked_sub(1));
+    let certified = ancestor;
+    while let Some(index) = ancestor {
+        chain.push(index);
+        ancestor = blocks.get(index).and_then(|block| block.parent);
     }
-    let mut end = certified;
-    while let Some(next) = end.and_then(|end| blocks.iter().position(|block| block.parent == Some(end))) {
+    let mut descendant = certified;
+    while let Some(next) =
+        descendant.and_then(|descendant| blocks.iter().position(|block| block.parent == Some(descendant)))
+    {
         chain.push(next);
-        end = Some(next);
+        descendant = Some(next);
     }
     chain
 }

@@ -112,7 +112,8 @@ impl Lane {
     /// The direction of travel at curve parameter `t`, in degrees.
     #[must_use]
     pub fn heading(&self, t: f64) -> f64 {
-        let (a, b) = (self.from.towards(self.bend, t), self.bend.towards(self.to, t));
+        let a = self.from.towards(self.bend, t);
+        let b = self.bend.towards(self.to, t);
         atan2(b.y - a.y, b.x - a.x).to_degrees()
     }
 
@@ -138,14 +139,15 @@ fn share(part: f64, whole: f64) -> f64 {
 /// Whether a point lies inside a closed polygon, such as a lasso (even-odd rule).
 #[must_use]
 pub fn inside(polygon: &[Point], point: Point) -> bool {
-    let mut within = false;
+    let mut is_inside = false;
     for (index, a) in polygon.iter().enumerate() {
         let b = polygon[(index + 1) % polygon.len()];
-        if (a.y > point.y) != (b.y > point.y) && point.x < (b.x - a.x) * (point.y - a.y) / (b.y - a.y) + a.x {
-            within = !within;
+        let spans_y = (a.y > point.y) != (b.y > point.y);
+        if spans_y && point.x < (b.x - a.x) * (point.y - a.y) / (b.y - a.y) + a.x {
+            is_inside = !is_inside;
         }
     }
-    within
+    is_inside
 }
 
 #[cfg(test)]

@@ -30,7 +30,8 @@ pub fn cross(at: Point, half: f64) -> String {
 #[must_use]
 pub fn tip(from: Point, to: Point) -> String {
     let length = from.distance(to).max(1.0);
-    let (x, y) = ((to.x - from.x) / length, (to.y - from.y) / length);
+    let x = (to.x - from.x) / length;
+    let y = (to.y - from.y) / length;
     let back = to.moved(-7.0 * x, -7.0 * y);
     format!("M{to}L{}L{}Z", back.moved(-2.8 * y, 2.8 * x), back.moved(2.8 * y, -2.8 * x))
 }

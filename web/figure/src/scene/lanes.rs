@@ -18,17 +18,17 @@ pub const ROW: f64 = 19.0;
 /// The number of rows of phase labels.
 pub const ROWS: usize = 2;
 /// The height of the legend and the buttons above the lanes. On a phone they have separate rows.
-const LEGEND: f64 = 46.0;
+const LEGEND_HEIGHT: f64 = 46.0;
 /// The height of the time labels below the lanes.
-const FOOT: f64 = 34.0;
+const FOOTER_HEIGHT: f64 = 34.0;
 /// Below this width the diagram uses the phone layout.
 const NARROW: f64 = 560.0;
 
-/// Returns the visible time window for a cursor at `time`. The window is `span` long and never starts before `began`.
+/// Returns the visible time window for a cursor at `time`. It is `span` long and never starts before `run_start`.
 #[must_use]
-pub fn window(time: Micros, span: Micros, began: Micros) -> (Micros, Micros) {
+pub fn window(time: Micros, span: Micros, run_start: Micros) -> (Micros, Micros) {
     let half = span / 2.0;
-    let from = ((time / half).floor() * half - half / 2.0).max(began);
+    let from = ((time / half).floor() * half - half / 2.0).max(run_start);
     (from, from + span)
 }
 
@@ -66,18 +66,19 @@ impl LanesLayout {
     pub fn new(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
         let clients = view.clients.keys().map(|client| Endpoint::Client(*client));
         let lanes: Vec<Endpoint> = clients.chain(view.nodes.keys().map(|node| Endpoint::Node(*node))).collect();
-        let narrow = size.width < NARROW;
-        let gutter = if narrow { 34.0 } else { 92.0 };
-        let head = if narrow { 6.0 } else { LEGEND };
+        let is_narrow = size.width < NARROW;
+        let gutter = if is_narrow { 34.0 } else { 92.0 };
+        let head = if is_narrow { 6.0 } else { LEGEND_HEIGHT };
         let top = head + ROWS as f64 * ROW + 22.0;
-        let bottom = (size.height - FOOT).max(top + 10.0);
+        let bottom = (size.height - FOOTER_HEIGHT).max(top + 10.0);
         Self { size, gutter, ends: (top, bottom), head, ruler: Ruler::new(from, to, size.width - gutter), lanes }
     }
 
     /// Like `new`, but for a figure: one row of phase labels, and node names without roles.
     #[must_use]
     pub fn compact(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
-        let (gutter, head) = (34.0, 6.0);
+        let gutter = 34.0;
+        let head = 6.0;
         let ends = (head + ROW + 12.0, size.height - 20.0);
         Self {
             gutter,
@@ -102,9 +103,9 @@ impl LanesLayout {
 
     /// The y coordinate of an endpoint's lane, if it has one.
     #[must_use]
-    pub fn y(&self, of: Endpoint) -> Option<f64> {
-        let place = self.lanes.iter().position(|lane| *lane == of)? as f64;
-        Some(self.ends.0 + self.pitch() * place)
+    pub fn y(&self, endpoint: Endpoint) -> Option<f64> {
+        let index = self.lanes.iter().position(|lane| *lane == endpoint)? as f64;
+        Some(self.ends.0 + self.pitch() * index)
     }
 
     /// The vertical distance between adjacent lanes, in pixels.
@@ -134,49 +135,55 @@ impl LanesLayout {
     /// Returns the line for a message, or `None` if its sender or receiver has no lane.
     #[must_use]
     pub fn line(&self, flight: &Flight) -> Option<MessageLine> {
-        let (above, below) = (self.y(flight.from)?, self.y(flight.to)?);
-        let departed = flight.departed.0 as f64;
-        let from = Point::new(self.x(departed), above);
-        let at = |time: Micros, share: f64| Point::new(self.x(time), above + (below - above) * share);
-        let (to, lost, open) = match flight.end {
-            FlightEnd::Arrived(at_time) => (at(at_time.0 as f64, 1.0), false, false),
+        let sender_y = self.y(flight.from)?;
+        let receiver_y = self.y(flight.to)?;
+        let departure = flight.departed.0 as f64;
+        let (end_time, share) = match flight.end {
+            FlightEnd::Arrived(arrival) | FlightEnd::InFlight(Some(arrival)) => (arrival.0 as f64, 1.0),
             // The point of loss is unknown, so the line ends halfway.
-            FlightEnd::Lost(lost, _) => (at((lost.0 as f64).max(departed + self.width_of(7.0)), 0.5), true, false),
-            FlightEnd::InFlight(Some(arrives)) => (at(arrives.0 as f64, 1.0), false, true),
-            FlightEnd::InFlight(None) => (at(self.ruler.to.max(departed), 0.5), false, true),
+            FlightEnd::Lost(loss_time, _) => ((loss_time.0 as f64).max(departure + self.duration_of(7.0)), 0.5),
+            FlightEnd::InFlight(None) => (self.ruler.to.max(departure), 0.5),
         };
-        Some(MessageLine { from, to, lost, open })
+        Some(MessageLine {
+            from: Point::new(self.x(departure), sender_y),
+            to: Point::new(self.x(end_time), sender_y + (receiver_y - sender_y) * share),
+            lost: matches!(flight.end, FlightEnd::Lost(..)),
+            open: matches!(flight.end, FlightEnd::InFlight(_)),
+        })
     }
 
     /// Returns the line for a message, clipped to the time window.
     #[must_use]
     pub fn visible(&self, flight: &Flight) -> Option<MessageLine> {
         let line = self.line(flight)?;
-        let (left, right) = (self.x(self.ruler.from), self.x(self.ruler.to));
-        let at = |x: f64| line.from.towards(line.to, (x - line.from.x) / (line.to.x - line.from.x).max(0.01));
-        let from = if line.from.x < left { at(left) } else { line.from };
-        Some(MessageLine { from, to: if line.to.x > right { at(right) } else { line.to }, ..line })
+        let left = self.x(self.ruler.from);
+        let right = self.x(self.ruler.to);
+        let point_at = |x: f64| line.from.towards(line.to, (x - line.from.x) / (line.to.x - line.from.x).max(0.01));
+        let from = if line.from.x < left { point_at(left) } else { line.from };
+        let to = if line.to.x > right { point_at(right) } else { line.to };
+        Some(MessageLine { from, to, ..line })
     }
 
     /// Converts a width in pixels to a duration.
-    fn width_of(&self, pixels: f64) -> Micros {
+    fn duration_of(&self, pixels: f64) -> Micros {
         (self.ruler.to - self.ruler.from) * pixels / self.ruler.width
     }
 
     /// Assigns rounds to the rows above the lanes, without overlaps. A round that fits in no row is omitted.
     #[must_use]
     pub fn rows<'a>(&self, rounds: &'a [Round]) -> Vec<(usize, &'a Round)> {
-        let mut ends = [f64::NEG_INFINITY; ROWS];
-        let mut placed = Vec::new();
+        let mut row_ends = [f64::NEG_INFINITY; ROWS];
+        let mut assignments = Vec::new();
         for round in rounds {
-            let (from, to) = round.span();
-            let (from, to) = (from.0 as f64, to.map_or(self.ruler.to, |to| to.0 as f64));
-            if let Some(row) = ends.iter().position(|end| *end <= from) {
-                ends[row] = to;
-                placed.push((row, round));
+            let (start, end) = round.span();
+            let from = start.0 as f64;
+            let to = end.map_or(self.ruler.to, |end| end.0 as f64);
+            if let Some(row) = row_ends.iter().position(|row_end| *row_end <= from) {
+                row_ends[row] = to;
+                assignments.push((row, round));
             }
         }
-        placed
+        assignments
     }
 }
 
@@ -189,10 +196,10 @@ pub fn neighbour(
     time: Micros,
     forward: bool,
 ) -> Option<(RecordId, u32)> {
-    let at = chosen.and_then(|chosen| flights.iter().position(|flight| flight.key == chosen));
-    let next = match (at, forward) {
-        (Some(at), true) => at + 1,
-        (Some(at), false) => at.checked_sub(1)?,
+    let index = chosen.and_then(|chosen| flights.iter().position(|flight| flight.key == chosen));
+    let next = match (index, forward) {
+        (Some(index), true) => index + 1,
+        (Some(index), false) => index.checked_sub(1)?,
         (None, true) => flights
             .iter()
             .position(|flight| flight.departed.0 as f64 >= time)
@@ -246,7 +253,8 @@ mod tests {
     #[test]
     fn message_line_connects_lanes_unless_dropped() {
         let frame = frame(860.0);
-        let (top, bottom) = (frame.y(Endpoint::Client(ClientId(1))), frame.y(Endpoint::Node(NodeId(4))));
+        let top = frame.y(Endpoint::Client(ClientId(1)));
+        let bottom = frame.y(Endpoint::Node(NodeId(4)));
         let whole = frame.line(&flight(FlightEnd::Arrived(Time(130_000)))).expect("both have lanes");
         assert_eq!((Some(whole.from.y), Some(whole.to.y)), (top, bottom));
         assert_eq!((whole.from.x, whole.to.x), (frame.x(120_000.0), frame.x(130_000.0)));

@@ -118,9 +118,16 @@ pub struct Layout {
     pub sides: Vec<PartitionSide>,
     /// The progress of the transition to this layout, from 0 to 1.
     pub settled: f64,
-    /// The current and final position of each node.
-    nodes: LiteMap<NodeId, (Point, Point)>,
+    nodes: LiteMap<NodeId, NodePosition>,
     clients: LiteMap<ClientId, Point>,
+}
+
+/// A node's position during the transition between two layouts.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct NodePosition {
+    current: Point,
+    /// The position at the end of the transition.
+    goal: Point,
 }
 
 /// The maximum number of nodes in a ring. Larger groups are arranged in a grid.
@@ -142,14 +149,14 @@ pub const NARROW: f64 = 560.0;
 const MARGIN: f64 = 5.0;
 
 impl Layout {
-    /// Lays out `cast` for a picture that can scroll. If the nodes of a ring would be smaller than [`MIN_RADIUS`], the
-    /// result's `space` is higher than the given one.
+    /// Lays out `participants` for a picture that can scroll. If the nodes of a ring would be smaller than
+    /// [`MIN_RADIUS`], the result's `space` is higher than the given one.
     #[must_use]
-    pub fn scrollable(mut space: Space, cast: &Participants) -> Self {
+    pub fn scrollable(mut space: Space, participants: &Participants) -> Self {
         const STEP: f64 = 24.0;
         const MAX_HEIGHT: f64 = 1_600.0;
         loop {
-            let layout = Self::new(space, cast);
+            let layout = Self::new(space, participants);
             if layout.radius >= MIN_RADIUS || layout.nodes.len() > RING_LIMIT || space.size.height > MAX_HEIGHT {
                 return layout;
             }
@@ -157,52 +164,70 @@ impl Layout {
         }
     }
 
-    /// Lays out the nodes and clients of `cast` within `space`, and shrinks the nodes if necessary.
+    /// Lays out the nodes and clients of `participants` within `space`, and shrinks the nodes if necessary.
     #[must_use]
-    pub fn new(space: Space, cast: &Participants) -> Self {
-        let Space { size, reserved: (head, foot), font_size: letters } = space;
-        let floor = size.height - foot - MARGIN;
-        let half = letters * if size.width < NARROW { 1.3 } else { 1.55 };
-        let banner = cast.banner.map(|banner| {
-            let lines = match banner {
-                Banner::Violation if size.height < letters * 27.0 => 1.9,
-                Banner::Violation => 4.0,
-                Banner::StaleRead => 5.8,
-            };
-            let height = letters * lines;
-            Bounds::new(Point::new(MARGIN, head + MARGIN), size.width - 2.0 * MARGIN, height)
-        });
-        let head = banner.map_or(head, |banner| banner.to.y - 2.0);
-        let (edge, strip) = match cast.clients.len() {
+    pub fn new(space: Space, participants: &Participants) -> Self {
+        let Space { size, reserved: (reserved_top, reserved_bottom), font_size } = space;
+        let is_narrow = size.width < NARROW;
+        let bottom = size.height - reserved_bottom - MARGIN;
+        let client_radius = font_size * if is_narrow { 1.3 } else { 1.55 };
+        let banner = participants.banner.map(|banner| banner_bounds(banner, space));
+        let top = banner.map_or(reserved_top, |banner| banner.to.y - 2.0);
+
+        // The clients take a strip below the nodes, or one on each side.
+        let (side_margin, client_strip) = match participants.clients.len() {
             0 => (MARGIN, 0.0),
-            _ if size.width < NARROW => (MARGIN, 2.0 * half + 4.0),
-            _ => (2.0 * half + client_inset(half) + 12.0, 0.0),
+            _ if is_narrow => (MARGIN, 2.0 * client_radius + 4.0),
+            _ => (2.0 * client_radius + client_inset(client_radius) + 12.0, 0.0),
         };
-        let area = Bounds { from: Point::new(edge, head + MARGIN), to: Point::new(size.width - edge, floor - strip) };
-        let counts: Vec<usize> = cast.groups.iter().map(Vec::len).collect();
-        let share = if counts.iter().sum::<usize>() <= 3 { 0.11 } else { 0.088 };
-        // A node should be large enough for its role, unless longer labels need the space.
-        let least = letters * if cast.lines > 1 { 2.5 } else { 2.9 };
-        let radius = (size.width.min(size.height) * share).clamp(least, letters * 3.9);
-        let (radius, seats) =
-            arrange::arrange(&counts, area, NodeExtent { radius, font_size: letters, lines: cast.lines });
-        let (mut nodes, mut sides) = (Vec::new(), Vec::new());
-        for (group, seats) in cast.groups.iter().zip(seats) {
-            nodes.extend(group.iter().copied().zip(seats.positions.into_iter().map(|place| (place, place))));
-            if cast.groups.len() > 1 {
-                sides.push(PartitionSide { nodes: group.clone(), bounds: seats.bounds, inside: seats.inside });
+        let area = Bounds {
+            from: Point::new(side_margin, top + MARGIN),
+            to: Point::new(size.width - side_margin, bottom - client_strip),
+        };
+
+        let group_sizes: Vec<usize> = participants.groups.iter().map(Vec::len).collect();
+        let radius = preferred_radius(space, group_sizes.iter().sum(), participants.lines);
+        let extent = NodeExtent { radius, font_size, lines: participants.lines };
+        let (radius, group_layouts) = arrange::arrange(&group_sizes, area, extent);
+        let mut nodes = Vec::new();
+        let mut sides = Vec::new();
+        for (group, layout) in participants.groups.iter().zip(group_layouts) {
+            for (node, position) in group.iter().zip(layout.positions) {
+                nodes.push((*node, NodePosition { current: position, goal: position }));
+            }
+            if participants.groups.len() > 1 {
+                sides.push(PartitionSide { nodes: group.clone(), bounds: layout.bounds, inside: layout.inside });
             }
         }
+
         // Place each client above a side if there is enough space for all of them.
-        let top = sides.iter().map(|side| side.bounds.from.y).fold(size.height, f64::min);
+        let client_count = participants.clients.len();
+        let sides_top = sides.iter().map(|side| side.bounds.from.y).fold(size.height, f64::min);
         let is_one_row = sides.windows(2).all(|pair| pair[0].bounds.to.x < pair[1].bounds.from.x);
-        let is_above = cast.clients.len() <= sides.len() && is_one_row && top - area.from.y > 2.0 * half + 16.0;
-        let client = |(index, client): (usize, &ClientId)| match sides.get(index).filter(|_| is_above) {
-            Some(side) => (*client, Point::new(side.bounds.center().x, (top - 3.5 * half).max(area.from.y + half))),
-            None => (*client, client_position(index, cast.clients.len(), size, (floor, half))),
-        };
-        let clients = small_sort::map(cast.clients.iter().enumerate().map(client));
-        Self { space, area, radius, client: half, banner, sides, settled: 1.0, nodes: small_sort::map(nodes), clients }
+        let has_space_above = sides_top - area.from.y > 2.0 * client_radius + 16.0;
+        let are_clients_above = client_count <= sides.len() && is_one_row && has_space_above;
+        let mut clients = Vec::new();
+        for (index, client) in participants.clients.iter().enumerate() {
+            let position = if are_clients_above {
+                let y = (sides_top - 3.5 * client_radius).max(area.from.y + client_radius);
+                Point::new(sides[index].bounds.center().x, y)
+            } else {
+                client_position(index, client_count, size, bottom, client_radius)
+            };
+            clients.push((*client, position));
+        }
+
+        Self {
+            space,
+            area,
+            radius,
+            client: client_radius,
+            banner,
+            sides,
+            settled: 1.0,
+            nodes: small_sort::map(nodes),
+            clients: small_sort::map(clients),
+        }
     }
 
     /// A layout without positions, for a picture that places its own nodes of this `radius`, in pixels.
@@ -226,37 +251,39 @@ impl Layout {
     pub fn coming_from(&self, earlier: &Self, share: f64) -> Self {
         let share = share.clamp(0.0, 1.0);
         let settled = share * share * (3.0 - 2.0 * share);
-        let glide = |(node, (_, goal)): (&NodeId, &(Point, Point))| {
-            (*node, (earlier.node(*node).unwrap_or(*goal).towards(*goal, settled), *goal))
-        };
         let radius = earlier.radius + (self.radius - earlier.radius) * settled;
-        let follow = |(client, at): (ClientId, Point)| {
-            (client, earlier.clients.get(&client).unwrap_or(&at).towards(at, settled))
-        };
-        let clients = small_sort::map(self.clients().map(follow));
-        Self { radius, settled, clients, nodes: small_sort::map(self.nodes.iter().map(glide)), ..self.clone() }
+        let nodes = self.nodes.iter().map(|(node, position)| {
+            let goal = position.goal;
+            let start = earlier.node(*node).unwrap_or(goal);
+            (*node, NodePosition { current: start.towards(goal, settled), goal })
+        });
+        let clients = self.clients().map(|(client, goal)| {
+            let start = earlier.clients.get(&client).unwrap_or(&goal);
+            (client, start.towards(goal, settled))
+        });
+        Self { radius, settled, clients: small_sort::map(clients), nodes: small_sort::map(nodes), ..self.clone() }
     }
 
     /// A node's position.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<Point> {
-        self.nodes.get(&node).map(|(place, _)| *place)
+        self.nodes.get(&node).map(|position| position.current)
     }
 
     /// A node's position at the end of the transition.
     #[must_use]
     pub fn goal(&self, node: NodeId) -> Option<Point> {
-        self.nodes.get(&node).map(|(_, goal)| *goal)
+        self.nodes.get(&node).map(|position| position.goal)
     }
 
     /// Iterates over all nodes and their positions.
     pub fn nodes(&self) -> impl Iterator<Item = (NodeId, Point)> {
-        self.nodes.iter().map(|(node, (place, _))| (*node, *place))
+        self.nodes.iter().map(|(node, position)| (*node, position.current))
     }
 
     /// Iterates over all clients and their positions.
     pub fn clients(&self) -> impl Iterator<Item = (ClientId, Point)> {
-        self.clients.iter().map(|(client, place)| (*client, *place))
+        self.clients.iter().map(|(client, position)| (*client, *position))
     }
 
     /// The side of the partition that contains `node`, if there is a partition.
@@ -269,9 +296,14 @@ impl Layout {
     #[must_use]
     pub fn home(&self, node: NodeId) -> (Bounds, Point) {
         let side = self.side(node);
-        let near = self.nodes.iter().filter(|(other, _)| side.is_none_or(|side| side.nodes.contains(other)));
-        let (sum, count) =
-            near.fold((Point::default(), 0.0), |(sum, count), (_, (_, at))| (sum.moved(at.x, at.y), count + 1.0));
+        let mut sum = Point::default();
+        let mut count = 0.0;
+        for (other, position) in self.nodes.iter() {
+            if side.is_none_or(|side| side.nodes.contains(other)) {
+                sum = sum.moved(position.goal.x, position.goal.y);
+                count += 1.0;
+            }
+        }
         (side.map_or(self.area, |side| side.inside), Point::new(sum.x / count, sum.y / count))
     }
 
@@ -284,28 +316,52 @@ impl Layout {
     /// Like [`lane`](Self::lane), with the `bend` of [`Lane::between`].
     #[must_use]
     pub fn bent_lane(&self, from: Endpoint, to: Endpoint, bend: f64) -> Option<Lane> {
-        let end = |endpoint| match endpoint {
-            Endpoint::Node(node) => self.node(node).map(|place| (place, self.radius + 4.0)),
-            Endpoint::Client(client) => self.clients.get(&client).map(|place| (*place, self.client + 4.0)),
+        let circle = |endpoint| match endpoint {
+            Endpoint::Node(node) => self.node(node).map(|position| (position, self.radius + 4.0)),
+            Endpoint::Client(client) => self.clients.get(&client).map(|position| (*position, self.client + 4.0)),
         };
-        let ((a, a_radius), (b, b_radius)) = (end(from)?, end(to)?);
-        Some(Lane::between(a, a_radius, b, b_radius, bend))
+        let (from_center, from_radius) = circle(from)?;
+        let (to_center, to_radius) = circle(to)?;
+        Some(Lane::between(from_center, from_radius, to_center, to_radius, bend))
     }
 }
 
+/// The box of `banner` at the top of the picture.
+fn banner_bounds(banner: Banner, space: Space) -> Bounds {
+    let Space { size, reserved: (reserved_top, _), font_size } = space;
+    let lines = match banner {
+        Banner::Violation if size.height < font_size * 27.0 => 1.9,
+        Banner::Violation => 4.0,
+        Banner::StaleRead => 5.8,
+    };
+    Bounds::new(Point::new(MARGIN, reserved_top + MARGIN), size.width - 2.0 * MARGIN, font_size * lines)
+}
+
+/// The radius of a node, unless the arrangement has to shrink it.
+fn preferred_radius(space: Space, node_count: usize, label_lines: usize) -> f64 {
+    let Space { size, font_size, .. } = space;
+    let share = if node_count <= 3 { 0.11 } else { 0.088 };
+    // A node should be large enough for its role, unless longer labels need the space.
+    let min_radius = font_size * if label_lines > 1 { 2.5 } else { 2.9 };
+    (size.width.min(size.height) * share).clamp(min_radius, font_size * 3.9)
+}
+
 /// The distance of a client from the side of a wide picture. A large client needs more for its request.
-fn client_inset(half: f64) -> f64 {
-    (2.2 * half - 30.0).max(12.0)
+fn client_inset(client_radius: f64) -> f64 {
+    (2.2 * client_radius - 30.0).max(12.0)
 }
 
 /// Places clients in the two lower corners, and further ones beside or above them.
-fn client_position(index: usize, count: usize, size: Size, (floor, half): (f64, f64)) -> Point {
-    let narrow = size.width < NARROW;
-    let room = if narrow { size.width / 2.0 - 4.0 * half } else { size.height * 0.7 };
-    let along = (index / 2) as f64 * (room / (count.div_ceil(2).max(2) - 1) as f64).min(2.0 * half + 14.0);
-    let (inset, rise) = if narrow { (MARGIN + 4.0 + along, 0.0) } else { (client_inset(half), 6.0 + along) };
-    let x = if index.is_multiple_of(2) { inset + half } else { size.width - inset - half };
-    Point::new(x, floor - half - rise)
+fn client_position(index: usize, count: usize, size: Size, bottom: f64, client_radius: f64) -> Point {
+    let is_narrow = size.width < NARROW;
+    let available = if is_narrow { size.width / 2.0 - 4.0 * client_radius } else { size.height * 0.7 };
+    let gap_count = count.div_ceil(2).max(2) - 1;
+    let pitch = (available / gap_count as f64).min(2.0 * client_radius + 14.0);
+    let offset = (index / 2) as f64 * pitch;
+    let (inset, rise) =
+        if is_narrow { (MARGIN + 4.0 + offset, 0.0) } else { (client_inset(client_radius), 6.0 + offset) };
+    let x = if index.is_multiple_of(2) { inset + client_radius } else { size.width - inset - client_radius };
+    Point::new(x, bottom - client_radius - rise)
 }
 
 #[cfg(test)]
@@ -325,7 +381,8 @@ pub(super) mod tests {
     fn nodes_fit_without_overlapping_nodes_or_clients() {
         for (width, height) in [(860.0, 500.0), (390.0, 420.0), (390.0, 340.0), (1600.0, 900.0)] {
             for count in 1..=25 {
-                let (layout, case) = (layout(Size { width, height }, count), format!("{count} at {width}×{height}"));
+                let layout = layout(Size { width, height }, count);
+                let case = format!("{count} at {width}×{height}");
                 for (node, at) in layout.nodes() {
                     assert!(
                         Bounds::new(at, 0.0, 0.0).grown(layout.radius + RIM).is_within(layout.space.size),

@@ -18,17 +18,25 @@ pub type Micros = f64;
 
 /// The assumed flight time of a message whose arrival time is unknown. The message moves towards the receiver at this
 /// pace and stops short of it.
-const USUAL_FLIGHT: Micros = 10_000.0;
+const ASSUMED_FLIGHT_TIME: Micros = 10_000.0;
 
 /// The maximum progress of a message whose arrival time is unknown.
-const STOPS_SHORT: f64 = 0.9;
+const MAX_UNKNOWN_PROGRESS: f64 = 0.9;
 
 /// The progress of a held message, which waits halfway.
-const PARKED: f64 = 0.5;
+const HELD_PROGRESS: f64 = 0.5;
 
-/// The minimum distance of a message from its sender and from its receiver, each in pixels and as a fraction of the
-/// lane. This keeps the messages of a broadcast from overlapping at the start.
-const CLEAR: [(f64, f64); 2] = [(34.0, 0.22), (16.0, 0.0)];
+/// The minimum distance of a message from one end of its lane.
+#[derive(Clone, Copy)]
+struct Clearance {
+    pixels: f64,
+    /// The lower bound, as a fraction of the lane.
+    min_share: f64,
+}
+
+/// Keeps the messages of a broadcast from overlapping at the start.
+const SENDER_CLEARANCE: Clearance = Clearance { pixels: 34.0, min_share: 0.22 };
+const RECEIVER_CLEARANCE: Clearance = Clearance { pixels: 16.0, min_share: 0.0 };
 
 /// How a message moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,12 +51,12 @@ pub enum Pace {
 #[must_use]
 pub fn position(message: &MessageView, lane: &Lane, time: Micros, pace: Pace) -> Point {
     // Lanes from a client in a corner diverge more slowly than lanes from a node, so they need more clearance.
-    let share = |end, (pixels, least): (f64, f64)| {
-        let least = if matches!(end, Endpoint::Client(_)) { 0.26 } else { least };
-        (pixels / lane.from.distance(lane.to).max(1.0)).clamp(least, 0.36)
+    let share = |end, clearance: Clearance| {
+        let min_share = if matches!(end, Endpoint::Client(_)) { 0.26 } else { clearance.min_share };
+        (clearance.pixels / lane.from.distance(lane.to).max(1.0)).clamp(min_share, 0.36)
     };
-    let first = share(message.from, CLEAR[0]);
-    let last = 1.0 - share(message.to, CLEAR[1]);
+    let first = share(message.from, SENDER_CLEARANCE);
+    let last = 1.0 - share(message.to, RECEIVER_CLEARANCE);
     lane.at(first + (last - first) * progress(message, time, pace))
 }
 
@@ -56,22 +64,20 @@ pub fn position(message: &MessageView, lane: &Lane, time: Micros, pace: Pace) ->
 #[must_use]
 pub fn progress(message: &MessageView, time: Micros, pace: Pace) -> f64 {
     if message.held {
-        return PARKED;
+        return HELD_PROGRESS;
     }
     let departed = message.departed.0 as f64;
     let share = match message.arrives {
         Some(arrives) if arrives > message.departed => (time - departed) / (arrives.0 as f64 - departed),
         Some(_) => 1.0,
-        None => ((time - departed) / USUAL_FLIGHT).min(STOPS_SHORT),
+        None => ((time - departed) / ASSUMED_FLIGHT_TIME).min(MAX_UNKNOWN_PROGRESS),
     }
     .clamp(0.0, 1.0);
     match pace {
         Pace::Smooth => share,
-        Pace::Steps => match share {
-            share if share < 1.0 / 3.0 => 0.2,
-            share if share < 2.0 / 3.0 => 0.5,
-            _ => 0.8,
-        },
+        Pace::Steps if share < 1.0 / 3.0 => 0.2,
+        Pace::Steps if share < 2.0 / 3.0 => 0.5,
+        Pace::Steps => 0.8,
     }
 }
 
@@ -85,17 +91,17 @@ pub fn clock_at(clock: &ClockView, time: Micros) -> Micros {
 #[must_use]
 pub fn timer_left(node: &quorumscope_lab::view::NodeView, time: Micros) -> Option<(Micros, Micros)> {
     let timer = node.status.timer?;
-    let whole = timer.deadline.0 as f64 - timer.armed.0 as f64;
-    let left = timer.deadline.0 as f64 - clock_at(&node.clock, time);
-    Some((left.clamp(0.0, whole.max(0.0)), whole))
+    let total = timer.deadline.0 as f64 - timer.armed.0 as f64;
+    let remaining = timer.deadline.0 as f64 - clock_at(&node.clock, time);
+    Some((remaining.clamp(0.0, total.max(0.0)), total))
 }
 
 /// Returns the remaining fraction of each running node's timer, from 1 down to 0.
 pub fn timers(view: &View, time: Micros) -> impl Iterator<Item = (NodeId, f64)> {
     let running = view.nodes.iter().filter(|(_, node)| matches!(node.liveness, Liveness::Up | Liveness::Paused));
     running.filter_map(move |(id, node)| {
-        let (left, whole) = timer_left(node, time).filter(|(_, whole)| *whole > 0.0)?;
-        Some((*id, left / whole))
+        let (remaining, total) = timer_left(node, time).filter(|(_, total)| *total > 0.0)?;
+        Some((*id, remaining / total))
     })
 }
 

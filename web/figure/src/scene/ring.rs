@@ -131,7 +131,8 @@ pub enum VoteDot {
 /// Returns the shapes of all nodes in `view`, ordered by id.
 #[must_use]
 pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
-    let (members, conflict) = (view.members(), find_conflict(view));
+    let members = view.members();
+    let conflict = find_conflict(view);
     let shapes = view.nodes.iter().filter_map(|(id, node)| {
         let known_term = term_of(node).or_else(|| initial_term(view, node));
         let term = known_term.unwrap_or_default();

@@ -20,14 +20,14 @@ const SEGMENTS: u8 = 14;
 pub struct Routes {
     labels: Vec<Bounds>,
     /// Sender, receiver and route. It has at most one element for each pair of endpoints in the layout.
-    known: RefCell<Vec<(Endpoint, Endpoint, Lane)>>,
+    cache: RefCell<Vec<(Endpoint, Endpoint, Lane)>>,
 }
 
 impl Routes {
     /// Creates routes that avoid `labels`.
     #[must_use]
     pub fn new(labels: Vec<Bounds>) -> Self {
-        Self { labels, known: RefCell::default() }
+        Self { labels, cache: RefCell::default() }
     }
 
     /// The boxes that the routes avoid.
@@ -39,12 +39,12 @@ impl Routes {
     /// Returns the result of [`route`]. `layout` must be the same in every call.
     #[must_use]
     pub fn between(&self, layout: &Layout, from: Endpoint, to: Endpoint) -> Option<Lane> {
-        let mut known = self.known.borrow_mut();
-        if let Some((.., lane)) = known.iter().find(|(sender, receiver, _)| *sender == from && *receiver == to) {
+        let mut cache = self.cache.borrow_mut();
+        if let Some((.., lane)) = cache.iter().find(|(sender, receiver, _)| *sender == from && *receiver == to) {
             return Some(*lane);
         }
         let lane = route(layout, &self.labels, from, to)?;
-        known.push((from, to, lane));
+        cache.push((from, to, lane));
         Some(lane)
     }
 }
@@ -66,40 +66,40 @@ pub fn route(layout: &Layout, labels: &[Bounds], from: Endpoint, to: Endpoint) -
     {
         region = side.inside;
     }
-    let mut least = f64::INFINITY;
+    let mut min_cost = f64::INFINITY;
     for bend in BENDS {
         let lane = layout.bent_lane(from, to, bend)?;
         // The sum of the depths, in pixels, by which the lane enters obstacles. A detour must be worth its length.
         let mut cost = (bend - BEND).abs() * 4.0 * clearance;
         for step in 1..SEGMENTS {
-            if cost >= least {
+            if cost >= min_cost {
                 break;
             }
             let point = lane.at(f64::from(step) / f64::from(SEGMENTS));
             cost += 4.0 * region.distance(point);
-            for (node, at) in layout.nodes() {
+            for (node, center) in layout.nodes() {
                 if ![from, to].contains(&Endpoint::Node(node)) {
-                    cost += 2.0 * (layout.radius + 0.4 * clearance - at.distance(point)).max(0.0);
+                    cost += 2.0 * (layout.radius + 0.4 * clearance - center.distance(point)).max(0.0);
                 }
             }
             for label in labels {
                 cost += (clearance - label.distance(point)).max(0.0);
             }
         }
-        if cost < least {
-            least = cost;
+        if cost < min_cost {
+            min_cost = cost;
             best = lane;
         }
     }
     Some(best)
 }
 
-/// Moves `label` a short way, so that it lies in `picture` and overlaps nothing in `taken`. Returns `None` if
+/// Moves `label` a short way, so that it lies in `picture` and overlaps nothing in `occupancy`. Returns `None` if
 /// there is no space nearby.
 ///
 /// Obstacles push the label away, so it slides along them as its message moves. Only if it is stuck does it jump.
 #[must_use]
-pub fn displace(label: Bounds, taken: &Occupancy, picture: Bounds) -> Option<Bounds> {
+pub fn displace(label: Bounds, occupancy: &Occupancy, picture: Bounds) -> Option<Bounds> {
     const ROUNDS: usize = 4;
     /// The gap that a push leaves, and the length of the longest jump, in pixels.
     const GAP: f64 = 2.5;
@@ -107,33 +107,33 @@ pub fn displace(label: Bounds, taken: &Occupancy, picture: Bounds) -> Option<Bou
     /// The distance from a label's edge to its text, with the gap, in pixels.
     const PADDING: f64 = 6.0;
 
-    let mut pushed = label;
+    let mut bounds = label;
     for _ in 0..ROUNDS {
-        for (at, radius) in &taken.discs {
-            let depth = radius + GAP - pushed.distance(*at);
+        for (disc_center, radius) in &occupancy.discs {
+            let depth = radius + GAP - bounds.distance(*disc_center);
             if depth > 0.0 {
-                let centre = pushed.center();
-                let scale = depth / centre.distance(*at).max(1.0);
-                pushed = pushed.moved((centre.x - at.x) * scale, (centre.y - at.y) * scale);
+                let centre = bounds.center();
+                let scale = depth / centre.distance(*disc_center).max(1.0);
+                bounds = bounds.moved((centre.x - disc_center.x) * scale, (centre.y - disc_center.y) * scale);
             }
         }
-        for other in taken.boxes.iter().map(|other| other.grown(GAP)) {
-            if other.overlaps(pushed) {
-                let x = shorter(other.from.x - pushed.to.x, other.to.x - pushed.from.x);
-                let y = shorter(other.from.y - pushed.to.y, other.to.y - pushed.from.y);
-                pushed = if x.abs() < y.abs() { pushed.moved(x, 0.0) } else { pushed.moved(0.0, y) };
+        for other in occupancy.boxes.iter().map(|other| other.grown(GAP)) {
+            if other.overlaps(bounds) {
+                let x = shorter(other.from.x - bounds.to.x, other.to.x - bounds.from.x);
+                let y = shorter(other.from.y - bounds.to.y, other.to.y - bounds.from.y);
+                bounds = if x.abs() < y.abs() { bounds.moved(x, 0.0) } else { bounds.moved(0.0, y) };
             }
         }
-        pushed = pushed.moved((picture.from.x - pushed.from.x).max(0.0), (picture.from.y - pushed.from.y).max(0.0));
-        pushed = pushed.moved((picture.to.x - pushed.to.x).min(0.0), (picture.to.y - pushed.to.y).min(0.0));
-        if taken.is_free(pushed, picture) {
-            return Some(pushed);
+        bounds = bounds.moved((picture.from.x - bounds.from.x).max(0.0), (picture.from.y - bounds.from.y).max(0.0));
+        bounds = bounds.moved((picture.to.x - bounds.to.x).min(0.0), (picture.to.y - bounds.to.y).min(0.0));
+        if occupancy.is_free(bounds, picture) {
+            return Some(bounds);
         }
     }
     // If the whole label fits nowhere, it is enough that its text does.
     for inner in [label, label.grown(-PADDING)] {
         let size = (inner.to.x - inner.from.x, inner.to.y - inner.from.y);
-        if let Some(free) = taken.near(inner.center(), size, picture)
+        if let Some(free) = occupancy.near(inner.center(), size, picture)
             && free.from.distance(inner.from) <= MAX_JUMP
         {
             return Some(label.moved(free.from.x - inner.from.x, free.from.y - inner.from.y));
@@ -163,7 +163,9 @@ mod tests {
             };
             for from in layout.clients().map(|(client, _)| Endpoint::Client(client)) {
                 for to in layout.nodes().map(|(node, _)| Endpoint::Node(node)) {
-                    obstructed += usize::from(layout.lane(from, to).is_some_and(crosses_node));
+                    if layout.lane(from, to).is_some_and(crosses_node) {
+                        obstructed += 1;
+                    }
                     let lane = route(&layout, &[], from, to).expect("both ends are in the layout");
                     assert!(!crosses_node(lane), "{from:?} to {to:?} of {count}");
                 }
@@ -174,13 +176,14 @@ mod tests {
 
     #[test]
     fn label_slides_past_a_node() {
-        let taken = Occupancy { discs: vec![(Point::new(200.0, 200.0), 40.0)], boxes: Vec::new() };
+        let occupancy = Occupancy { discs: vec![(Point::new(200.0, 200.0), 40.0)], boxes: Vec::new() };
         let picture = Bounds::new(Point::default(), 400.0, 400.0);
         let at = |x: u16| {
-            displace(Bounds::new(Point::new(f64::from(x), 160.0), 60.0, 20.0), &taken, picture).expect("there is space")
+            displace(Bounds::new(Point::new(f64::from(x), 160.0), 60.0, 20.0), &occupancy, picture)
+                .expect("there is space")
         };
         for x in 0..300 {
-            assert!(taken.is_free(at(x), picture) && at(x).from.distance(at(x + 1).from) < 6.0, "at {x}");
+            assert!(occupancy.is_free(at(x), picture) && at(x).from.distance(at(x + 1).from) < 6.0, "at {x}");
         }
     }
 }

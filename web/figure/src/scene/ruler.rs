@@ -42,8 +42,9 @@ impl Ruler {
     /// Clips a time range to the window and returns its left edge and width in pixels, or `None` if nothing remains.
     #[must_use]
     pub fn span(&self, from: Micros, to: Micros) -> Option<(f64, f64)> {
-        let (from, to) = (from.max(self.from), to.min(self.to));
-        (to > from).then(|| (self.x(from), self.x(to) - self.x(from)))
+        let from = from.max(self.from);
+        let to = to.min(self.to);
+        if to > from { Some((self.x(from), self.x(to) - self.x(from))) } else { None }
     }
 
     /// Whether a time is in the window.
@@ -57,12 +58,12 @@ impl Ruler {
     pub fn ticks(&self) -> Vec<Micros> {
         /// The minimum distance between two labels, in pixels.
         const TICK_SPACING: f64 = 74.0;
-        let wanted = (self.to - self.from) * TICK_SPACING / (self.width - 2.0 * MARGIN).max(1.0);
-        let magnitude = 10u64.pow((wanted as u64).max(1).ilog10()) as f64;
+        let min_step = (self.to - self.from) * TICK_SPACING / (self.width - 2.0 * MARGIN).max(1.0);
+        let magnitude = 10u64.pow((min_step as u64).max(1).ilog10()) as f64;
         let step = [1.0, 2.0, 5.0, 10.0]
             .into_iter()
             .map(|factor| factor * magnitude)
-            .find(|step| *step >= wanted)
+            .find(|step| *step >= min_step)
             .unwrap_or(magnitude * 10.0);
         let first = (self.from / step).ceil() as u64;
         let last = (self.to / step).floor() as u64;

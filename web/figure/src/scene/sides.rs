@@ -65,11 +65,16 @@ pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck {
             && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.abstains(node))
     };
     let have = |voters: &[NodeId]| voters.iter().filter(votes).count() as u32;
-    let needed = |voters: &[NodeId], weakened: bool| match view.is_bft() {
-        true => ByzantineQuorum::of(voters, weakened).needed(),
-        false => (majority(voters.len() as u32) - u32::from(weakened)).max(1),
+    let needed = |voters: &[NodeId], weakened: bool| {
+        if view.is_bft() {
+            ByzantineQuorum::of(voters, weakened).needed()
+        } else {
+            let size = majority(voters.len() as u32);
+            if weakened { (size - 1).max(1) } else { size }
+        }
     };
-    let (new, old) = (&members.voters[..], &members.outgoing[..]);
+    let new = &members.voters[..];
+    let old = &members.outgoing[..];
     let holds = |weakened| have(new) >= needed(new, weakened) && (old.is_empty() || have(old) >= needed(old, weakened));
     let mut count = format!("{} of {}", have(new), new.len());
     if members.is_joint() {
@@ -97,7 +102,8 @@ mod tests {
     /// Returns the caption of `side` at time `at` in the scenario `source`.
     fn caption(source: &str, at: &str, side: &[u32]) -> String {
         let mut figure = Figure::new(Script::read(source, &Overrides::default()).expect(source)).expect(source);
-        let (at, weakened) = (read_time(at).expect(at), is_weakened(&figure.script().scenario));
+        let at = read_time(at).expect(at);
+        let weakened = is_weakened(&figure.script().scenario);
         while !figure.prepare(at) {}
         let side: Vec<NodeId> = side.iter().copied().map(NodeId).collect();
         let QuorumCheck { count, label: words, .. } = verdict(figure.view(at), &side, weakened);

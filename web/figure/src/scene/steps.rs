@@ -10,7 +10,7 @@ use quorumscope_lab::view::View;
 
 use super::geometry::Point;
 use super::lanes::LanesLayout;
-use super::layout::Size;
+use super::layout::{NARROW, Size};
 use super::motion::Micros;
 use crate::shape::{colour, font};
 
@@ -25,9 +25,12 @@ const TALLY_PITCH: f64 = 20.5;
 /// The width of a tally's label, in pixels.
 pub const TALLY_WORDS: f64 = 92.0;
 /// The height of the chain of blocks below the lanes.
-const CHAIN: f64 = 104.0;
+const CHAIN_HEIGHT: f64 = 104.0;
 /// The minimum lane spacing for showing tallies or blocks below the lanes.
 const MIN_PITCH: f64 = 26.0;
+/// The range of font sizes for the phase names.
+const MIN_FONT_SIZE: f64 = 10.5;
+const MAX_FONT_SIZE: f64 = 13.5;
 
 /// The geometry of a round.
 #[derive(Clone, Debug, PartialEq)]
@@ -74,39 +77,53 @@ impl RoundLayout {
     #[must_use]
     pub fn new(size: Size, reserved: f64, view: &View, chart: &Chart, time: Micros) -> Self {
         let mut frame = LanesLayout::compact(size, view, (0.0, 0.0));
-        let (top, lanes) = (if reserved > 0.0 { 35.0 } else { 30.0 }, frame.lanes().len() as f64);
-        let spare = size.height - top - 62.0 - (lanes - 1.0) * MIN_PITCH;
-        let aside = aside(size, view, spare, (size.height - top - 76.0) / (lanes - 1.0).max(1.0));
+        let top = if reserved > 0.0 { 35.0 } else { 30.0 };
+        let lane_gaps = frame.lanes().len() as f64 - 1.0;
+        let spare_height = size.height - top - 62.0 - lane_gaps * MIN_PITCH;
+        let lane_pitch = (size.height - top - 76.0) / lane_gaps.max(1.0);
+        let aside = tally_position(size, view, spare_height, lane_pitch);
         let (right, bottom) = match aside {
             TallyPosition::Nowhere => (size.width - 8.0, size.height),
             TallyPosition::Beside(left, _) => (left - 8.0, size.height),
             TallyPosition::Below(top) | TallyPosition::Chain(Point { y: top, .. }, _) => (size.width - 8.0, top - 2.0),
         };
         frame.gutter = if frame.is_narrow() { 32.0 } else { 72.0 };
-        let (room, all) = (right - frame.gutter, chart.columns.len());
+        let available_width = right - frame.gutter;
+
+        // Choose the page with the latest column that has begun.
+        let column_count = chart.columns.len();
         let has_begun =
             |column: &PhaseColumn| column.flights.first().is_some_and(|first| first.departed.0 as f64 <= time);
-        let newest = chart.columns.iter().rposition(has_begun);
-        let (current, begun) = (newest.unwrap_or(0), newest.is_some());
+        let latest = chart.columns.iter().rposition(has_begun);
+        let current = latest.unwrap_or(0);
         let rounds: Vec<&str> = chart.columns.iter().map(|column| &*column.round).collect();
         let is_chain = rounds.iter().any(|round| !round.is_empty());
-        let plain = font(colour::FOREGROUND, 10.5);
-        let least = chart.columns.iter().map(|column| plain.width(column.phase) + 4.0).fold(MIN_COLUMN, f64::max);
-        let shown = if is_chain { page(&rounds, ((room / least) as usize).max(2), current) } else { 0..all };
-        let width = if all == 0 { room } else { (room / shown.len() as f64).min(MAX_COLUMN) };
-        let names = || chart.columns[shown.clone()].iter().map(|column| column.phase);
-        let widest = |bold: bool| {
-            let font = if bold { font(colour::FOREGROUND, 1.0).bold() } else { font(colour::FOREGROUND, 1.0) };
-            names().map(|name| font.width(name)).fold(1.0, f64::max)
+        let plain_font = font(colour::FOREGROUND, MIN_FONT_SIZE);
+        let shown = if is_chain {
+            let name_widths = chart.columns.iter().map(|column| plain_font.width(column.phase) + 4.0);
+            let min_width = name_widths.fold(MIN_COLUMN, f64::max);
+            let page_length = ((available_width / min_width) as usize).max(2);
+            page(&rounds, page_length, current)
+        } else {
+            0..column_count
         };
-        let bold = widest(true) * 10.5 <= width - 4.0;
-        let letters = if bold { ((width - 4.0) / widest(true)).min(13.5) } else { 10.5 };
-        let mut words = names().flat_map(|name| name.split_inclusive([' ', '-']));
-        let staggered = !is_chain && words.any(|word| plain.width(word) > width - 2.0);
-        let first = top + if is_chain || widest(bold) * letters > width - 2.0 { 46.0 } else { 36.0 };
-        (frame.head, frame.ends) = (15.0, (first, (bottom - 16.0).max(first + 20.0)));
+        let width =
+            if column_count == 0 { available_width } else { (available_width / shown.len() as f64).min(MAX_COLUMN) };
+
+        // Choose the font of the phase names.
+        let columns = &chart.columns[shown.clone()];
+        let bold = widest_name(columns, true) * MIN_FONT_SIZE <= width - 4.0;
+        let name_width = widest_name(columns, bold);
+        let font_size = if bold { ((width - 4.0) / name_width).min(MAX_FONT_SIZE) } else { MIN_FONT_SIZE };
+        let mut words = columns.iter().flat_map(|column| column.phase.split_inclusive([' ', '-']));
+        let staggered = !is_chain && words.any(|word| plain_font.width(word) > width - 2.0);
+
+        let has_two_header_lines = is_chain || name_width * font_size > width - 2.0;
+        let lanes_top = top + if has_two_header_lines { 46.0 } else { 36.0 };
+        frame.head = 15.0;
+        frame.ends = (lanes_top, (bottom - 16.0).max(lanes_top + 20.0));
         let title = size.width - 18.0 - reserved;
-        Self { frame, shown, current, begun, width, top, font_size: letters, bold, staggered, title, aside }
+        Self { frame, shown, current, begun: latest.is_some(), width, top, font_size, bold, staggered, title, aside }
     }
 
     /// The left edge of the column at `index` of the current page.
@@ -133,37 +150,50 @@ pub fn cell(voters: usize) -> f64 {
     (84.0 / voters.max(1) as f64).min(15.0)
 }
 
-fn aside(size: Size, view: &View, spare: f64, pitch: f64) -> TallyPosition {
+/// The width of the longest phase name, in multiples of the font size.
+fn widest_name(columns: &[PhaseColumn], is_bold: bool) -> f64 {
+    let regular = font(colour::FOREGROUND, 1.0);
+    let unit_font = if is_bold { regular.bold() } else { regular };
+    columns.iter().map(|column| unit_font.width(column.phase)).fold(1.0, f64::max)
+}
+
+fn tally_position(size: Size, view: &View, spare_height: f64, lane_pitch: f64) -> TallyPosition {
     let width = match view_model::board(view, 1) {
         Some(Board::Grids(_)) => cell(view.voters.len()) * view.voters.len() as f64 + TALLY_WORDS + 6.0,
         Some(Board::Table(_)) => 132.0,
-        Some(Board::Tree(_)) if spare >= CHAIN => {
-            return TallyPosition::Chain(Point::new(0.0, size.height - CHAIN), Size { height: CHAIN, ..size });
+        Some(Board::Tree(_)) if spare_height >= CHAIN_HEIGHT => {
+            return TallyPosition::Chain(
+                Point::new(0.0, size.height - CHAIN_HEIGHT),
+                Size { height: CHAIN_HEIGHT, ..size },
+            );
         }
         Some(Board::Tree(_)) | None => return TallyPosition::Nowhere,
     };
-    let below = view.nodes.len().div_ceil(2) as f64 * TALLY_ROW + 14.0;
-    match (size.width >= 560.0, spare >= below) {
-        (true, _) if pitch >= TALLY_PITCH => TallyPosition::Beside(size.width - width - 6.0, width),
-        (false, true) => TallyPosition::Below(size.height - below),
-        (true, _) | (false, false) => TallyPosition::Nowhere,
+    let height_below = view.nodes.len().div_ceil(2) as f64 * TALLY_ROW + 14.0;
+    let is_wide = size.width >= NARROW;
+    if is_wide && lane_pitch >= TALLY_PITCH {
+        TallyPosition::Beside(size.width - width - 6.0, width)
+    } else if !is_wide && spare_height >= height_below {
+        TallyPosition::Below(size.height - height_below)
+    } else {
+        TallyPosition::Nowhere
     }
 }
 
-/// Returns the page of at most `most` columns that contains `column`. `rounds` names the round of each column. Pages
+/// Returns the page of at most `limit` columns that contains `column`. `rounds` names the round of each column. Pages
 /// break at round boundaries if possible.
-fn page(rounds: &[&str], most: usize, column: usize) -> Range<usize> {
-    let begins = |index: &usize| !rounds[..*index].contains(&rounds[*index]);
+fn page(rounds: &[&str], limit: usize, column: usize) -> Range<usize> {
+    let starts_round = |index: &usize| !rounds[..*index].contains(&rounds[*index]);
     let mut first = 0;
-    while first + most < rounds.len() {
-        let end = (first + most / 2 + 1..=first + most).rfind(begins).unwrap_or(first + most);
+    while first + limit < rounds.len() {
+        let end = (first + limit / 2 + 1..=first + limit).rfind(starts_round).unwrap_or(first + limit);
         if column < end {
             return first..end;
         }
         first = end;
     }
     // Extend the last page backwards, so that it does not show only one or two columns.
-    (rounds.len().saturating_sub(most)..first).find(begins).unwrap_or(first)..rounds.len()
+    (rounds.len().saturating_sub(limit)..first).find(starts_round).unwrap_or(first)..rounds.len()
 }
 
 #[cfg(test)]
@@ -173,11 +203,11 @@ mod tests {
     #[test]
     fn pages_contain_column_and_start_at_round_boundaries() {
         let rounds = ["1", "2", "3", "4", "5", "6", "7"].map(|round| [round; 3]).concat();
-        for (all, most) in (1..=rounds.len()).flat_map(|all| (2..14).map(move |most| (all, most))) {
-            for column in 0..all {
-                let page = page(&rounds[..all], most, column);
-                assert!(page.contains(&column) && page.len() <= most && page.end <= all, "{all} {most} {column}");
-                assert!(most < 5 || page.start.is_multiple_of(3), "{all} {most} {column}: {page:?}");
+        for (count, limit) in (1..=rounds.len()).flat_map(|count| (2..14).map(move |limit| (count, limit))) {
+            for column in 0..count {
+                let page = page(&rounds[..count], limit, column);
+                assert!(page.contains(&column) && page.len() <= limit && page.end <= count, "{count} {limit} {column}");
+                assert!(limit < 5 || page.start.is_multiple_of(3), "{count} {limit} {column}: {page:?}");
             }
         }
     }

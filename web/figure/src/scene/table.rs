@@ -267,7 +267,8 @@ mod tests {
         leader.base = LogBase { index: LogIndex(6), term: Term(1) };
         leader.status.role = Role::Leader;
         let transfer = TransferProgress { index: LogIndex(6), offset: 40, total: 120 };
-        let (next, matched) = (LogIndex(3), LogIndex(2));
+        let next = LogIndex(3);
+        let matched = LogIndex(2);
         leader.status.progress =
             vec![Progress { node: NodeId(1), next, matched, probing: false, snapshot: Some(transfer) }];
         view.nodes.insert(NodeId(2), leader);
@@ -278,7 +279,8 @@ mod tests {
 
     #[test]
     fn byzantine_replica_shows_its_own_transfer() {
-        let (mut view, transfer) = (view(2, 2), TransferProgress { index: LogIndex(6), offset: 40, total: 120 });
+        let mut view = view(2, 2);
+        let transfer = TransferProgress { index: LogIndex(6), offset: 40, total: 120 };
         let replica = pbft::ReplicaStatus { transfer: Some(transfer), ..Default::default() };
         view.nodes.get_mut(&NodeId(1)).expect("the node").status.detail = Some(Box::new(Detail::Pbft(replica)));
         assert_eq!(table(&view, 10).rows[0].arriving, Some(IncomingSnapshot { after: 2, cells: 4, transfer }));

@@ -84,25 +84,28 @@ struct PlacedShape<'a> {
     footprint: Footprint,
 }
 
-/// Returns an error message for each label that is clipped or covered. `taken` holds the bounds of any overlays on top
+/// Returns an error message for each label that is clipped or covered. `overlays` are the boxes that lie on top
 /// of the picture.
 #[must_use]
-pub fn faults(shapes: &[Shape], size: Size, taken: &[Bounds]) -> Vec<String> {
+pub fn faults(shapes: &[Shape], size: Size, overlays: &[Bounds]) -> Vec<String> {
     let solid = |bounds: &Bounds| PlacedShape { bounds: *bounds, reach: 0.0, text: None, footprint: Footprint::Solid };
-    let mut all: Vec<PlacedShape<'_>> = taken.iter().map(solid).collect();
-    all.extend(solids(shapes));
-    all.retain(|shape| shape.text.is_some() || matches!(shape.footprint, Footprint::Solid | Footprint::Beneath));
+    let mut placed_shapes: Vec<PlacedShape<'_>> = overlays.iter().map(solid).collect();
+    placed_shapes.extend(solids(shapes));
+    placed_shapes
+        .retain(|shape| shape.text.is_some() || matches!(shape.footprint, Footprint::Solid | Footprint::Beneath));
     let mut faults = Vec::new();
-    for (index, label) in all.iter().enumerate() {
+    for (index, label) in placed_shapes.iter().enumerate() {
         let (Some(text), Footprint::Label) = (label.text, label.footprint) else { continue };
         if !label.bounds.is_within(size) {
             faults.push(format!("\"{text}\" at {} is cut off", label.bounds.from));
         }
-        let over = all[..index].iter().filter(|other| other.footprint != Footprint::Beneath).chain(&all[index + 1..]);
-        for other in over {
+        let earlier = placed_shapes[..index].iter().filter(|other| other.footprint != Footprint::Beneath);
+        let later = &placed_shapes[index + 1..];
+        for other in earlier.chain(later) {
             if label.bounds.overlaps(other.bounds) || label.bounds.distance(other.bounds.from) < other.reach {
-                let (what, at) = (other.text.unwrap_or("a shape"), other.bounds.center());
-                faults.push(format!("\"{text}\" at {} is covered by {what} at {at}", label.bounds.center()));
+                let obstacle = other.text.unwrap_or("a shape");
+                let position = other.bounds.center();
+                faults.push(format!("\"{text}\" at {} is covered by {obstacle} at {position}", label.bounds.center()));
             }
         }
     }
@@ -122,44 +125,58 @@ pub fn coverage(label: &[Shape], others: &[Shape]) -> Option<f64> {
     /// Each text is sampled on a square grid with this many points per side.
     const SIDE: u8 = 8;
     let others = solids(others);
-    let share = |text: &PlacedShape<'_>| {
+    let covered_share = |text: &PlacedShape<'_>| {
         let Bounds { from, to } = text.bounds;
-        let near: Vec<_> =
+        let overlapping: Vec<_> =
             others.iter().filter(|other| other.bounds.grown(other.reach).overlaps(text.bounds)).collect();
-        let along = |step: u8| from.towards(to, (f64::from(step) + 0.5) / f64::from(SIDE));
-        let points = (0..SIDE * SIDE).map(|index| Point::new(along(index % SIDE).x, along(index / SIDE).y));
-        let covered = points.filter(|point| near.iter().any(|other| other.bounds.distance(*point) <= other.reach));
+        let diagonal_point = |step: u8| from.towards(to, (f64::from(step) + 0.5) / f64::from(SIDE));
+        let points =
+            (0..SIDE * SIDE).map(|index| Point::new(diagonal_point(index % SIDE).x, diagonal_point(index / SIDE).y));
+        let covered =
+            points.filter(|point| overlapping.iter().any(|other| other.bounds.distance(*point) <= other.reach));
         covered.count() as f64 / f64::from(SIDE * SIDE)
     };
     let is_label = |shape: &&PlacedShape<'_>| shape.text.is_some_and(|text| text.chars().count() > 1);
-    solids(label).iter().filter(is_label).map(share).reduce(f64::max)
+    solids(label).iter().filter(is_label).map(covered_share).reduce(f64::max)
 }
 
 /// The texts and the filled circles and rectangles in `shapes`.
 fn solids(shapes: &[Shape]) -> Vec<PlacedShape<'_>> {
-    let mut all = Vec::new();
-    place(shapes, (Point::default(), 1.0), Footprint::Free, &mut all);
-    all
+    let mut placed_shapes = Vec::new();
+    flatten(shapes, Point::default(), 1.0, Footprint::Free, &mut placed_shapes);
+    placed_shapes
 }
 
-fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), footprint: Footprint, all: &mut Vec<PlacedShape<'a>>) {
+/// Appends the texts and the filled shapes in `shapes` to `placed_shapes`, in absolute coordinates.
+fn flatten<'a>(
+    shapes: &'a [Shape],
+    origin: Point,
+    scale: f64,
+    footprint: Footprint,
+    placed_shapes: &mut Vec<PlacedShape<'a>>,
+) {
     for shape in shapes {
         let origin = if let Motion::At(at) = shape.motion { origin.moved(at.x * scale, at.y * scale) } else { origin };
-        let point = |at: Point| origin.moved(at.x * scale, at.y * scale);
+        let absolute = |at: Point| origin.moved(at.x * scale, at.y * scale);
         let footprint = if shape.footprint == Footprint::Free { footprint } else { shape.footprint };
-        let hides = shape.paint.fill.is_some();
+        let is_filled = shape.paint.fill.is_some();
         let mut add = |Bounds { from, to }, reach, text| {
-            all.push(PlacedShape { bounds: Bounds { from: point(from), to: point(to) }, reach, text, footprint });
+            placed_shapes.push(PlacedShape {
+                bounds: Bounds { from: absolute(from), to: absolute(to) },
+                reach,
+                text,
+                footprint,
+            });
         };
         match &shape.geometry {
-            Geometry::Group { at, scale: inner, shapes, .. } => {
-                place(shapes, (point(*at), scale * inner), footprint, all)
+            Geometry::Group { at, scale: group_scale, shapes, .. } => {
+                flatten(shapes, absolute(*at), scale * group_scale, footprint, placed_shapes)
             }
             Geometry::Text(at, text, font) if !text.is_empty() => {
                 add(Bounds::of_text(*at, text, *font), 0.0, Some(text.as_str()));
             }
-            Geometry::Circle(at, radius) if hides => add(Bounds::new(*at, 0.0, 0.0), radius * scale, None),
-            Geometry::Rect(at, (width, height), _) if hides => {
+            Geometry::Circle(at, radius) if is_filled => add(Bounds::new(*at, 0.0, 0.0), radius * scale, None),
+            Geometry::Rect(at, (width, height), _) if is_filled => {
                 add(Bounds::new(*at, *width, *height), 0.0, None);
             }
             Geometry::Text(..) | Geometry::Circle(..) | Geometry::Rect(..) | Geometry::Path(_) => {}
@@ -184,7 +201,8 @@ mod tests {
     /// A label is reported if it crosses the edge, or overlaps other text, a solid shape or an overlay.
     #[test]
     fn audit_reports_clipped_and_covered_labels() {
-        let (at, size) = (Point::new(50.0, 50.0), Size { width: 100.0, height: 100.0 });
+        let at = Point::new(50.0, 50.0);
+        let size = Size { width: 100.0, height: 100.0 };
         let name = |at| Shape::text(at, "n1", font(FOREGROUND, 12.0));
         let count = |other: Shape, taken: &[Bounds]| faults(&[name(at).label(), other], size, taken).len();
         let dot = Shape::circle(Point::default(), 4.0, fill(FOREGROUND));

@@ -120,7 +120,8 @@ impl Figure {
     /// operations as `[{client, operation, sent, completed?, verdict?, result?}]`.
     pub fn state(&mut self, at: f64) -> JsValue {
         let view = self.0.view(time(at));
-        let (values, requests) = (Array::new(), Array::new());
+        let values = Array::new();
+        let requests = Array::new();
         for (id, _) in view.nodes.iter().filter(|(_, node)| !node.is_byzantine) {
             for (key, value) in state_of(view, *id, |_| None).map(|(_, rows)| rows).unwrap_or_default() {
                 values.push(&object(&[("node", id.to_string().into()), ("key", key.into()), ("value", value.into())]));
@@ -243,8 +244,10 @@ fn read_options(options: &JsValue) -> Result<Overrides, Error> {
 }
 
 fn read_look(look: &JsValue) -> Result<FrameOptions, Error> {
-    let (text, number) = (|key| get(look, key).as_string(), |key| get(look, key).as_f64());
-    let (default, names) = (FrameOptions::default(), text("panels").unwrap_or_default());
+    let text = |key| get(look, key).as_string();
+    let number = |key| get(look, key).as_f64();
+    let default = FrameOptions::default();
+    let names = text("panels").unwrap_or_default();
     let names = names.split([' ', ',']).filter(|name| !name.is_empty());
     let panels: Vec<_> = names.map(Panel::named).collect::<Result<_, _>>()?;
     Ok(FrameOptions {

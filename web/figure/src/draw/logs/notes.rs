@@ -16,14 +16,15 @@ use crate::shape::colour::{BACKGROUND, BAD, FAINT, FOREGROUND, GOOD, SOFT};
 use crate::shape::{Font, Layer, Shape, fill, font, stroke, tint};
 
 /// The width and height of a tally's item, before scaling.
-const ITEM: (f64, f64) = (18.0, 13.0);
+const ITEM_WIDTH: f64 = 18.0;
+const ITEM_HEIGHT: f64 = 13.0;
 /// The space between two texts, before scaling.
 const SPACE: f64 = 4.0;
 
-/// Draws the annotation of row `number`, if it has one and there is space.
-pub(super) fn draw(view: &View, sheet: &Sheet, row: &Row, number: usize) -> Option<Shape> {
+/// Draws the annotation of a row, if it has one and there is space.
+pub(super) fn draw(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> Option<Shape> {
     if sheet.tally_legend.is_none() {
-        return probe(view, sheet, row, number);
+        return probe(view, sheet, row, row_index);
     }
     let mut shapes = Vec::new();
     let mut width = 0.0;
@@ -36,29 +37,33 @@ pub(super) fn draw(view: &View, sheet: &Sheet, row: &Row, number: usize) -> Opti
     // In a narrow panel the tallies also use the space below the row header.
     let left = if sheet.is_narrow { MARGIN } else { sheet.gutter };
     let scale = (sheet.strip / MIN_STRIP).min((sheet.right() - left) / width.max(1.0));
-    Some(Shape::placed(Point::new(left, sheet.strip_middle(number)), scale, shapes))
+    Some(Shape::placed(Point::new(left, sheet.strip_middle(row_index)), scale, shapes))
 }
 
 /// Shades every other row together with its tallies, to show which log they belong to.
-pub(super) fn band(sheet: &Sheet, number: usize) -> Option<Shape> {
-    if sheet.tally_legend.is_none() || number % 2 == 1 {
+pub(super) fn band(sheet: &Sheet, row_index: usize) -> Option<Shape> {
+    if sheet.tally_legend.is_none() || row_index % 2 == 1 {
         return None;
     }
-    let corner = Point::new(SPACE, sheet.corner(number, 0).y - sheet.pitch * 0.05);
+    let corner = Point::new(SPACE, sheet.corner(row_index, 0).y - sheet.pitch * 0.05);
     let size = (sheet.right() - SPACE, sheet.pitch + sheet.strip);
     Some(Shape::rect(corner, size, 5.0, tint(SOFT, 0.08)).on(Layer::Background))
 }
 
 /// Draws a tally that starts at `left`, and returns its right edge.
 fn draw_tally(tally: &Tally, left: f64) -> (Shape, f64) {
-    let colour = tally.is_met.map_or(SOFT, |is_met| if is_met { GOOD } else { BAD });
+    let colour = match tally.is_met {
+        Some(true) => GOOD,
+        Some(false) => BAD,
+        None => SOFT,
+    };
     let mut shapes = vec![label(Point::new(left, 0.0), &tally.title, small(FOREGROUND))];
     let mut x = left + small(FOREGROUND).width(&tally.title) + SPACE;
     for (name, counts) in &tally.items {
         let font = font(if *counts { BACKGROUND } else { SOFT }, SMALL);
-        let width = ITEM.0.max(font.width(name) + 2.0);
+        let width = ITEM_WIDTH.max(font.width(name) + 2.0);
         let paint = if *counts { fill(FOREGROUND) } else { stroke(FAINT, 0.8) };
-        shapes.push(Shape::rect(Point::new(x, -ITEM.1 / 2.0), (width, ITEM.1), 3.0, paint));
+        shapes.push(Shape::rect(Point::new(x, -ITEM_HEIGHT / 2.0), (width, ITEM_HEIGHT), 3.0, paint));
         shapes.push(label(Point::new(x + width / 2.0, 0.0), name, font));
         x += width + SPACE / 2.0;
     }
@@ -70,7 +75,7 @@ fn draw_tally(tally: &Tally, left: f64) -> (Shape, f64) {
 
 /// Labels nextIndex while the leader probes this log, and compares the terms before it (Raft paper, §5.3). A table
 /// without space between its rows has the label after the end of the log.
-fn probe(view: &View, sheet: &Sheet, row: &Row, number: usize) -> Option<Shape> {
+fn probe(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> Option<Shape> {
     let leader = view.nodes.get(&view.leader()?)?;
     let follower = view.nodes.get(&row.node)?;
     let next = leader.status.progress.iter().find(|progress| progress.node == row.node && progress.probing)?.next;
@@ -78,30 +83,37 @@ fn probe(view: &View, sheet: &Sheet, row: &Row, number: usize) -> Option<Shape> 
     if !row.up || leader.last_index() <= LogIndex(1) {
         return None;
     }
-    let cell = |index: LogIndex| {
+    let cell_corner = |index: LogIndex| {
         let column = sheet.table.columns.iter().position(|column| *column == Column::Index(index))?;
-        Some(sheet.corner(number, column))
+        Some(sheet.corner(row_index, column))
     };
     let text = wording::next_index(next);
-    let bold = font(FOREGROUND, SMALL * (sheet.strip / MIN_STRIP).max(1.0)).bold().anchor(Anchor::Start);
-    let max_left = sheet.right() - bold.width(&text);
-    let space_below = sheet.pitch + sheet.strip - sheet.cells(1).1;
-    if space_below < ITEM.1 {
-        let at = cell(follower.last_index().next().max(next))?.moved(SPACE, sheet.cells(1).1 / 2.0);
-        let fits = at.x <= max_left && sheet.pitch >= MIN_STRIP;
-        return fits.then(|| label(at, text, Font { halo: true, ..bold }).test("probe"));
+    let bold_font = font(FOREGROUND, SMALL * (sheet.strip / MIN_STRIP).max(1.0)).bold().anchor(Anchor::Start);
+    let max_left = sheet.right() - bold_font.width(&text);
+    let (_, cell_height) = sheet.cells(1);
+    let space_below = sheet.pitch + sheet.strip - cell_height;
+    if space_below < ITEM_HEIGHT {
+        let position = cell_corner(follower.last_index().next().max(next))?.moved(SPACE, cell_height / 2.0);
+        if position.x > max_left || sheet.pitch < MIN_STRIP {
+            return None;
+        }
+        return Some(label(position, text, Font { halo: true, ..bold_font }).test("probe"));
     }
 
-    let at = Point::new(cell(next)?.x.min(max_left), sheet.strip_middle(number));
-    let mut shapes = vec![label(at, text, bold)];
+    let position = Point::new(cell_corner(next)?.x.min(max_left), sheet.strip_middle(row_index));
+    let mut shapes = vec![label(position, text, bold_font)];
     let previous = next.previous();
-    if let Some(expected) = leader.term_at(previous)
+    if let Some(leader_term) = leader.term_at(previous)
         && previous > follower.base.index
     {
-        let found = follower.term_at(previous);
-        let colour = if found == Some(expected) { GOOD } else { BAD };
-        let comparison = wording::comparison(sheet.era, found, expected);
-        shapes.push(label(at.moved(-3.0 * SPACE, 0.0), comparison, Font { colour, ..bold.anchor(Anchor::End) }));
+        let follower_term = follower.term_at(previous);
+        let colour = if follower_term == Some(leader_term) { GOOD } else { BAD };
+        let comparison = wording::comparison(sheet.era, follower_term, leader_term);
+        shapes.push(label(
+            position.moved(-3.0 * SPACE, 0.0),
+            comparison,
+            Font { colour, ..bold_font.anchor(Anchor::End) },
+        ));
     }
     Some(Shape::group(shapes).test("probe"))
 }

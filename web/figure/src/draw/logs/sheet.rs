@@ -15,7 +15,8 @@ use crate::scene::layout::Size;
 use crate::scene::table::{self, Table};
 
 /// The height of the header row of log indices, for small and for large cells.
-const HEAD: (f64, f64) = (22.0, 30.0);
+const SMALL_HEADER: f64 = 22.0;
+const LARGE_HEADER: f64 = 30.0;
 /// The row height of a table below the cluster.
 const PITCH: f64 = 25.0;
 /// From this row height on, a cell shows its term above its command.
@@ -29,9 +30,11 @@ const MAX_STRIP: f64 = 24.0;
 /// The share of a row's space that its tallies take, within those limits.
 const STRIP_SHARE: f64 = 0.25;
 /// The minimum column width, and that of large cells in a narrow panel.
-const MIN_COLUMN: (f64, f64) = (68.0, 42.0);
+const MIN_COLUMN: f64 = 68.0;
+const MIN_NARROW_COLUMN: f64 = 42.0;
 /// The minimum column width of small and of large cells, if that avoids folding.
-const TIGHT_COLUMN: (f64, f64) = (58.0, 42.0);
+const TIGHT_SMALL_COLUMN: f64 = 58.0;
+const TIGHT_LARGE_COLUMN: f64 = 42.0;
 /// The minimum column width if the logs hold only no-ops, so that the terms suffice, as in Figure 7 of the Raft paper.
 const TERM_COLUMN: f64 = 22.0;
 /// The space to the right of the last column.
@@ -53,7 +56,8 @@ pub fn height(view: &View, width: f64) -> f64 {
 #[must_use]
 pub fn height_with_pitch(view: &View, width: f64, pitch: f64) -> f64 {
     let strip = if view_model::tally_legend(view).is_some() { MIN_STRIP } else { 0.0 };
-    HEAD.0 + view.nodes.len() as f64 * (pitch + strip) + footer_height(if width < NARROW { 2 } else { 1 })
+    let legend_lines = if width < NARROW { 2 } else { 1 };
+    SMALL_HEADER + view.nodes.len() as f64 * (pitch + strip) + footer_height(legend_lines)
 }
 
 fn footer_height(lines: usize) -> f64 {
@@ -62,7 +66,7 @@ fn footer_height(lines: usize) -> f64 {
 
 /// The height that each row gives up for its tallies; 0 if there are none, or if its cells would become too low.
 fn tally_strip(view: &View, size: Size) -> f64 {
-    let space = (size.height - HEAD.0 - footer_height(1)) / view.nodes.len().max(1) as f64;
+    let space = (size.height - SMALL_HEADER - footer_height(1)) / view.nodes.len().max(1) as f64;
     if space < 2.0 * MIN_STRIP || view_model::tally_legend(view).is_none() {
         return 0.0;
     }
@@ -71,7 +75,9 @@ fn tally_strip(view: &View, size: Size) -> f64 {
 
 fn large_pitch(view: &View, size: Size) -> f64 {
     let rows = view.nodes.len().max(1) as f64;
-    ((size.height - HEAD.1 - footer_height(2)) / rows - tally_strip(view, size)).min(size.width / 6.0).min(MAX_PITCH)
+    let row_height = (size.height - LARGE_HEADER - footer_height(2)) / rows;
+    let pitch = row_height - tally_strip(view, size);
+    pitch.min(size.width / 6.0).min(MAX_PITCH)
 }
 
 /// Whether a panel of this size has room for cells with two lines.
@@ -80,10 +86,12 @@ pub(super) fn is_large(view: &View, size: Size) -> bool {
 }
 
 fn gutter(view: &View, size: Size) -> f64 {
-    match (is_large(view, size), size.width < 420.0) {
-        (true, _) => (large_pitch(view, size) * 1.05).max(84.0),
-        (false, true) => 52.0,
-        (false, false) => 92.0,
+    if is_large(view, size) {
+        (large_pitch(view, size) * 1.05).max(84.0)
+    } else if size.width < 420.0 {
+        52.0
+    } else {
+        92.0
     }
 }
 
@@ -91,30 +99,37 @@ fn gutter(view: &View, size: Size) -> f64 {
 fn extent(view: &View, size: Size) -> Extent {
     let is_large = is_large(view, size);
     let width = size.width - gutter(view, size) - RIGHT_MARGIN;
-    let needed = unfolded_count(view);
-    let most = (width / if is_large && size.width < NARROW { MIN_COLUMN.1 } else { MIN_COLUMN.0 }) as u64;
-    let has_only_terms = view.nodes.values().flat_map(|node| &node.log).all(|entry| entry.kind == EntryKind::NoOp)
-        && view.nodes.values().all(|node| node.snapshot.is_none());
-    let tight = match (has_only_terms, is_large) {
-        (true, _) => TERM_COLUMN,
-        (false, true) => TIGHT_COLUMN.1,
-        (false, false) => TIGHT_COLUMN.0,
+    let needed_columns = unfolded_count(view);
+    let min_column_width = if is_large && size.width < NARROW { MIN_NARROW_COLUMN } else { MIN_COLUMN };
+    let max_columns = (width / min_column_width) as u64;
+
+    // Prefer tighter columns to folding.
+    let has_only_no_ops = view.nodes.values().flat_map(|node| &node.log).all(|entry| entry.kind == EntryKind::NoOp);
+    let has_snapshot = view.nodes.values().any(|node| node.snapshot.is_some());
+    let tight_width = if has_only_no_ops && !has_snapshot {
+        TERM_COLUMN
+    } else if is_large {
+        TIGHT_LARGE_COLUMN
+    } else {
+        TIGHT_SMALL_COLUMN
     };
-    if needed > most && needed <= ((width / tight) as u64).clamp(MIN_FOLDED, MAX_COLUMNS) {
-        return Extent::new(view, needed);
+    let max_tight_columns = ((width / tight_width) as u64).clamp(MIN_FOLDED, MAX_COLUMNS);
+    if needed_columns > max_columns && needed_columns <= max_tight_columns {
+        return Extent::new(view, needed_columns);
     }
-    let widest = if is_large { large_pitch(view, size) * 2.0 } else { PITCH * 5.0 };
+
+    let max_column_width = if is_large { large_pitch(view, size) * 2.0 } else { PITCH * 5.0 };
     // One column after the longest log stays empty for the next entry.
-    let wanted = (needed + 1).max((width / widest).ceil() as u64);
-    let columns = COLUMN_STEPS.into_iter().find(|step| *step >= wanted).unwrap_or(MAX_COLUMNS);
-    Extent::new(view, columns.min(most).max(3))
+    let wanted_columns = (needed_columns + 1).max((width / max_column_width).ceil() as u64);
+    let columns = COLUMN_STEPS.into_iter().find(|step| *step >= wanted_columns).unwrap_or(MAX_COLUMNS);
+    Extent::new(view, columns.min(max_columns).max(3))
 }
 
 /// The indexes to which a table of this size can scroll; `None` if it shows them all.
 #[must_use]
 pub fn scroll_range(view: &View, size: Size) -> Option<RangeInclusive<u64>> {
     let extent = extent(view, size);
-    extent.is_folded().then_some(extent.first..=extent.last)
+    if extent.is_folded() { Some(extent.first..=extent.last) } else { None }
 }
 
 /// Moves a scroll position by `steps` indexes, and further until the table changes. Negative steps lead to older
@@ -126,13 +141,16 @@ pub fn scrolled(view: &View, size: Size, scroll: Option<LogIndex>, steps: i64) -
         return scroll;
     }
     let divergence = Divergence::of(view);
-    let before = extent.columns(divergence, scroll);
+    let old_columns = extent.columns(divergence, scroll);
     let start = scroll.map_or(extent.last, |index| index.0.clamp(extent.first, extent.last));
     let mut index = start.saturating_add_signed(steps).max(extent.first);
-    while extent.first < index && index < extent.last && extent.columns(divergence, Some(LogIndex(index))) == before {
+    while extent.first < index
+        && index < extent.last
+        && extent.columns(divergence, Some(LogIndex(index))) == old_columns
+    {
         index = index.saturating_add_signed(steps.signum());
     }
-    (index < extent.last).then_some(LogIndex(index))
+    if index < extent.last { Some(LogIndex(index)) } else { None }
 }
 
 /// A log table and its dimensions in pixels.
@@ -165,23 +183,25 @@ impl Sheet {
         let rows = view.nodes.len().max(1) as f64;
         let is_narrow = size.width < NARROW;
         let is_large = is_large(view, size);
-        let head = if is_large { HEAD.1 } else { HEAD.0 };
+        let head = if is_large { LARGE_HEADER } else { SMALL_HEADER };
         let legend_lines = if is_large || is_narrow { 2 } else { 1 };
-        let spare = size.height - head - footer_height(legend_lines);
+        let body_height = size.height - head - footer_height(legend_lines);
         let tally_strip = tally_strip(view, size);
         let tally_legend = if tally_strip > 0.0 { view_model::tally_legend(view) } else { None };
         let pitch =
-            if is_large { large_pitch(view, size) } else { (spare / rows - tally_strip).clamp(2.0, LARGE_PITCH) };
+            if is_large { large_pitch(view, size) } else { (body_height / rows - tally_strip).clamp(2.0, LARGE_PITCH) };
+
         let gutter = gutter(view, size);
         let width = size.width - gutter - RIGHT_MARGIN;
         let table = table::table(view, extent(view, size), scroll);
         let column = width / table.columns.len() as f64;
         // Narrow cells stay roughly square.
         let pitch = pitch.min((column * 1.1).max(LARGE_PITCH * 1.2));
+
         // Unused height goes to the strips, so that the rows do not move when a leader starts to probe.
         let max_strip = if is_narrow { MIN_STRIP } else { MAX_STRIP };
-        let strip = (spare / rows - pitch).min(max_strip).max(tally_strip);
-        let top = ((spare - (pitch + strip) * rows) / 2.0).max(0.0);
+        let strip = (body_height / rows - pitch).min(max_strip).max(tally_strip);
+        let top = ((body_height - (pitch + strip) * rows) / 2.0).max(0.0);
         Self {
             table,
             era: view.era(),
@@ -228,7 +248,8 @@ impl Sheet {
 
     /// The font size of a single line in a cell.
     pub fn font_size(&self) -> f64 {
-        (self.pitch * 0.68).min((self.pitch * 0.42).min(self.column / 7.0).clamp(SMALL, 16.0))
+        let preferred = (self.pitch * 0.42).min(self.column / 7.0).clamp(SMALL, 16.0);
+        (self.pitch * 0.68).min(preferred)
     }
 
     pub fn style(&self) -> CellStyle {

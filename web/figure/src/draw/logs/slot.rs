@@ -20,15 +20,15 @@ pub(super) fn stage(cell: &Cell) -> Stage {
     }
 }
 
-/// Draws the cell in row `number` and `column`, with the leader's nextIndex and matchIndex markers.
+/// Draws the cell at `row_index` and `column`, with the leader's nextIndex and matchIndex markers.
 pub(super) fn draw(
     cell: &Cell,
     row: &Row,
     sheet: &Sheet,
-    (number, column): (usize, usize),
+    (row_index, column): (usize, usize),
     selection: Option<Selection>,
 ) -> Shape {
-    let corner = sheet.corner(number, column);
+    let corner = sheet.corner(row_index, column);
     let size = sheet.cells(1);
     let (width, height) = size;
     let mut shapes = Vec::new();
@@ -40,10 +40,14 @@ pub(super) fn draw(
         if cell.count == 0 {
             shapes.push(Shape::circle(corner.moved(width / 2.0, height / 2.0), 1.2 * sheet.weight(), fill(LINE)));
         } else {
-            let last = sheet.table.columns[column].last();
+            let range = &sheet.table.columns[column];
+            let precedes_divergence = sheet.table.divergence.first.is_none_or(|first| range.last() < first);
             // A log that has discarded a part of the range cannot be compared.
-            let is_agreed = sheet.table.divergence.first.is_none_or(|first| last < first)
-                && sheet.table.rows.iter().all(|row| row.compacted.1 < sheet.table.columns[column].first());
+            let is_comparable = sheet.table.rows.iter().all(|row| {
+                let (_, base) = row.compacted;
+                base < range.first()
+            });
+            let is_agreed = precedes_divergence && is_comparable;
             shapes.push(fold(cell.count, is_agreed, (corner, size)));
         }
         return Shape::group(shapes);
@@ -53,36 +57,41 @@ pub(super) fn draw(
         let below = corner.moved(4.0, height + sheet.pitch * 0.07 + 0.5);
         shapes.push(Shape::path(format!("M{below}h{}", FixedDecimal(width - 8.0, 1)), stroke(SOFT, 1.8)));
     }
+
     let display = view_model::entry(entry.borrowed());
-    let this = Selection::Entry(row.node, index);
-    let [back, texts] = sheet.style().parts(value, stage(cell), (corner, size));
+    let target = Selection::Entry(row.node, index);
+    let [background, texts] = sheet.style().parts(value, stage(cell), (corner, size));
     let differs = sheet.table.divergence.conflict == Some(index) && cell.committed;
     let term = wording::term(sheet.era, entry.term);
     let state = wording::state(cell.committed, cell.durable);
-    let other = if differs {
+    let remark = if differs {
         wording::DIFFERS
     } else if value.retries > 0 {
         wording::REPEATS
     } else {
         ""
     };
-    let name = format!("{}, index {}, {term}: {}, {state}{other}", row.node, index.0, display.label);
-    let round = 4.0 * sheet.weight();
-    let back = back.class("back").button(this, name, selection == Some(this));
-    shapes.push(back.with("data-stop", index.0.to_string()));
+    let name = format!("{}, index {}, {term}: {}, {state}{remark}", row.node, index.0, display.label);
+    let corner_radius = 4.0 * sheet.weight();
+    let background = background.class("back").button(target, name, selection == Some(target));
+    shapes.push(background.with("data-stop", index.0.to_string()));
     if entry.kind == EntryKind::Elided {
         let colour = if stage(cell) == Stage::Committed { BACKGROUND } else { lanes::colour(entry.term) };
         shapes.push(hatch(corner, size, colour));
     }
     let ring = |colour| {
         let paint = stroke(colour, 2.0 * sheet.weight());
-        Shape::rect(corner.moved(-2.0, -2.0), (width + 4.0, height + 4.0), round + 1.5, paint)
+        Shape::rect(corner.moved(-2.0, -2.0), (width + 4.0, height + 4.0), corner_radius + 1.5, paint)
     };
-    shapes.extend((selection == Some(this)).then(|| ring(ACCENT)).or_else(|| differs.then(|| ring(BAD))));
+    if selection == Some(target) {
+        shapes.push(ring(ACCENT));
+    } else if differs {
+        shapes.push(ring(BAD));
+    }
     shapes.push(texts.label().aria_hidden());
     let shape = Shape::group(shapes).class("entry").class(if cell.committed { "committed" } else { "open" });
     let shape = shape.class_if(!cell.durable, "in-memory").class_if(differs, "differs");
-    shape.selects(this).title(format!("{} · {term} · {state}{other}", display.text))
+    shape.selects(target).title(format!("{} · {term} · {state}{remark}", display.text))
 }
 
 /// Draws the number of entries that a node holds in a folded range.
