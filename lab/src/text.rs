@@ -172,7 +172,8 @@ pub(crate) fn members(members: &Membership) -> String {
     let part = |name: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{name} {}", list(nodes)));
     let outgoing = part("outgoing voters", outgoing);
     let edges: Vec<NodeId> = edges.iter().map(|edge| edge.node).collect();
-    let (observers, edges) = (part("observers", observers), part("edges", &edges));
+    let observers = part("observers", observers);
+    let edges = part("edges", &edges);
     let parts = [part("voters", voters), outgoing, part("learners", learners), observers, edges];
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
@@ -183,7 +184,8 @@ pub(crate) fn membership_change(node: NodeId, change: &MembershipChange) -> Stri
     let part = |verb: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{verb} {}", list(nodes)));
     let observe = part("add observers", observe);
     let edges: Vec<NodeId> = edge.iter().map(|edge| edge.node).collect();
-    let (demote, edges) = (part("demote", demote), part("subscribe", &edges));
+    let demote = part("demote", demote);
+    let edges = part("subscribe", &edges);
     let parts = [part("add", add), part("promote", promote), demote, part("remove", remove), observe, edges];
     let parts = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
     format!("{node} is asked to change the membership: {parts}")

@@ -171,8 +171,8 @@ impl Charts {
     /// Returns the chart for `time`, or `None` if it is unchanged since the last call.
     pub fn follow(&mut self, timeline: &Timeline, time: Time) -> Option<Chart> {
         let middle = timeline.position_at(time) / STRIDE * STRIDE;
-        let (first, last) =
-            (middle.saturating_sub(WINDOW_RECORDS), (middle + STRIDE + WINDOW_RECORDS).min(timeline.len()));
+        let first = middle.saturating_sub(WINDOW_RECORDS);
+        let last = (middle + STRIDE + WINDOW_RECORDS).min(timeline.len());
         let is_new = self.searched.replace((first, last)) != Some((first, last));
         if is_new {
             self.rounds = sort::rounds(timeline, first..last);

@@ -108,7 +108,8 @@ impl View {
                 self.decided.insert(*index, *term);
             }
             Body::Violated { property, detail } if self.violations.len() < MAX_VIOLATIONS => {
-                let (property, detail) = (property.clone(), detail.clone());
+                let property = property.clone();
+                let detail = detail.clone();
                 self.violations.push(Violation { at, node: record.node, property, detail });
             }
             Body::Gap { missing } => {
@@ -240,7 +241,8 @@ impl View {
         }
         let Some((from, waiting)) = self.take_waiting(message) else { return };
         if self.messages.len() < MAX_NAMED {
-            let (from, to) = (Endpoint::Node(from), Endpoint::Node(waiting.to));
+            let from = Endpoint::Node(from);
+            let to = Endpoint::Node(waiting.to);
             let content = Content::Peer(waiting.message);
             self.messages
                 .insert((message, 0), MessageView { from, to, content, departed: record.at, arrives, held: false });

@@ -112,7 +112,7 @@ enum FlightEffect {
     Nothing,
 }
 
-fn travel(record: &Record) -> FlightEffect {
+fn flight_effect(record: &Record) -> FlightEffect {
     match &record.body {
         Body::Delivered { message } => FlightEffect::Ends(*message, FlightEnd::Arrived(record.at)),
         Body::Dropped { message, reason } => FlightEffect::Ends(*message, FlightEnd::Lost(record.at, *reason)),
@@ -125,61 +125,63 @@ fn travel(record: &Record) -> FlightEffect {
 impl Timeline {
     /// The lanes between two times, from the records that the timeline holds.
     pub fn lanes(&mut self, from: Time, to: Time) -> Lanes {
-        let (first, last) = (self.position_at(Time(from.0.saturating_sub(1))), self.position_at(to));
-        let mut span = WindowFold::begin(self.view_at(first).clone(), from);
+        let first = self.position_at(Time(from.0.saturating_sub(1)));
+        let last = self.position_at(to);
+        let mut fold = WindowFold::begin(self.view_at(first).clone(), from);
         for record in (first..last).filter_map(|position| self.record(position)) {
-            span.observe(record);
+            fold.observe(record);
         }
         // Include phases that began before the window.
         let earlier = self.position_at(Time(from.0.saturating_sub(to.0.saturating_sub(from.0))));
-        let byzantine = |node: NodeId| span.view.nodes.get(&node).is_some_and(|node| node.is_byzantine);
+        let is_byzantine = |node: NodeId| fold.view.nodes.get(&node).is_some_and(|node| node.is_byzantine);
         let records = (earlier..last).filter_map(|position| self.record(position));
-        span.lanes.rounds = phases::rounds(records.filter(|record| !record.node.is_some_and(byzantine)), from);
-        span.lanes
+        fold.lanes.rounds = phases::rounds(records.filter(|record| !record.node.is_some_and(is_byzantine)), from);
+        fold.lanes
     }
 }
 
 impl WindowFold {
     fn begin(view: View, from: Time) -> Self {
-        let mut span = Self { view, lanes: Lanes::default(), in_flight: LiteMap::new() };
-        let keys: Vec<(RecordId, u32)> = span.view.messages.keys().copied().collect();
+        let mut fold = Self { view, lanes: Lanes::default(), in_flight: LiteMap::new() };
+        let keys: Vec<(RecordId, u32)> = fold.view.messages.keys().copied().collect();
         for key in keys {
-            span.depart(key);
+            fold.depart(key);
         }
-        for (id, node) in &span.view.nodes {
-            span.lanes.intervals.push(StateInterval {
+        for (id, node) in &fold.view.nodes {
+            fold.lanes.intervals.push(StateInterval {
                 node: *id,
                 from,
                 to: None,
-                state: LaneState::of(&span.view, node),
+                state: LaneState::of(&fold.view, node),
             });
         }
-        span
+        fold
     }
 
     fn observe(&mut self, record: &Record) {
         let at = record.at;
-        let travel = travel(record);
-        if let FlightEffect::Ends(message, end) = travel {
+        let effect = flight_effect(record);
+        if let FlightEffect::Ends(message, end) = effect {
             self.end(message, at, end);
         }
-        let before = record.node.and_then(|node| self.view.nodes.get(&node)).map(|node| node.status.commit);
+        let previous_commit = record.node.and_then(|node| self.view.nodes.get(&node)).map(|node| node.status.commit);
         self.view.fold(record);
-        if let FlightEffect::Leaves(message) = travel {
+        if let FlightEffect::Leaves(message) = effect {
             let keys: Vec<(RecordId, u32)> = self.view.copies(message).map(|(copy, _)| (message, copy)).collect();
             for key in keys {
                 self.depart(key);
             }
         }
-        self.observe_nodes(record.node, before, at);
+        self.observe_nodes(record.node, previous_commit, at);
     }
 
     /// Adds a copy that departs, or updates one whose arrival time is now known.
     fn depart(&mut self, key: (RecordId, u32)) {
         let Some(message) = self.view.messages.get(&key) else { return };
         let end = FlightEnd::InFlight(message.arrives);
-        if let Some(known) = self.in_flight.get(&key).and_then(|at| self.lanes.flights.get_mut(*at)) {
-            (known.departed, known.end) = (message.departed, end);
+        if let Some(flight) = self.in_flight.get(&key).and_then(|index| self.lanes.flights.get_mut(*index)) {
+            flight.departed = message.departed;
+            flight.end = end;
             return;
         }
         if self.lanes.flights.len() >= MAX_FLIGHTS {
@@ -188,8 +190,14 @@ impl WindowFold {
         }
         self.in_flight.insert(key, self.lanes.flights.len());
         let display = view_model::message(&message.content);
-        let (from, to, departed) = (message.from, message.to, message.departed);
-        self.lanes.flights.push(Flight { key, from, to, departed, end, display });
+        self.lanes.flights.push(Flight {
+            key,
+            from: message.from,
+            to: message.to,
+            departed: message.departed,
+            end,
+            display,
+        });
     }
 
     fn end(&mut self, message: RecordId, at: Time, end: FlightEnd) {
@@ -209,32 +217,38 @@ impl WindowFold {
             self.lanes.omitted += 1;
             return;
         }
-        let (from, to, display) = (Endpoint::Node(from), Endpoint::Node(sent.to), view_model::peer(&sent.message));
+        let from = Endpoint::Node(from);
+        let to = Endpoint::Node(sent.to);
+        let display = view_model::peer(&sent.message);
         self.lanes.flights.push(Flight { key: (message, 0), from, to, departed, end, display });
     }
 
-    fn observe_nodes(&mut self, changed: Option<NodeId>, commit: Option<LogIndex>, at: Time) {
+    fn observe_nodes(&mut self, changed: Option<NodeId>, previous_commit: Option<LogIndex>, at: Time) {
         for (id, node) in &self.view.nodes {
-            let open = self.lanes.intervals.iter_mut().rev().find(|stretch| stretch.node == *id);
+            let latest = self.lanes.intervals.iter_mut().rev().find(|interval| interval.node == *id);
             // A leader also stops leading when the others move to a later view.
-            if changed.is_some_and(|changed| changed != *id) && !open.as_ref().is_some_and(|open| open.state.leads) {
+            let is_other_node = changed.is_some_and(|changed| changed != *id);
+            let was_leader = latest.as_ref().is_some_and(|latest| latest.state.leads);
+            if is_other_node && !was_leader {
                 continue;
             }
             let state = LaneState::of(&self.view, node);
-            if open.as_ref().is_some_and(|open| open.state == state) {
+            if latest.as_ref().is_some_and(|latest| latest.state == state) {
                 continue;
             }
-            if let Some(open) = open {
-                open.to = Some(at);
+            if let Some(latest) = latest {
+                latest.to = Some(at);
             }
             self.lanes.intervals.push(StateInterval { node: *id, from: at, to: None, state });
         }
-        let learned = changed.and_then(|id| Some((id, self.view.nodes.get(&id)?.status.commit)));
-        if let (Some((id, now)), Some(before)) = (learned, commit)
-            && now > before
-            && before > LogIndex::ZERO
+
+        if let Some(id) = changed
+            && let Some(node) = self.view.nodes.get(&id)
+            && let Some(previous_commit) = previous_commit
+            && node.status.commit > previous_commit
+            && previous_commit > LogIndex::ZERO
         {
-            self.lanes.learned.push((id, now, at));
+            self.lanes.learned.push((id, node.status.commit, at));
         }
     }
 }

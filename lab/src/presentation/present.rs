@@ -215,7 +215,8 @@ mod tests {
             );
             let mut run = Run::new(&Scenario::from_toml(&toml).expect("it is a scenario")).expect("it can run");
             run.run_to_end();
-            let (records, view) = (run.take_records(), run.simulation().view());
+            let records = run.take_records();
+            let view = run.simulation().view();
             let lookup = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|at| &records[at]);
             let sentences = records.iter().map(|record| explanation::explain(record, protocol, lookup).sentence);
             let lines = records.iter().filter_map(|record| Some(narrate::line(record, protocol, lookup)?.text));

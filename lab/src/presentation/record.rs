@@ -39,7 +39,8 @@ pub(super) fn describe(
 ) -> Description {
     let mut description = Description::new(record.node.unwrap_or_default(), wants_text);
     let out = &mut description;
-    let (sections, (durable, durable_rules)) = (&protocol.sections, protocol.durable);
+    let sections = &protocol.sections;
+    let (durable, durable_rules) = protocol.durable;
     match &record.body {
         Body::Event(event) => {
             describe::describe(event, out);
@@ -89,7 +90,8 @@ pub(super) fn describe(
                 .set_sentence("{node} responded to request {number} of {client}: {outcome}.")
         }
         Body::Status(StatusChange { status, .. }) => {
-            let (role, term) = ((protocol.role_label)(status.role), status.term.within_instance());
+            let role = (protocol.role_label)(status.role);
+            let term = status.term.within_instance();
             with!(out, role, era = protocol.era, term, commit = status.commit)
                 .set_sentence("{node} has the role {role} in {era} {term}. Its commit index is {commit}.")
         }
@@ -298,7 +300,8 @@ fn name_message(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> 
 }
 
 fn sent<'a>(to: NodeId, message: &AnyMessage, after: Option<WriteId>, out: &'a mut Description) -> &'a mut Description {
-    let (from, display) = (out.node, view_model::peer(message));
+    let from = out.node;
+    let display = view_model::peer(message);
     with!(out, from, to, name = display.name);
     for (name, value) in &display.fields {
         out.with(&[(name, value)]).shows(name, value);

@@ -96,7 +96,8 @@ mod tests {
         };
         assert_eq!(found("n3 CRASHED").len(), 1);
         assert!(found("n2 crashed").is_empty(), "it did not");
-        let (all, of_one) = (found("vote request"), found("vote request n3"));
+        let all = found("vote request");
+        let of_one = found("vote request n3");
         assert!(!of_one.is_empty() && of_one.len() < all.len());
         assert!(of_one.iter().all(|record| matches!(record.body, Body::Sent { .. })));
         assert_eq!(found("requestvote t").len(), all.len(), "the paper's name finds the same");

@@ -47,49 +47,62 @@ impl View {
         let voters = small_sort::distinct(members.voters.iter().chain(&members.outgoing).copied());
         let byzantine = self.is_bft().then(|| ByzantineQuorum::of(&members.voters, false));
         let majority = Majority::of(&members, false);
-        let part = |with: NodeId| voters.iter().copied().filter(move |voter| self.obstacle(with, *voter).is_none());
-        let enough = |with: NodeId| match &byzantine {
-            Some(quorum) => quorum.is_quorum(part(with)),
-            None => majority.is_quorum(|voter| self.obstacle(with, voter).is_none()),
+
+        let available_voters =
+            |peer: NodeId| voters.iter().copied().filter(move |voter| self.obstacle(peer, *voter).is_none());
+        let has_quorum = |peer: NodeId| match &byzantine {
+            Some(quorum) => quorum.is_quorum(available_voters(peer)),
+            None => majority.is_quorum(|voter| self.obstacle(peer, voter).is_none()),
         };
-        if voters.iter().any(|with| enough(*with)) {
+        if voters.iter().any(|voter| has_quorum(*voter)) {
             return None;
         }
         // Report from the perspective of the voter that is closest to a quorum.
-        let nearest = voters.iter().rev().max_by_key(|with| part(**with).count())?;
-        let (have, needed) = (part(*nearest).count(), byzantine.map_or(majority.needed(), |quorum| quorum.needed()));
-        let mut text = match members.is_joint() {
-            true => text!(
+        let nearest = voters.iter().rev().max_by_key(|voter| available_voters(**voter).count())?;
+        let have = available_voters(*nearest).count();
+        let needed = byzantine.map_or(majority.needed(), |quorum| quorum.needed());
+
+        let mut text = if members.is_joint() {
+            text!(
                 "A decision needs a majority of {new} and a majority of {old}, but too few are available.",
                 new = members.voters,
                 old = members.outgoing
-            ),
-            false => text!(
+            )
+        } else {
+            text!(
                 "A decision needs {needed} of {all} voters, and {have} can take part.",
                 needed,
                 all = voters.len(),
                 have
-            ),
+            )
         };
-        let others = self.nodes.iter().filter(|(id, node)| node.liveness == Liveness::Up && !voters.contains(id));
-        let without_vote = others.map(|(id, _)| (*id, Obstacle::NoVote));
-        let away = voters.iter().filter_map(|voter| Some((*voter, self.obstacle(*nearest, *voter)?)));
-        let away: Vec<(NodeId, Obstacle)> = away.chain(without_vote).collect();
+        let mut unavailable: Vec<(NodeId, Obstacle)> = Vec::new();
+        for voter in &voters {
+            if let Some(obstacle) = self.obstacle(*nearest, *voter) {
+                unavailable.push((*voter, obstacle));
+            }
+        }
+        for (id, node) in &self.nodes {
+            if node.liveness == Liveness::Up && !voters.contains(id) {
+                unavailable.push((*id, Obstacle::NoVote));
+            }
+        }
         for (reason, template) in OBSTACLES {
-            let whom: Vec<NodeId> = away.iter().filter(|(_, why)| *why == reason).map(|(node, _)| *node).collect();
-            if !whom.is_empty() {
-                text.push_str(&text!(template, nodes = whom, with = nearest));
+            let affected: Vec<NodeId> =
+                unavailable.iter().filter(|(_, obstacle)| *obstacle == reason).map(|(node, _)| *node).collect();
+            if !affected.is_empty() {
+                text.push_str(&text!(template, nodes = affected, with = nearest));
             }
         }
         Some(text)
     }
 
-    /// Why `voter` cannot form a quorum together with the node `with`, if there is an obstacle.
-    fn obstacle(&self, with: NodeId, voter: NodeId) -> Option<Obstacle> {
-        let Some((node, other)) = self.nodes.get(&voter).zip(self.nodes.get(&with)) else {
+    /// Why `voter` cannot form a quorum together with `peer`, if there is an obstacle.
+    fn obstacle(&self, peer: NodeId, voter: NodeId) -> Option<Obstacle> {
+        let Some((node, other)) = self.nodes.get(&voter).zip(self.nodes.get(&peer)) else {
             return Some(Obstacle::Down);
         };
-        let ends = (Endpoint::Node(with), Endpoint::Node(voter));
+        let is_cut = |from, to| self.cut.contains(&(Endpoint::Node(from), Endpoint::Node(to)));
         let rejects_log = self.presentation().rejects_log;
         match node.liveness {
             Liveness::Down | Liveness::Crashed => Some(Obstacle::Down),
@@ -101,7 +114,7 @@ impl View {
             Liveness::Up if other.liveness != Liveness::Up || self.abstains(other) || self.disk_hangs(other) => {
                 Some(Obstacle::CutOff)
             }
-            Liveness::Up if self.cut.contains(&ends) || self.cut.contains(&(ends.1, ends.0)) => Some(Obstacle::CutOff),
+            Liveness::Up if is_cut(peer, voter) || is_cut(voter, peer) => Some(Obstacle::CutOff),
             Liveness::Up if !self.leads(other) && rejects_log(node, other) => Some(Obstacle::NewerLog),
             Liveness::Up => None,
         }

@@ -164,20 +164,22 @@ impl Timeline {
     }
 
     fn add(&mut self, record: Record) {
-        let last = self.keyframes.last().map_or(0, |(position, _)| *position);
+        let last_keyframe = self.keyframes.last().map_or(0, |(position, _)| *position);
         let position = self.records.len();
-        let distance = position - last;
+        let distance = position - last_keyframe;
         let is_due = distance.is_multiple_of(MIN_SPACING) && distance > parts(&self.end) / PARTS_PER_RECORD;
         if self.keyframes.is_empty() || is_due {
             self.keyframes.push((position, self.end.clone()));
         }
-        let stands_out = self.note(&record, position as u64 + 1);
-        let role =
-            record.node.and_then(|node| self.end.nodes.get(&node)).map(|node| (node.status.role, node.status.term));
+
+        let event_mark = self.note(&record, position as u64 + 1);
+        let node = record.node.and_then(|id| self.end.nodes.get(&id));
+        let previous_role = node.map(|node| (node.status.role, node.status.term));
         self.end.fold(&record);
-        let reign = self.update_terms(&record, role);
-        let stands_out = stands_out.or(reign);
-        if let Some(kind) = stands_out.filter(|_| self.marks.len() < MAX_MARKS) {
+        let leadership_mark = self.update_terms(&record, previous_role);
+        if let Some(kind) = event_mark.or(leadership_mark)
+            && self.marks.len() < MAX_MARKS
+        {
             self.marks.push(Mark { at: record.at, position: position as u64 + 1, node: record.node, kind });
         }
         self.records.push_back(Box::new(record));
@@ -185,40 +187,42 @@ impl Timeline {
 
     /// Records the departures in a record before it is folded. Returns a mark kind if the record is notable.
     fn note(&mut self, record: &Record, position: u64) -> Option<MarkKind> {
-        let before = record.node.and_then(|node| self.end.nodes.get(&node));
+        let node = record.node.and_then(|id| self.end.nodes.get(&id));
+        let was_crashed = || node.is_some_and(|node| node.liveness == Liveness::Crashed);
+        let was_byzantine = || node.is_some_and(|node| node.is_byzantine);
         match &record.body {
             _ if restates(record) => None,
             Body::Crashed { .. } | Body::Halted { .. } => Some(MarkKind::Crash),
-            Body::Started { .. } => {
-                before.is_some_and(|node| node.liveness == Liveness::Crashed).then_some(MarkKind::Restart)
-            }
+            Body::Started { .. } if was_crashed() => Some(MarkKind::Restart),
             Body::Paused
             | Body::Resumed
             | Body::LinksCut { .. }
             | Body::Held { .. }
             | Body::ConditionChanged { .. } => Some(MarkKind::Fault),
             // The host of browser tabs repeats this record, and also uses it to end an attack.
-            Body::BecameByzantine { .. }
-                if before.is_some_and(|it| it.is_byzantine) && !self.end.tabs.roster.tabs.is_empty() =>
-            {
-                None
-            }
+            Body::BecameByzantine { .. } if was_byzantine() && !self.end.tabs.roster.tabs.is_empty() => None,
             Body::BecameByzantine { .. } => Some(MarkKind::Lie),
             Body::Decided { .. } => Some(MarkKind::Commit),
             Body::Event(Event::Epoch(epoch::Event::Begun { epoch, .. })) => {
-                (*epoch > self.end.epoch && !before.is_some_and(|node| node.is_byzantine)).then_some(MarkKind::Epoch)
+                let is_new = *epoch > self.end.epoch;
+                if is_new && !was_byzantine() { Some(MarkKind::Epoch) } else { None }
             }
             Body::Event(_) => {
                 let facts = Description::facts(record)?;
                 let gave_up = matches!(facts.succession, Some(Succession::GaveUp)) && self.end.presentation().rotates;
-                facts.mark.or_else(|| (gave_up && self.is_first_to_give_up()).then_some(MarkKind::Election))
+                if facts.mark.is_none() && gave_up && self.is_first_to_give_up() {
+                    return Some(MarkKind::Election);
+                }
+                facts.mark
             }
             Body::Violated { .. } => Some(MarkKind::Violation),
             Body::Gap { .. } => Some(MarkKind::Gap),
             Body::Departed { message, arrives, duplicate } => {
                 // As in the fold, a duplicate gets the number after the copies in flight.
-                let others = self.end.copies(*message).last();
-                let copy = others.filter(|_| *duplicate).map_or(0, |(copy, _)| copy.saturating_add(1));
+                let copy = match self.end.copies(*message).last() {
+                    Some((last_copy, _)) if *duplicate => last_copy.saturating_add(1),
+                    Some(_) | None => 0,
+                };
                 self.departures.insert((*message, copy), (position, *arrives));
                 None
             }
@@ -237,9 +241,11 @@ impl Timeline {
     /// is the previous role and term of the record's node. A viewer that attaches later learns the leader from the
     /// state.
     fn update_terms(&mut self, record: &Record, before: Option<(Role, Term)>) -> Option<MarkKind> {
-        let (id, node) = record.node.and_then(|id| Some((id, self.end.nodes.get(&id)?)))?;
-        let now = (node.status.role, node.status.term);
-        if before == Some(now) && node.liveness == Liveness::Up {
+        let id = record.node?;
+        let node = self.end.nodes.get(&id)?;
+        let role = node.status.role;
+        let term = node.status.term;
+        if before == Some((role, term)) && node.liveness == Liveness::Up {
             return None;
         }
         for band in self.terms.iter_mut().filter(|band| band.to.is_none()) {
@@ -249,14 +255,14 @@ impl Timeline {
             }
         }
         let leads = self.end.leads(node);
-        let known = self.terms.iter().rev().any(|band| band.leader == id && band.to.is_none());
-        if leads && !known {
-            self.terms.push(TermBand { term: now.1, epoch: node.epoch(), leader: id, from: record.at, to: None });
+        let has_open_band = self.terms.iter().rev().any(|band| band.leader == id && band.to.is_none());
+        if leads && !has_open_band {
+            self.terms.push(TermBand { term, epoch: node.epoch(), leader: id, from: record.at, to: None });
             // With rotating leaders, a new leader is routine and gets no mark.
-            return (!self.end.presentation().rotates).then_some(MarkKind::Leader);
+            return if self.end.presentation().rotates { None } else { Some(MarkKind::Leader) };
         }
-        let campaigned = before.is_some_and(|(role, _)| role == Role::Candidate);
-        (now.0 == Role::Candidate && !campaigned).then_some(MarkKind::Election)
+        let was_candidate = before.is_some_and(|(role, _)| role == Role::Candidate);
+        if role == Role::Candidate && !was_candidate { Some(MarkKind::Election) } else { None }
     }
 
     /// The view with the first `position` records folded, or the last view if there are fewer records.
@@ -268,15 +274,15 @@ impl Timeline {
         let nearest = self.keyframes.partition_point(|(at, _)| *at <= position).checked_sub(1);
         let keyframe = nearest.and_then(|nearest| self.keyframes.get(nearest));
         let from = keyframe.map_or(0, |(at, _)| *at);
-        let (mut at, mut view) = match self.cursor.take() {
-            Some(cursor) if (from..=position).contains(&cursor.0) => cursor,
+        let (start, mut view) = match self.cursor.take() {
+            Some((cursor, view)) if (from..=position).contains(&cursor) => (cursor, view),
             Some(_) | None => keyframe.cloned().unwrap_or_default(),
         };
-        for record in self.records.range(at..position) {
+        for record in self.records.range(start..position) {
             view.fold(record);
         }
-        at = position;
-        &self.cursor.insert((at, view)).1
+        let (_, view) = self.cursor.insert((position, view));
+        view
     }
 
     /// The position after the last record at or before `time`.
@@ -294,15 +300,20 @@ impl Timeline {
     /// A record's position. The view at the next position includes it.
     #[must_use]
     pub fn find(&self, id: RecordId) -> Option<u64> {
-        let sorted = self.records.binary_search_by(|record| record.id.cmp(&id)).ok();
-        let found = sorted.filter(|position| self.records.get(*position).is_some_and(|record| record.id == id));
+        if let Ok(position) = self.records.binary_search_by(|record| record.id.cmp(&id))
+            && self.records.get(position).is_some_and(|record| record.id == id)
+        {
+            return Some(position as u64);
+        }
+
         // Records of several origins are ordered by arrival, not by id. Most searches are for one shortly before the
         // last requested view, or else for a recent one.
-        let search =
-            |from: usize, to: usize| Some(from + self.records.range(from..to).rposition(|record| record.id == id)?);
-        let viewed = self.cursor.as_ref().map_or(0, |(position, _)| *position);
-        let found = found.or_else(|| search(viewed.saturating_sub(NEARBY), viewed));
-        found.or_else(|| search(0, self.records.len())).map(|position| position as u64)
+        let search_backwards = |from: usize, to: usize| {
+            let offset = self.records.range(from..to).rposition(|record| record.id == id)?;
+            Some((from + offset) as u64)
+        };
+        let cursor = self.cursor.as_ref().map_or(0, |(position, _)| *position);
+        search_backwards(cursor.saturating_sub(NEARBY), cursor).or_else(|| search_backwards(0, self.records.len()))
     }
 
     /// The marks, in order.
@@ -326,7 +337,7 @@ impl Timeline {
     /// The position right after the departure record of a copy of a message.
     #[must_use]
     pub fn departure(&self, message: RecordId, copy: u32) -> Option<u64> {
-        self.departures.get(&(message, copy)).map(|(said, _)| *said)
+        self.departures.get(&(message, copy)).map(|(departure, _)| *departure)
     }
 
     /// Discards all records after `position`, so that an action in the past can start a new branch.
@@ -348,7 +359,7 @@ impl Timeline {
         for band in &mut self.terms {
             band.to = band.to.filter(|to| *to <= last);
         }
-        self.departures.retain(|_, (said, _)| *said <= position);
+        self.departures.retain(|_, (departure, _)| *departure <= position);
     }
 
     /// Drops the oldest records. The first remaining view includes their effects and counts them as a gap.
@@ -374,9 +385,10 @@ impl Timeline {
         let start = self.records.front().map_or(Time(0), |record| record.at);
         self.marks.insert(0, Mark { at: start, position: 0, node: None, kind: MarkKind::Gap });
         self.terms.retain(|band| band.to.is_none_or(|to| to >= start));
-        self.departures.retain(|_, (said, arrives)| *said > count || arrives.is_some_and(|arrives| arrives >= start));
-        for (said, _) in self.departures.values_mut() {
-            *said = said.saturating_sub(count);
+        self.departures
+            .retain(|_, (departure, arrives)| *departure > count || arrives.is_some_and(|arrives| arrives >= start));
+        for (departure, _) in self.departures.values_mut() {
+            *departure = departure.saturating_sub(count);
         }
     }
 }

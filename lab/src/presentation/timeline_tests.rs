@@ -109,7 +109,8 @@ fn truncate_then_push_restores_timeline() {
 #[test]
 fn drop_oldest_adds_gap_and_preserves_views() {
     let records = run().take_records();
-    let (mut whole, mut timeline) = (Timeline::new(), Timeline::new());
+    let mut whole = Timeline::new();
+    let mut timeline = Timeline::new();
     whole.push(records.clone());
     timeline.push(records.clone());
     timeline.drop_oldest(1_000);

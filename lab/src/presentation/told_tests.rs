@@ -42,7 +42,9 @@ fn agree(operation: &OperationView) -> usize {
 #[test]
 fn result_needs_f_plus_one_matching_replies() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
-        let (mut not_proven, mut contradicted, mut lines) = (0, 0, 0);
+        let mut not_proven = 0;
+        let mut contradicted = 0;
+        let mut lines = 0;
         for seed in crate::sweep::seeds(1..6) {
             let mut run = lied_to(protocol, seed);
             let mut view = View::default();

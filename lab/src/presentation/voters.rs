@@ -35,19 +35,26 @@ pub fn is_relevant(record: &Record) -> bool {
 /// All voter events in order: the first honest node begins an epoch, or the Byzantine nodes come to exceed f.
 #[must_use]
 pub fn changes(records: &[Record]) -> Vec<VoterEvent> {
-    let (mut view, mut told, mut too_many) = (View::default(), Vec::new(), false);
+    let mut view = View::default();
+    let mut events = Vec::new();
+    let mut had_too_many = false;
     for record in records.iter().filter(|record| is_relevant(record)) {
-        let (before, at) = (view.epoch, record.at);
+        let previous_epoch = view.epoch;
         view.fold(record);
-        if let Some(line) = narrate::line(record, view.protocol_name(), |_| None).filter(|_| view.epoch > before) {
-            told.push(VoterEvent { at, too_many: false, text: line.text });
+        if view.epoch > previous_epoch
+            && let Some(line) = narrate::line(record, view.protocol_name(), |_| None)
+        {
+            events.push(VoterEvent { at: record.at, too_many: false, text: line.text });
         }
-        let byzantine = view_model::byzantine_voters(&view).filter(|byzantine| byzantine.too_many);
-        let begins = byzantine.is_some() && !too_many;
-        too_many = byzantine.is_some();
-        told.extend(byzantine.filter(|_| begins).map(|byzantine| VoterEvent { at, too_many, text: byzantine.text }));
+
+        let warning = view_model::byzantine_voters(&view).filter(|byzantine| byzantine.too_many);
+        let has_too_many = warning.is_some();
+        if !had_too_many && let Some(warning) = warning {
+            events.push(VoterEvent { at: record.at, too_many: true, text: warning.text });
+        }
+        had_too_many = has_too_many;
     }
-    told
+    events
 }
 
 #[cfg(test)]

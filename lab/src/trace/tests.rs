@@ -156,7 +156,8 @@ fn bodies() -> Vec<Body> {
         clients: vec![ClientId(1)],
         seed: Some(BIG),
     };
-    let (base, snapshot) = (meta().base(), Some(meta()));
+    let base = meta().base();
+    let snapshot = Some(meta());
     let log = vec![entry()];
     let state = NodeState {
         incarnation: Incarnation(1),
@@ -168,7 +169,8 @@ fn bodies() -> Vec<Body> {
         snapshot,
         new_disk: true,
     };
-    let (client, number) = (ClientId(1), RequestNumber(2));
+    let client = ClientId(1);
+    let number = RequestNumber(2);
     let decided = Event::Raft(raft::Event::VoteDecided {
         pre_vote: true,
         term: Term(2),

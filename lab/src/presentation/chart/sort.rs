@@ -47,7 +47,7 @@ pub(super) struct Trip {
 
 impl Trip {
     /// The last time at which the message is known to be in flight.
-    fn over(&self) -> Time {
+    fn end_time(&self) -> Time {
         match self.end {
             Some(FlightEnd::Arrived(at) | FlightEnd::Lost(at, _) | FlightEnd::InFlight(Some(at))) => at,
             Some(FlightEnd::InFlight(None)) | None => self.departed,
@@ -82,7 +82,10 @@ impl Round {
 
     /// The time from which the round may be shown. Before a leader change, a deferred round would reveal its outcome.
     fn opens(&self) -> Time {
-        self.trips.first().filter(|_| !self.deferred).map_or_else(|| self.begins(), |trip| trip.departed)
+        match self.trips.first() {
+            Some(trip) if !self.deferred => trip.departed,
+            Some(_) | None => self.begins(),
+        }
     }
 
     pub fn of(&self, step: ColumnKind) -> impl Iterator<Item = &Trip> {
@@ -100,24 +103,35 @@ impl Round {
     fn add(&mut self, trip: Trip) {
         let is_open = matches!(trip.end, Some(FlightEnd::InFlight(_)));
         let same_way = |other: &&Trip| (other.step, other.from, other.to) == (trip.step, trip.from, trip.to);
-        if !self.trips.iter().filter(same_way).any(|other| is_open || other.is_lost() == trip.is_lost()) {
-            self.trips.insert(self.trips.partition_point(|other| other.departed <= trip.departed), trip);
+        let is_redundant = self.trips.iter().filter(same_way).any(|other| is_open || other.is_lost() == trip.is_lost());
+        if !is_redundant {
+            let index = self.trips.partition_point(|other| other.departed <= trip.departed);
+            self.trips.insert(index, trip);
         }
     }
+}
+
+/// A message that has not been assigned to a round yet.
+struct ScannedMessage {
+    trip: Trip,
+    /// The message's round, if it identifies one.
+    key: Option<RoundKey>,
+    /// The requests that the message carries.
+    requests: Vec<RequestKey>,
 }
 
 /// The messages collected from a range of records.
 #[derive(Default)]
 struct Scan {
-    /// Each message with its round, if it identifies one, and the requests that it carries.
-    trips: Vec<(Trip, Option<RoundKey>, Vec<RequestKey>)>,
-    /// Maps a send or delivery record to its index in `trips`.
+    messages: Vec<ScannedMessage>,
+    /// Maps a send or delivery record to its index in `messages`.
     by_record: LiteMap<RecordId, usize>,
 }
 
 impl Scan {
     fn observe(&mut self, position: u64, record: &Record) -> Option<()> {
-        let (here, left) = (record.node.map(Endpoint::Node), Some(FlightEnd::InFlight(None)));
+        let sender = record.node.map(Endpoint::Node);
+        let in_flight = Some(FlightEnd::InFlight(None));
         let (from, to, step, key, requests, end) = match &record.body {
             Body::RequestSent { client, number, to, .. } => (
                 Endpoint::Client(*client),
@@ -125,44 +139,44 @@ impl Scan {
                 ColumnKind::Request,
                 None,
                 vec![(*client, *number)],
-                left,
+                in_flight,
             ),
             // Skip rejections: the rejecting node is not part of the round that later orders the request.
             Body::ResponseSent { client, number, outcome: Outcome::Applied { .. } | Outcome::Replied(_) } => {
-                (here?, Endpoint::Client(*client), ColumnKind::Reply, None, vec![(*client, *number)], left)
+                (sender?, Endpoint::Client(*client), ColumnKind::Reply, None, vec![(*client, *number)], in_flight)
             }
             Body::Sent { to, message, .. } => {
                 let (step, key, mut requests) = match leg(message, record.node?)? {
                     MessageRole::Of(key, phase, requests) => (ColumnKind::Phase(phase), Some(key), requests),
                     MessageRole::Forward(requests) => (ColumnKind::Forward, None, requests),
                     MessageRole::Response => {
-                        self.after(record.cause?).map(|(step, key)| (step, Some(key), Vec::new()))?
+                        let (step, key) = self.next_phase(record.cause?)?;
+                        (step, Some(key), Vec::new())
                     }
                 };
                 // The records of requests and replies name the owner of a session.
                 for (client, _) in &mut requests {
                     *client = crate::session_ids::owner(*client);
                 }
-                (here?, Endpoint::Node(*to), step, key, requests, None)
+                (sender?, Endpoint::Node(*to), step, key, requests, None)
             }
-            _ => return self.travel(record),
+            _ => return self.update_flight(record),
         };
-        self.by_record.insert(record.id, self.trips.len());
-        self.trips.push((Trip { position, step, from, to, departed: record.at, end }, key, requests));
+        let trip = Trip { position, step, from, to, departed: record.at, end };
+        self.by_record.insert(record.id, self.messages.len());
+        self.messages.push(ScannedMessage { trip, key, requests });
         Some(())
     }
 
     /// The phase after that of a delivered message.
-    fn after(&self, delivery: RecordId) -> Option<(ColumnKind, RoundKey)> {
-        let &(Trip { step: ColumnKind::Phase(phase), .. }, Some(key), _) =
-            self.trips.get(*self.by_record.get(&delivery)?)?
-        else {
-            return None;
-        };
-        (phase + 1 < key.route.phases.len()).then_some((ColumnKind::Phase(phase + 1), key))
+    fn next_phase(&self, delivery: RecordId) -> Option<(ColumnKind, RoundKey)> {
+        let message = self.messages.get(*self.by_record.get(&delivery)?)?;
+        let ColumnKind::Phase(phase) = message.trip.step else { return None };
+        let key = message.key?;
+        if phase + 1 < key.route.phases.len() { Some((ColumnKind::Phase(phase + 1), key)) } else { None }
     }
 
-    fn travel(&mut self, record: &Record) -> Option<()> {
+    fn update_flight(&mut self, record: &Record) -> Option<()> {
         let (message, end) = match record.body {
             Body::Departed { message, arrives, duplicate: false } => (message, FlightEnd::InFlight(arrives)),
             Body::Delivered { message } => (message, FlightEnd::Arrived(record.at)),
@@ -171,7 +185,7 @@ impl Scan {
             _ => return None,
         };
         let number = *self.by_record.get(&message)?;
-        let (trip, ..) = self.trips.get_mut(number)?;
+        let trip = &mut self.messages.get_mut(number)?.trip;
         if trip.end.is_none() {
             trip.departed = record.at;
         }
@@ -190,44 +204,72 @@ impl Scan {
 pub(super) fn rounds(timeline: &Timeline, positions: Range<u64>) -> Vec<Round> {
     let mut scan = Scan::default();
     for position in positions {
-        timeline.record(position).and_then(|record| scan.observe(position, record));
-    }
-    scan.trips.retain(|(trip, ..)| trip.end.is_some());
-    let mut rounds: Vec<Round> = Vec::new();
-    for (trip, key, requests) in scan.trips.iter().filter(|(_, key, _)| key.is_some()) {
-        let number = rounds.iter().rposition(|round| round.key == *key).unwrap_or_else(|| {
-            // A new view votes on a sequence number again without resending its requests.
-            let index = |key: Option<RoundKey>| key.map(|key| (key.route, key.epoch, key.term.instance(), key.number));
-            let earlier =
-                rounds.iter().rfind(|round| trip.step != ColumnKind::Phase(0) && index(round.key) == index(*key));
-            let requests = earlier.filter(|_| requests.is_empty()).map(|round| round.requests.clone());
-            rounds.push(Round::new(*key, requests.unwrap_or_default()));
-            rounds.len() - 1
-        });
-        let round = &mut rounds[number];
-        round.add(*trip);
-        round.requests = small_sort::distinct(round.requests.iter().chain(requests).copied());
-    }
-    for (trip, _, requests) in scan.trips.iter().filter(|(_, key, _)| key.is_none()) {
-        let orders = |round: &Round| requests.iter().any(|request| round.requests.contains(request));
-        let next = rounds.iter().position(|round| orders(round) && round.begins() >= trip.departed);
-        let precedes = |round: &Round| orders(round) && round.begins() <= trip.departed;
-        let ordered = rounds.iter().rposition(|round| round.key.is_some() && precedes(round));
-        let last = ordered.or_else(|| rounds.iter().rposition(precedes));
-        let is_reply = trip.step == ColumnKind::Reply;
-        let mut own = if is_reply { last.or(next) } else { next.or(last) };
-        // A request that waits for a leader change also gets a chart of its own, which is shown while it waits.
-        if let Some(next) = next.filter(|next| !is_reply && follows_leader_change(&rounds, *next, trip.departed)) {
-            rounds[next].deferred = true;
-            rounds[next].add(*trip);
-            own = last;
+        if let Some(record) = timeline.record(position) {
+            scan.observe(position, record);
         }
-        match own {
-            Some(number) => rounds[number].add(*trip),
-            None => rounds.push(Round { trips: vec![*trip], ..Round::new(None, requests.clone()) }),
-        }
+    }
+    scan.messages.retain(|message| message.trip.end.is_some());
+
+    let mut rounds = Vec::new();
+    for message in scan.messages.iter().filter(|message| message.key.is_some()) {
+        add_by_key(&mut rounds, message);
+    }
+    for message in scan.messages.iter().filter(|message| message.key.is_none()) {
+        add_by_requests(&mut rounds, message);
     }
     rounds
+}
+
+/// Adds a message to the round that it names, and creates that round if necessary.
+fn add_by_key(rounds: &mut Vec<Round>, message: &ScannedMessage) {
+    let index = match rounds.iter().rposition(|round| round.key == message.key) {
+        Some(index) => index,
+        None => {
+            let requests = inherited_requests(rounds, message);
+            rounds.push(Round::new(message.key, requests));
+            rounds.len() - 1
+        }
+    };
+    let round = &mut rounds[index];
+    round.add(message.trip);
+    round.requests = small_sort::distinct(round.requests.iter().chain(&message.requests).copied());
+}
+
+/// The requests that a round takes over from an earlier view, if it begins with `message`. A new view votes on a
+/// sequence number again without resending its requests.
+fn inherited_requests(rounds: &[Round], message: &ScannedMessage) -> Vec<RequestKey> {
+    if message.trip.step == ColumnKind::Phase(0) || !message.requests.is_empty() {
+        return Vec::new();
+    }
+    let slot = |key: Option<RoundKey>| key.map(|key| (key.route, key.epoch, key.term.instance(), key.number));
+    let earlier = rounds.iter().rfind(|round| slot(round.key) == slot(message.key));
+    earlier.map(|round| round.requests.clone()).unwrap_or_default()
+}
+
+/// Adds a request or a reply to the round that orders the request, or else to a new round.
+fn add_by_requests(rounds: &mut Vec<Round>, message: &ScannedMessage) {
+    let trip = message.trip;
+    let has_request = |round: &Round| message.requests.iter().any(|request| round.requests.contains(request));
+    let precedes = |round: &Round| has_request(round) && round.begins() <= trip.departed;
+    let next = rounds.iter().position(|round| has_request(round) && round.begins() >= trip.departed);
+    let previous_with_key = rounds.iter().rposition(|round| round.key.is_some() && precedes(round));
+    let previous = previous_with_key.or_else(|| rounds.iter().rposition(precedes));
+    let is_reply = trip.step == ColumnKind::Reply;
+    let mut target = if is_reply { previous.or(next) } else { next.or(previous) };
+
+    // A request that waits for a leader change also gets a chart of its own, which is shown while it waits.
+    if !is_reply
+        && let Some(next) = next
+        && follows_leader_change(rounds, next, trip.departed)
+    {
+        rounds[next].deferred = true;
+        rounds[next].add(trip);
+        target = previous;
+    }
+    match target {
+        Some(index) => rounds[index].add(trip),
+        None => rounds.push(Round { trips: vec![trip], ..Round::new(None, message.requests.clone()) }),
+    }
 }
 
 /// Whether a round of another kind, such as an election or a view change, begins between `since` and round `number`.
@@ -243,8 +285,8 @@ fn follows_leader_change(rounds: &[Round], number: usize, since: Time) -> bool {
 pub(super) struct ChartDraft {
     /// Each column's round index and step.
     pub columns: Vec<(usize, ColumnKind)>,
-    /// The start and the end of each message, and whether it belongs to a phase.
-    trips: Vec<(Time, Time, bool)>,
+    /// The messages of all columns.
+    trips: Vec<Trip>,
     /// The time from which the chart may be shown.
     opens: Time,
 }
@@ -252,19 +294,24 @@ pub(super) struct ChartDraft {
 impl ChartDraft {
     fn add(&mut self, rounds: &[Round], round: usize, step: ColumnKind) {
         self.columns.push((round, step));
-        self.trips.extend(rounds[round].of(step).map(|trip| (trip.departed, trip.over(), trip.is_peer_message())));
+        self.trips.extend(rounds[round].of(step));
     }
 
     /// Whether a phase message is in flight or has just arrived. The receiver may be writing before it responds.
     fn is_busy(&self, time: Time) -> bool {
-        self.trips.iter().any(|(from, to, of_peers)| *of_peers && *from <= time && time <= after_pause(*from, *to))
+        let mut phase_messages = self.trips.iter().filter(|trip| trip.is_peer_message());
+        phase_messages.any(|trip| trip.departed <= time && time <= after_pause(trip.departed, trip.end_time()))
     }
 
     /// The distance from `time` to the nearest message. Past messages count half, so a finished round stays visible for
     /// a while.
     fn distance(&self, time: Time) -> Option<u64> {
-        let to = |(from, to, _): &(Time, Time, bool)| from.0.saturating_sub(time.0) + time.0.saturating_sub(to.0) / 2;
-        self.trips.iter().map(to).min()
+        let distance = |trip: &Trip| {
+            let until_departure = trip.departed.0.saturating_sub(time.0);
+            let since_end = time.0.saturating_sub(trip.end_time().0);
+            until_departure + since_end / 2
+        };
+        self.trips.iter().map(distance).min()
     }
 }
 
@@ -280,32 +327,35 @@ pub(super) fn drafts(rounds: &[Round]) -> Vec<ChartDraft> {
     let mut drafts: Vec<ChartDraft> = Vec::new();
     // The latest chart of chained rounds, and the time until which another round may join it.
     let mut chain: Option<(usize, Time)> = None;
-    for number in order {
-        let round = &rounds[number];
-        let chained = round.key.is_some_and(|key| key.route.chained);
-        let (at, open) = chain.filter(|(_, open)| chained && round.begins() <= *open).unwrap_or_else(|| {
-            drafts.push(ChartDraft { opens: round.opens(), ..ChartDraft::default() });
-            (drafts.len() - 1, Time(0))
-        });
+    for round_index in order {
+        let round = &rounds[round_index];
+        let is_chained = round.key.is_some_and(|key| key.route.chained);
+        let (draft, join_deadline) = match chain {
+            Some((draft, join_deadline)) if is_chained && round.begins() <= join_deadline => (draft, join_deadline),
+            Some(_) | None => {
+                drafts.push(ChartDraft { opens: round.opens(), ..ChartDraft::default() });
+                (drafts.len() - 1, Time(0))
+            }
+        };
         let phases = (0..round.key.map_or(0, |key| key.route.phases.len())).map(ColumnKind::Phase);
         let steps: Vec<ColumnKind> =
             [ColumnKind::Request, ColumnKind::Forward].into_iter().chain(phases).chain([ColumnKind::Reply]).collect();
         let has_trips = |step: &ColumnKind| round.of(*step).next().is_some();
-        let reached = steps.iter().rposition(has_trips).unwrap_or(0);
+        let last_reached = steps.iter().rposition(has_trips).unwrap_or(0);
         for (index, step) in steps.iter().enumerate() {
             // An unchained round also shows the phases that it never reaches.
             let is_due =
-                matches!(step, ColumnKind::Phase(_)) || *step == ColumnKind::Reply && !round.requests.is_empty();
-            if has_trips(step) || (is_due && !chained && index > reached) {
-                drafts[at].add(rounds, number, *step);
+                matches!(step, ColumnKind::Phase(_)) || (*step == ColumnKind::Reply && !round.requests.is_empty());
+            if has_trips(step) || (is_due && !is_chained && index > last_reached) {
+                drafts[draft].add(rounds, round_index, *step);
             }
         }
-        if chained {
-            let ends = round.trips.iter().map(|trip| after_pause(trip.departed, trip.over()));
-            chain = Some((at, ends.fold(open, Time::max)));
+        if is_chained {
+            let ends = round.trips.iter().map(|trip| after_pause(trip.departed, trip.end_time()));
+            chain = Some((draft, ends.fold(join_deadline, Time::max)));
             let begins =
                 |(round, step): &(usize, ColumnKind)| rounds[*round].of(*step).next().map(|trip| trip.departed);
-            small_sort::sort(&mut drafts[at].columns, |a, b| begins(a) < begins(b));
+            small_sort::sort(&mut drafts[draft].columns, |a, b| begins(a) < begins(b));
         }
     }
     drafts

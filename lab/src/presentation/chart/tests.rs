@@ -80,7 +80,8 @@ fn chart_messages_match_space_time_diagram() {
         (PBFT, 20, &["request", "pre-prepare"]),
     ] {
         let mut timeline = timeline(toml, ms + 200);
-        let (chart, lanes) = (chart(&timeline, ms), timeline.lanes(Time(0), Time((ms + 200) * 1_000)));
+        let chart = chart(&timeline, ms);
+        let lanes = timeline.lanes(Time(0), Time((ms + 200) * 1_000));
         let seen: Vec<&str> = chart.columns.iter().map(|column| column.phase).collect();
         assert!(seen.starts_with(phases), "{seen:?}");
         for flight in chart.flights() {

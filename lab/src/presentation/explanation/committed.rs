@@ -48,31 +48,29 @@ pub fn explain_commit<'a>(
     node: NodeId,
     index: LogIndex,
 ) -> Option<Explanation> {
-    let (here, protocol) = (view.nodes.get(&node)?, view.presentation());
+    let holder = view.nodes.get(&node)?;
+    let protocol = view.presentation();
     let out = &mut Description::new(node, true);
-    with!(out, index, base = here.base.index, last = here.last_index(), commit = here.status.commit);
-    if index <= here.base.index && index > LogIndex::ZERO {
+    with!(out, index, base = holder.base.index, last = holder.last_index(), commit = holder.status.commit);
+    if index <= holder.base.index && index > LogIndex::ZERO {
         out.set_sentence(
             "Entry {index} is committed: {node} has applied it, and a snapshot has replaced its log up to index \
              {base}.",
         );
         return Some(out.because(Rationale(record::SNAPSHOT, protocol.sections.snapshots)).to_explanation());
     }
-    let Some(term) = here.term_at(index) else {
+    let Some(term) = holder.term_at(index) else {
         return Some(
             out.set_sentence("{node} holds no entry at index {index}: its log ends at {last}.").to_explanation(),
         );
     };
     let era = view_model::term(view.protocol_name(), view.epoch_of(term), term);
-    with!(
-        out,
-        entry =
-            text!(if view.protocol_name().has_epochs() { "{index} ({era})" } else { "{index} of {era}" }, index, era)
-    );
+    let template = if view.protocol_name().has_epochs() { "{index} ({era})" } else { "{index} of {era}" };
+    with!(out, entry = text!(template, index, era));
     match committed_term(view, index) {
-        Some(decided) if decided == term => {
+        Some(committed) if committed == term => {
             (protocol.explain_committed)(&mut newest_first, view, index, term, out.because(protocol.commit));
-            if here.status.commit < index {
+            if holder.status.commit < index {
                 out.add_sentence("{node} has not learned it yet: its commit index is {commit}.");
             }
         }
@@ -86,11 +84,11 @@ pub fn explain_commit<'a>(
         }
         None => (protocol.explain_uncommitted)(view, index, term, out.because(protocol.commit)),
     }
-    let mut explained = out.to_explanation();
-    if explained.rules.is_empty() && explained.principle == protocol.commit.0 {
-        explained.rules = protocol.commit_rules.iter().map(|rule| rule.name()).collect();
+    let mut explanation = out.to_explanation();
+    if explanation.rules.is_empty() && explanation.principle == protocol.commit.0 {
+        explanation.rules = protocol.commit_rules.iter().map(|rule| rule.name()).collect();
     }
-    Some(explained)
+    Some(explanation)
 }
 
 /// The term of the entry committed at `index`, from the oracle or else from a node's commit index.

@@ -13,10 +13,10 @@ use crate::protocols::ProtocolName;
 use crate::text::text;
 
 /// How far before the last contact to search for the old leader's failure.
-const IN_FLIGHT: TimeDelta = TimeDelta(1_000_000);
+const MAX_FLIGHT_TIME: TimeDelta = TimeDelta(1_000_000);
 
 /// The maximum number of steps listed for the winning campaign, enough for a pre-vote and a vote.
-const CAMPAIGN: usize = 9;
+const MAX_CAMPAIGN_STEPS: usize = 9;
 
 /// The explanation of a change of leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,52 +52,57 @@ struct Transition<'a> {
     faults: Vec<&'a Record>,
 }
 
-/// Explains why leadership passed from `before` to `now`. `newest_first` are the records up to the cursor.
+/// Explains why leadership passed from `old_leader` to `new_leader`. `newest_first` are the records up to the cursor.
 #[must_use]
 pub fn explain_leader_change<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
     protocol: ProtocolName,
-    before: NodeId,
-    now: NodeId,
+    old_leader: NodeId,
+    new_leader: NodeId,
 ) -> Option<LeaderChange> {
-    let mut found = Transition::default();
+    let mut transition = Transition::default();
     for record in newest_first {
-        if found.won.is_none() {
-            found.won = Some(record).filter(|_| record.node == Some(now) && begins_to_lead(record, now));
+        if transition.won.is_none() {
+            if record.node == Some(new_leader) && begins_to_lead(record, new_leader) {
+                transition.won = Some(record);
+            }
             continue;
         }
         // The old leader's last messages may arrive after its failure, but not long after.
-        let is_over = found.last_contact.is_some_and(|heard| record.at.0.saturating_add(IN_FLIGHT.0) < heard.at.0);
-        if is_over || record.node == Some(before) && begins_to_lead(record, before) {
+        let is_over =
+            transition.last_contact.is_some_and(|contact| record.at.0.saturating_add(MAX_FLIGHT_TIME.0) < contact.at.0);
+        if is_over || (record.node == Some(old_leader) && begins_to_lead(record, old_leader)) {
             break;
         }
-        found.take(record, before, now);
+        transition.take(record, old_leader, new_leader);
     }
-    let won = found.won?;
-    let victory = describe(won, protocol.presentation(), &lookup, true);
+
+    let takeover = transition.won?;
+    let victory = describe(takeover, protocol.presentation(), &lookup, true);
     let Explanation { sentence, principle, rules, paper, .. } = victory.to_explanation();
-    let explanation = if let Some(Succession::Elected(how)) = victory.succession {
-        let sentence = [found.by_election(before, now, protocol), victory.fill(how)].join(" ");
+    let explanation = if let Some(Succession::Elected(template)) = victory.succession {
+        let sentence = [transition.by_election(old_leader, new_leader, protocol), victory.fill(template)].join(" ");
         Explanation { sentence, principle, rules, paper, ..Explanation::default() }
     } else {
-        let fate = found.fate.map(|fate| text!(fate, before) + ".");
-        let gave_up = found.campaign.map(|asked| explain(asked, protocol, &lookup).sentence);
+        let fate = transition.fate.map(|fate| text!(fate, before = old_leader) + ".");
+        let gave_up = transition.campaign.map(|campaign| explain(campaign, protocol, &lookup).sentence);
         let sentences: Vec<String> = [fate, gave_up, Some(sentence)].into_iter().flatten().collect();
         Explanation { sentence: sentences.join(" "), ..victory.to_explanation() }
     };
+
     // Stop the causal chain at the election timer. Its own causes are a long series of heartbeats.
     let is_timer =
         |link: &CausalLink| lookup(link.id).is_some_and(|record| matches!(record.body, Body::DeadlineReached));
-    let campaign = chain(won.id, protocol, &lookup).map(|chain| chain.links).unwrap_or_default();
-    let steps = campaign.iter().position(is_timer).map_or(CAMPAIGN, |timer| timer.min(CAMPAIGN));
+    let campaign = chain(takeover.id, protocol, &lookup).map(|chain| chain.links).unwrap_or_default();
+    let steps = campaign.iter().position(is_timer).map_or(MAX_CAMPAIGN_STEPS, |timer| timer.min(MAX_CAMPAIGN_STEPS));
     let mut causes: Vec<CausalLink> = campaign.into_iter().skip(1).take(steps).collect();
-    for record in found.campaign.into_iter().chain(found.faults).chain(found.last_contact) {
+    for record in transition.campaign.into_iter().chain(transition.faults).chain(transition.last_contact) {
         let index = causes.iter().position(|link| link.at < record.at).unwrap_or(causes.len());
         let explanation = explain(record, protocol, &lookup);
         causes.insert(index, CausalLink { id: record.id, at: record.at, node: record.node, explanation });
     }
-    Some(LeaderChange { at: won.at, explanation, causes })
+    Some(LeaderChange { at: takeover.at, explanation, causes })
 }
 
 /// Whether the record shows `node` becoming leader.
@@ -110,35 +115,39 @@ fn succession(record: &Record) -> Option<Succession> {
 }
 
 impl<'a> Transition<'a> {
-    fn take(&mut self, record: &'a Record, before: NodeId, now: NodeId) {
-        let of_both = |cut: &[(Endpoint, Endpoint)]| cut.contains(&(Endpoint::Node(before), Endpoint::Node(now)));
+    fn take(&mut self, record: &'a Record, old_leader: NodeId, new_leader: NodeId) {
         let node = record.node;
         match &record.body {
             _ if restates(record) => {}
             Body::Gap { .. } => self.has_gap = true,
             Body::LinksCut { cut } if self.cut.is_none() && self.campaign.is_some() => {
-                self.cut = Some(of_both(cut));
-                self.faults.extend(of_both(cut).then_some(record));
+                let is_cut = cut.contains(&(Endpoint::Node(old_leader), Endpoint::Node(new_leader)));
+                self.cut = Some(is_cut);
+                if is_cut {
+                    self.faults.push(record);
+                }
             }
             Body::ConditionChanged { .. } => {
-                let ran_out = |asked: &Record| asked.cause.is_some_and(|cause| follows(cause, record.id));
-                self.manual |= node == Some(now) && self.campaign.is_some_and(ran_out);
+                let follows_timer = |campaign: &Record| campaign.cause.is_some_and(|cause| follows(cause, record.id));
+                self.manual |= node == Some(new_leader) && self.campaign.is_some_and(follows_timer);
             }
-            Body::Crashed { .. } if node == Some(before) && is_lost_contact(record) => {
+            Body::Crashed { .. } if node == Some(old_leader) && is_lost_contact(record) => {
                 self.note_fate("{before} left the relay", record)
             }
-            Body::Crashed { .. } if node == Some(before) => self.note_fate("{before} crashed", record),
-            Body::Halted { .. } if node == Some(before) => self.note_fate("{before} halted", record),
-            Body::Paused if node == Some(before) => self.note_fate("{before} was paused", record),
-            Body::BecameByzantine { .. } if node == Some(before) => self.note_fate("{before} is Byzantine", record),
+            Body::Crashed { .. } if node == Some(old_leader) => self.note_fate("{before} crashed", record),
+            Body::Halted { .. } if node == Some(old_leader) => self.note_fate("{before} halted", record),
+            Body::Paused if node == Some(old_leader) => self.note_fate("{before} was paused", record),
+            Body::BecameByzantine { .. } if node == Some(old_leader) => self.note_fate("{before} is Byzantine", record),
             _ => {}
         }
-        let unheard = node == Some(now) && self.last_contact.is_none() && !self.has_gap;
+        let is_after_last_contact = node == Some(new_leader) && self.last_contact.is_none() && !self.has_gap;
         match succession(record) {
-            Some(Succession::SteppedDown(explanation)) if node == Some(before) => self.note_fate(explanation, record),
-            Some(Succession::Campaigned) if unheard => self.campaign = Some(record),
-            Some(Succession::Transferred) if unheard => self.transferred = true,
-            Some(Succession::LeaderContact) if unheard => self.last_contact = Some(record),
+            Some(Succession::SteppedDown(explanation)) if node == Some(old_leader) => {
+                self.note_fate(explanation, record)
+            }
+            Some(Succession::Campaigned) if is_after_last_contact => self.campaign = Some(record),
+            Some(Succession::Transferred) if is_after_last_contact => self.transferred = true,
+            Some(Succession::LeaderContact) if is_after_last_contact => self.last_contact = Some(record),
             // The first replica that abandoned the view has the original reason.
             Some(Succession::GaveUp) => self.campaign = Some(record),
             _ => {}
@@ -154,11 +163,15 @@ impl<'a> Transition<'a> {
     }
 
     fn by_election(&self, before: NodeId, now: NodeId, protocol: ProtocolName) -> String {
-        let silence = self
-            .campaign
-            .zip(self.last_contact)
-            .map(|(asked, heard)| TimeDelta((asked.at - heard.at).0 / 1_000 * 1_000));
-        let fate = self.fate.or((self.cut == Some(true)).then_some("The link from {before} to {now} was cut"));
+        let silence = match (self.campaign, self.last_contact) {
+            // Round down to whole milliseconds.
+            (Some(campaign), Some(contact)) => Some(TimeDelta((campaign.at - contact.at).0 / 1_000 * 1_000)),
+            (None, _) | (_, None) => None,
+        };
+        let fate = match self.fate {
+            None if self.cut == Some(true) => Some("The link from {before} to {now} was cut"),
+            fate => fate,
+        };
         let template = match (fate, silence) {
             _ if self.transferred => "{before} transferred leadership to {now}, which {campaigned} at once.",
             (None, _) if self.manual => "{now}'s timer was fired manually, and it {campaigned}.",

@@ -59,25 +59,29 @@ fn membership_cause<'a>(
     let mut by_others = Streak::default();
     let mut latest = None;
     for record in newest_first {
-        let says = match &record.body {
+        let has_status = match &record.body {
             _ if let Some(members) = Description::facts(record).and_then(|facts| facts.members) => {
-                match view.is_bft() {
-                    true => !members.is_voter(node),
-                    false => MemberStatus::of(node, &members) == part,
+                if view.is_bft() {
+                    // A Byzantine protocol only distinguishes voters from non-voters.
+                    !members.is_voter(node)
+                } else {
+                    MemberStatus::of(node, &members) == part
                 }
             }
             Body::Began(began) if view.is_bft() => !began.voters.contains(&node),
             _ => {
-                let starts = record.node == Some(node) && matches!(record.body, Body::Started { .. });
-                latest = latest.or(starts.then_some(record));
+                let is_start = record.node == Some(node) && matches!(record.body, Body::Started { .. });
+                if is_start && latest.is_none() {
+                    latest = Some(record);
+                }
                 continue;
             }
         };
         if record.node.is_none_or(|by| by == node) {
-            by_itself.take(record, says);
+            by_itself.take(record, has_status);
         }
         if record.node != Some(node) {
-            by_others.take(record, says);
+            by_others.take(record, has_status);
         }
         if by_itself.is_over && by_others.is_over {
             break;

@@ -78,7 +78,7 @@ impl PhaseStep {
     }
 
     fn covers(&self, item: &Self) -> bool {
-        let reaches = item.number == self.number || self.track.cumulative && item.number < self.number;
+        let reaches = item.number == self.number || (self.track.cumulative && item.number < self.number);
         reaches && item.term == self.term && item.track == self.track
     }
 }
@@ -86,26 +86,34 @@ impl PhaseStep {
 /// Builds the rounds of these records, omitting those that ended before `from`.
 pub(super) fn rounds<'a>(records: impl Iterator<Item = &'a Record>, from: Time) -> Vec<Round> {
     /// A step advances only this many of the newest rounds. Older ones are complete or stuck.
-    const OPEN: usize = 64;
-    let mut known: Vec<(PhaseStep, Round)> = Vec::new();
+    const MAX_OPEN_ROUNDS: usize = 64;
+    let mut tracked: Vec<(PhaseStep, Round)> = Vec::new();
     for record in records {
         let Some(step) = PhaseStep::of(record) else { continue };
         let phase = step.track.phases.get(step.phase).map(|name| Phase { name, from: record.at, to: None });
         if step.phase == 0 {
-            if !(step.track.begun_by_all && known.iter().any(|(item, _)| step.covers(item))) {
+            let has_begun = step.track.begun_by_all && tracked.iter().any(|(item, _)| step.covers(item));
+            if !has_begun {
                 let name = text!(step.track.name, number = step.number);
-                known.push((step, Round { name, phases: phase.into_iter().collect() }));
+                tracked.push((step, Round { name, phases: phase.into_iter().collect() }));
             }
             continue;
         }
-        for (item, round) in known.iter_mut().rev().take(OPEN) {
-            if let Some(last) = round.phases.last_mut().filter(|_| item.phase < step.phase && step.covers(item)) {
+        for (item, round) in tracked.iter_mut().rev().take(MAX_OPEN_ROUNDS) {
+            if item.phase < step.phase
+                && step.covers(item)
+                && let Some(last) = round.phases.last_mut()
+            {
                 last.to = Some(record.at);
                 item.phase = step.phase;
                 round.phases.extend(phase.clone());
             }
         }
     }
-    let rounds = known.into_iter().map(|(_, round)| round);
-    rounds.filter(|round| round.span().1.is_none_or(|to| to >= from)).collect()
+    let rounds = tracked.into_iter().map(|(_, round)| round);
+    let is_visible = |round: &Round| {
+        let (_, end) = round.span();
+        end.is_none_or(|end| end >= from)
+    };
+    rounds.filter(is_visible).collect()
 }

@@ -33,7 +33,8 @@ fn message_outcomes_match_records() {
         let lanes = lanes(&mut timeline, 0, 2_000);
         assert_eq!(lanes.omitted, 0);
         let records = || (0..timeline.len()).filter_map(|position| timeline.record(position));
-        let (mut arrived, mut lost) = (0, 0);
+        let mut arrived = 0;
+        let mut lost = 0;
         for flight in &lanes.flights {
             let is_end = |body: &Body| match (flight.end, body) {
                 (FlightEnd::Arrived(_), Body::Delivered { message }) => *message == flight.key.0,

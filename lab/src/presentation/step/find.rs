@@ -17,21 +17,21 @@ const MAX_RECENT_RECORDS: u64 = 6_000;
 pub fn end_of_flight(timeline: &Timeline, id: RecordId, copy: u32) -> Option<u64> {
     let start = timeline.departure(id, copy).or_else(|| timeline.find(id))?;
     let arrival = timeline.arrival(id, copy);
-    let mut found = None;
+    let mut end = None;
     for position in start..timeline.len().min(start + MAX_FLIGHT_RECORDS) {
         let record = timeline.record(position)?;
         // An earlier record may concern another copy.
-        if found.is_some() && arrival.is_none_or(|arrival| record.at > arrival) {
+        if end.is_some() && arrival.is_none_or(|arrival| record.at > arrival) {
             break;
         }
         if matches!(record.body, Body::Delivered { message } | Body::Dropped { message, .. } if message == id) {
-            found = Some(position);
+            end = Some(position);
             if arrival == Some(record.at) {
                 break;
             }
         }
     }
-    found
+    end
 }
 
 /// The step that the record at `position` begins, or in which its node emitted it.
@@ -51,7 +51,8 @@ pub fn containing(timeline: &Timeline, position: u64) -> Option<u64> {
     } else {
         return None;
     };
-    (!timeline.record(first)?.evaluations.is_empty()).then_some(first)
+    let is_step = !timeline.record(first)?.evaluations.is_empty();
+    is_step.then_some(first)
 }
 
 /// The position of the `Delivered` record that precedes `first`, if that is a client's request.
@@ -71,14 +72,14 @@ pub fn latest_of_node(timeline: &Timeline, position: u64, node: NodeId, count: u
     let mut steps = Vec::new();
     for earlier in (position.saturating_sub(MAX_RECENT_RECORDS)..position).rev() {
         let Some(record) = timeline.record(earlier).filter(|record| record.node == Some(node)) else { continue };
-        let known = handlers.len();
+        let handler_count = handlers.len();
         for evaluation in &record.evaluations {
             let handler = evaluation.rule.split('.').next().unwrap_or_default();
             if !handlers.contains(&handler) {
                 handlers.push(handler);
             }
         }
-        if handlers.len() > known {
+        if handlers.len() > handler_count {
             steps.push(record);
         }
         if steps.len() == count {

@@ -44,7 +44,8 @@ fn tree(view: &View) -> Tree {
 
 #[test]
 fn prepare_column_is_full_only_with_quorum() {
-    let (mut partly, mut full) = (0, 0);
+    let mut partly = 0;
+    let mut full = 0;
     let look = |view: &View| {
         for grid in grids(view) {
             for group in
@@ -135,7 +136,9 @@ fn tree_omits_blocks_of_crashed_nodes() {
 
 #[test]
 fn hybrid_leader_counts_votes_followers_see_certificates() {
-    let (mut growing, mut learned, mut heading) = (0, 0, String::new());
+    let mut growing = 0;
+    let mut learned = 0;
+    let mut heading = String::new();
     watch(CALM, 900, |view| {
         for grid in grids(view).iter().filter(|grid| grid.up) {
             heading.clone_from(&grid.description);
@@ -158,7 +161,8 @@ fn hybrid_leader_counts_votes_followers_see_certificates() {
 #[test]
 fn hybrid_grid_names_current_instance() {
     let mut told = Vec::new();
-    let (mut alarms, mut stops) = (0, 0);
+    let mut alarms = 0;
+    let mut stops = 0;
     watch(ATTACK, 6_500, |view| {
         for grid in grids(view).into_iter().filter(|grid| grid.node == NodeId(2)) {
             for group in &grid.groups {

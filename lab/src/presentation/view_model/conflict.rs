@@ -43,27 +43,27 @@ impl Conflict {
 /// log time only.
 #[must_use]
 pub fn conflict(view: &View) -> Option<Conflict> {
-    let honest = || view.nodes.iter().filter(|(_, node)| !node.is_byzantine);
-    let last = honest().map(|(_, node)| committed(node)).max()?;
-    let first = honest().map(|(_, node)| node.base.index.0).min()?;
-    let mut of_time = None;
+    let honest_nodes = || view.nodes.iter().filter(|(_, node)| !node.is_byzantine);
+    let last = honest_nodes().map(|(_, node)| committed(node)).max()?;
+    let first = honest_nodes().map(|(_, node)| node.base.index.0).min()?;
+    let mut time_conflict = None;
     for index in (first + 1..=last.0).map(LogIndex) {
         let mut sides: Vec<ConflictSide> = Vec::new();
-        let mut held = Vec::new();
-        for (id, node) in honest().filter(|(_, node)| index <= committed(node)) {
-            let Some(entry_here) = node.entry(index) else { continue };
-            held.push(entry_here);
-            let look = entry(entry_here.borrowed());
-            match sides.iter_mut().find(|side| side.text == look.text) {
+        let mut entries = Vec::new();
+        for (id, node) in honest_nodes().filter(|(_, node)| index <= committed(node)) {
+            let Some(node_entry) = node.entry(index) else { continue };
+            entries.push(node_entry);
+            let display = entry(node_entry.borrowed());
+            match sides.iter_mut().find(|side| side.text == display.text) {
                 Some(side) => side.nodes.push(*id),
-                None => sides.push(ConflictSide { label: look.label, text: look.text, nodes: vec![*id] }),
+                None => sides.push(ConflictSide { label: display.label, text: display.text, nodes: vec![*id] }),
             }
         }
         if sides.len() > 1 {
             return Some(describe_conflict(index, sides));
         }
-        if of_time.is_none() && held.windows(2).any(|pair| pair[0] != pair[1]) {
-            of_time = Some(Conflict {
+        if time_conflict.is_none() && entries.windows(2).any(|pair| pair[0] != pair[1]) {
+            time_conflict = Some(Conflict {
                 index,
                 text: text!(
                     "Entry {index} differs: honest nodes hold the same command with different log times.",
@@ -73,7 +73,7 @@ pub fn conflict(view: &View) -> Option<Conflict> {
             });
         }
     }
-    of_time
+    time_conflict
 }
 
 fn committed(node: &NodeView) -> LogIndex {
@@ -82,16 +82,16 @@ fn committed(node: &NodeView) -> LogIndex {
 
 fn describe_conflict(index: LogIndex, sides: Vec<ConflictSide>) -> Conflict {
     let side = |side: &ConflictSide| {
-        let holds = if side.nodes.len() == 1 { "{nodes} holds {entry}" } else { "{nodes} hold {entry}" };
-        text!(holds, nodes = side.nodes, entry = side.text)
+        let template = if side.nodes.len() == 1 { "{nodes} holds {entry}" } else { "{nodes} hold {entry}" };
+        text!(template, nodes = side.nodes, entry = side.text)
     };
-    let told: Vec<String> = sides.iter().map(side).collect();
-    let words = text!(
+    let descriptions: Vec<String> = sides.iter().map(side).collect();
+    let sentence = text!(
         "Entry {index} differs: {sides}, and each considers its own committed.",
         index,
-        sides = told.join(", but ")
+        sides = descriptions.join(", but ")
     );
-    Conflict { index, sides, text: words }
+    Conflict { index, sides, text: sentence }
 }
 
 #[cfg(test)]

@@ -313,7 +313,8 @@ mod tests {
             told.push(byzantine_voters(&view).map(|byzantine| (byzantine.too_many, byzantine.text)));
         }
         assert_eq!(told[0], None, "who has no vote breaks nothing");
-        let (some, many) = (told[1].clone().expect("one lies"), told[2].clone().expect("two lie"));
+        let some = told[1].clone().expect("one lies");
+        let many = told[2].clone().expect("two lie");
         assert_eq!((some.0, many.0), (false, true));
         assert_eq!(some.1, "n2 is Byzantine. Up to 1 of 4 can be tolerated, so all guarantees still hold.");
         assert!(

@@ -39,9 +39,8 @@ pub fn tally_legend(view: &View) -> Option<&'static str> {
         return view.nodes.values().any(has_change).then_some("acknowledged the last entry, or voted");
     }
     let mut replicas = view.nodes.values().filter_map(replica);
-    replicas
-        .any(|replica| replica.checkpoint.0 > 0 || has_small_window(replica))
-        .then_some("in use, or signed; h, H: watermarks")
+    let checkpoints_matter = replicas.any(|replica| replica.checkpoint.0 > 0 || has_small_window(replica));
+    checkpoints_matter.then_some("in use, or signed; h, H: watermarks")
 }
 
 /// The tallies of one node, if [`tally_legend`] says that the logs have any.
@@ -101,7 +100,8 @@ fn window(replica: &ReplicaStatus) -> Tally {
     } else {
         text!("H={high}", high)
     };
-    Tally { title: text!("h={low}", low), items, result, is_met: is_full.then_some(false) }
+    let is_met = if is_full { Some(false) } else { None };
+    Tally { title: text!("h={low}", low), items, result, is_met }
 }
 
 /// The signers of the replica's latest checkpoint.

@@ -57,7 +57,8 @@ mod tests {
         let detail =
             Detail::Pbft(pbft::ReplicaStatus { convictions: vec![conviction], ..pbft::ReplicaStatus::default() });
         let status = NodeStatus { detail: Some(Box::new(detail)), ..NodeStatus::default() };
-        let (id, at) = (RecordId { origin: NodeId(0), sequence: at }, Time(at));
+        let id = RecordId { origin: NodeId(0), sequence: at };
+        let at = Time(at);
         Record {
             id,
             cause: None,
