@@ -11,7 +11,8 @@ use quorumscope_lab::sim::RecordingLevel;
 pub const MAX_RECORDS: u64 = 100_000;
 
 /// Simulator events per slice of work: for protocols without signatures, and for those with signatures to verify.
-const SLICE: (u32, u32) = (48, 4);
+const SLICE_EVENTS: u32 = 48;
+const SIGNED_SLICE_EVENTS: u32 = 4;
 
 /// An event in a run that a host page can react to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,14 +84,18 @@ impl Recording {
             return true;
         }
         let is_due = |run: &Run| run.next_at().is_some_and(|at| at <= until);
-        for _ in 0..if self.scenario().protocol.signs() { SLICE.1 } else { SLICE.0 } {
+        let event_count = if self.scenario().protocol.signs() { SIGNED_SLICE_EVENTS } else { SLICE_EVENTS };
+        for _ in 0..event_count {
             if is_due(&self.run) {
                 self.run.step();
             }
         }
         self.collect_records();
         let next = self.run.next_at().filter(|at| *at <= until);
-        self.known = next.map_or(Some(until), |at| at.0.checked_sub(1).map(Time));
+        self.known = match next {
+            Some(next) => next.0.checked_sub(1).map(Time),
+            None => Some(until),
+        };
         if self.is_full() {
             self.narrate(
                 self.known.unwrap_or_default(),
@@ -101,15 +106,16 @@ impl Recording {
     }
 
     fn collect_records(&mut self) {
-        let records = self.timeline.len();
-        let marks = self.timeline.marks().len();
+        let old_record_count = self.timeline.len();
+        let old_mark_count = self.timeline.marks().len();
         self.timeline.push(self.run.take_records());
-        for position in records..self.timeline.len() {
+        for position in old_record_count..self.timeline.len() {
             if let Some((at, line)) = self.line(position).filter(|(_, line)| line.importance == Importance::Headline) {
                 self.narrate(at, line.text);
             }
         }
-        let events: Vec<_> = self.timeline.marks().iter().skip(marks).filter_map(|mark| self.event(mark)).collect();
+        let events: Vec<_> =
+            self.timeline.marks().iter().skip(old_mark_count).filter_map(|mark| self.event(mark)).collect();
         self.events.extend(events);
         for (at, error) in self.run.take_skipped() {
             self.narrate(at, format!("Skipped {error}"));
@@ -123,10 +129,9 @@ impl Recording {
 
     fn line(&self, position: u64) -> Option<(Time, narrate::EventLine)> {
         let record = self.timeline.record(position)?;
-        Some((
-            record.at,
-            narrate::line(record, self.scenario().protocol, |id| self.timeline.record(self.timeline.find(id)?))?,
-        ))
+        let lookup = |id| self.timeline.record(self.timeline.find(id)?);
+        let line = narrate::line(record, self.scenario().protocol, lookup)?;
+        Some((record.at, line))
     }
 
     fn event(&self, &Mark { at, position, node, kind }: &Mark) -> Option<Event> {

@@ -16,19 +16,27 @@ use crate::shape::colour::{CONFLICT, LINE, SOFT};
 use crate::shape::{Colour, Shape, font, stroke};
 
 /// The maximum number of cells in a row.
-const CELLS: usize = 3;
+const MAX_CELLS: usize = 3;
 
 /// The size of a cell's text relative to the node labels.
-const TEXT: f64 = 0.86;
+const TEXT_SCALE: f64 = 0.86;
 
 /// Lengths in multiples of the cells' font size: the maximum of a row, the minimum of a cell, and the gap.
 const MAX_WIDTH: f64 = 14.2;
 const MIN_CELL: f64 = 3.7;
 const GAP: f64 = 0.2;
 
+/// The end of one node's log.
+struct LogTail {
+    node: NodeId,
+    slots: Vec<LogSlot>,
+    /// The state in the node's snapshot, if it is known.
+    snapshot: Option<SnapshotContents>,
+}
+
 /// The rows of all nodes.
 pub(super) struct LogTailRows {
-    rows: Vec<(NodeId, Vec<LogSlot>, Option<SnapshotContents>)>,
+    rows: Vec<LogTail>,
     /// The width of each column, in multiples of the font size.
     columns: Vec<f64>,
     era: Option<&'static str>,
@@ -46,14 +54,14 @@ impl LogTailRows {
         let mut tails = Vec::new();
         let mut columns = Vec::new();
         // Long labels leave space for fewer columns.
-        for count in (1..=CELLS).rev() {
+        for count in (1..=MAX_CELLS).rev() {
             tails = view_model::log_tails(view, count);
             let width = |position: usize| {
                 let values = tails.iter().filter_map(|(_, slots)| slots.get(position)?.value());
                 values.map(|value| CellStyle { era, letters: 1.0 }.width(value)).fold(MIN_CELL, f64::max)
             };
             columns = (0..count).map(width).collect();
-            if total(&columns) <= MAX_WIDTH {
+            if total_width(&columns) <= MAX_WIDTH {
                 break;
             }
         }
@@ -73,41 +81,39 @@ impl LogTailRows {
                 lagging.push((id, longest - length));
             }
         }
-        let row = |((id, slots), node)| (id, slots, view.snapshots.of_node(node).cloned());
-        Self {
-            rows: tails.into_iter().zip(view.nodes.values()).map(row).collect(),
-            columns,
-            era,
-            fork,
-            highlighted,
-            lagging,
+        let mut rows = Vec::new();
+        for ((id, slots), node) in tails.into_iter().zip(view.nodes.values()) {
+            rows.push(LogTail { node: id, slots, snapshot: view.snapshots.of_node(node).cloned() });
         }
+        Self { rows, columns, era, fork, highlighted, lagging }
     }
 
     /// The width and height of a row, if node labels have the font size `letters`.
     pub fn size(&self, letters: f64) -> (f64, f64) {
-        (total(&self.columns) * letters * TEXT, CELL_HEIGHT * letters * TEXT + 2.0)
+        (total_width(&self.columns) * letters * TEXT_SCALE, CELL_HEIGHT * letters * TEXT_SCALE + 2.0)
     }
 
     pub fn draw(&self, node: NodeId, corner: Point, letters: f64) -> Shape {
-        let Some((_, slots, contents)) = self.rows.iter().find(|(id, ..)| *id == node) else {
+        let Some(row) = self.rows.iter().find(|row| row.node == node) else {
             return Shape::group(Vec::new());
         };
-        let style = CellStyle { era: self.era, letters: letters * TEXT };
+        let style = CellStyle { era: self.era, letters: letters * TEXT_SCALE };
         let mut corner = corner.moved(0.0, 1.0);
         let mut widths = self.columns.iter();
         let mut cells = Vec::new();
         let mut last_entry = None;
         // A snapshot spans all slots that it has replaced.
-        for run in slots.chunk_by(|left, right| matches!((left, right), (LogSlot::Compacted, LogSlot::Compacted))) {
+        for run in row.slots.chunk_by(|left, right| matches!((left, right), (LogSlot::Compacted, LogSlot::Compacted))) {
             let column = self.columns.len() - widths.len();
-            let width = total(widths.by_ref().take(run.len()));
-            let block = (corner, (width * style.letters, CELL_HEIGHT * style.letters));
+            let width = total_width(widths.by_ref().take(run.len()));
+            let pixel_width = width * style.letters;
+            let pixel_height = CELL_HEIGHT * style.letters;
+            let block = (corner, (pixel_width, pixel_height));
             cells.push(match &run[0] {
                 LogSlot::Empty => plate(block, stroke(LINE, 1.2)),
                 LogSlot::Compacted => {
                     let titles = [wording::SNAPSHOT.into()];
-                    style.snapshot(&titles, contents.as_ref(), block).title(wording::SNAPSHOT)
+                    style.snapshot(&titles, row.snapshot.as_ref(), block).title(wording::SNAPSHOT)
                 }
                 LogSlot::Accepted(value) => style.entry(value, Stage::Uncommitted, block),
                 LogSlot::Committed(value) => style.entry_in(self.colour(column, value), value, Stage::Committed, block),
@@ -117,7 +123,7 @@ impl LogTailRows {
                 && widths.len() == 0
             {
                 let text = if *lag < 100 { format!("lags {lag}") } else { "lags".into() };
-                let centre = corner.moved(block.1.0 / 2.0, block.1.1 / 2.0 + style.letters * 0.33);
+                let centre = corner.moved(pixel_width / 2.0, pixel_height / 2.0 + style.letters * 0.33);
                 cells.push(Shape::text(centre, text, font(SOFT, style.letters * 0.9)));
             }
             if run[0].value().is_some() {
@@ -125,8 +131,10 @@ impl LogTailRows {
             }
             corner.x += (width + GAP) * style.letters;
         }
-        if self.highlighted.contains(&node) {
-            cells.extend(last_entry.map(failure::highlight));
+        if self.highlighted.contains(&node)
+            && let Some(block) = last_entry
+        {
+            cells.push(failure::highlight(block));
         }
         Shape::group(cells).class("log-tail").label()
     }
@@ -145,7 +153,7 @@ impl LogTailRows {
 fn find_fork(view: &View, tails: &[(NodeId, Vec<LogSlot>)]) -> Option<(usize, [ShownValue; 2])> {
     let conflict = find_conflict(view)?;
     let [one, other] = &conflict.sides[..] else { return None };
-    (0..CELLS).find_map(|column| {
+    (0..MAX_CELLS).find_map(|column| {
         let shown = |side: &ConflictSide| {
             let rows = tails.iter().filter(|(id, _)| side.nodes.contains(id));
             rows.filter_map(|(_, slots)| slots.get(column)?.value()).find(|value| value.label == side.label).cloned()
@@ -155,6 +163,6 @@ fn find_fork(view: &View, tails: &[(NodeId, Vec<LogSlot>)]) -> Option<(usize, [S
     })
 }
 
-fn total<'a>(columns: impl IntoIterator<Item = &'a f64>) -> f64 {
+fn total_width<'a>(columns: impl IntoIterator<Item = &'a f64>) -> f64 {
     columns.into_iter().map(|width| width + GAP).sum::<f64>() - GAP
 }

@@ -35,7 +35,7 @@ pub struct PageCheck {
 }
 
 fn met_at(result: &ExpectationResult) -> Option<Time> {
-    result.settled.filter(|_| result.held == Some(true))
+    if result.held == Some(true) { result.settled } else { None }
 }
 
 impl Lesson {
@@ -49,15 +49,22 @@ impl Lesson {
             problems: vec![self.file.error(page.at.offset, message)],
             ..PageCheck::default()
         };
-        let choices = page.choices.len();
+        let choice_count = page.choices.len();
         let mut run = match Run::new(&Scenario { expect: slide.claims.clone(), ..slide.scenario.clone() }) {
             Ok(run) => run,
             Err(error) => return failed(error.message),
         };
-        let outcome = |run: &Run| slide.outcome(run.expectations().iter().take(choices).map(met_at));
+        let outcome = |run: &Run| slide.outcome(run.expectations().iter().take(choice_count).map(met_at));
+        let end_time = |run: &Run| {
+            let (_, end) = outcome(run);
+            end
+        };
         let mut records = Vec::new();
         // An answer can only move the end to an earlier time.
-        while let Some(next) = run.next_at().filter(|next| *next <= outcome(&run).1 && !run.finished()) {
+        while let Some(next) = run.next_at()
+            && next <= end_time(&run)
+            && !run.finished()
+        {
             run.run_until(next);
             records.extend(run.take_records());
             if records.len() as u64 > MAX_RECORDS {
@@ -65,41 +72,49 @@ impl Lesson {
             }
         }
         // A run evaluates an instant only when it advances past it.
-        run.run_until(Time(outcome(&run).1.0 + 1));
+        run.run_until(Time(end_time(&run).0 + 1));
         if let Some(error) = run.error() {
             return failed(error.to_string());
         }
         let (answer, end) = outcome(&run);
-        let mut checked =
+        let mut check =
             PageCheck { answer, end, lines: lines(&records, slide.scenario.protocol), problems: Vec::new() };
-        let mut report = |place: usize, message: String| checked.problems.push(self.file.error(place, message));
+        let mut report = |offset: usize, message: String| check.problems.push(self.file.error(offset, message));
 
         match answer {
             None => report(page.question.offset, "none of the choices becomes true".into()),
             Some(answer) if run.expectations().get(answer).and_then(met_at) < Some(slide.start) => {
                 report(page.choices[answer].offset, "this choice is already true before the page begins".into());
             }
-            Some(answer) => page.unverified(answer).into_iter().for_each(|word| {
-                report(word.offset, format!("no event of this page names \"{}\"; add one that does", word.text));
-            }),
+            Some(answer) => {
+                for word in page.unverified(answer) {
+                    report(word.offset, format!("no event of this page names \"{}\"; add one that does", word.text));
+                }
+            }
         }
-        let backed = page.events.iter().filter(|event| event.has_facts());
-        for (event, result) in backed.zip(run.expectations().iter().skip(choices)) {
+        let events_with_facts = page.events.iter().filter(|event| event.has_facts());
+        for (event, result) in events_with_facts.zip(run.expectations().iter().skip(choice_count)) {
             match result.held {
                 Some(true) => {}
                 Some(false) => report(event.offset, format!("this event does not occur: {}", result.detail)),
                 None => report(event.offset, "this event has not occurred when the page stops".into()),
             }
         }
-        let timed = || page.events.iter().filter_map(|event| Some((event, time(&self.file, event.at.as_ref()?).ok()?)));
-        for (event, at) in timed() {
-            let before = timed().map(|(_, other)| other).filter(|other| *other < at).max();
-            let since = || checked.lines.iter().filter(|(time, _)| before < Some(*time) && *time <= at);
-            for words in event.lines.iter().filter(|words| !since().any(|(_, line)| line.contains(*words))) {
+        let timed_events =
+            || page.events.iter().filter_map(|event| Some((event, time(&self.file, event.at.as_ref()?).ok()?)));
+        for (event, at) in timed_events() {
+            let previous_time = timed_events().map(|(_, other)| other).filter(|other| *other < at).max();
+            let lines_since_previous =
+                || check.lines.iter().filter(|(time, _)| previous_time < Some(*time) && *time <= at);
+            for words in
+                event.lines.iter().filter(|words| !lines_since_previous().any(|(_, line)| line.contains(*words)))
+            {
                 report(event.offset, format!("no line since the previous event contains \"{words}\""));
             }
         }
-        if let Some(word) = page.holds_until.as_ref().filter(|_| slide.holds_until < Some(end)) {
+        if let Some(word) = &page.holds_until
+            && slide.holds_until < Some(end)
+        {
             report(word.offset, "the answer must hold until the page stops: choose a later time".into());
         } else if let Some(answer) = answer
             && let Some((at, detail)) = slide.first_contradiction(answer, end)
@@ -111,7 +126,7 @@ impl Lesson {
             );
             report(page.choices[answer].offset, message);
         }
-        checked
+        check
     }
 }
 
@@ -135,11 +150,11 @@ impl Slide {
 fn lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
     // The simulator numbers its records in order.
     let lookup = |id| records.get(records.binary_search_by_key(&id, |record| record.id).ok()?);
-    let is_told =
+    let is_printed =
         |record: &&Record| matches!(record.body, Body::Event(_)) || narrate::line(record, protocol, lookup).is_some();
     records
         .iter()
-        .filter(is_told)
+        .filter(is_printed)
         .map(|record| (record.at, plain(&explanation::explain(record, protocol, lookup).sentence)))
         .collect()
 }

@@ -8,7 +8,7 @@ use crate::Panel;
 use crate::draw::cluster::Details;
 
 /// Groups of mutually exclusive panels: those for the picture, and those below it.
-const PLACES: [&[&str]; 2] = [&["cluster", "lanes", "round"], &["log", "board"]];
+const PANEL_GROUPS: [&[&str]; 2] = [&["cluster", "lanes", "round"], &["log", "board"]];
 
 /// The transport bar, and the details of the cluster's picture.
 const DETAILS: [&str; 12] = [
@@ -58,16 +58,17 @@ pub struct PageDisplay {
 
 impl PageDisplay {
     pub(crate) fn read(file: &impl SourceFile, words: &[SpannedString], protocol: ProtocolName) -> Result<Self, Error> {
-        let known = [PLACES[0], PLACES[1], &DETAILS].concat();
-        let mut panels = [None; 2];
-        for SpannedString { text, offset: place } in words {
-            if !known.contains(&text.as_str()) {
-                return Err(file.error(*place, unknown("panel or detail", text, known)));
+        let valid_names = [PANEL_GROUPS[0], PANEL_GROUPS[1], &DETAILS].concat();
+        let mut panels: [Option<&str>; 2] = [None; 2];
+        for SpannedString { text, offset } in words {
+            if !valid_names.contains(&text.as_str()) {
+                return Err(file.error(*offset, unknown("panel or detail", text, valid_names)));
             }
-            let taken = PLACES.iter().zip(&mut panels).find(|(names, _)| names.contains(&text.as_str()));
-            if taken.is_some_and(|(_, panel)| panel.replace(text.as_str()).is_some()) {
+            let Some(group) = PANEL_GROUPS.iter().position(|names| names.contains(&text.as_str())) else { continue };
+            let previous = panels[group].replace(text.as_str());
+            if previous.is_some() {
                 return Err(file.error(
-                    *place,
+                    *offset,
                     "a page can show only one of cluster, lanes and round, and only one of log and board",
                 ));
             }
@@ -77,7 +78,7 @@ impl PageDisplay {
         let position = |names: &[&str]| words.iter().position(|word| names.contains(&word.text.as_str()));
         // A chain of blocks is flat enough to fit below any picture.
         let is_flat = below == Some(Panel::Board) && protocol == ProtocolName::HotStuff;
-        let (large, small) = match PLACES.map(position) {
+        let (large, small) = match PANEL_GROUPS.map(position) {
             [_, None] => (Panels::Picture, Panels::Picture),
             [None, Some(_)] => (Panels::Table, Panels::Table),
             [Some(_), Some(_)] if is_flat => (Panels::Both, Panels::Both),
@@ -85,6 +86,11 @@ impl PageDisplay {
                 (Panels::Both, if picture < table { Panels::Picture } else { Panels::Table })
             }
         };
+        let [picture_name, table_name] = panels;
+        let mut panel_names = vec![picture_name.unwrap_or("cluster")];
+        if let Some(name) = table_name {
+            panel_names.push(name);
+        }
         Ok(Self {
             picture: picture.unwrap_or(Panel::Cluster),
             below,
@@ -95,7 +101,7 @@ impl PageDisplay {
             details: Details::of_lesson(|name| {
                 shows(name) || (words.is_empty() && !["values", "entries", "quorums"].contains(&name))
             }),
-            panels: panels[0].or(Some("cluster")).into_iter().chain(panels[1]).collect::<Vec<_>>().join(" "),
+            panels: panel_names.join(" "),
         })
     }
 }

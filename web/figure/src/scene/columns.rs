@@ -64,7 +64,7 @@ impl Divergence {
         let differs = |entry: &Entry| {
             let Some(other) = view.nodes.values().find_map(|node| node.entry(entry.index)) else { return false };
             let has_payloads = entry.kind != EntryKind::Elided && other.kind != EntryKind::Elided;
-            header(entry) != header(other) || has_fault && has_payloads && entry.payload != other.payload
+            header(entry) != header(other) || (has_fault && has_payloads && entry.payload != other.payload)
         };
         let first_mismatch = |node: &NodeView| node.log.iter().find(|entry| differs(entry)).map(|entry| entry.index);
         let mismatch = view.nodes.values().skip(1).filter_map(first_mismatch).min();
@@ -96,19 +96,25 @@ pub struct Extent {
 }
 
 impl Extent {
-    /// The extent of a table of `fit` columns, or of [`MIN_FOLDED`] if that is more and the logs do not fit.
+    /// The extent of a table of `max_columns` columns, or of [`MIN_FOLDED`] if that is more and the logs do not fit.
     #[must_use]
-    pub fn new(view: &View, fit: u64) -> Self {
+    pub fn new(view: &View, max_columns: u64) -> Self {
         let last = longest(view);
         let needed = unfolded_count(view);
-        if needed <= fit {
+        if needed <= max_columns {
             let snapshot_columns = needed - last;
-            return Self { first: 1, last, snapshot_columns, index_columns: fit - snapshot_columns };
+            return Self { first: 1, last, snapshot_columns, index_columns: max_columns - snapshot_columns };
         }
         let has_snapshot = view.nodes.values().any(|node| node.snapshot.is_some() || node.base.index.0 > 0);
-        let snapshot_columns = if has_snapshot { 1 + u64::from(fit >= WIDE) } else { 0 };
+        let snapshot_columns = if !has_snapshot {
+            0
+        } else if max_columns >= WIDE {
+            2
+        } else {
+            1
+        };
         let first = view.nodes.values().map(|node| node.base.index.0).min().unwrap_or(0) + 1;
-        Self { first, last, snapshot_columns, index_columns: fit.max(MIN_FOLDED) - snapshot_columns }
+        Self { first, last, snapshot_columns, index_columns: max_columns.max(MIN_FOLDED) - snapshot_columns }
     }
 
     /// Whether there are more indexes than columns.
@@ -125,10 +131,13 @@ impl Extent {
             columns.extend((0..self.index_columns).map(|offset| Column::Index(LogIndex(self.first + offset))));
             return columns;
         }
-        let fit = self.snapshot_columns + self.index_columns;
-        columns.extend(span(self.first, self.last + u64::from(fit >= WIDE)));
+        let max_columns = self.snapshot_columns + self.index_columns;
+        let last_shown = if max_columns >= WIDE { self.last + 1 } else { self.last };
+        if let Some(column) = span(self.first, last_shown) {
+            columns.push(column);
+        }
         let anchor = scroll.map_or(self.last, |index| index.0.clamp(self.first, self.last));
-        let mut show = |index: u64| unfold(&mut columns, index, fit as usize);
+        let mut show = |index: u64| unfold(&mut columns, index, max_columns as usize);
 
         // The most important indexes come first, because later ones may find no space.
         show(anchor);
@@ -137,14 +146,14 @@ impl Extent {
         }
         // The last entry that all nodes share.
         if let Some(first) = divergence.first
-            && fit >= WIDE
+            && max_columns >= WIDE
         {
             show(first.previous().0);
         }
-        for distance in 1..fit {
+        for distance in 1..max_columns {
             show(anchor.saturating_sub(distance));
         }
-        for distance in 1..fit {
+        for distance in 1..max_columns {
             show(anchor + distance);
         }
         columns
@@ -170,13 +179,13 @@ fn span(first: u64, last: u64) -> Option<Column> {
     }
 }
 
-/// Gives `index` its own column, unless that makes more than `fit` columns.
-fn unfold(columns: &mut Vec<Column>, index: u64, fit: usize) {
+/// Gives `index` its own column, unless that makes more than `max_columns` columns.
+fn unfold(columns: &mut Vec<Column>, index: u64, max_columns: usize) {
     let contains = |column: &Column| (column.first().0..=column.last().0).contains(&index);
     let Some(position) = columns.iter().position(contains) else { return };
     let Column::Fold(first, last) = columns[position] else { return };
     let parts = [span(index + 1, last.0), span(index, index), span(first.0, index - 1)];
-    if columns.len() - 1 + parts.iter().flatten().count() <= fit {
+    if columns.len() - 1 + parts.iter().flatten().count() <= max_columns {
         columns.remove(position);
         for part in parts.into_iter().flatten() {
             columns.insert(position, part);

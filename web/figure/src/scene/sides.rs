@@ -24,14 +24,14 @@ pub fn is_weakened(scenario: &Scenario) -> bool {
 #[must_use]
 pub fn split(view: &View, cut: &BTreeSet<(Endpoint, Endpoint)>) -> Vec<Vec<NodeId>> {
     let is_cut = |from, to| cut.contains(&(Endpoint::Node(from), Endpoint::Node(to)));
-    let mut left: Vec<NodeId> = view.nodes.keys().copied().collect();
+    let mut remaining: Vec<NodeId> = view.nodes.keys().copied().collect();
     let mut groups = Vec::new();
-    while !left.is_empty() {
-        let mut group = vec![left.remove(0)];
-        let mut reached = 0;
-        while let Some(member) = group.get(reached).copied() {
-            reached += 1;
-            group.extend(left.extract_if(.., |other| !is_cut(member, *other) || !is_cut(*other, member)));
+    while !remaining.is_empty() {
+        let mut group = vec![remaining.remove(0)];
+        let mut visited_count = 0;
+        while let Some(member) = group.get(visited_count).copied() {
+            visited_count += 1;
+            group.extend(remaining.extract_if(.., |other| !is_cut(member, *other) || !is_cut(*other, member)));
         }
         small_sort::sort(&mut group, |a, b| a < b);
         groups.push(group);
@@ -56,15 +56,20 @@ pub struct QuorumCheck {
 pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck {
     let nodes = || side.iter().filter_map(|id| view.nodes.get(id));
     let rank = |node: &&NodeView| {
-        let up = node.liveness == Liveness::Up;
-        (up, (up && view.leads(node)).then_some(node.status.term), node.term_at(node.last_index()), node.last_index())
+        let is_up = node.liveness == Liveness::Up;
+        (
+            is_up,
+            (is_up && view.leads(node)).then_some(node.status.term),
+            node.term_at(node.last_index()),
+            node.last_index(),
+        )
     };
     let members = nodes().max_by_key(rank).map(|node| view.members_at(node)).unwrap_or_default();
-    let votes = |id: &&NodeId| {
+    let can_vote = |id: &&NodeId| {
         side.contains(id)
             && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.abstains(node))
     };
-    let have = |voters: &[NodeId]| voters.iter().filter(votes).count() as u32;
+    let available = |voters: &[NodeId]| voters.iter().filter(can_vote).count() as u32;
     let needed = |voters: &[NodeId], weakened: bool| {
         if view.is_bft() {
             ByzantineQuorum::of(voters, weakened).needed()
@@ -75,23 +80,25 @@ pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck {
     };
     let new = &members.voters[..];
     let old = &members.outgoing[..];
-    let holds = |weakened| have(new) >= needed(new, weakened) && (old.is_empty() || have(old) >= needed(old, weakened));
-    let mut count = format!("{} of {}", have(new), new.len());
+    let has_quorum = |weakened| {
+        available(new) >= needed(new, weakened) && (old.is_empty() || available(old) >= needed(old, weakened))
+    };
+    let mut count = format!("{} of {}", available(new), new.len());
     if members.is_joint() {
-        count = format!("{} of {} old, {count} new", have(old), old.len());
-    } else if side.iter().any(|id| members.is_voter(*id) && !votes(&id)) {
+        count = format!("{} of {} old, {count} new", available(old), old.len());
+    } else if side.iter().any(|id| members.is_voter(*id) && !can_vote(&id)) {
         count += " can vote";
     } else if view.nodes.len() != new.len() {
         count += " voters";
     }
-    let words = match (holds(false), view.is_bft() || members.is_joint()) {
+    let label = match (has_quorum(false), view.is_bft() || members.is_joint()) {
         (true, true) => "a quorum",
         (true, false) => "a majority",
-        (false, _) if holds(weakened) => "enough, rule off",
+        (false, _) if has_quorum(weakened) => "enough, rule off",
         (false, true) => "no quorum",
         (false, false) => "no majority",
     };
-    QuorumCheck { count, label: words, has_quorum: holds(weakened) }
+    QuorumCheck { count, label, has_quorum: has_quorum(weakened) }
 }
 
 #[cfg(test)]

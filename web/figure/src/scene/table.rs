@@ -94,57 +94,79 @@ pub fn table(view: &View, extent: Extent, scroll: Option<LogIndex>) -> Table {
     let divergence = Divergence::of(view);
     let columns = extent.columns(divergence, scroll);
     // Use the leader with the highest term, because a deposed leader may not have stepped down yet.
-    let leads = view.leader();
-    let leader = leads.and_then(|leader| view.nodes.get(&leader));
+    let leader = view.leader().and_then(|id| view.nodes.get(&id));
     let members = view.members();
-    let rows = view.nodes.iter().map(|(id, node)| {
-        let progress = leader.and_then(|leader| leader.status.progress.iter().find(|progress| progress.node == *id));
-        let log = NodeLog::new(view, node);
-        let compacted = columns.iter().filter(|column| column.last() <= node.base.index).count();
-        let cells = columns.iter().skip(compacted).map(|column| {
-            let index = column.first();
-            let entry = if *column == Column::Index(index) { node.entry(index) } else { None };
-            Cell {
-                entry: entry.map(|entry| (Arc::clone(entry), log.value(entry.borrowed()))),
-                count: column.last().min(node.last_index()).0.saturating_sub(index.previous().max(node.base.index).0),
-                committed: log.is_committed(index),
-                durable: index <= node.durable,
-                next: progress.is_some_and(|progress| progress.next == index),
-                matched: progress.is_some_and(|progress| progress.matched == index),
-            }
-        });
-        let fetched = || node.status.detail.as_deref().filter(|_| up(node))?.transfer();
-        let transfer = progress.and_then(|progress| progress.snapshot).or_else(fetched);
-        let snapshot = node.snapshot.as_ref().map_or(LogIndex::ZERO, |meta| meta.index);
-        Row {
-            node: *id,
-            up: up(node),
-            leads: node.liveness == Liveness::Up
-                && view.leads(node)
-                && view.role_display(node).ring == RingStyle::Crowned,
-            part: view.member_status_in(*id, &members),
-            commit: node.status.commit,
-            compacted: (compacted as u64, node.base.index),
-            snapshot,
-            contents: view.snapshots.of_node(node).cloned(),
-            retained: columns.iter().skip(compacted).filter(|column| column.last() <= snapshot).count() as u64,
-            arriving: transfer.and_then(|transfer| arriving(transfer, node, columns.get(compacted..)?)),
-            cells: cells.collect(),
-        }
-    });
+    let mut rows = Vec::new();
+    for (id, node) in &view.nodes {
+        rows.push(build_row(view, *id, node, view.member_status_in(*id, &members), leader, &columns));
+    }
     Table {
-        rows: rows.collect(),
+        rows,
         divergence,
         decided: columns.iter().map(|column| view.decided.contains_key(&column.last())).collect(),
-        unknown: unknown(view),
+        unknown: unknown_commits(view),
         columns,
     }
 }
 
-fn unknown(view: &View) -> Option<(LogIndex, LogIndex)> {
-    let running = view.nodes.values().filter(|node| up(node));
-    let known = running.map(|node| node.status.commit.max(node.base.index)).max()?;
-    view.decided.last().map(|(last, _)| (known.next(), *last)).filter(|(first, last)| first <= last)
+fn build_row(
+    view: &View,
+    id: NodeId,
+    node: &NodeView,
+    membership: MemberStatus,
+    leader: Option<&NodeView>,
+    columns: &[Column],
+) -> Row {
+    let progress = leader.and_then(|leader| leader.status.progress.iter().find(|progress| progress.node == id));
+    let log = NodeLog::new(view, node);
+    let compacted_count = columns.iter().filter(|column| column.last() <= node.base.index).count();
+    let log_columns = &columns[compacted_count..];
+
+    let mut cells = Vec::new();
+    for column in log_columns {
+        let index = column.first();
+        let entry = if *column == Column::Index(index) { node.entry(index) } else { None };
+        let last_held = column.last().min(node.last_index());
+        let before_first_held = index.previous().max(node.base.index);
+        cells.push(Cell {
+            entry: entry.map(|entry| (Arc::clone(entry), log.value(entry.borrowed()))),
+            count: last_held.0.saturating_sub(before_first_held.0),
+            committed: log.is_committed(index),
+            durable: index <= node.durable,
+            next: progress.is_some_and(|progress| progress.next == index),
+            matched: progress.is_some_and(|progress| progress.matched == index),
+        });
+    }
+
+    // Either the leader sends a snapshot, or the node fetches one.
+    let mut transfer = progress.and_then(|progress| progress.snapshot);
+    if transfer.is_none() && is_running(node) {
+        transfer = node.status.detail.as_deref().and_then(|detail| detail.transfer());
+    }
+    let snapshot = node.snapshot.as_ref().map_or(LogIndex::ZERO, |meta| meta.index);
+    let leads = node.liveness == Liveness::Up && view.leads(node) && view.role_display(node).ring == RingStyle::Crowned;
+    Row {
+        node: id,
+        up: is_running(node),
+        leads,
+        part: membership,
+        commit: node.status.commit,
+        compacted: (compacted_count as u64, node.base.index),
+        snapshot,
+        contents: view.snapshots.of_node(node).cloned(),
+        retained: log_columns.iter().filter(|column| column.last() <= snapshot).count() as u64,
+        arriving: transfer.and_then(|transfer| arriving(transfer, node, log_columns)),
+        cells,
+    }
+}
+
+/// The first and last index that are committed without any running node knowing it yet.
+fn unknown_commits(view: &View) -> Option<(LogIndex, LogIndex)> {
+    let running = view.nodes.values().filter(|node| is_running(node));
+    let last_known = running.map(|node| node.status.commit.max(node.base.index)).max()?;
+    let (last_decided, _) = view.decided.last()?;
+    let first_unknown = last_known.next();
+    if first_unknown <= *last_decided { Some((first_unknown, *last_decided)) } else { None }
 }
 
 fn arriving(transfer: TransferProgress, node: &NodeView, columns: &[Column]) -> Option<IncomingSnapshot> {
@@ -153,7 +175,7 @@ fn arriving(transfer: TransferProgress, node: &NodeView, columns: &[Column]) -> 
     (cells > 0).then_some(IncomingSnapshot { after, cells, transfer })
 }
 
-fn up(node: &NodeView) -> bool {
+fn is_running(node: &NodeView) -> bool {
     matches!(node.liveness, Liveness::Up | Liveness::Paused)
 }
 
@@ -170,10 +192,10 @@ pub fn terms(view: &View) -> Vec<Term> {
 
 /// The newest terms with distinct hues. Hues repeat, so an older term is identified by its number alone.
 #[must_use]
-pub fn legend_terms(view: &View, most: usize) -> Vec<Term> {
+pub fn legend_terms(view: &View, max_count: usize) -> Vec<Term> {
     let mut shown: Vec<Term> = Vec::new();
     for term in terms(view).into_iter().rev() {
-        if shown.len() < most && !shown.iter().any(|other| hue_in(view, *other) == hue_in(view, term)) {
+        if shown.len() < max_count && !shown.iter().any(|other| hue_in(view, *other) == hue_in(view, term)) {
             shown.push(term);
         }
     }

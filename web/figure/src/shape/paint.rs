@@ -120,11 +120,11 @@ impl Font {
     /// of the likely fonts.
     #[must_use]
     pub fn width(self, text: &str) -> f64 {
-        text.chars().map(|letter| self.advance(letter)).sum()
+        text.chars().map(|character| self.advance(character)).sum()
     }
 
-    fn advance(self, letter: char) -> f64 {
-        let share = match letter {
+    fn advance(self, character: char) -> f64 {
+        let share = match character {
             _ if self.mono => return self.size * 0.61,
             'i' | 'j' | 'l' | 'I' | ' ' | '.' | ',' | ':' | ';' | '\'' | '·' => 0.31,
             'f' | 'r' | 't' | '-' | '(' | ')' => 0.4,
@@ -143,12 +143,12 @@ impl Font {
         if self.width(text) <= max_width {
             return text.into();
         }
-        let mut left = max_width - self.advance('…');
-        let fits = |letter: &char| {
-            left -= self.advance(*letter);
-            left >= 0.0
+        let mut remaining_width = max_width - self.advance('…');
+        let fits = |character: &char| {
+            remaining_width -= self.advance(*character);
+            remaining_width >= 0.0
         };
-        let start: String = text.chars().take_while(fits).collect();
-        if start.chars().count() < 2 { String::new() } else { start + "…" }
+        let prefix: String = text.chars().take_while(fits).collect();
+        if prefix.chars().count() < 2 { String::new() } else { prefix + "…" }
     }
 }

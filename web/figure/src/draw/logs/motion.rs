@@ -39,36 +39,45 @@ pub fn moving(view: &View, size: Size, scroll: Option<LogIndex>, time: Micros, p
     }
     let sheet = Sheet::new(view, size, scroll);
     let mut shapes = Vec::new();
-    for (number, row) in sheet.table.rows.iter().enumerate().filter(|_| pace == Pace::Smooth) {
-        shapes.extend(
-            view.nodes
-                .get(&row.node)
-                .and_then(|node| folding(view, &sheet, (number, row), node, time))
-                .unwrap_or_default(),
-        );
+    if pace == Pace::Smooth {
+        for (row_index, row) in sheet.table.rows.iter().enumerate() {
+            if let Some(node) = view.nodes.get(&row.node)
+                && let Some(entries) = folding(view, &sheet, (row_index, row), node, time)
+            {
+                shapes.extend(entries);
+            }
+        }
     }
-    let row = |of: Endpoint| sheet.table.rows.iter().enumerate().find(|(_, row)| Endpoint::Node(row.node) == of);
+    let row_of =
+        |endpoint: Endpoint| sheet.table.rows.iter().enumerate().find(|(_, row)| Endpoint::Node(row.node) == endpoint);
     for ((id, copy), message) in view.messages.iter() {
-        let (Some(sender), Some(receiver)) = (row(message.from), row(message.to)) else { continue };
+        let Some(sender) = row_of(message.from) else { continue };
+        let Some(receiver) = row_of(message.to) else { continue };
         let share = travelled(message, time, pace);
         if is_chunk(view, message)
-            && let Some((at, size)) = chunk_block(&sheet, [sender, receiver], share)
+            && let Some((position, size)) = chunk_block(&sheet, [sender, receiver], share)
         {
             let (title, contents) = carried_snapshot(view, message, &view_model::message(&message.content));
             let block = sheet.style().snapshot(&[title.into()], contents, (Point::default(), size));
-            shapes.push(sprite(vec![block], at, "chunk").key(format!("{id}/{copy}")));
+            shapes.push(sprite(vec![block], position, "chunk").key(format!("{id}/{copy}")));
         }
-        let Some(node) = view.nodes.get(&sender.1.node) else { continue };
-        for entry in view_model::carried_entries(&message.content).filter(|_| has_entries).take(MAX_CARRIED) {
+        if !has_entries {
+            continue;
+        }
+
+        let (sender_index, sender_row) = sender;
+        let (receiver_index, _) = receiver;
+        let Some(node) = view.nodes.get(&sender_row.node) else { continue };
+        for entry in view_model::carried_entries(&message.content).take(MAX_CARRIED) {
             let Some(column) = column_of(&sheet, entry.index) else { continue };
             // The copies for different followers fly side by side.
             let (width, height) = sheet.cells(1);
-            let lane = receiver.0 as f64 / (sheet.table.rows.len() - 1).max(1) as f64;
+            let lane = receiver_index as f64 / (sheet.table.rows.len() - 1).max(1) as f64;
             let inset = Point::new(width * (1.0 - CARRIED) * lane, height * (1.0 - CARRIED) / 2.0);
-            let at = sheet.corner(sender.0, column).towards(sheet.corner(receiver.0, column), share);
+            let position = sheet.corner(sender_index, column).towards(sheet.corner(receiver_index, column), share);
             let value = NodeLog::new(view, node).value(entry);
             let card = Shape::placed(inset, CARRIED, loose_cell(&sheet, &value, Stage::Uncommitted));
-            shapes.push(sprite(vec![card], at, "carried").key(format!("{id}/{copy}/{}", entry.index.0)));
+            shapes.push(sprite(vec![card], position, "carried").key(format!("{id}/{copy}/{}", entry.index.0)));
         }
     }
     shapes
@@ -87,7 +96,8 @@ fn loose_cell(sheet: &Sheet, value: &ShownValue, stage: Stage) -> Vec<Shape> {
 /// cheaper than describing the message.
 fn is_chunk(view: &View, message: &MessageView) -> bool {
     let (Endpoint::Node(from), Endpoint::Node(to)) = (message.from, message.to) else { return false };
-    let (Some(sender), Some(receiver)) = (view.nodes.get(&from), view.nodes.get(&to)) else { return false };
+    let Some(sender) = view.nodes.get(&from) else { return false };
+    let Some(receiver) = view.nodes.get(&to) else { return false };
     sender.snapshot.as_ref().is_some_and(|meta| meta.index > receiver.status.commit)
         && view_model::message(&message.content).snapshot.is_some()
 }
@@ -98,9 +108,14 @@ fn column_of(sheet: &Sheet, index: LogIndex) -> Option<usize> {
 
 /// The fraction of its way that a message has covered.
 fn travelled(message: &MessageView, time: Micros, pace: Pace) -> f64 {
-    let left = message.departed.0 as f64;
-    let arrives = message.arrives.filter(|_| pace == Pace::Smooth && !message.held);
-    arrives.map_or(0.5, |at| ((time - left) / (at.0 as f64 - left).max(1.0)).clamp(0.0, 1.0))
+    let departure = message.departed.0 as f64;
+    match message.arrives {
+        Some(arrival) if pace == Pace::Smooth && !message.held => {
+            let flight_time = (arrival.0 as f64 - departure).max(1.0);
+            ((time - departure) / flight_time).clamp(0.0, 1.0)
+        }
+        Some(_) | None => 0.5,
+    }
 }
 
 /// Whether the node is writing a snapshot, so that its disk still holds the entries that the snapshot replaces.
@@ -140,8 +155,13 @@ fn folding(
 
 /// The place of a chunk that has covered `share` of the way from the sender's block to the receiver's.
 fn chunk_block(sheet: &Sheet, [sender, receiver]: [(usize, &Row); 2], share: f64) -> Option<Block> {
-    let (source, size) = snapshot::stored_block(sheet, sender.1, sender.0)?;
-    let arriving = snapshot::arriving_block(sheet, receiver.1, receiver.0);
-    let left = arriving.map_or(source.x, |(corner, (width, _))| (corner.x + width - size.0).max(sheet.gutter));
-    Some((source.towards(Point::new(left, sheet.corner(receiver.0, 0).y), share), size))
+    let (sender_index, sender_row) = sender;
+    let (receiver_index, receiver_row) = receiver;
+    let (source, (width, height)) = snapshot::stored_block(sheet, sender_row, sender_index)?;
+    let left = match snapshot::arriving_block(sheet, receiver_row, receiver_index) {
+        Some((corner, (target_width, _))) => (corner.x + target_width - width).max(sheet.gutter),
+        None => source.x,
+    };
+    let target = Point::new(left, sheet.corner(receiver_index, 0).y);
+    Some((source.towards(target, share), (width, height)))
 }
