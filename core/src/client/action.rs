@@ -32,8 +32,14 @@ pub struct Submission<T> {
 impl<T> Submission<T> {
     /// A key-value operation that goes through the log and is never acknowledged early.
     pub fn new(operation: &Operation, to: Option<NodeId>, tag: T) -> Self {
-        let class = DurabilityClass::Critical;
-        Self { command: operation.encode(), operation: operation.clone().into(), consistency: None, class, to, tag }
+        Self {
+            command: operation.encode(),
+            operation: operation.clone().into(),
+            consistency: None,
+            class: DurabilityClass::Critical,
+            to,
+            tag,
+        }
     }
 }
 

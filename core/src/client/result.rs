@@ -8,7 +8,7 @@ use crate::record::{OperationResult, RequestError, Verdict};
 /// `None` if it is malformed.
 #[must_use]
 pub fn interpret(response: Option<&SessionResponse>) -> (Verdict, OperationResult, Option<CommandResult>) {
-    let unknown = |error| (Verdict::Unknown, OperationResult::Error(error), None);
+    let unknown_outcome = |error| (Verdict::Unknown, OperationResult::Error(error), None);
     let encoded = match response {
         Some(SessionResponse::Result(result) | SessionResponse::Bound { result, .. }) => result,
         Some(SessionResponse::Opened(_) | SessionResponse::Closed) => {
@@ -17,10 +17,10 @@ pub fn interpret(response: Option<&SessionResponse>) -> (Verdict, OperationResul
         Some(SessionResponse::NotHere) => {
             return (Verdict::Failed, OperationResult::Error(RequestError::NotHere), None);
         }
-        Some(SessionResponse::NoSession) => return unknown(RequestError::NoSession),
-        Some(SessionResponse::Forgotten) => return unknown(RequestError::Forgotten),
-        Some(SessionResponse::TooManyOutstanding) => return unknown(RequestError::TooManyOutstanding),
-        Some(SessionResponse::Malformed) | None => return unknown(RequestError::Malformed),
+        Some(SessionResponse::NoSession) => return unknown_outcome(RequestError::NoSession),
+        Some(SessionResponse::Forgotten) => return unknown_outcome(RequestError::Forgotten),
+        Some(SessionResponse::TooManyOutstanding) => return unknown_outcome(RequestError::TooManyOutstanding),
+        Some(SessionResponse::Malformed) | None => return unknown_outcome(RequestError::Malformed),
     };
     let decoded = CommandResult::decode(encoded);
     let result = match &decoded {
@@ -33,7 +33,7 @@ pub fn interpret(response: Option<&SessionResponse>) -> (Verdict, OperationResul
         },
         Some(CommandResult::Written { written, .. }) => OperationResult::Written(*written),
         Some(CommandResult::Rejected(rejection)) => OperationResult::Rejected(*rejection),
-        Some(CommandResult::Malformed) | None => return unknown(RequestError::Malformed),
+        Some(CommandResult::Malformed) | None => return unknown_outcome(RequestError::Malformed),
     };
     (Verdict::Ok, result, decoded)
 }

@@ -156,7 +156,7 @@ impl<T> Client<T> {
 
     /// The tag of the pending operation with this number, if any.
     pub fn tag_mut(&mut self, number: RequestNumber) -> Option<&mut T> {
-        find(&mut self.pending, number)?.tag.as_mut()
+        find_pending(&mut self.pending, number)?.tag.as_mut()
     }
 
     /// The time at which [`Client::on_wake`] must next be called, if any.
@@ -183,8 +183,8 @@ impl<T> Client<T> {
         self.leader_hint = leader;
     }
 
-    /// Retries a command only after a rejection, and otherwise gives up after `timeout`. A class can then follow one
-    /// entry for each write, and see it lost.
+    /// Retries a command only after a rejection, and otherwise gives up after `timeout`. Each write then creates at
+    /// most one log entry, so a lesson can show that entry being lost.
     pub fn send_commands_once(&mut self, timeout: TimeDelta) {
         self.single_attempt_timeout = Some(timeout);
     }
@@ -196,7 +196,7 @@ impl<T> Client<T> {
 
     /// Records that the network has duplicated a request or its response. A rejection then no longer proves failure.
     pub fn mark_uncertain(&mut self, number: RequestNumber) {
-        if let Some(pending) = find(&mut self.pending, number) {
+        if let Some(pending) = find_pending(&mut self.pending, number) {
             pending.is_uncertain = true;
         }
     }
@@ -216,7 +216,7 @@ impl<T> Client<T> {
         }
         self.session = Session::Opening;
         let request = RequestKind::Propose(self.next_proposal(&Payload::Open));
-        self.begin(now, request, ClientOperation::OpenSession, to, None)
+        self.start_request(now, request, ClientOperation::OpenSession, to, None)
     }
 
     /// Closes the session, unless it is not open or requests are waiting. The client then continues as `next_id`. That
@@ -227,7 +227,7 @@ impl<T> Client<T> {
         }
         self.session = Session::Closing { next_id };
         let request = RequestKind::Propose(self.next_proposal(&Payload::Close));
-        self.begin(now, request, ClientOperation::CloseSession, None, None)
+        self.start_request(now, request, ClientOperation::CloseSession, None, None)
     }
 
     /// Sends an operation. Without a session, the client queues the operation and opens one.
@@ -242,14 +242,14 @@ impl<T> Client<T> {
         }
         let mut proposal = self.next_command(session, submission.command);
         proposal.class = submission.class;
-        self.begin(now, RequestKind::Propose(proposal), submission.operation, to, Some(submission.tag))
+        self.start_request(now, RequestKind::Propose(proposal), submission.operation, to, Some(submission.tag))
     }
 
     /// Sends `query` as a read without a log entry. Unlike [`Client::submit`], this does not wait for a session.
     pub fn read(&mut self, now: MonoTime, query: Submission<T>, consistency: ReadConsistency) -> Vec<ClientAction<T>> {
         let operation = query.operation.with_consistency(Some(consistency));
         let read = ReadRequest { client: self.id, number: self.next_number(), consistency, query: query.command };
-        self.begin(now, RequestKind::Read(read), operation, query.to, Some(query.tag))
+        self.start_request(now, RequestKind::Read(read), operation, query.to, Some(query.tag))
     }
 
     /// Numbers a command that the client neither sends nor waits for. Returns `None` without an open session.
@@ -271,7 +271,7 @@ impl<T> Client<T> {
 
     /// Retries or gives up a request whose [deadline](PendingRequest::deadline) has passed.
     pub fn on_deadline(&mut self, now: MonoTime, number: RequestNumber) -> Vec<ClientAction<T>> {
-        let Some(pending) = find(&mut self.pending, number) else { return Vec::new() };
+        let Some(pending) = find_pending(&mut self.pending, number) else { return Vec::new() };
         if pending.is_in_flight {
             pending.is_uncertain = true;
             pending.overloaded_since = None;
@@ -281,8 +281,10 @@ impl<T> Client<T> {
                 self.leader_hint = pending.to;
             }
         }
-        let limit = if pending.tag.is_some() { self.config.max_attempts } else { self.config.max_session_attempts };
-        let is_exhausted = limit > 0 && pending.attempt >= limit;
+
+        let max_attempts =
+            if pending.tag.is_some() { self.config.max_attempts } else { self.config.max_session_attempts };
+        let is_exhausted = max_attempts > 0 && pending.attempt >= max_attempts;
         let must_not_repeat = self.single_attempt_timeout.is_some() && pending.is_command() && pending.is_uncertain;
         if is_exhausted || must_not_repeat {
             return self.give_up(now, number, RequestError::GaveUp);
@@ -335,15 +337,17 @@ impl<T> Client<T> {
         if !self.nodes.contains(&reply.by) {
             return Ok(Vec::new());
         }
+
         let number = reply.number;
         let quorum = ByzantineQuorum::of(&self.nodes, false);
         let needed = quorum.one_honest();
         let Some(replies) = self.replies_mut(number) else { return Ok(Vec::new()) };
         let is_accepted = replies.add(reply.clone(), needed).is_some();
         let equal = replies.matching();
+
         let (_, result, _) = interpret(SessionResponse::decode(&reply.result).as_ref());
         let mut actions = vec![ClientAction::ReportReply { number, by: reply.by, result, equal, needed }];
-        if is_accepted && let Some(pending) = find(&mut self.pending, number) {
+        if is_accepted && let Some(pending) = find_pending(&mut self.pending, number) {
             // The view is only a hint. A false one costs the next request one timeout.
             pending.to = quorum.primary_of(reply.view.within_instance()).unwrap_or(pending.to);
             self.retained.push((number, core::mem::take(&mut pending.replies)));
@@ -356,7 +360,7 @@ impl<T> Client<T> {
     }
 
     fn replies_mut(&mut self, number: RequestNumber) -> Option<&mut ReplyQuorum> {
-        if let Some(pending) = find(&mut self.pending, number) {
+        if let Some(pending) = find_pending(&mut self.pending, number) {
             return Some(&mut pending.replies);
         }
         self.retained.iter_mut().find(|(completed, _)| *completed == number).map(|(_, replies)| replies)
@@ -380,7 +384,7 @@ impl<T> Client<T> {
         self.next_proposal(&Payload::Command { session, acknowledged, command })
     }
 
-    fn begin(
+    fn start_request(
         &mut self,
         now: MonoTime,
         request: RequestKind,
@@ -406,7 +410,7 @@ impl<T> Client<T> {
 
     /// Starts the next attempt of a request.
     fn send(&mut self, now: MonoTime, number: RequestNumber) -> Vec<ClientAction<T>> {
-        let Some(pending) = find(&mut self.pending, number) else { return Vec::new() };
+        let Some(pending) = find_pending(&mut self.pending, number) else { return Vec::new() };
         let timeout = match self.single_attempt_timeout {
             Some(timeout) if pending.is_command() => timeout,
             Some(_) | None => self.config.timeout,
@@ -414,6 +418,7 @@ impl<T> Client<T> {
         pending.attempt = pending.attempt.saturating_add(1);
         pending.is_in_flight = true;
         pending.deadline = Some(now + timeout);
+
         let recipients = match self.config.routing {
             Routing::PresumedLeader => vec![pending.to],
             Routing::Primary if pending.attempt == 1 && self.nodes.contains(&pending.to) => vec![pending.to],
@@ -426,12 +431,12 @@ impl<T> Client<T> {
     /// Retries at the same node, which is usually a busy leader. A node with a hung disk also rejects requests as
     /// overloaded, so the client tries the next node after one timeout.
     fn on_overloaded(&mut self, now: MonoTime, number: RequestNumber) {
-        let Some(pending) = find(&mut self.pending, number) else { return };
+        let Some(pending) = find_pending(&mut self.pending, number) else { return };
         if !pending.is_in_flight {
             return;
         }
-        let since = *pending.overloaded_since.get_or_insert(now);
-        if now - since >= self.config.timeout {
+        let overloaded_since = *pending.overloaded_since.get_or_insert(now);
+        if now - overloaded_since >= self.config.timeout {
             return self.back_off(now, number, None);
         }
         pending.is_in_flight = false;
@@ -440,7 +445,7 @@ impl<T> Client<T> {
 
     /// Schedules a retry at `leader`, or else at the next node.
     fn back_off(&mut self, now: MonoTime, number: RequestNumber, leader: Option<NodeId>) {
-        let Some(pending) = find(&mut self.pending, number) else { return };
+        let Some(pending) = find_pending(&mut self.pending, number) else { return };
         if !pending.is_in_flight {
             return;
         }
@@ -455,7 +460,7 @@ impl<T> Client<T> {
     }
 
     fn on_early_ack(&mut self, number: RequestNumber, index: LogIndex, term: Term) -> Vec<ClientAction<T>> {
-        let Some(pending) = find(&mut self.pending, number) else { return Vec::new() };
+        let Some(pending) = find_pending(&mut self.pending, number) else { return Vec::new() };
         if !pending.is_relaxed() || pending.deadline.is_none() {
             return Vec::new();
         }
@@ -463,8 +468,10 @@ impl<T> Client<T> {
         pending.is_in_flight = false;
         pending.is_uncertain = true;
         self.leader_hint = pending.to;
+
+        let early_ack_count = self.pending.len() - self.waiting();
         let is_other_ack = |other: &PendingRequest<T>| other.deadline.is_none() && other.request.number() != number;
-        if self.pending.len() - self.waiting() > MAX_EARLY_ACKS
+        if early_ack_count > MAX_EARLY_ACKS
             && let Some(oldest) = self.pending.iter().position(is_other_ack)
         {
             self.pending.remove(oldest);
@@ -492,6 +499,7 @@ impl<T> Client<T> {
             }
             (Some(_) | None, _) => {}
         }
+
         let (verdict, mut result, response) = interpret(decoded.as_ref());
         if let OperationResult::Value { consistency, .. } = &mut result {
             *consistency = served_with;
@@ -525,6 +533,7 @@ impl<T> Client<T> {
         if is_operation {
             return actions;
         }
+
         let has_failed_to_open = matches!(self.session, Session::Opening);
         // The outcome of closing does not matter: an abandoned session expires.
         if let Session::Closing { next_id } = self.session {
@@ -533,6 +542,7 @@ impl<T> Client<T> {
         if !self.has_session() {
             self.session = Session::Closed;
         }
+
         for submission in core::mem::take(&mut self.queued) {
             if has_failed_to_open {
                 actions.push(ClientAction::Complete(self.fail_unsent(submission.tag)));
@@ -567,12 +577,12 @@ impl<T> PendingRequest<T> {
     }
 }
 
-fn find<T>(pending: &mut [PendingRequest<T>], number: RequestNumber) -> Option<&mut PendingRequest<T>> {
+fn find_pending<T>(pending: &mut [PendingRequest<T>], number: RequestNumber) -> Option<&mut PendingRequest<T>> {
     pending.iter_mut().find(|pending| pending.request.number() == number)
 }
 
 /// Returns the node after `node` in round-robin order.
 fn node_after(nodes: &[NodeId], node: NodeId) -> NodeId {
-    let later = nodes.iter().find(|other| **other > node);
-    later.or(nodes.first()).copied().unwrap_or(node)
+    let next = nodes.iter().find(|other| **other > node);
+    next.or(nodes.first()).copied().unwrap_or(node)
 }
