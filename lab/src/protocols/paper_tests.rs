@@ -118,7 +118,9 @@ impl Harness {
             for (position, evaluation) in step.first.evaluations.iter().enumerate() {
                 if self.count(evaluation, &scenario.rules_off) {
                     let mut planted = step.first.clone();
-                    planted.evaluations[position].outcome = (evaluation.outcome == RuleOutcome::Failed).into();
+                    let has_failed = evaluation.outcome == RuleOutcome::Failed;
+                    planted.evaluations[position].outcome =
+                        if has_failed { RuleOutcome::Passed } else { RuleOutcome::Failed };
                     let is_detected = judge(&Step { first: &planted, ..*step }).is_err();
                     assert!(is_detected, "the opposite of `{evaluation}` is accepted too\n{}", describe(step));
                 }

@@ -31,9 +31,10 @@ const LOG_TIME: Rationale =
     Rationale("A leader that lies about the time could expire sessions and values early.", "HotStuff §5, Algorithm 1");
 const BOUNDED: Rationale =
     Rationale("Uncommitted blocks stay in memory, so empty blocks must commit them first.", "HotStuff §5, Algorithm 1");
+const CERTIFICATE_SECTION: &str = "HotStuff §4.2";
 const CERTIFICATE: Rationale = Rationale(
     "With at most f faulty replicas, two [[quorums|quorum]] share an honest replica, which votes once per view.",
-    "HotStuff §4.2",
+    CERTIFICATE_SECTION,
 );
 pub(crate) const COMMIT: Rationale = Rationale(
     "[[Three certified blocks|three-chain]] in consecutive views lock a quorum, so no other branch can be certified.",
@@ -116,9 +117,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .reason("the leader has proposed another block in this view")
                     .because(ONE_VOTE)
                     .by(&[Rule::HotStuffVoteOncePerView]),
-                VoteRejection::TooLong => {
-                    out.reason("the block has requests, and too many earlier blocks await a commit or a checkpoint").because(BOUNDED)
-                }
+                VoteRejection::TooLong => out
+                    .reason("the block has requests, and too many earlier blocks await a commit or a checkpoint")
+                    .because(BOUNDED),
             }
         }
         Event::VoteCounted { view, block, voter, have, needed, in_timeout } => {
@@ -128,7 +129,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     "{node} counted {voter}'s vote for block {block} of view {view}{source}: {have} of {needed}.",
                 )
                 .because(if *in_timeout { LAST_VOTE } else { CERTIFICATE })
-                .cites(CERTIFICATE.1)
+                .cites(CERTIFICATE_SECTION)
                 .by(if *in_timeout { &[Rule::HotStuffVotesInTimeouts] } else { &[Rule::HotStuffQuorum] })
         }
         Event::CertificateFormed { view, block, voters } => with!(out, view, block, voters)
@@ -198,7 +199,10 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .detail("{node}: the checkpoint at entry {index} is stable")
             .because(CHECKPOINT),
         Event::TransferBegan { index, from, bytes } => with!(out, index, from, bytes = Bytes(*bytes))
-            .set_sentence("{node} learned of the checkpoint at entry {index} from {from}, and fetches what it lacks of its {bytes}.")
+            .set_sentence(
+                "{node} learned of the checkpoint at entry {index} from {from}, and fetches what it lacks of \
+                 its {bytes}.",
+            )
             .headline("{node} fetches the state after entry {index}")
             .mark(MarkKind::SnapshotSent)
             .because(CHECKPOINT),

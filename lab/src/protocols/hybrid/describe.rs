@@ -60,27 +60,26 @@ const RETURNED: Rationale = Rationale(
     "A quorum saw no [[threat]] for long enough, so PBFT ended. Two-round mode resumes from its signed final state.",
     "Hybrid, 5",
 );
-const CHECKPOINT: Rationale = Rationale(shared::CHECKPOINT.0, "Hybrid, 6");
+const CHECKPOINT: Rationale = Rationale(shared::CHECKPOINT_PRINCIPLE, "Hybrid, 6");
 const CHANGE: Rationale =
     Rationale("A membership change that was ordered in two-round mode stays valid if that mode ends.", shared::MANUAL);
 
-const BY_NAMES: &str = "Entry {entry} is committed: in term {term}, {have} of {of} replicas ({by}) confirmed the \
-    prepare certificate up to sequence number {sequence}; a quorum is {needed}.";
+const BY_CONFIRMATIONS: &str = "Entry {entry} is committed: in term {term}, {have} of {of} replicas ({by}) confirmed \
+    the prepare certificate up to sequence number {sequence}; a quorum is {needed}.";
 
 const BATCH: Track = Track { cumulative: true, ..Track::new("s{number}", &["append", "acknowledge", "name"]) };
 
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::ThreatChanged { from, to, worst } => {
-            with!(out, before = <&str>::from(from), level = <&str>::from(to), worst).because(THREAT).set_sentence(
-                match worst {
-                    _ if to <= from => "{node}'s threat level fell from {before} to {level}.",
-                    Some(_) => {
-                        "{node}'s threat level rose from {before} to {level}; the most suspicious peer is {worst}."
-                    }
-                    None => "{node}'s threat level rose from {before} to {level}.",
-                },
-            );
+            let sentence = match worst {
+                _ if to <= from => "{node}'s threat level fell from {before} to {level}.",
+                Some(_) => "{node}'s threat level rose from {before} to {level}; the most suspicious peer is {worst}.",
+                None => "{node}'s threat level rose from {before} to {level}.",
+            };
+            with!(out, before = <&str>::from(from), level = <&str>::from(to), worst)
+                .because(THREAT)
+                .set_sentence(sentence);
             let line = "{node}: threat level {level}";
             if *to >= Level::High { out.headline(line) } else { out.detail(line) }
         }
@@ -106,12 +105,12 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             }
         }
         Event::StopReceived { from, shows, count, needed } => {
-            with!(out, from, count, needed, shows = certificate(*shows))
+            with!(out, from, count, needed, shows = certificate_text(*shows))
                 .set_sentence("{node} received {from}'s stop statement, which shows {shows}: {count} of {needed}.")
                 .because(STOPPED)
                 .by(&[Rule::HybridStopEndsAcks])
         }
-        Event::Opened { by, goes_on } => with!(out, by, start = certificate(*goes_on))
+        Event::Opened { by, goes_on } => with!(out, by, start = certificate_text(*goes_on))
             .set_sentence("{node} learned the decision: PBFT starts from the statements of {by}, which show {start}.")
             .headline("{node} learned PBFT's initial state")
             .because(OPENED)
@@ -140,7 +139,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
     };
 }
 
-fn certificate(rank: Option<(Term, Sequence)>) -> String {
+fn certificate_text(rank: Option<(Term, Sequence)>) -> String {
     match rank {
         Some((term, sequence)) => {
             text!("a prepare certificate of term {term} up to sequence number {sequence}", term, sequence)
@@ -165,9 +164,11 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
         Event::Recovered { term, committed } => with!(out, term, committed)
             .set_sentence("{node} starts in term {term}. It has committed up to sequence number {committed}.")
             .recovers(&PRESENTATION),
-        Event::Kernel(KernelEvent::RequestsRelayed { leader, bundles }) => with!(out, leader, bundles = Requests(*bundles))
-            .set_sentence("{node} forwarded {bundles} to {leader}, the leader.")
-            .because(RETRY),
+        Event::Kernel(KernelEvent::RequestsRelayed { leader, bundles }) => {
+            with!(out, leader, bundles = Requests(*bundles))
+                .set_sentence("{node} forwarded {bundles} to {leader}, the leader.")
+                .because(RETRY)
+        }
         Event::Proposed { term, sequence, requests, .. } => with!(out, term, sequence, requests = Requests(*requests))
             .set_sentence("{node}, the leader of term {term}, assigned sequence number {sequence} to {requests}.")
             .detail("{node} assigned sequence number {sequence} to {requests}")
@@ -185,20 +186,25 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .because(ONE_HISTORY)
             .by(&[Rule::HybridOneHashPerIndex]),
         Event::Prepared { term, sequence, by, .. } => with!(out, term, sequence, by)
-            .set_sentence("{node} holds a prepare certificate of term {term} up to sequence number {sequence}: {by} have that history.")
+            .set_sentence(
+                "{node} holds a prepare certificate of term {term} up to sequence number {sequence}: {by} have that \
+                 history.",
+            )
             .detail("{node} prepared sequence number {sequence}")
             .because(PREPARED)
             .by(&[Rule::HybridQuorum])
             .step(&BATCH, *term, sequence.0, 2),
         Event::Committed { term, sequence, by, .. } => with!(out, term, sequence, by, have = by.len())
-            .set_sentence("{node} committed all batches up to sequence number {sequence}: {by} confirmed the prepare \
-                certificate in term {term}.")
+            .set_sentence(
+                "{node} committed all batches up to sequence number {sequence}: {by} confirmed the prepare \
+                certificate in term {term}.",
+            )
             .detail("{node} committed sequence number {sequence}")
             .because(COMMITTED)
             .by(&[Rule::HybridTwoRounds])
             .cites("Hybrid, 1; Revisiting Fast Practical BFT")
             .step(&BATCH, *term, sequence.0, 3)
-            .proves(CommitProof::BatchesThrough(*sequence, BY_NAMES))
+            .proves(CommitProof::BatchesThrough(*sequence, BY_CONFIRMATIONS))
             .signed(by, "certificate confirmed by {have} of {of}"),
         Event::Executed { sequence, entries, last } => {
             pbft::executed(*sequence, *entries, *last, out).because(COMMITTED).by(&[Rule::HybridTwoRounds])
@@ -234,9 +240,10 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
                 .by(&[Rule::HybridGoesOnFromHighest])
                 .role(RoleCause::Change)
                 .succession(Succession::TurnOf(*leader));
-            match *leader == out.node {
-                true => out.headline("{node} leads term {term}"),
-                false => out.detail("{node} entered term {term}, led by {leader}"),
+            if *leader == out.node {
+                out.headline("{node} leads term {term}")
+            } else {
+                out.detail("{node} entered term {term}, led by {leader}")
             }
         }
         Event::Kernel(KernelEvent::CheckpointTaken { sequence, index, .. }) => with!(out, sequence, index)
@@ -247,11 +254,16 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .detail("{node}: checkpoint {sequence} is stable")
             .because(CHECKPOINT),
         Event::Kernel(KernelEvent::TransferBegan { sequence, from, .. }) => with!(out, sequence, from)
-            .set_sentence("{node} learned of checkpoint {sequence} from {from}, and fetches what it lacks of that state.")
+            .set_sentence(
+                "{node} learned of checkpoint {sequence} from {from}, and fetches what it lacks of that \
+                     state.",
+            )
             .headline("{node} fetches checkpoint {sequence}")
             .mark(MarkKind::SnapshotSent)
             .because(CHECKPOINT),
-        Event::Kernel(KernelEvent::InvalidChunk { sequence, by }) => bad_state(*by, out).because(CHECKPOINT).shows("n", sequence),
+        Event::Kernel(KernelEvent::InvalidChunk { sequence, by }) => {
+            bad_state(*by, out).because(CHECKPOINT).shows("n", sequence)
+        }
         Event::Kernel(KernelEvent::Transferred { sequence, index }) => with!(out, sequence, index)
             .set_sentence("{node} installed the state at sequence number {sequence} and continues after index {index}.")
             .headline("{node} installed checkpoint {sequence}")
@@ -265,6 +277,8 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .because(STOPPED)
             .by(&[Rule::HybridStopEndsAcks]),
         Event::Forged { from } => forged(*from, out),
-        Event::Ignored { from, .. } => with!(out, from).set_sentence("{node} ignored a message from {from}.").because(RETRY),
+        Event::Ignored { from, .. } => {
+            with!(out, from).set_sentence("{node} ignored a message from {from}.").because(RETRY)
+        }
     };
 }

@@ -107,7 +107,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .detail("{node} received {from}'s snapshot")
             .mark(MarkKind::SnapshotInstalled)
             .because(SNAPSHOT),
-        Event::Change(change) => changed(change, out.because(WINDOW)),
+        Event::Change(change) => membership_change(change, out.because(WINDOW)),
     };
 }
 
@@ -138,27 +138,29 @@ fn stepped_down(reason: StepDownReason, out: &mut Description) -> &mut Descripti
         StepDownReason::NoQuorum => out.reason("no majority responds"),
         StepDownReason::DiskHangs => out.reason("its disk is stalled"),
         StepDownReason::Removed => out.reason("it is no longer a voter"),
-    }
-    .set_sentence("{node} abandoned ballot {ballot}: {reason}.")
-    .headline("{node} abandoned ballot {ballot}")
-    .because(LEADER)
-    .role(RoleCause::Change)
-    .succession(Succession::SteppedDown("{before} abandoned its ballot"))
+    };
+    out.set_sentence("{node} abandoned ballot {ballot}: {reason}.")
+        .headline("{node} abandoned ballot {ballot}")
+        .because(LEADER)
+        .role(RoleCause::Change)
+        .succession(Succession::SteppedDown("{before} abandoned its ballot"))
 }
 
-fn changed<'a>(change: &ChangeStage, out: &'a mut Description) -> &'a mut Description {
+fn membership_change<'a>(change: &ChangeStage, out: &'a mut Description) -> &'a mut Description {
     match change {
-        ChangeStage::Rejected(rejection) => match rejection {
-            ChangeRejection::NotLeader { .. } => out.reason("it is not the leader"),
-            ChangeRejection::Pending { .. } | ChangeRejection::NothingCommittedInTerm => {
-                out.reason("earlier instances are still undecided")
-            }
-            ChangeRejection::NotCaughtUp(other) => with!(out, other).reason("{other} has not caught up"),
-            ChangeRejection::Invalid(reason) => with!(out, reason = reason.to_string()),
+        ChangeStage::Rejected(rejection) => {
+            match rejection {
+                ChangeRejection::NotLeader { .. } => out.reason("it is not the leader"),
+                ChangeRejection::Pending { .. } | ChangeRejection::NothingCommittedInTerm => {
+                    out.reason("earlier instances are still undecided")
+                }
+                ChangeRejection::NotCaughtUp(other) => with!(out, other).reason("{other} has not caught up"),
+                ChangeRejection::Invalid(reason) => with!(out, reason = reason.to_string()),
+            };
+            out.set_sentence("{node} rejected the membership change: {reason}.")
+                .headline("{node} rejected the membership change")
+                .responds(OperatorOutcome::Rejected)
         }
-        .set_sentence("{node} rejected the membership change: {reason}.")
-        .headline("{node} rejected the membership change")
-        .responds(OperatorOutcome::Rejected),
         ChangeStage::Proposed(instance) => with!(out, instance)
             .set_sentence("{node} proposed the membership change for instance {instance}.")
             .headline("{node} proposed the membership change")

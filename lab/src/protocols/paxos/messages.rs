@@ -6,30 +6,32 @@ use crate::presentation::view_model::kinds::FillStyle;
 use crate::presentation::view_model::{self, MessageDisplay, MessageKind, MessageStyle, Shape};
 use crate::text::{Count, text, values};
 
-const fn look(
+const fn message_style(
     shape: Shape,
     letter: &'static str,
     style: FillStyle,
-    words: &'static str,
+    label: &'static str,
     help: &'static str,
 ) -> MessageStyle {
-    MessageStyle { shape, letter, style, label: words, help }
+    MessageStyle { shape, letter, style, label, help }
 }
 
-const PREPARE: &MessageStyle = &look(Shape::Diamond, "P", FillStyle::Filled, "prepare", "Paxos: requests a promise");
+const PREPARE: &MessageStyle =
+    &message_style(Shape::Diamond, "P", FillStyle::Filled, "prepare", "Paxos: requests a promise");
 pub(crate) const PROMISE: &MessageStyle =
-    &look(Shape::Diamond, "P", FillStyle::Response, "promise", "the reply; − rejects a ballot");
-const ACCEPT: &MessageStyle = &look(Shape::Square, "a", FillStyle::Filled, "accept", "Paxos: proposes a value");
-const ACCEPTED: &MessageStyle = &look(Shape::Square, "a", FillStyle::Response, "accepted", "the reply");
+    &message_style(Shape::Diamond, "P", FillStyle::Response, "promise", "the reply; − rejects a ballot");
+const ACCEPT: &MessageStyle =
+    &message_style(Shape::Square, "a", FillStyle::Filled, "accept", "Paxos: proposes a value");
+const ACCEPTED: &MessageStyle = &message_style(Shape::Square, "a", FillStyle::Response, "accepted", "the reply");
 const CHOSEN: &MessageStyle =
-    &look(Shape::Square, "L", FillStyle::Hollow, "chosen", "Paxos: chosen values, for learners");
+    &message_style(Shape::Square, "L", FillStyle::Hollow, "chosen", "Paxos: chosen values, for learners");
 
 pub(super) const KINDS: &[&MessageStyle] = &[PREPARE, PROMISE, ACCEPT, ACCEPTED, CHOSEN];
 
 pub(crate) fn display(message: &Message) -> MessageDisplay {
     use MessageKind::{Heartbeat, Own, Question, Snapshot};
     let Message { ballot, chosen, body } = message;
-    let (kind, name, says) = match body {
+    let (kind, name, summary) = match body {
         Body::Prepare => (Own(PREPARE), "Prepare {ballot}", "{from} asks {to} to promise ballot {ballot}"),
         Body::Promise(_) => (Own(PROMISE), "Promise {ballot}", "{from} promises ballot {ballot}; its votes: {votes}"),
         Body::Accept(_) => {
@@ -46,10 +48,10 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         Body::Values(_) => (Own(CHOSEN), "Chosen values", "{from} sends {to} {values}"),
         Body::Chunk { .. } => (Snapshot, "Snapshot {index}", "{from} sends {to} a snapshot chunk"),
     };
-    let display = kind.display("", values![ballot, chosen]).in_term(ballot.round).with_summary(says);
+    let display = kind.display("", values![ballot, chosen]).in_term(ballot.round).with_summary(summary);
     let display = match body {
         Body::Prepare | Body::Chosen | Body::Fetch { .. } => display,
-        Body::Promise(votes) => display.with(values![votes = list(votes)]).granted(true),
+        Body::Promise(votes) => display.with(values![votes = votes_text(votes)]).granted(true),
         Body::Accept(value) => {
             display.with(values![instance = value.index, value = view_model::entry(value.borrowed()).label])
         }
@@ -64,14 +66,22 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
     display.named(name)
 }
 
-fn list(votes: &[Vote]) -> Option<String> {
-    let one = |Vote { ballot, value }: &Vote| {
-        text!(
-            "{value} for instance {instance} in {ballot}",
-            value = view_model::entry(value.borrowed()).label,
-            instance = value.index,
-            ballot
-        )
-    };
-    votes.iter().map(one).reduce(|all, next| all + ", " + &next)
+/// Lists the votes of a promise, or returns `None` if there are none.
+fn votes_text(votes: &[Vote]) -> Option<String> {
+    let (first, rest) = votes.split_first()?;
+    let mut list = vote_text(first);
+    for vote in rest {
+        list.push_str(", ");
+        list.push_str(&vote_text(vote));
+    }
+    Some(list)
+}
+
+fn vote_text(Vote { ballot, value }: &Vote) -> String {
+    text!(
+        "{value} for instance {instance} in {ballot}",
+        value = view_model::entry(value.borrowed()).label,
+        instance = value.index,
+        ballot
+    )
 }

@@ -20,12 +20,16 @@ fn records(scenario: &Scenario) -> Vec<Record> {
 /// The board after each record, from the first vote in instance 2 on.
 fn boards(scenario: &Scenario) -> Vec<Table> {
     let mut view = View::default();
-    let after = |record: &Record| {
+    let mut tables = Vec::new();
+    for record in &records(scenario) {
         view.fold(record);
-        let Board::Table(table) = view_model::board(&view, 1)? else { return None };
-        (table.columns[0].label == "2").then_some(table)
-    };
-    records(scenario).iter().filter_map(after).collect()
+        if let Some(Board::Table(table)) = view_model::board(&view, 1)
+            && table.columns[0].label == "2"
+        {
+            tables.push(table);
+        }
+    }
+    tables
 }
 
 #[test]
@@ -51,11 +55,11 @@ fn equal_values_in_different_ballots_stay_unchosen() {
 fn explanations_are_complete_and_never_cite_raft() {
     for seed in crate::sweep::seeds(0..3) {
         let records = records(&generate(ProtocolName::Paxos, 5, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
-        let find = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|at| &records[at]);
+        let find = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|index| &records[index]);
         for record in &records {
-            let told = explain(record, ProtocolName::Paxos, find);
-            assert!(!told.sentence.is_empty() && !told.sentence.contains('{'), "{told:?}");
-            assert!(!told.paper.contains("Raft"), "{told:?}");
+            let explanation = explain(record, ProtocolName::Paxos, find);
+            assert!(!explanation.sentence.is_empty() && !explanation.sentence.contains('{'), "{explanation:?}");
+            assert!(!explanation.paper.contains("Raft"), "{explanation:?}");
         }
     }
 }

@@ -12,6 +12,8 @@ use crate::presentation::timeline::MarkKind;
 use crate::protocols::replica::describe::{CHECKPOINT, RETRY, bad_state, forged};
 use crate::text::Count::{Bytes, Entries, Requests};
 
+const PRIME_PAPER: &str = "Prime (Amir et al., 2011)";
+
 const RELAY: Rationale =
     Rationale("A replica that holds a request makes the [[primary]] order it, or replaces the primary.", "PBFT §4.1");
 const ORDER: Rationale = Rationale(
@@ -44,10 +46,12 @@ const VIEW_CHANGE: Rationale =
     Rationale("A [[view change]] proves what its sender has [[prepared]], so no committed batch is lost.", "PBFT §4.4");
 pub(crate) const SLOW: Rationale = Rationale(
     "A leader just below the timeout would slow down every request. Of f+1 complaints, at least one is honest.",
-    "Prime (Amir et al., 2011)",
+    PRIME_PAPER,
 );
-const COMPLAINT: Rationale =
-    Rationale("A replica keeps voting until a [[quorum]] has complained, so that all leave the view together.", SLOW.1);
+const COMPLAINT: Rationale = Rationale(
+    "A replica keeps voting until a [[quorum]] has complained, so that all leave the view together.",
+    PRIME_PAPER,
+);
 const JOIN: Rationale = Rationale("At least one of f+1 replicas is honest, so a timer really expired.", "PBFT §4.5.2");
 const NEW_VIEW: Rationale = Rationale("Every replica can recompute a [[new view]] from its view changes.", "PBFT §4.4");
 const TRANSFER: Rationale = Rationale(
@@ -66,11 +70,16 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::Recovered { view, changing, stable, executed } => with!(out, view, stable, executed)
             .clause("state", if *changing { "during the change to view {view}" } else { "in view {view}" })
-            .set_sentence("{node} starts {state}, with sequence number {executed} as its last executed and {stable} as its stable checkpoint.")
+            .set_sentence(
+                "{node} starts {state}, with sequence number {executed} as its last executed and \
+                 {stable} as its stable checkpoint.",
+            )
             .recovers(&PRESENTATION),
-        Event::Kernel(KernelEvent::RequestsRelayed { leader: primary, bundles }) => with!(out, primary, bundles = Requests(*bundles))
-            .set_sentence("{node} forwarded {bundles} to {primary}, the primary.")
-            .because(RELAY),
+        Event::Kernel(KernelEvent::RequestsRelayed { leader: primary, bundles }) => {
+            with!(out, primary, bundles = Requests(*bundles))
+                .set_sentence("{node} forwarded {bundles} to {primary}, the primary.")
+                .because(RELAY)
+        }
         Event::Proposed { view, sequence, hash, requests } => {
             with!(out, view, sequence, requests = Requests(*requests))
                 .set_sentence("{node}, the primary of view {view}, assigned sequence number {sequence} to {requests}.")
@@ -82,7 +91,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .step(&SLOT, *view, sequence.0, 0)
         }
         Event::PrePrepareAccepted { view, sequence, hash } => with!(out, view, sequence)
-            .set_sentence("{node} accepted the pre-prepare for sequence number {sequence} in view {view} and sends a prepare.")
+            .set_sentence(
+                "{node} accepted the pre-prepare for sequence number {sequence} in view {view} and sends a prepare.",
+            )
             .because(ONE_DIGEST)
             .by(&[Rule::PbftOneDigestPerSlot])
             .shows("view", view)
@@ -91,7 +102,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .step(&SLOT, *view, sequence.0, 1),
         Event::PrePrepareRejected { view, sequence, reason } => {
             with!(out, view, sequence)
-                .set_sentence("{node} rejected the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
+                .set_sentence(
+                    "{node} rejected the pre-prepare for sequence number {sequence} in view {view}: {reason}.",
+                )
                 .headline("{node} rejected the pre-prepare for sequence number {sequence}");
             match reason {
                 PrePrepareRejection::OtherDigest { accepted } => with!(out, accepted)
@@ -107,7 +120,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             }
         }
         Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed)
-            .set_sentence("{node} prepared sequence number {sequence} in view {view}: {by} agree; a quorum is {needed}.")
+            .set_sentence(
+                "{node} prepared sequence number {sequence} in view {view}: {by} agree; a quorum is {needed}.",
+            )
             .detail("{node} prepared sequence number {sequence}")
             .because(PREPARED)
             .by(&[Rule::PbftQuorum, Rule::PbftVotesMatchDigest])
@@ -133,15 +148,22 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows("snapshot", snapshot),
         Event::Kernel(KernelEvent::CheckpointStable { sequence, by, held }) => with!(out, sequence, by)
             .clause("lacks", if *held { "" } else { ", which does not have that state yet" })
-            .set_sentence("The checkpoint at sequence number {sequence} is stable at {node}{lacks}: {by} have signed it.")
+            .set_sentence(
+                "The checkpoint at sequence number {sequence} is stable at {node}{lacks}: {by} have signed it.",
+            )
             .detail("{node}: checkpoint {sequence} is stable")
             .because(CHECKPOINT),
-        Event::Kernel(KernelEvent::TransferBegan { sequence, from, bytes }) => with!(out, sequence, from, bytes = Bytes(*bytes))
-            .set_sentence("{node} learned of checkpoint {sequence} from {from}, and fetches what it lacks of that state's {bytes}.")
-            .headline("{node} fetches checkpoint {sequence}")
-            .mark(MarkKind::SnapshotSent)
-            .because(TRANSFER)
-            .by(&[Rule::PbftSnapshotMatchesProof]),
+        Event::Kernel(KernelEvent::TransferBegan { sequence, from, bytes }) => {
+            with!(out, sequence, from, bytes = Bytes(*bytes))
+                .set_sentence(
+                    "{node} learned of checkpoint {sequence} from {from}, and fetches what it lacks of that \
+                     state's {bytes}.",
+                )
+                .headline("{node} fetches checkpoint {sequence}")
+                .mark(MarkKind::SnapshotSent)
+                .because(TRANSFER)
+                .by(&[Rule::PbftSnapshotMatchesProof])
+        }
         Event::Kernel(KernelEvent::InvalidChunk { sequence, by }) => {
             bad_state(*by, out).because(TRANSFER).by(&[Rule::PbftSnapshotMatchesProof]).shows("n", sequence)
         }
@@ -154,8 +176,10 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::RequestTimerSet { timeout, attempts } => with!(out, timeout, attempts)
             .set_sentence(match attempts {
                 0 => "{node} set a timeout of {timeout} for its oldest request.",
-                _ => "{node} set a timeout of {timeout} for its oldest request, after {attempts} consecutive view \
-                    changes.",
+                _ => {
+                    "{node} set a timeout of {timeout} for its oldest request, after {attempts} consecutive view \
+                    changes."
+                }
             })
             .because(TIMER)
             .by(&[Rule::PbftTimerGrows]),
@@ -195,13 +219,24 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             }
         }
         Event::ViewChangeCounted { view, from, count, needed } => with!(out, view, from, count, needed)
-            .set_sentence("{node} received {from}'s view change for view {view}; {count} of {needed} support its own target \
-                view.")
+            .set_sentence(
+                "{node} received {from}'s view change for view {view}; {count} of {needed} support its own target \
+                view.",
+            )
             .because(VIEW_CHANGE)
             .by(&[Rule::PbftViewChangeKeepsPrepared]),
         Event::NewViewMade { view, by, after, through } => with!(out, view, by, after, through)
-            .clause("again", if through > after { "re-proposes the batches up to sequence number {through}" } else { "re-proposes nothing" })
-            .set_sentence("{node} built view {view} from the view changes of {by}: after checkpoint {after}, it {again}.")
+            .clause(
+                "reproposal",
+                if through > after {
+                    "re-proposes the batches up to sequence number {through}"
+                } else {
+                    "re-proposes nothing"
+                },
+            )
+            .set_sentence(
+                "{node} built view {view} from the view changes of {by}: after checkpoint {after}, it {reproposal}.",
+            )
             .headline("{node} became primary of view {view}")
             .because(NEW_VIEW)
             .by(&[Rule::PbftNewViewFollows]),
@@ -225,11 +260,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::PbftNewViewFollows])
             .role(RoleCause::Change)
             .succession(Succession::TurnOf(*primary)),
-        Event::MissingRequested { executed } => {
-            with!(out, executed)
-                .set_sentence("{node} has executed up to sequence number {executed} and requests the missing batches.")
-                .because(RETRY)
-        }
+        Event::MissingRequested { executed } => with!(out, executed)
+            .set_sentence("{node} has executed up to sequence number {executed} and requests the missing batches.")
+            .because(RETRY),
         Event::Forged { from } => forged(*from, out),
         Event::Ignored { from, reason } => {
             with!(out, from).set_sentence("{node} ignored a message from {from}: {reason}.").reason(match reason {

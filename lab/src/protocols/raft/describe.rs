@@ -100,9 +100,10 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::VoteCounted { pre_vote, term, voter, granted, granted_total: have, needed } => {
             with!(out, term, voter, have, needed)
                 .clause("kind", if *pre_vote { "pre-vote" } else { "vote request" })
-                .set_sentence(match granted {
-                    true => "{voter} granted {node}'s {kind} for term {term}: {have} of the {needed} needed.",
-                    false => "{voter} denied {node}'s {kind} for term {term}: still {have} of the {needed} needed.",
+                .set_sentence(if *granted {
+                    "{voter} granted {node}'s {kind} for term {term}: {have} of the {needed} needed."
+                } else {
+                    "{voter} denied {node}'s {kind} for term {term}: still {have} of the {needed} needed."
                 })
                 .because(rationale::MAJORITY)
                 .cites(if *pre_vote { "thesis §9.6" } else { "Raft §5.2" })
@@ -132,8 +133,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::KeepMatchingSuffix])
             .shows("first removed", from)
             .shows("last removed", through),
-        Event::AppendRejected { leader, expected, found } => {
-            let expected = of_term(expected.0, expected.1);
+        Event::AppendRejected { leader, expected: (prev_index, prev_term), found } => {
+            let expected = of_term(*prev_index, *prev_term);
             with!(out, leader, expected, found)
                 .reason(match found {
                     None => "{node}'s log ends before that",
@@ -263,14 +264,15 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(rationale::CAUGHT_UP)
             .by(&[Rule::PromoteCaughtUp])
             .responds(OperatorOutcome::CaughtUp),
-        Event::FeederChosen { node: fed, feeder } => with!(out, fed, feeder = feeder.unwrap_or(out.node))
+        Event::FeederChosen { node: receiver, feeder } => with!(out, receiver, feeder = feeder.unwrap_or(out.node))
             .set_sentence(match feeder {
                 Some(_) => {
-                    "{node} lets {feeder}, a nearby voter, send the entries to {fed}; the replies still go to {node}."
+                    "{node} lets {feeder}, a nearby voter, send the entries to {receiver}; the replies still go to \
+                     {node}."
                 }
-                None => "{node} sends the entries to {fed} itself: no responsive nearby voter has them.",
+                None => "{node} sends the entries to {receiver} itself: no responsive nearby voter has them.",
             })
-            .detail("{fed} now gets committed entries from {feeder}")
+            .detail("{receiver} now gets committed entries from {feeder}")
             .because(rationale::FEEDER)
             .by(&[Rule::FeederSendsCommitted]),
         Event::ProjectionSent { edge, index, bytes } => with!(out, edge, index, bytes)
@@ -327,7 +329,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(rationale::INSTALLED)
             .by(&[Rule::SnapshotDurableBeforeReply])
             .shows(LAST_INCLUDED, index),
-        Event::SnapshotAccepted { leader, last, bytes, superseded } => with!(out, leader, index = last.0)
+        Event::SnapshotAccepted { leader, last: (index, term), bytes, superseded } => with!(out, leader, index)
             .set_sentence(
                 "{node} received all of {leader}'s snapshot through index {index} and replaces its log with it.",
             )
@@ -335,7 +337,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .mark(MarkKind::SnapshotInstalled)
             .because(rationale::INSTALLED)
             .by(&[Rule::SnapshotDurableBeforeReply, Rule::StaleSnapshotIgnored])
-            .shows("last included", &pair(last.0, last.1))
+            .shows("last included", &pair(*index, *term))
             .shows("bytes", bytes)
             .shows("previous last index", superseded),
         Event::SnapshotNotNeeded { leader, index, commit } => with!(out, leader, index, commit)
@@ -466,21 +468,21 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .because(rationale::TRANSFER)
                 .responds(OperatorOutcome::NotTransferred)
         }
-        Event::LeadershipPreferred { to, zone, own, calm } => {
+        Event::LeadershipPreferred { to, zone, own: own_zone, calm: stable_for } => {
             // Zones are displayed 1-based.
             let zone = zone.saturating_add(1);
-            let own = own.map(|own| text!("zone {own}", own = own.saturating_add(1)));
-            with!(out, to, zone, own, calm)
+            let own_zone = own_zone.map(|index| text!("zone {number}", number = index.saturating_add(1)));
+            with!(out, to, zone, own_zone, stable_for)
                 .set_sentence(
-                    "{node} wants {to} to lead: {to} is in preferred zone {zone}, and {node} in {own}. {to} is \
-                     responsive and caught up, and the cluster has been stable for {calm}.",
+                    "{node} wants {to} to lead: {to} is in preferred zone {zone}, and {node} in {own_zone}. {to} is \
+                     responsive and caught up, and the cluster has been stable for {stable_for}.",
                 )
                 .headline("{to} in zone {zone} is the preferred leader")
                 .because(rationale::PREFERENCE)
                 .by(&[Rule::HandOverInCalm])
                 .shows("target's zone", &zone)
-                .shows("own zone", &own)
-                .shows("stable for", calm)
+                .shows("own zone", &own_zone)
+                .shows("stable for", stable_for)
         }
     };
 }

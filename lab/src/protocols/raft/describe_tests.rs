@@ -29,7 +29,7 @@ fn vote(rejection: Option<VoteRejection>, candidate_last: (u64, u64), own_last: 
     }
 }
 
-fn observed(observer: NodeId) -> Membership {
+fn membership_with_observer(observer: NodeId) -> Membership {
     Membership { observers: vec![observer], ..Membership::of(vec![NodeId(1), NodeId(2)]) }
 }
 
@@ -177,9 +177,9 @@ fn one_of_each() -> Vec<Event> {
         Event::SnapshotPartsDropped { leader, index: base, received: 40, by: None },
         Event::SnapshotAccepted { leader, last: (index, Term(2)), bytes: 80, superseded: base },
         Event::SnapshotRestored { index },
-        Event::MembershipActivated { index, members: observed(NodeId(3)).into() },
-        Event::MembershipActivated { index: LogIndex::ZERO, members: observed(NodeId(3)).into() },
-        Event::MembershipActivated { index, members: observed(NODE).into() },
+        Event::MembershipActivated { index, members: membership_with_observer(NodeId(3)).into() },
+        Event::MembershipActivated { index: LogIndex::ZERO, members: membership_with_observer(NodeId(3)).into() },
+        Event::MembershipActivated { index, members: membership_with_observer(NODE).into() },
         Event::ChangeRejected { reason: ChangeRejection::Invalid(InvalidMembershipChange::IsObserver(NODE)) },
     ]);
     events
@@ -257,7 +257,10 @@ fn held_commit_cites_figure_8() {
 #[test]
 fn configuration_principle_depends_on_own_role() {
     let reason = |observer| {
-        explain(NODE, &Event::MembershipActivated { index: LogIndex(9), members: observed(observer).into() })
+        explain(
+            NODE,
+            &Event::MembershipActivated { index: LogIndex(9), members: membership_with_observer(observer).into() },
+        )
     };
     let own = reason(NODE);
     assert_eq!(

@@ -12,17 +12,12 @@ use crate::explore::targeted_search::{SLOW_DISK, busy, heavy};
 use crate::protocols::Settings;
 use crate::scenario::profile::{FaultPlan, Profile};
 
-/// The plan for one rule. Handles the election rules and delegates the rest to `replication`.
+/// The plan for one rule. Handles the election rules and delegates the rest to `replication_plan`.
 pub(super) fn plan(rule: Rule) -> FaultPlan {
     match rule {
         // Figure 8 needs entries of old terms to be replicated one at a time, and repeated leader crashes.
         Rule::CommitOwnTermOnly => FaultPlan {
-            settings: with(Config {
-                max_entries_per_append: 1,
-                pre_vote: false,
-                check_quorum: false,
-                ..defaults().config
-            }),
+            settings: raft_settings(Config { max_entries_per_append: 1, ..basic_election_config() }),
             crashes: 8,
             partitions: 4,
             one_way_cuts: 0,
@@ -32,19 +27,19 @@ pub(super) fn plan(rule: Rule) -> FaultPlan {
         },
         // Pre-vote has its own up-to-date check, which would mask this rule, so pre-vote is off.
         Rule::UpToDateCheck => FaultPlan {
-            settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
+            settings: raft_settings(basic_election_config()),
             partitions: 6,
             at_leader_percent: 60,
             ..busy()
         },
         // Two candidates must request votes at the same time.
         Rule::OneVotePerTerm => {
-            FaultPlan { settings: with(close_timeouts()), crashes: 6, at_leader_percent: 100, ..busy() }
+            FaultPlan { settings: raft_settings(split_vote_config()), crashes: 6, at_leader_percent: 100, ..busy() }
         }
         // A vote is lost only while the disk is slow. The node then votes twice only if it restarts quickly and another
         // candidate requests a vote in the same term. Clock jumps provide frequent elections.
         Rule::PersistVoteBeforeReply | Rule::PersistBeforeCampaign => FaultPlan {
-            settings: with(close_timeouts()),
+            settings: raft_settings(split_vote_config()),
             disk: SLOW_DISK,
             slow_disk: (TimeDelta::from_millis(50), TimeDelta::from_millis(150)),
             crashes: 120,
@@ -56,18 +51,18 @@ pub(super) fn plan(rule: Rule) -> FaultPlan {
         // A node with a shorter log must depose a leader that has unreplicated entries, and those entries must be
         // replaced while the old leader is still persisting the new term. Clock jumps start elections during appends.
         Rule::WrittenNamesEntry => FaultPlan {
-            settings: with(Config { pre_vote: false, ..defaults().config }),
+            settings: raft_settings(Config { pre_vote: false, ..defaults().config }),
             disk: SLOW_DISK,
             crashes: 0,
             skews: 150,
             ..busy()
         },
-        _ => replication(rule),
+        _ => replication_plan(rule),
     }
 }
 
 /// Plans for the replication and storage rules.
-fn replication(rule: Rule) -> FaultPlan {
+fn replication_plan(rule: Rule) -> FaultPlan {
     match rule {
         Rule::PersistAppendBeforeReply => FaultPlan {
             disk: SLOW_DISK,
@@ -80,7 +75,7 @@ fn replication(rule: Rule) -> FaultPlan {
         },
         // A candidate without the lost entries must depend on the vote of the node that lost its disk.
         Rule::LostStoreDoesNotVote => FaultPlan {
-            settings: with(close_timeouts()),
+            settings: raft_settings(split_vote_config()),
             crashes: 3,
             lost_disks: 2,
             at_leader_percent: 30,
@@ -92,7 +87,7 @@ fn replication(rule: Rule) -> FaultPlan {
         // The node forgets its vote on the new leader's first message. A second vote needs an even later RequestVote
         // from a candidate whose log is at least as up to date, so the plan has delayed messages and lagging logs.
         Rule::VoteKeptWithinTerm => FaultPlan {
-            settings: with(close_timeouts()),
+            settings: raft_settings(split_vote_config()),
             latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(80)),
             drop_ppm: 150_000,
             crashes: 20,
@@ -115,24 +110,24 @@ fn replication(rule: Rule) -> FaultPlan {
         Rule::ExactlyOnce => FaultPlan { client_timeout: TimeDelta::from_millis(60), ..busy() },
         Rule::MajorityQuorum => busy(),
         Rule::RandomizedTimeout => FaultPlan {
-            settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
+            settings: raft_settings(basic_election_config()),
             latency: (TimeDelta::from_millis(10), TimeDelta::from_millis(10)),
             drifts: 0,
             skews: 0,
             ..heavy()
         },
-        _ => membership(rule),
+        _ => membership_plan(rule),
     }
 }
 
 /// Plans for the membership and snapshot rules.
-fn membership(rule: Rule) -> FaultPlan {
+fn membership_plan(rule: Rule) -> FaultPlan {
     match rule {
         // Joint consensus masks this rule, because it needs the old majority, which knows of every leader. Without
         // joint consensus, only single-node changes are safe, and only with this rule. Leaders change often and commit
         // slowly, so a change may reach a leader that has not committed anything yet.
         Rule::ChangeAfterOwnCommit => FaultPlan {
-            settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
+            settings: raft_settings(basic_election_config()),
             disk: (TimeDelta::from_millis(20), TimeDelta::from_millis(40)),
             latency: (TimeDelta::from_millis(5), TimeDelta::from_millis(40)),
             changes: 16,
@@ -152,10 +147,12 @@ fn membership(rule: Rule) -> FaultPlan {
         }
         Rule::PromoteCaughtUp | Rule::AutoLeave => FaultPlan { changes: 12, at_leader_percent: 90, ..heavy() },
         Rule::AdoptHigherTerm => FaultPlan { partitions: 6, at_leader_percent: 80, ..heavy() },
-        Rule::SnapshotCarriesSessions => FaultPlan { settings: with(small_snapshots(12)), crashes: 8, ..busy() },
+        Rule::SnapshotCarriesSessions => {
+            FaultPlan { settings: raft_settings(small_snapshots(12)), crashes: 8, ..busy() }
+        }
         // A receiver must crash after its reply and before its sync.
         Rule::SnapshotDurableBeforeReply => FaultPlan {
-            settings: with(small_snapshots(12)),
+            settings: raft_settings(small_snapshots(12)),
             disk: SLOW_DISK,
             slow_disk: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
             crashes: 40,
@@ -165,7 +162,7 @@ fn membership(rule: Rule) -> FaultPlan {
         },
         // A duplicate of a whole snapshot must arrive after newer entries, and after a newer snapshot or a restart.
         Rule::StaleSnapshotIgnored | Rule::SnapshotKeepsNewerLog => FaultPlan {
-            settings: with(Config {
+            settings: raft_settings(Config {
                 snapshots: SnapshotConfig { threshold: 4, retained_entries: 0, ..SnapshotConfig::default() },
                 ..defaults().config
             }),
@@ -179,16 +176,16 @@ fn membership(rule: Rule) -> FaultPlan {
             cut_time: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
             ..busy()
         },
-        _ => reads(rule),
+        _ => read_plan(rule),
     }
 }
 
 /// Plans for the read rules and all remaining ones.
-fn reads(rule: Rule) -> FaultPlan {
+fn read_plan(rule: Rule) -> FaultPlan {
     match rule {
         // Check-quorum is off, so that a deposed leader keeps serving the clients that can still reach it.
         Rule::ReadIndexConfirmsLeadership => FaultPlan {
-            settings: with(Config { check_quorum: false, ..defaults().config }),
+            settings: raft_settings(Config { check_quorum: false, ..defaults().config }),
             reads: [Some(ReadConsistency::Index); 4],
             keys: 1,
             partitions: 8,
@@ -209,14 +206,14 @@ fn reads(rule: Rule) -> FaultPlan {
         // A new leader must commit while the old one is cut off and still trusts its lease. Clients with short timeouts
         // reach both. Slow and fast clocks, within a wide bound, make this likely.
         Rule::LeaseDriftBound => FaultPlan {
-            settings: with(Config { pre_vote: false, ..leases(400_000) }),
+            settings: raft_settings(Config { pre_vote: false, ..lease_config(400_000) }),
             drifts: 20,
             drift_ppm: 400_000,
             ..fast_lease_reads(busy())
         },
         // This needs slow replies. It is seldom found, because the fastest replies form the quorum.
         Rule::LeaseFromSend => FaultPlan {
-            settings: with(leases(0)),
+            settings: raft_settings(lease_config(0)),
             latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(70)),
             drifts: 0,
             ..fast_lease_reads(busy())
@@ -224,7 +221,7 @@ fn reads(rule: Rule) -> FaultPlan {
         // The old leader must miss the election that it requested, or one in which nodes voted before its lease
         // expired.
         Rule::VoteLease | Rule::LeaseEndsAtTransfer => FaultPlan {
-            settings: with(Config { pre_vote: false, ..leases(20_000) }),
+            settings: raft_settings(Config { pre_vote: false, ..lease_config(20_000) }),
             drop_ppm: 200_000,
             transfers: 60,
             ..fast_lease_reads(busy())
@@ -269,24 +266,24 @@ fn reads(rule: Rule) -> FaultPlan {
     }
 }
 
-fn with(config: Config<Switches>) -> Settings {
+fn raft_settings(config: Config<Switches>) -> Settings {
     let mut settings = Profile::None.settings();
     settings.raft.config = config;
     settings
 }
 
+/// Elections as in the Raft paper, without pre-vote and check-quorum.
+fn basic_election_config() -> Config<Switches> {
+    Config { pre_vote: false, check_quorum: false, ..defaults().config }
+}
+
 /// A timeout range so narrow that many nodes campaign at once, with pre-vote off so that it cannot separate them.
-fn close_timeouts() -> Config<Switches> {
-    Config {
-        election_timeout: (TimeDelta::from_millis(150), TimeDelta::from_millis(155)),
-        pre_vote: false,
-        check_quorum: false,
-        ..defaults().config
-    }
+fn split_vote_config() -> Config<Switches> {
+    Config { election_timeout: (TimeDelta::from_millis(150), TimeDelta::from_millis(155)), ..basic_election_config() }
 }
 
 /// Settings for lease reads: a narrow timeout range, so that a new leader is elected early, and this drift bound.
-fn leases(drift_bound_ppm: u32) -> Config<Switches> {
+fn lease_config(drift_bound_ppm: u32) -> Config<Switches> {
     Config {
         election_timeout: (TimeDelta::from_millis(150), TimeDelta::from_millis(170)),
         drift_bound_ppm,

@@ -89,7 +89,7 @@ fn uncommitted_entry_lists_missing_copies() {
 }
 
 /// Makes `members` the configuration of all nodes, by replacing the first entry of each log.
-fn acts(view: &mut View, members: &Membership) {
+fn set_membership(view: &mut View, members: &Membership) {
     for node in (1..6).map(NodeId) {
         let node = view.nodes.get_mut(&node).expect("one of five");
         let first = node.log.first().expect("an entry");
@@ -102,7 +102,7 @@ fn acts(view: &mut View, members: &Membership) {
 fn non_voter_copies_are_listed_separately() {
     let mut view = view([(&[1, 1], 2), (&[1], 1), (&[1], 1), (&[1, 1], 2), (&[1, 1], 2)]);
     let voters = vec![NodeId(1), NodeId(2), NodeId(3)];
-    acts(
+    set_membership(
         &mut view,
         &Membership { voters, learners: vec![NodeId(4)], observers: vec![NodeId(5)], ..Membership::default() },
     );
@@ -118,7 +118,7 @@ fn non_voter_copies_are_listed_separately() {
 #[test]
 fn non_members_are_not_listed_as_missing() {
     let mut view = view([(&[1, 1], 2), (&[1], 1), (&[1], 1), (&[1], 1), (&[1, 1], 2)]);
-    acts(&mut view, &Membership::of(vec![NodeId(1), NodeId(2), NodeId(3)]));
+    set_membership(&mut view, &Membership::of(vec![NodeId(1), NodeId(2), NodeId(3)]));
     assert_eq!(
         sentence(&view, 1, 2),
         "Entry 2 of term 1 is not committed: 1 of the 2 required voters hold it on disk (n1). Missing on: n2, n3."
@@ -130,7 +130,7 @@ fn joint_configuration_counts_each_half() {
     let mut view = view([(&[1, 1], 2), (&[1], 1), (&[1], 1), (&[1, 1], 2), (&[1, 1], 2)]);
     let voters = vec![NodeId(1), NodeId(4), NodeId(5)];
     let outgoing = vec![NodeId(1), NodeId(2), NodeId(3)];
-    acts(&mut view, &Membership { voters, outgoing, ..Membership::default() });
+    set_membership(&mut view, &Membership { voters, outgoing, ..Membership::default() });
     let explanation = explain_commit(core::iter::empty(), &view, NodeId(1), LogIndex(2)).expect("n1");
     assert_eq!(
         explanation.sentence,

@@ -12,10 +12,9 @@ use crate::presentation::lanes::Track;
 use crate::presentation::operator::OperatorOutcome;
 
 pub(crate) const MANUAL: &str = "docs/reference/byzantine.md";
-pub(crate) const CHECKPOINT: Rationale = Rationale(
-    "A state that a [[quorum]] has signed is correct, so replicas can discard the log before it.",
-    "PBFT §4.3",
-);
+pub(crate) const CHECKPOINT_PRINCIPLE: &str =
+    "A state that a [[quorum]] has signed is correct, so replicas can discard the log before it.";
+pub(crate) const CHECKPOINT: Rationale = Rationale(CHECKPOINT_PRINCIPLE, "PBFT §4.3");
 pub(crate) const RETRY: Rationale =
     Rationale("Messages can be lost, so a waiting replica requests the missing data.", "");
 pub(crate) const OPERATOR: Rationale = Rationale(
@@ -60,8 +59,8 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .because(OPERATOR)
             .by(&[Rule::EpochChangeByOperatorOnly])
             .responds(OperatorOutcome::Rejected),
-        Event::ChangeIgnored { votes } => out
-            .reason(if *votes {
+        Event::ChangeIgnored { votes: is_voter } => out
+            .reason(if *is_voter {
                 "it lost its store and no longer participates"
             } else {
                 "it is not a voter and does not forward requests"
@@ -88,10 +87,12 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .detail("{node} signs the certificate for epoch {epoch}")
             .because(CERTIFICATE)
             .step(&EPOCH, Term(0), *epoch, 1),
-        Event::Begun { epoch, sequence, voters, by, with_state, votes } => {
-            let most = ByzantineQuorum::of(voters, false).max_faulty();
-            with!(out, epoch, sequence, voters, most)
-                .clause("may", if most == 0 { "no Byzantine fault is tolerated" } else { "up to {most} may be faulty" })
+        Event::Begun { epoch, sequence, voters, by, with_state, votes: is_voter } => {
+            let max_faulty = ByzantineQuorum::of(voters, false).max_faulty();
+            let tolerance =
+                if max_faulty == 0 { "no Byzantine fault is tolerated" } else { "up to {max_faulty} may be faulty" };
+            with!(out, epoch, sequence, voters, max_faulty)
+                .clause("tolerance", tolerance)
                 .because(ROOT)
                 .by(&[Rule::EpochLinkOfQuorum])
                 .shows("epoch", epoch)
@@ -100,20 +101,19 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
                 .step(&EPOCH, Term(0), *epoch, 2)
                 .role(RoleCause::Change)
                 .adopts(&Membership { voters: voters.clone(), ..Membership::default() });
-            match votes {
-                true => out
-                    .clause("state", if *with_state { "has the state" } else { "must fetch the state" })
+            if *is_voter {
+                out.clause("state", if *with_state { "has the state" } else { "must fetch the state" })
                     .set_sentence(
                         "{node} begins epoch {epoch} after sequence number {sequence} and {state}. The voters are \
-                        {voters}; {may}.",
+                        {voters}; {tolerance}.",
                     )
-                    .headline("{node} begins epoch {epoch} with voters {voters}; {may}"),
-                false => out
-                    .set_sentence(
-                        "{node} is not a voter in epoch {epoch}, which begins after sequence number {sequence}. The \
-                         voters are {voters}; {may}. It keeps its state for them to fetch.",
-                    )
-                    .headline("{node} is not a voter in epoch {epoch} (voters {voters}; {may})"),
+                    .headline("{node} begins epoch {epoch} with voters {voters}; {tolerance}")
+            } else {
+                out.set_sentence(
+                    "{node} is not a voter in epoch {epoch}, which begins after sequence number {sequence}. The \
+                     voters are {voters}; {tolerance}. It keeps its state for them to fetch.",
+                )
+                .headline("{node} is not a voter in epoch {epoch} (voters {voters}; {tolerance})")
             }
         }
         Event::ProofRejected { from } => with!(out, from)
@@ -131,21 +131,25 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
 pub(crate) fn evidence(event: &evidence::Event, out: &mut Description) {
     use evidence::Event;
     match event {
-        Event::Found(conviction) => convicts(conviction, EQUIVOCATION, out)
+        Event::Found(conviction) => conviction_details(conviction, EQUIVOCATION, out)
             .set_sentence("{node} detected that {culprit} is Byzantine: it {offence}.")
             .headline("{node} detected that {culprit} is Byzantine"),
-        Event::Received { from, conviction } => convicts(conviction, EQUIVOCATION, with!(out, from))
+        Event::Received { from, conviction } => conviction_details(conviction, EQUIVOCATION, with!(out, from))
             .set_sentence("{from} proves to {node} that {culprit} is Byzantine: it {offence}."),
         Event::Unfounded { from } => with!(out, from)
             .set_sentence("{from} sent {node} evidence that proves no misbehaviour.")
             .because(Rationale("Statements that an honest node could have signed are not evidence.", MANUAL)),
-        Event::Convicted(conviction) => convicts(conviction, CONVICTION, out)
+        Event::Convicted(conviction) => conviction_details(conviction, CONVICTION, out)
             .set_sentence("{node} applied the conviction of {culprit}: it {offence}.")
             .headline("{node}: {culprit} is convicted because it {offence}"),
     };
 }
 
-fn convicts<'a>(conviction: &Conviction, principle: &'static str, out: &'a mut Description) -> &'a mut Description {
+fn conviction_details<'a>(
+    conviction: &Conviction,
+    principle: &'static str,
+    out: &'a mut Description,
+) -> &'a mut Description {
     let (offence, section) = offence(conviction.offence);
     with!(out, culprit = conviction.culprit)
         .clause("offence", offence)

@@ -86,7 +86,7 @@ pub(super) fn judge(step: &Step<'_>) -> Result<(), String> {
     if has_halted {
         return Ok(());
     }
-    let input = step.message.map(|(_, message)| pbft(message));
+    let input = step.message.map(|(_, message)| pbft_message(message));
     let mut facts = Facts { step, input, before, after, actions: Vec::new() };
     facts.list_messages();
     facts.list_writes();
@@ -113,11 +113,11 @@ impl Facts<'_> {
 
     fn list_messages(&mut self) {
         let is_response = matches!(self.input, Some(Message::StatusReport(_)));
-        let is_poll = self.step.sent().any(|(_, message, _)| matches!(pbft(message), Message::StatusReport(_)));
+        let is_poll = self.step.sent().any(|(_, message, _)| matches!(pbft_message(message), Message::StatusReport(_)));
         for (_, message, _) in self.step.sent() {
             let mut add =
                 |rule, operands, may_be_repeated| self.actions.push(Action { rule, operands, may_be_repeated });
-            match pbft(message) {
+            match pbft_message(message) {
                 Message::Requests(relayed) => {
                     for bundle in &relayed.bundles {
                         add("request.relay", operands![bundle.proposals()[0].number.0, self.after.primary], is_poll);
@@ -165,7 +165,7 @@ impl Facts<'_> {
     }
 
     fn list_writes(&mut self) {
-        for write in self.step.writes().filter_map(|write| hard(write.hard.as_ref())) {
+        for write in self.step.writes().filter_map(|write| hard_state(write.hard.as_ref())) {
             if write.stable.is_some() {
                 let low = write.low_watermark();
                 self.add("garbage.discard", operands![low, low.0 + WINDOW]);
@@ -263,7 +263,7 @@ impl Facts<'_> {
         // Most rules begin with a view or a sequence number.
         let number = |position| numeric_operand(evaluation, position);
         let is_off = |switch| step.scenario.rules_off.contains(&switch);
-        let was_changing = hard(step.before.hard.as_ref()).is_some_and(|hard| hard.changing);
+        let was_changing = hard_state(step.before.hard.as_ref()).is_some_and(|hard| hard.changing);
         let is_malformed = || has_event!(self, Event::Ignored { reason: IgnoreReason::Malformed, .. });
         let has_bad_proof = || has_event!(self, Event::NewViewRejected { reason: NewViewRejection::ViewChanges, .. });
         let is_accepted =
@@ -414,7 +414,7 @@ impl Facts<'_> {
 
     /// Whether a step of computing O follows from V, and is part of the O that the replica has stored.
     fn is_planned(&self, evaluation: &Evaluation) -> bool {
-        let stored = hard(self.step.after.hard.as_ref()).and_then(|hard| hard.new_view.as_ref());
+        let stored = hard_state(self.step.after.hard.as_ref()).and_then(|hard| hard.new_view.as_ref());
         let new_view = if let Some(Message::NewView(received)) = self.input { Some(received) } else { stored };
         let Some(new_view) = new_view else { return false };
         let prepared = new_view.view_changes.iter().flat_map(|change| &change.prepared).map(|proof| proof.subject);
@@ -481,7 +481,7 @@ impl Facts<'_> {
 
     /// The slot as the replica has written it by the end of the step.
     fn stored_slot(&self, sequence: u64) -> Option<&HardSlot> {
-        hard(self.step.after.hard.as_ref())?
+        hard_state(self.step.after.hard.as_ref())?
             .slots
             .iter()
             .find(|(slot_sequence, _)| slot_sequence.0 == sequence)
@@ -497,7 +497,7 @@ impl Facts<'_> {
     }
 }
 
-fn pbft(message: &AnyMessage) -> &Message {
+fn pbft_message(message: &AnyMessage) -> &Message {
     let AnyMessage::Pbft(message) = message else { panic!("{message:?} is not PBFT's") };
     message
 }
@@ -507,7 +507,7 @@ fn status(node: &NodeView) -> Option<&ReplicaStatus> {
     Some(status)
 }
 
-fn hard(hard: Option<&AnyHard>) -> Option<&HardState> {
+fn hard_state(hard: Option<&AnyHard>) -> Option<&HardState> {
     let AnyHard::Pbft(hard) = hard? else { return None };
     Some(hard)
 }

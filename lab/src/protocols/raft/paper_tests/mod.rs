@@ -50,6 +50,9 @@ const SWITCHES: [Rule; 22] = [
     Rule::VoteLease,
 ];
 
+/// The runs cycle through these sizes.
+const CLUSTER_SIZES: [u32; 17] = [5, 3, 5, 4, 3, 5, 3, 2, 5, 3, 4, 5, 3, 5, 3, 5, 1];
+
 #[test]
 fn verdicts_agree_with_generated_runs() {
     let mut harness = Harness::new(include_str!("../paper.toml"));
@@ -90,7 +93,7 @@ fn generated(seed: u64) -> Scenario {
         plan.observers = 0;
         plan.lost_disks = 0;
     }
-    let nodes = [5, 3, 5, 4, 3, 5, 3, 2, 5, 3, 4, 5, 3, 5, 3, 5, 1][seed as usize % 17];
+    let nodes = CLUSTER_SIZES[seed as usize % CLUSTER_SIZES.len()];
     let mut scenario = generate(ProtocolName::Raft, nodes, seed, &plan, SHORTEST_RUN, &rules_off);
     scenario.end_at(Time(8_000_000));
     scenario

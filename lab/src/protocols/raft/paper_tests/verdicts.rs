@@ -223,8 +223,8 @@ impl Facts<'_> {
                 let old = progress(before, sender)?;
                 let matched = old.matched.max(self.acknowledged()?);
                 // Flow control chooses between these two.
-                let next = [matched.next(), old.next.max(matched.next())];
-                let next = next.into_iter().find(|next| operands[2] == (*next).into());
+                let candidates = [matched.next(), old.next.max(matched.next())];
+                let next = candidates.into_iter().find(|next| operands[2] == (*next).into());
                 expect!(matched > old.matched, [sender, matched, next])
             }
             "mismatch.back-up" => {
@@ -282,8 +282,8 @@ impl Facts<'_> {
             }
             "replicate.entries" => {
                 let follower = nodes.next()?;
-                let next_index = index(operands[1])?;
-                let last_index = index(operands[2])?.clamp(before.last_index(), after.last_index());
+                let next_index = log_index(operands[1])?;
+                let last_index = log_index(operands[2])?.clamp(before.last_index(), after.last_index());
                 let count = self.sent.iter().find_map(|sent| {
                     let is_request =
                         sent.to == follower && append_in(sent.message)?.prev_log_index.next() == next_index;
@@ -327,7 +327,12 @@ impl Facts<'_> {
                 let new_voters = &members.voters;
                 expect!(
                     outcome,
-                    [count(old_voters, &nodes), old_voters.len(), count(new_voters, &nodes), new_voters.len()]
+                    [
+                        count_supporters(old_voters, &nodes),
+                        old_voters.len(),
+                        count_supporters(new_voters, &nodes),
+                        new_voters.len()
+                    ]
                 )
             }
             "commit.own-term" => {
@@ -496,7 +501,7 @@ fn timeout_ms(node: &NodeView) -> Option<u64> {
     node.status.timer.map(|timer| (timer.deadline - timer.armed).0 / 1_000)
 }
 
-fn index(operand: Operand) -> Option<LogIndex> {
+fn log_index(operand: Operand) -> Option<LogIndex> {
     let Operand::Number(number) = operand else { return None };
     Some(LogIndex(number))
 }
@@ -505,7 +510,7 @@ fn voters(members: &Membership) -> BTreeSet<NodeId> {
     members.voters.iter().chain(&members.outgoing).copied().collect()
 }
 
-fn count(voters: &[NodeId], nodes: &[NodeId]) -> usize {
+fn count_supporters(voters: &[NodeId], nodes: &[NodeId]) -> usize {
     voters.iter().filter(|voter| nodes.contains(voter)).count()
 }
 
@@ -514,6 +519,6 @@ fn is_quorum(members: &Membership, nodes: &[NodeId], is_enforced: bool) -> bool 
     [&members.voters, &members.outgoing].into_iter().all(|voters| {
         let half = voters.len() / 2;
         let needed = if is_enforced { half + 1 } else { half };
-        voters.is_empty() || count(voters, nodes) >= needed.max(1)
+        voters.is_empty() || count_supporters(voters, nodes) >= needed.max(1)
     })
 }
