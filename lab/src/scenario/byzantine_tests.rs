@@ -70,7 +70,10 @@ fn completed_run(text: &str) -> Run {
 }
 
 fn parse_error(text: &str) -> String {
-    Scenario::from_toml(text).map(|_| String::new()).unwrap_or_else(|error| error.to_string())
+    match Scenario::from_toml(text) {
+        Ok(_) => String::new(),
+        Err(error) => error.to_string(),
+    }
 }
 
 #[test]
@@ -102,7 +105,8 @@ fn real_and_cheap_signers_decide_alike() {
     for text in [PBFT, HOTSTUFF, HYBRID].into_iter().step_by(crate::sweep::stride()) {
         let cheap = completed_run(text);
         let real = completed_run(&text.replace("cheap", "real"));
-        let decided = |run: &Run| run.simulation().decided().iter().map(|(i, t)| (*i, *t)).collect::<Vec<_>>();
+        let decided =
+            |run: &Run| run.simulation().decided().iter().map(|(index, term)| (*index, *term)).collect::<Vec<_>>();
         assert_eq!(decided(&cheap), decided(&real));
         assert_ne!(cheap.simulation().digest(), real.simulation().digest(), "signatures are in the digest");
     }
@@ -180,18 +184,24 @@ fn hybrid_commits_survive_switch_to_pbft() {
     };
     let switches = |run: &Run| run.simulation().coverage().switches;
     while switches(&run) == 0 && run.step() {}
-    let before = decided(&run);
+    let entries_before = decided(&run);
     run.run_to_end();
-    assert!(switches(&run) >= 3 && before.len() > 3 && run.simulation().violations().is_empty());
-    let after = decided(&run);
-    assert_eq!(after[..before.len()], before, "by index: terms, commands and log times");
-    assert!(after.len() > before.len() && after.is_sorted_by(|a, b| a.term <= b.term));
+    assert!(switches(&run) >= 3);
+    assert!(entries_before.len() > 3);
+    assert_eq!(run.simulation().violations(), []);
+
+    let entries_after = decided(&run);
+    assert_eq!(entries_after[..entries_before.len()], entries_before, "by index: terms, commands and log times");
+    assert!(entries_after.len() > entries_before.len());
+    assert!(entries_after.is_sorted_by(|a, b| a.term <= b.term));
+
+    // The upper half of a term is the number of its instance.
     let instances = |entries: &[Entry]| entries.iter().map(|entry| entry.term.0 >> 32).collect::<Vec<_>>();
-    assert!(instances(&before).iter().all(|instance| *instance == 0));
-    assert!(instances(&after[before.len()..]).iter().all(|instance| *instance == 2));
+    assert!(instances(&entries_before).iter().all(|instance| *instance == 0));
+    assert!(instances(&entries_after[entries_before.len()..]).iter().all(|instance| *instance == 2));
     for node in (2..=4).map(NodeId) {
         let state = run.simulation().node(node).expect("a node");
-        assert_eq!(state.applied.0, after.len() as u64, "{node}");
+        assert_eq!(state.applied.0, entries_after.len() as u64, "{node}");
     }
 }
 

@@ -13,9 +13,12 @@ pub fn completions(before: &str, after: &str) -> Vec<String> {
     let line_number = before.split('\n').count() as u32;
     let is_header = line.trim_start().starts_with('[') && !line.contains('=');
     let closing = closing_brackets(line);
+    let later_lines = after.split_once('\n').map_or("", |(_, rest)| rest);
+
     // Later lines may define names or close a list, but they may also have errors of their own.
-    for rest in [after.split_once('\n').map_or("", |(_, rest)| rest), ""] {
+    for rest in [later_lines, ""] {
         let error_with = |token: &str| Scenario::from_toml(&format!("{before}{token}{closing}\n{rest}")).err();
+        // Try the placeholder as a key, then as a value.
         for assignment in [" = 0", ""] {
             let Some(error) = error_with(&format!("\"{QUERY}\"{assignment}")) else { continue };
             if error.line != Some(line_number) {
@@ -30,11 +33,15 @@ pub fn completions(before: &str, after: &str) -> Vec<String> {
                 names.retain(|name| !error_with(name).is_some_and(|error| rejects_header(&error)));
             }
             let is_key = is_header || !assignment.is_empty();
-            let token = |name: String| if is_key && !name.contains('.') { name } else { format!("\"{name}\"") };
-            return names.into_iter().map(token).collect();
+            return names.into_iter().map(|name| to_token(name, is_key)).collect();
         }
     }
     Vec::new()
+}
+
+/// Quotes `name`, unless it can be written as a bare key.
+fn to_token(name: String, is_key: bool) -> String {
+    if is_key && !name.contains('.') { name } else { format!("\"{name}\"") }
 }
 
 /// Whether the error says that a key exists already, or has another type than its header gives it.

@@ -64,7 +64,7 @@ impl ScenarioError {
     /// An error without a line.
     #[must_use]
     pub fn new(message: impl Into<String>) -> Self {
-        Self { line: None, message: one_line(&message.into()), kind: ScenarioErrorKind::Invalid }
+        Self { line: None, message: join_lines(&message.into()), kind: ScenarioErrorKind::Invalid }
     }
 
     /// An error for a `name` that is not in `expected`. `what` says what the name stands for, such as `role`.
@@ -81,7 +81,8 @@ impl ScenarioError {
     /// Gives the error the line of a byte offset in `text`.
     pub(crate) fn at(self, text: &str, offset: usize) -> Self {
         let before = text.get(..offset).unwrap_or(text);
-        let line = u32::try_from(before.bytes().filter(|byte| *byte == b'\n').count() + 1).ok();
+        let line_breaks = before.bytes().filter(|byte| *byte == b'\n').count();
+        let line = u32::try_from(line_breaks + 1).ok();
         Self { line, ..self }
     }
 
@@ -95,7 +96,7 @@ impl ScenarioError {
     }
 }
 
-fn one_line(message: &str) -> String {
+fn join_lines(message: &str) -> String {
     message.split('\n').map(str::trim).filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
 }
 

@@ -7,15 +7,15 @@ use quorumscope_core::entry::EntryRef;
 use quorumscope_core::machine::RawStateMachine as _;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
-use quorumscope_core::record::{EarlyAckOutcome, Verdict as Belief};
+use quorumscope_core::record::{EarlyAckOutcome, Role, Verdict};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 
 use super::document::{Bound, CommitTarget, Comparison, ExpectedResponse, Fact, Scenario, Selector, StepCommand};
 use super::properties;
 use super::select::{self, Bindings};
-use super::sentence::fate_name;
+use super::sentence::early_ack_outcome_name;
 use super::units::format_instant;
-use crate::check::linearizable::{self, Verdict};
+use crate::check::linearizable;
 use crate::check::liveness::FaultFreePeriod;
 use crate::check::property::{CLIENT_REQUEST, LINEARIZABILITY, LIVENESS};
 use crate::sim::{NodeRef, Simulation};
@@ -97,21 +97,12 @@ impl FactContext<'_> {
                     actual => Err(format!("{} leads", name_or_nobody(actual)).into()),
                 }
             }
-            Fact::Role { node: targets, is: role } => {
-                self.each_running(targets, |node, state| match state.status.role {
-                    actual if actual == *role => Ok(()),
-                    actual => Err(format!("{node} is {}", actual.name())),
-                })
-            }
+            Fact::Role { node, is } => self.role(node, *is),
             Fact::Term(Comparison { node, is }) => self.term(node, *is),
             Fact::Vote { node: targets, is: candidate } => self.vote(targets, candidate.as_ref()),
             Fact::Committed(commit) => self.committed(commit, true),
             Fact::NotCommitted(commit) => self.committed(commit, false),
-            Fact::State { key, value, on } => self.each(on, |node, state| match state.machine.machine().lookup(key) {
-                actual if actual == *value => Ok(()),
-                Some(actual) => Err(format!("{key} is \"{actual}\" on {node}")),
-                None => Err(format!("{key} is not set on {node}")),
-            }),
+            Fact::State { key, value, on } => self.state(on, key, value.as_deref()),
             Fact::Members { at, voters, learners, observers, joint } => {
                 self.members(at, voters, learners, observers, *joint)
             }
@@ -133,6 +124,21 @@ impl FactContext<'_> {
         }
     }
 
+    fn role(&self, targets: &[Selector], expected: Role) -> Result<(), Unmet> {
+        self.check_each_running(targets, |node, state| {
+            let role = state.status.role;
+            if role == expected { Ok(()) } else { Err(format!("{node} is {}", role.name())) }
+        })
+    }
+
+    fn state(&self, targets: &[Selector], key: &str, expected: Option<&str>) -> Result<(), Unmet> {
+        self.check_each(targets, |node, state| match state.machine.machine().lookup(key) {
+            actual if actual.as_deref() == expected => Ok(()),
+            Some(actual) => Err(format!("{key} is \"{actual}\" on {node}")),
+            None => Err(format!("{key} is not set on {node}")),
+        })
+    }
+
     fn members(
         &self,
         at: &[Selector],
@@ -148,7 +154,7 @@ impl FactContext<'_> {
 
         let leader = [Selector::Leader];
         let targets = if at.is_empty() { &leader[..] } else { at };
-        self.each(targets, |node, state| {
+        self.check_each(targets, |node, state| {
             let Some(members) = state.members else { return Err(format!("{node} is down")) };
             let lists_match =
                 members.voters == voters && members.learners == learners && members.observers == observers;
@@ -164,21 +170,21 @@ impl FactContext<'_> {
     }
 
     /// The named nodes, or all live honest nodes if none is named.
-    fn selected(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Unmet> {
+    fn nodes_or_all_honest(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Unmet> {
         if selectors.is_empty() {
             let honest = select::live(self.simulation).filter(|(_, state)| !state.is_byzantine);
             let honest: Vec<_> = honest.map(|(node, _)| node).collect();
-            return if honest.is_empty() { Err(none_is_up()) } else { Ok(honest) };
+            return if honest.is_empty() { Err(no_live_node()) } else { Ok(honest) };
         }
         self.nodes(selectors)
     }
 
-    fn each(
+    fn check_each(
         &self,
         selectors: &[Selector],
         check: impl Fn(NodeId, &NodeRef<'_>) -> Result<(), String>,
     ) -> Result<(), Unmet> {
-        for node in self.selected(selectors)? {
+        for node in self.nodes_or_all_honest(selectors)? {
             if let Some(state) = self.simulation.node(node) {
                 check(node, &state).map_err(|detail| with_disk(detail, node, &state))?;
             }
@@ -186,18 +192,18 @@ impl FactContext<'_> {
         Ok(())
     }
 
-    /// Like `each`, for a fact about the nodes' status. That of a crashed node has only default values.
-    fn each_running(
+    /// Like `check_each`, but also fails if a node is down, because its status then has only default values.
+    fn check_each_running(
         &self,
         selectors: &[Selector],
         check: impl Fn(NodeId, &NodeRef<'_>) -> Result<(), String>,
     ) -> Result<(), Unmet> {
-        self.each(selectors, check)?;
+        self.check_each(selectors, check)?;
         self.are_running(selectors)
     }
 
     pub(super) fn are_running(&self, selectors: &[Selector]) -> Result<(), Unmet> {
-        for node in self.selected(selectors)? {
+        for node in self.nodes_or_all_honest(selectors)? {
             if self.simulation.node(node).is_none_or(|state| state.log.is_none()) {
                 return Err(Unmet::NoMatch(format!("{node} is down")));
             }
@@ -216,9 +222,9 @@ impl FactContext<'_> {
         Err(format!("{names} {verb} the highest term").into())
     }
 
-    fn snapshot(&self, targets: &[Selector], is: Bound) -> Result<(), Unmet> {
-        self.each(targets, |node, state| match state.snapshot {
-            index if is.matches(index.0) => Ok(()),
+    fn snapshot(&self, targets: &[Selector], bound: Bound) -> Result<(), Unmet> {
+        self.check_each(targets, |node, state| match state.snapshot {
+            index if bound.matches(index.0) => Ok(()),
             LogIndex::ZERO => Err(format!("{node} has no snapshot")),
             index => Err(format!("the snapshot of {node} ends at index {index}")),
         })
@@ -229,29 +235,24 @@ impl FactContext<'_> {
             Some(candidate) => self.nodes(core::slice::from_ref(candidate))?,
             None => Vec::new(),
         };
-        self.each_running(targets, |node, state| match state.status.voted_for {
+        self.check_each_running(targets, |node, state| match state.status.voted_for {
             actual if actual.as_slice() == expected.as_slice() => Ok(()),
             actual => Err(format!("{node} voted for {}", name_or_nobody(actual))),
         })
     }
 
-    fn term(&self, targets: &[Selector], is: Bound) -> Result<(), Unmet> {
-        let matches_bound = |term: Term| is.matches(term.0);
+    fn term(&self, targets: &[Selector], bound: Bound) -> Result<(), Unmet> {
         if targets.is_empty() {
             let highest = select::live(self.simulation).map(|(_, state)| state.status.term).max();
-            let highest = highest.ok_or_else(none_is_up)?;
-            return if matches_bound(highest) {
-                Ok(())
-            } else {
-                Err(format!("the highest term is {}", highest.0).into())
-            };
-        }
-        self.each_running(targets, |node, state| {
-            if matches_bound(state.status.term) {
-                Ok(())
-            } else {
-                Err(format!("{node} is in term {}", state.status.term.0))
+            let Term(highest) = highest.ok_or_else(no_live_node)?;
+            if bound.matches(highest) {
+                return Ok(());
             }
+            return Err(format!("the highest term is {highest}").into());
+        }
+        self.check_each_running(targets, |node, state| {
+            let Term(term) = state.status.term;
+            if bound.matches(term) { Ok(()) } else { Err(format!("{node} is in term {term}")) }
         })
     }
 
@@ -295,7 +296,7 @@ impl FactContext<'_> {
         }
         match property {
             None => Ok(()),
-            Some(CLIENT_REQUEST) if self.progress().is_some() && self.simulation.waiting() > 0 => Ok(()),
+            Some(CLIENT_REQUEST) if self.is_past_liveness_deadline() && self.simulation.waiting() > 0 => Ok(()),
             Some(LIVENESS | CLIENT_REQUEST) => self.live().map_err(|reason| Unmet::unchecked(&reason.text())),
             Some(name) => match self.simulation.why_unchecked(name) {
                 Some(reason) => Err(Unmet::unchecked(reason)),
@@ -308,14 +309,14 @@ impl FactContext<'_> {
     fn violation(&self, property: Option<&str>) -> Result<Option<String>, Unmet> {
         if property == Some(LINEARIZABILITY) {
             return match linearizable::check(self.simulation.history(), LINEARIZABILITY_BUDGET) {
-                Verdict::NotLinearizable(detail) => Ok(Some(detail)),
-                Verdict::Linearizable => Ok(None),
-                Verdict::Undecided => Err(Unmet::Undecided(UNDECIDED.into())),
+                linearizable::Verdict::NotLinearizable(detail) => Ok(Some(detail)),
+                linearizable::Verdict::Linearizable => Ok(None),
+                linearizable::Verdict::Undecided => Err(Unmet::Undecided(UNDECIDED.into())),
             };
         }
         if let Some(name @ (LIVENESS | CLIENT_REQUEST)) = property {
-            return match self.progress() {
-                Some(Some(violation)) if violation.property == name => Ok(Some(violation.detail)),
+            return match self.liveness_violation() {
+                Some(violation) if violation.property == name => Ok(Some(violation.detail)),
                 _ => Ok(None),
             };
         }
@@ -345,39 +346,43 @@ impl FactContext<'_> {
 
     /// The latest operation with this text.
     fn latest_operation(&self, operation: &str) -> Result<&OperationView, Unmet> {
-        let asked = self.simulation.operations().filter(|asked| asked.operation.to_string() == operation);
-        asked.max_by_key(|asked| asked.invoked_at).ok_or_else(|| format!("no client requested \"{operation}\"").into())
+        let requests = self.simulation.operations().filter(|request| request.operation.to_string() == operation);
+        let latest = requests.max_by_key(|request| request.invoked_at);
+        latest.ok_or_else(|| format!("no client requested \"{operation}\"").into())
     }
 
-    fn counted(&self, what: &str, is: Bound) -> Result<(), Unmet> {
-        let count = self.simulation.coverage().iter().find(|(name, _)| *name == what).map_or(0, |(_, count)| count);
-        if is.matches(count) { Ok(()) } else { Err(format!("{what}: {count}").into()) }
+    fn counted(&self, what: &str, bound: Bound) -> Result<(), Unmet> {
+        let counter = self.simulation.coverage().iter().find(|(name, _)| *name == what);
+        let count = counter.map_or(0, |(_, count)| count);
+        if bound.matches(count) { Ok(()) } else { Err(format!("{what}: {count}").into()) }
     }
 
-    fn early(&self, operation: &str, is: EarlyAckOutcome) -> Result<(), Unmet> {
+    fn early(&self, operation: &str, expected: EarlyAckOutcome) -> Result<(), Unmet> {
         match self.latest_operation(operation)?.early {
-            Some(fate) if fate == is => Ok(()),
-            Some(fate) => Err(format!("it was acknowledged early and is {}", fate_name(fate)).into()),
+            Some(outcome) if outcome == expected => Ok(()),
+            Some(outcome) => {
+                Err(format!("it was acknowledged early and is {}", early_ack_outcome_name(outcome)).into())
+            }
             None => Err("it was not acknowledged early".to_owned().into()),
         }
     }
 
-    fn response(&self, operation: &str, is: &ExpectedResponse) -> Result<(), Unmet> {
-        let asked = self.latest_operation(operation)?;
-        match (&asked.completion, is) {
+    fn response(&self, operation: &str, expected: &ExpectedResponse) -> Result<(), Unmet> {
+        let request = self.latest_operation(operation)?;
+        match (&request.completion, expected) {
             (None, ExpectedResponse::Nothing)
-            | (Some((_, Belief::Failed, _)), ExpectedResponse::Failed)
-            | (Some((_, Belief::Unknown, _)), ExpectedResponse::Unknown)
-            | (Some((_, Belief::Early, _)), ExpectedResponse::Early) => Ok(()),
-            (Some((_, _, told)), ExpectedResponse::Text(text)) if told.to_string() == *text => Ok(()),
-            (Some((_, verdict, told)), _) => {
+            | (Some((_, Verdict::Failed, _)), ExpectedResponse::Failed)
+            | (Some((_, Verdict::Unknown, _)), ExpectedResponse::Unknown)
+            | (Some((_, Verdict::Early, _)), ExpectedResponse::Early) => Ok(()),
+            (Some((_, _, result)), ExpectedResponse::Text(text)) if result.to_string() == *text => Ok(()),
+            (Some((_, verdict, result)), _) => {
                 let verdict = match verdict {
-                    Belief::Ok => "",
-                    Belief::Failed => " (failed)",
-                    Belief::Unknown => " (unknown)",
-                    Belief::Early => " (early)",
+                    Verdict::Ok => "",
+                    Verdict::Failed => " (failed)",
+                    Verdict::Unknown => " (unknown)",
+                    Verdict::Early => " (early)",
                 };
-                Err(format!("the client received \"{told}\"{verdict}").into())
+                Err(format!("the client received \"{result}\"{verdict}").into())
             }
             (
                 None,
@@ -390,30 +395,38 @@ impl FactContext<'_> {
     }
 
     fn live(&self) -> Result<(), Unmet> {
-        if self.progress().is_none() {
+        if !self.is_past_liveness_deadline() {
             let now = format_instant(self.simulation.now());
             let deadline = format_instant(self.liveness_period().deadline());
             return Err(format!("it is {now}, but the liveness deadline is {deadline}: check at a later time").into());
         }
-        match self.progress().flatten() {
+        match self.liveness_violation() {
             None => Ok(()),
             Some(violation) => Err(violation.detail.into()),
         }
     }
 
-    /// The liveness violation, if any; `None` before the deadline.
-    fn progress(&self) -> Option<Option<Violation>> {
+    fn is_past_liveness_deadline(&self) -> bool {
+        self.simulation.now() >= self.liveness_period().deadline()
+    }
+
+    /// The liveness violation, if any. There is none before the deadline.
+    fn liveness_violation(&self) -> Option<Violation> {
         let period = self.liveness_period();
         if self.simulation.now() < period.deadline() {
             return None;
         }
-        Some(self.check_liveness(period))
+        self.check_liveness(period)
     }
 
     /// The fault-free period. If that shows no progress, it begins at a late first request instead.
     fn liveness_period(&self) -> FaultFreePeriod {
-        let later = after_idle_time(self.scenario, self.fault_free);
-        if later != self.fault_free && self.check_liveness(self.fault_free).is_some() { later } else { self.fault_free }
+        let postponed = after_idle_time(self.scenario, self.fault_free);
+        if postponed != self.fault_free && self.check_liveness(self.fault_free).is_some() {
+            postponed
+        } else {
+            self.fault_free
+        }
     }
 
     fn check_liveness(&self, period: FaultFreePeriod) -> Option<Violation> {
@@ -424,10 +437,11 @@ impl FactContext<'_> {
 /// Moves the start of `period` to the first request step, if that comes too late to be sure of a timely response.
 pub(crate) fn after_idle_time(scenario: &Scenario, period: FaultFreePeriod) -> FaultFreePeriod {
     let mut requests = scenario.steps.iter().filter(|step| matches!(step.command, Some(StepCommand::Propose { .. })));
-    let Some(first) = requests.find(|step| step.at >= period.begins) else { return period };
-    let later = FaultFreePeriod { begins: first.at, ..period };
-    let is_late = (first.at - period.begins).0 > period.within.0 / 2;
-    if is_late && later.deadline() < scenario.until { later } else { period }
+    let Some(first_request) = requests.find(|step| step.at >= period.begins) else { return period };
+    let postponed = FaultFreePeriod { begins: first_request.at, ..period };
+    let idle_time = first_request.at - period.begins;
+    let is_late = idle_time.0 > period.within.0 / 2;
+    if is_late && postponed.deadline() < scenario.until { postponed } else { period }
 }
 
 /// Appends a note to `detail` if the node has lost its disk, which may explain the failure.
@@ -435,7 +449,7 @@ pub(super) fn with_disk(detail: String, node: NodeId, state: &NodeRef<'_>) -> St
     if state.new_disk { format!("{detail}; {node} has lost its disk") } else { detail }
 }
 
-fn none_is_up() -> Unmet {
+fn no_live_node() -> Unmet {
     Unmet::NoMatch("no honest node is up".into())
 }
 

@@ -74,7 +74,7 @@ pub use crate::protocols::is_kind;
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup};
 
 /// The default sync latency, that of a solid-state disk.
-const DEFAULT_DISK: (TimeDelta, TimeDelta) = (TimeDelta(500), TimeDelta(2_000));
+const DEFAULT_DISK_LATENCY: (TimeDelta, TimeDelta) = (TimeDelta(500), TimeDelta(2_000));
 
 /// The default end of a run.
 const DEFAULT_UNTIL: Time = Time(10_000_000);
@@ -93,7 +93,7 @@ impl Scenario {
             seed,
             until: DEFAULT_UNTIL,
             network: Network::default(),
-            disk: DEFAULT_DISK,
+            disk: DEFAULT_DISK_LATENCY,
             machine: MachineSetup::default(),
             settings: Settings::default(),
             signer: Scheme::Real,
@@ -123,10 +123,19 @@ impl Scenario {
     /// The run's initial setup.
     #[must_use]
     pub fn setup(&self) -> Setup {
-        let rules = self.rules_off.iter().fold(Switches::all_on(), |switches, rule| switches.without(*rule));
-        let zones = (0..).zip(&self.zones).flat_map(|(zone, nodes)| nodes.iter().map(move |node| (*node, zone)));
-        let mut zones: Vec<_> = zones.collect();
+        let mut rules = Switches::all_on();
+        for rule in &self.rules_off {
+            rules = rules.without(*rule);
+        }
+
+        let mut zones = Vec::new();
+        for (zone, nodes) in (0..).zip(&self.zones) {
+            for node in nodes {
+                zones.push((*node, zone));
+            }
+        }
         small_sort::sort(&mut zones, |a, b| a < b);
+
         Setup {
             name: self.name.clone(),
             protocol: self.protocol,

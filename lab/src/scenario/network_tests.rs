@@ -71,6 +71,9 @@ fn full_link_queue_drops_messages() {
     let n1 = Endpoint::Node(NodeId(1));
     let n2 = Endpoint::Node(NodeId(2));
     let mut enqueue = |at, link| links.enqueue(Time(at), link, 1_500).map(|time| time.0 / 1_000);
-    assert_eq!([(); 3].map(|()| enqueue(0, (n1, n2))), [Some(1_500), Some(3_000), None]);
-    assert_eq!((enqueue(0, (n2, n1)), enqueue(2_000_000, (n1, n2))), (Some(1_500), Some(2_500)));
+    assert_eq!(enqueue(0, (n1, n2)), Some(1_500));
+    assert_eq!(enqueue(0, (n1, n2)), Some(3_000));
+    assert_eq!(enqueue(0, (n1, n2)), None);
+    assert_eq!(enqueue(0, (n2, n1)), Some(1_500));
+    assert_eq!(enqueue(2_000_000, (n1, n2)), Some(2_500));
 }

@@ -1,3 +1,5 @@
+//! Tests of initial logs and per-node settings.
+
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 
 use crate::scenario::{Run, Scenario};
@@ -8,11 +10,11 @@ fn scenario(rest: &str) -> Result<Scenario, String> {
     Scenario::from_toml(&text).map_err(|error| error.to_string())
 }
 
-fn read(rest: &str) -> Scenario {
+fn valid_scenario(rest: &str) -> Scenario {
     scenario(rest).unwrap_or_else(|error| panic!("{error}"))
 }
 
-const EXAM: &str = r#"
+const INITIAL_LOGS: &str = r#"
 [protocol-config]
 election_timeout = ["10s", "20s"]
 [logs]
@@ -44,7 +46,7 @@ invariant = "any"
 
 #[test]
 fn run_starts_with_given_logs() {
-    let scenario = read(EXAM);
+    let scenario = valid_scenario(INITIAL_LOGS);
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
     let mut run = Run::new(&scenario).expect("valid scenario");
     let mut view = View::default();
@@ -53,9 +55,12 @@ fn run_starts_with_given_logs() {
     }
     assert_eq!(view, run.simulation().view(), "the view is complete from the start");
     let terms = |node: u32| view.nodes[&NodeId(node)].log.iter().map(|entry| entry.term.0).collect::<Vec<_>>();
-    assert_eq!((terms(1), terms(3), terms(5)), (vec![1, 1, 2, 2], vec![1, 1, 3], vec![1, 1]));
+    assert_eq!(terms(1), [1, 1, 2, 2]);
+    assert_eq!(terms(3), [1, 1, 3]);
+    assert_eq!(terms(5), [1, 1]);
     let status = |node: u32| (view.nodes[&NodeId(node)].status.term, view.nodes[&NodeId(node)].status.voted_for);
-    assert_eq!((status(1), status(2)), ((Term(3), None), (Term(4), Some(NodeId(3)))));
+    assert_eq!(status(1), (Term(3), None));
+    assert_eq!(status(2), (Term(4), Some(NodeId(3))));
     assert_eq!(view.decided.keys().copied().collect::<Vec<_>>(), [LogIndex(1), LogIndex(2)]);
     run.run_to_end();
     assert!(run.succeeded(), "{:?} {:?}", run.error(), run.expectations());
@@ -67,8 +72,8 @@ fn initial_logs_determine_election_winner() {
     let logs = "[protocol-config]\nelection_timeout = [\"10s\", \"20s\"]\n[logs]\nn1 = \"1 1 2 2\"\nn2 = \"1 1 2\"\n\
                 n3 = \"1 1 3\"\nn4 = \"1 1\"\nn5 = \"1 1\"\n";
     for (candidate, wins) in [(1, true), (2, true), (3, true), (4, false), (5, false)] {
-        let mut run =
-            Run::new(&read(&format!("{logs}[[step]]\ntimeout = \"n{candidate}\"\n"))).expect("valid scenario");
+        let mut run = Run::new(&valid_scenario(&format!("{logs}[[step]]\ntimeout = \"n{candidate}\"\n")))
+            .expect("valid scenario");
         run.run_until(Time(500_000));
         assert_eq!(run.leader(), wins.then_some(NodeId(candidate)), "n{candidate}");
         assert_eq!(run.simulation().violations(), []);
@@ -157,8 +162,8 @@ fn each_restart_takes_its_own_settings() {
 #[test]
 fn node_settings_override_cluster_settings() {
     for seed in 1..6 {
-        let own = "[node.n4]\nelection_timeout = [\"60ms\", \"70ms\"]\ndisk = [\"1us\", \"1us\"]\n";
-        let mut run = Run::new(&read(&format!("seed = {seed}\n{own}"))).expect("valid scenario");
+        let overrides = "[node.n4]\nelection_timeout = [\"60ms\", \"70ms\"]\ndisk = [\"1us\", \"1us\"]\n";
+        let mut run = Run::new(&valid_scenario(&format!("seed = {seed}\n{overrides}"))).expect("valid scenario");
         run.run_until(Time(140_000));
         assert_eq!(run.leader(), Some(NodeId(4)));
     }
@@ -167,9 +172,9 @@ fn node_settings_override_cluster_settings() {
 /// Recovery may take as long as the longest election timeout of any node.
 #[test]
 fn liveness_bound_uses_longest_timeout_and_slowest_clock() {
-    let own = "[node.n1]\nelection_timeout = [\"1s\", \"2s\"]\n[node.n2]\ndrift = 0.5\n\
+    let overrides = "[node.n1]\nelection_timeout = [\"1s\", \"2s\"]\n[node.n2]\ndrift = 0.5\n\
                [[step]]\nat = \"1s\"\nheal = true\n[[expect]]\nat = \"1900ms\"\nlive = true\n";
-    let mut run = Run::new(&read(own)).expect("valid scenario");
+    let mut run = Run::new(&valid_scenario(overrides)).expect("valid scenario");
     run.run_to_end();
     // The expectation is evaluated at its own time, not at the time of the last event.
     assert_eq!(

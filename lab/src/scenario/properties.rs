@@ -9,7 +9,7 @@ use crate::check::property;
 pub const ANY: &str = "any";
 
 /// The simulator's own checks.
-const WORLD: [&str; 7] = [
+const SIMULATOR_CONTRACTS: [&str; 7] = [
     "writes continue the log",
     "a promise waits for its write",
     property::BROKEN_INVARIANT,
@@ -21,7 +21,7 @@ const WORLD: [&str; 7] = [
 
 /// All properties, as violations name them.
 pub fn all() -> impl Iterator<Item = &'static str> {
-    property::ALL.into_iter().chain(WORLD)
+    property::ALL.into_iter().chain(SIMULATOR_CONTRACTS)
 }
 
 /// A property's name in scenario files.
@@ -33,7 +33,7 @@ pub fn slug(property: &str) -> String {
 /// The property with this name.
 #[must_use]
 pub fn named(word: &str) -> Option<&'static str> {
-    property::named(word).or_else(|| WORLD.into_iter().find(|known| slug(known) == slug(word)))
+    property::named(word).or_else(|| SIMULATOR_CONTRACTS.into_iter().find(|known| slug(known) == slug(word)))
 }
 
 #[cfg(test)]

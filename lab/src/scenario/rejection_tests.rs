@@ -9,16 +9,22 @@ use super::tests::FULL;
 use super::{ProtocolName, Run, Scenario};
 
 /// The first three lines of a scenario.
-fn head(protocol: &str, nodes: &str) -> String {
+fn header(protocol: &str, nodes: &str) -> String {
     format!("protocol = \"{protocol}\"\nnodes = {nodes}\nuntil = \"2s\"\n")
 }
 
-fn rejected(text: &str) -> String {
-    Scenario::from_toml(text).map(|_| "it is read".to_owned()).unwrap_or_else(|error| error.to_string())
+/// The result of [`parse_error`] for a valid scenario.
+const NO_ERROR: &str = "no error";
+
+fn parse_error(text: &str) -> String {
+    match Scenario::from_toml(text) {
+        Ok(_) => NO_ERROR.to_owned(),
+        Err(error) => error.to_string(),
+    }
 }
 
-fn expecting(protocol: &str, fact: &str) -> String {
-    rejected(&format!("{}[[expect]]\nat = \"1s\"\n{fact}\n", head(protocol, "4")))
+fn expectation_error(protocol: &str, fact: &str) -> String {
+    parse_error(&format!("{}[[expect]]\nat = \"1s\"\n{fact}\n", header(protocol, "4")))
 }
 
 #[test]
@@ -29,10 +35,10 @@ fn unsupported_expectation_lists_valid_names() {
         views-stabilize, latency-under-load, writes-continue-the-log, \
         a-promise-waits-for-its-write, broken-invariant, bounded-memory, rejection-is-final, \
         overtaken-commands-are-resent, readiness-matches-progress";
-    assert_eq!(expecting("pbft", "invariant = \"election-safety\""), pbft);
+    assert_eq!(expectation_error("pbft", "invariant = \"election-safety\""), pbft);
     let roles =
         "line 6: is: pbft has no role \"candidate\"; expected one of: primary, leader, backup, follower, learner";
-    assert_eq!(expecting("pbft", "role = { node = \"n1\", is = \"candidate\" }"), roles);
+    assert_eq!(expectation_error("pbft", "role = { node = \"n1\", is = \"candidate\" }"), roles);
     let starts = [
         (
             "raft",
@@ -73,7 +79,7 @@ fn unsupported_expectation_lists_valid_names() {
         ("pbft", "convicted = []", "line 6: convicted: to expect no conviction, write convicted = \"nobody\""),
     ];
     for (protocol, fact, start) in starts {
-        let message = expecting(protocol, fact);
+        let message = expectation_error(protocol, fact);
         assert!(message.starts_with(start), "{fact}: {message}");
     }
 }
@@ -81,7 +87,7 @@ fn unsupported_expectation_lists_valid_names() {
 /// No message would ever match such a kind.
 #[test]
 fn unsupported_message_kind_lists_valid_kinds() {
-    let step = |protocol, step| rejected(&format!("{}[[step]]\nat = \"1s\"\n{step}\n", head(protocol, "4")));
+    let step = |protocol, step| parse_error(&format!("{}[[step]]\nat = \"1s\"\n{step}\n", header(protocol, "4")));
     let pbft = "line 6: kind: pbft has no message kind \"heartbeat\"; expected one of: pre-prepare, prepare, commit, \
         checkpoint, view-change, new-view, catch-up, request, answer";
     assert_eq!(step("pbft", "drop = { kind = \"heartbeat\" }"), pbft);
@@ -90,19 +96,20 @@ fn unsupported_message_kind_lists_valid_kinds() {
         raft.starts_with("line 6: sent: raft has no message kind \"prepare\"; expected one of: pre-vote, "),
         "{raft}"
     );
-    assert_eq!(step("hybrid", "after = { arrived = \"any\" }"), "it is read");
+    assert_eq!(step("hybrid", "after = { arrived = \"any\" }"), NO_ERROR);
 }
 
 /// Each protocol's customary role names match the roles in a run.
 #[test]
 fn protocol_role_names_match_honest_run() {
-    for (protocol, leads, follows) in
+    for (protocol, leader_role, follower_role) in
         [("pbft", "primary", "backup"), ("hotstuff", "leader", "replica"), ("hybrid", "primary", "backup")]
     {
         let text = format!(
             "{}signer = \"cheap\"\n[[expect]]\nat = \"1s\"\nconvicted = \"nobody\"\n[[expect]]\nby = \"1s\"\n\
-             role = {{ node = \"n1\", is = \"{leads}\" }}\n[[expect]]\nby = \"1s\"\nrole = {{ node = \"n3\", is = \"{follows}\" }}\n",
-            head(protocol, "4")
+             role = {{ node = \"n1\", is = \"{leader_role}\" }}\n[[expect]]\nby = \"1s\"\n\
+             role = {{ node = \"n3\", is = \"{follower_role}\" }}\n",
+            header(protocol, "4")
         );
         let scenario = Scenario::from_toml(&text).expect("the protocol supports these keys");
         assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
@@ -125,9 +132,9 @@ fn convicted_nobody_fails_after_conviction() {
     assert!(result.held == Some(false) && result.detail.contains("has convicted n"), "{result:?}");
 }
 
-fn lying(protocol: &str, nodes: &str, keys: &str) -> String {
+fn byzantine_step_error(protocol: &str, nodes: &str, keys: &str) -> String {
     let step = format!("[[step]]\nat = \"1s\"\n[step.byzantine]\n{keys}\n");
-    rejected(&format!("{}{step}", head(protocol, nodes)))
+    parse_error(&format!("{}{step}", header(protocol, nodes)))
 }
 
 #[test]
@@ -181,14 +188,14 @@ fn ineffective_byzantine_step_is_rejected() {
         ("node = \"n1\"\nas = [\"twinz\"]", "line 8: as: unknown attack \"twinz\"; did you mean \"twins\"?"),
     ];
     for (keys, message) in cases {
-        assert_eq!(lying("pbft", "4", keys), message, "{keys}");
+        assert_eq!(byzantine_step_error("pbft", "4", keys), message, "{keys}");
     }
-    let foreign = lying("pbft", "4", "node = \"n1\"\nas = [\"twins\",\n\"bad-parent\"]");
+    let foreign = byzantine_step_error("pbft", "4", "node = \"n1\"\nas = [\"twins\",\n\"bad-parent\"]");
     assert!(
         foreign.starts_with("line 9: as: pbft has no attack \"bad-parent\"; expected one of: twins, withhold, "),
         "{foreign}"
     );
-    let raft = lying("raft", "4", "node = \"n1\"\nas = [\"twins\"]");
+    let raft = byzantine_step_error("raft", "4", "node = \"n1\"\nas = [\"twins\"]");
     assert!(raft.ends_with(": raft has no Byzantine nodes: it tolerates only crashes"), "{raft}");
 }
 
@@ -196,16 +203,16 @@ fn ineffective_byzantine_step_is_rejected() {
 #[test]
 fn byzantine_spare_requires_promotion_step() {
     let spare = "voters = 4\n[[step]]\nat = \"1s\"\n[step.byzantine]\nas = [\"silent\"]\nnode = [\"n1\",\n\"n5\"]\n";
-    let text = |protocol: &str| format!("{}{spare}", head(protocol, "5"));
+    let text = |protocol: &str| format!("{}{spare}", header(protocol, "5"));
     for protocol in ["pbft", "hotstuff", "hybrid"] {
         let help = "choose a voter, or promote it in a \"members\" step";
         let expected =
             format!("line 10: node: n5 is never a voter in this scenario, so its attacks have no effect: {help}");
-        assert_eq!(rejected(&text(protocol)), expected);
+        assert_eq!(parse_error(&text(protocol)), expected);
     }
-    let joins = "[[step]]\nat = \"1s\"\nmembers = { promote = \"n5\", remove = \"n4\" }\n";
+    let promotion = "[[step]]\nat = \"1s\"\nmembers = { promote = \"n5\", remove = \"n4\" }\n";
     for protocol in ["pbft", "hotstuff", "hybrid"] {
-        assert_eq!(rejected(&format!("{}{joins}", text(protocol))), "it is read");
+        assert_eq!(parse_error(&format!("{}{promotion}", text(protocol))), NO_ERROR);
     }
 }
 
@@ -214,7 +221,7 @@ fn byzantine_spare_requires_promotion_step() {
 fn byzantine_selectors_are_validated_at_run_time() {
     let text = format!(
         "{}[[step]]\nat = \"1s\"\nbyzantine = {{ node = \"leader\", as = [\"twins\"], against = \"followers\" }}\n",
-        head("pbft", "4")
+        header("pbft", "4")
     );
     let mut run = Run::new(&Scenario::from_toml(&text).expect("a scenario")).expect("valid scenario");
     run.run_to_end();
@@ -229,13 +236,21 @@ fn byzantine_selectors_are_validated_at_run_time() {
 fn step_errors_point_at_offending_key() {
     let text = format!(
         "{}[[step]]\nat = \"1s\"\nbind = {{ old = \"leader\" }}\ntransfer = {{ to = \"n2\" }}\n",
-        head("pbft", "4")
+        header("pbft", "4")
     );
-    assert!(rejected(&text).starts_with("line 7: pbft has no leadership transfer"), "{}", rejected(&text));
-    let two = format!("{}[[step]]\nat = \"1s\"\ncrash = \"n1\"\npause = \"n2\"\n", head("pbft", "4"));
-    assert!(rejected(&two).starts_with("line 7: a step can have only one action"), "{}", rejected(&two));
-    let late = format!("{}[[step]]\ncrash = \"n1\"\nat = \"3s\"\n", head("pbft", "4"));
-    assert!(rejected(&late).starts_with("line 6: a step at 3s is after the end of the run"), "{}", rejected(&late));
+    assert!(parse_error(&text).starts_with("line 7: pbft has no leadership transfer"), "{}", parse_error(&text));
+    let two_actions = format!("{}[[step]]\nat = \"1s\"\ncrash = \"n1\"\npause = \"n2\"\n", header("pbft", "4"));
+    assert!(
+        parse_error(&two_actions).starts_with("line 7: a step can have only one action"),
+        "{}",
+        parse_error(&two_actions)
+    );
+    let late = format!("{}[[step]]\ncrash = \"n1\"\nat = \"3s\"\n", header("pbft", "4"));
+    assert!(
+        parse_error(&late).starts_with("line 6: a step at 3s is after the end of the run"),
+        "{}",
+        parse_error(&late)
+    );
 }
 
 #[test]
@@ -262,7 +277,7 @@ fn inconsistent_settings_are_rejected_with_line() {
             "line 5: leader_zones names n9, which is not one of the nodes",
         ),
     ] {
-        let message = rejected(&format!("{}{rest}\n", head(protocol, "4")));
+        let message = parse_error(&format!("{}{rest}\n", header(protocol, "4")));
         assert!(message.starts_with(expected), "{rest}: {message}");
     }
 }
@@ -288,23 +303,27 @@ fn invalid_value_error_names_key_and_line() {
         for key in keys {
             let others = [("protocol", format!("\"{protocol}\"")), ("nodes", "4".into())];
             let others = others.iter().filter(|(other, _)| !table.is_empty() || other != key);
-            let head: String = others.map(|(key, value)| format!("{key} = {value}\n")).collect();
-            let message = rejected(&format!("{head}{table}\n{key} = 1979-05-27\n"));
-            let line = format!("line {}: ", head.lines().count() + table.lines().count().max(1) + 1);
+            let header: String = others.map(|(key, value)| format!("{key} = {value}\n")).collect();
+            let message = parse_error(&format!("{header}{table}\n{key} = 1979-05-27\n"));
+            let line = format!("line {}: ", header.lines().count() + table.lines().count().max(1) + 1);
             assert!(message.starts_with(&line) && message.contains(*key), "{table} {key}: {message}");
         }
     }
 }
 
 /// Collects the keys that precede an equals sign, each with the byte range of its value.
-fn values<'t>(text: &str, table: &'t DeTable<'_>, all: &mut Vec<(&'t str, Range<usize>)>) {
+fn collect_assignments<'t>(text: &str, table: &'t DeTable<'_>, assignments: &mut Vec<(&'t str, Range<usize>)>) {
     for (key, value) in table {
         if text[..value.span().start].trim_end().ends_with('=') {
-            all.push((key.get_ref(), value.span()));
+            assignments.push((key.get_ref(), value.span()));
         }
-        for element in value.get_ref().as_array().map_or(core::slice::from_ref(value), |list| &list[..]) {
+        let elements = match value.get_ref().as_array() {
+            Some(list) => &list[..],
+            None => core::slice::from_ref(value),
+        };
+        for element in elements {
             if let DeValue::Table(table) = element.get_ref() {
-                values(text, table, all);
+                collect_assignments(text, table, assignments);
             }
         }
     }
@@ -313,19 +332,22 @@ fn values<'t>(text: &str, table: &'t DeTable<'_>, all: &mut Vec<(&'t str, Range<
 #[test]
 fn wrong_value_type_is_reported_at_its_line() {
     let document = DeTable::parse(FULL).expect("TOML");
-    let mut all = Vec::new();
-    values(FULL, document.get_ref(), &mut all);
-    assert!(all.len() > 100, "{}", all.len());
-    for (key, index) in all.into_iter().step_by(crate::sweep::stride()) {
-        let line = format!("line {}: ", FULL[..index.start].lines().count());
-        for wrong in ["-1", "1.5", "\"§\"", "false", "1979-05-27", "[]", "[[]]", "{}"] {
-            let message = rejected(&format!("{}{wrong}{}", &FULL[..index.start], &FULL[index.end..]));
+    let mut assignments = Vec::new();
+    collect_assignments(FULL, document.get_ref(), &mut assignments);
+    assert!(assignments.len() > 100, "{}", assignments.len());
+    for (key, span) in assignments.into_iter().step_by(crate::sweep::stride()) {
+        let line = format!("line {}: ", FULL[..span.start].lines().count());
+        for invalid_value in ["-1", "1.5", "\"§\"", "false", "1979-05-27", "[]", "[[]]", "{}"] {
+            let message = parse_error(&format!("{}{invalid_value}{}", &FULL[..span.start], &FULL[span.end..]));
             // An empty `bind` makes later steps invalid.
-            if (key, wrong) == ("bind", "{}") {
+            if (key, invalid_value) == ("bind", "{}") {
                 continue;
             }
-            let named = message.contains(key) || wrong == "{}";
-            assert!(message == "it is read" || (message.starts_with(&line) && named), "{key} = {wrong}: {message}");
+            let names_key = message.contains(key) || invalid_value == "{}";
+            assert!(
+                message == NO_ERROR || (message.starts_with(&line) && names_key),
+                "{key} = {invalid_value}: {message}"
+            );
         }
     }
 }
@@ -339,23 +361,24 @@ fn toml_syntax_error_names_line_and_key() {
         ("crash = \"n1\"\ncrash = \"n2\"", "line 6: crash: duplicate key"),
         ("heal = True", "line 5: heal: invalid boolean"),
     ] {
-        let message = rejected(&format!("{}[[step]]\n{line}\n", head("raft", "3")));
+        let message = parse_error(&format!("{}[[step]]\n{line}\n", header("raft", "3")));
         assert!(message.starts_with(expected), "{line}: {message}");
     }
 }
 
 #[test]
 fn relaxed_client_requires_early_ack_support() {
-    let client =
-        |protocol, class| rejected(&format!("{}[[client]]\noperations = 1\nclass = \"{class}\"", head(protocol, "4")));
+    let client = |protocol, class| {
+        parse_error(&format!("{}[[client]]\noperations = 1\nclass = \"{class}\"", header(protocol, "4")))
+    };
     for class in ["relaxed", "mixed"] {
-        assert_eq!(client("raft", class), "it is read");
+        assert_eq!(client("raft", class), NO_ERROR);
         for protocol in ["paxos", "pbft", "hotstuff", "hybrid"] {
             assert_eq!(
                 client(protocol, class),
                 format!("line 6: class: {protocol} has no early acknowledgements: remove this line")
             );
-            assert_eq!(client(protocol, "critical"), "it is read");
+            assert_eq!(client(protocol, "critical"), NO_ERROR);
         }
     }
 }

@@ -38,10 +38,10 @@ pub(super) fn facts(facts: &[Fact]) -> String {
 }
 
 /// Formats a duration with a space between number and unit.
-pub(super) fn time_text(span: TimeDelta) -> String {
-    let text = format_duration(span);
-    let unit = text.find(|letter: char| letter.is_ascii_alphabetic()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(unit);
+pub(super) fn time_text(duration: TimeDelta) -> String {
+    let text = format_duration(duration);
+    let unit_start = text.find(|letter: char| letter.is_ascii_alphabetic()).unwrap_or(text.len());
+    let (number, unit) = text.split_at(unit_start);
     format!("{number} {unit}")
 }
 
@@ -50,21 +50,21 @@ fn fact(fact: &Fact) -> String {
         Fact::Leaders(0) => "there is no leader".into(),
         Fact::Leaders(1) => "one node leads".into(),
         Fact::Leaders(count) => format!("{count} nodes lead"),
-        Fact::Leader(node) => format!("{} leads", one(node)),
-        Fact::NotLeader(node) => format!("a node other than {} leads", one(node)),
+        Fact::Leader(node) => format!("{} leads", selector_text(node)),
+        Fact::NotLeader(node) => format!("a node other than {} leads", selector_text(node)),
         Fact::Role { node: nodes, is: role } => {
             format!("the role of {} is {}", all_of(nodes, "all nodes"), role.name())
         }
         Fact::Term(Comparison { node, is }) => {
-            let whose = if node.is_empty() { String::new() } else { format!(" of {}", all_of(node, "")) };
-            format!("the term{whose} is {}", bound(is))
+            let of_nodes = if node.is_empty() { String::new() } else { format!(" of {}", all_of(node, "")) };
+            format!("the term{of_nodes} is {}", bound_text(is))
         }
         Fact::Vote { node, is: candidate } => {
-            let candidate = candidate.as_ref().map_or_else(|| "nobody".into(), one);
+            let candidate = candidate.as_ref().map_or_else(|| "nobody".into(), selector_text);
             format!("{} voted for {candidate}", all_of(node, "all nodes"))
         }
-        Fact::Committed(wanted) => format!("{} is committed", commit(wanted)),
-        Fact::NotCommitted(wanted) => format!("{} is not committed", commit(wanted)),
+        Fact::Committed(target) => format!("{} is committed", commit_text(target)),
+        Fact::NotCommitted(target) => format!("{} is not committed", commit_text(target)),
         Fact::State { key, value: Some(value), on } => {
             format!("{key} is “{value}” on {}", all_of(on, "every running node"))
         }
@@ -85,14 +85,14 @@ fn fact(fact: &Fact) -> String {
         Fact::Agree(on) => format!("the logs of {} are equal", all_of(on, "all running members")),
         Fact::AppliedEqual => "all running members have the same applied index and state".into(),
         Fact::Invariant(None) => "no invariant is violated".into(),
-        Fact::Invariant(Some(name)) => format!("{} holds", property(name)),
+        Fact::Invariant(Some(name)) => format!("{} holds", property_text(name)),
         Fact::Violation(None) => "some invariant is violated".into(),
-        Fact::Violation(Some(name)) => format!("{} is violated", property(name)),
+        Fact::Violation(Some(name)) => format!("{} is violated", property_text(name)),
         Fact::Linearizable => "the client history is linearizable".into(),
         Fact::AllAnswered => "every request has a confirmed response".into(),
         Fact::Live => "after the faults end, a leader commits before the deadline".into(),
         Fact::Snapshot(Comparison { node, is }) => {
-            format!("the snapshots of {} end at entry {}", all_of(node, "all running nodes"), bound(is))
+            format!("the snapshots of {} end at entry {}", all_of(node, "all running nodes"), bound_text(is))
         }
         Fact::Convicted(nodes) => format!("the convicted nodes are exactly: {}", all_of(nodes, "nobody")),
         Fact::Told { operation, is } => match is {
@@ -105,7 +105,7 @@ fn fact(fact: &Fact) -> String {
             ExpectedResponse::Unknown => format!("the outcome of {operation} is unknown"),
             ExpectedResponse::Early => format!("{operation} was acknowledged early"),
         },
-        Fact::Counted { what, is } => format!("{what}: {}", bound(is)),
+        Fact::Counted { what, is } => format!("{what}: {}", bound_text(is)),
         Fact::Early { operation, is } => match is {
             EarlyAckOutcome::Open => format!("{operation} was acknowledged early, and its outcome is still open"),
             EarlyAckOutcome::Safe => format!("{operation} was acknowledged early, and is safe"),
@@ -114,15 +114,15 @@ fn fact(fact: &Fact) -> String {
     }
 }
 
-fn bound(is: &Bound) -> String {
-    match is {
-        Bound::Exactly(wanted) => wanted.to_string(),
-        Bound::AtLeast(wanted) => format!("{wanted} or more"),
-        Bound::AtMost(wanted) => format!("{wanted} or less"),
+fn bound_text(bound: &Bound) -> String {
+    match bound {
+        Bound::Exactly(number) => number.to_string(),
+        Bound::AtLeast(number) => format!("{number} or more"),
+        Bound::AtMost(number) => format!("{number} or less"),
     }
 }
 
-fn commit(commit: &CommitTarget) -> String {
+fn commit_text(commit: &CommitTarget) -> String {
     match commit {
         CommitTarget::Operation(operation) => operation.to_string(),
         CommitTarget::Index(index) => format!("entry {index}"),
@@ -130,11 +130,11 @@ fn commit(commit: &CommitTarget) -> String {
 }
 
 /// A property's name in quotation marks.
-fn property(name: &str) -> String {
+fn property_text(name: &str) -> String {
     format!("“{}”", name.to_lowercase())
 }
 
-fn one(selector: &Selector) -> String {
+fn selector_text(selector: &Selector) -> String {
     match selector {
         Selector::Node(node) => node.to_string(),
         Selector::Client(client) => client.to_string(),
@@ -150,38 +150,46 @@ fn one(selector: &Selector) -> String {
     }
 }
 
-/// Lists the targets, or returns `nobody` if there are none.
-pub(super) fn all_of(targets: &[Selector], nobody: &str) -> String {
-    if targets.is_empty() { nobody.to_owned() } else { targets.iter().map(one).collect::<Vec<_>>().join(", ") }
+/// Lists the targets, or returns `if_empty` if there are none.
+pub(super) fn all_of(targets: &[Selector], if_empty: &str) -> String {
+    if targets.is_empty() {
+        return if_empty.to_owned();
+    }
+    targets.iter().map(selector_text).collect::<Vec<_>>().join(", ")
 }
 
 /// A step's condition, as part of a sentence.
 pub(super) fn wait_text(wait: &Wait) -> String {
+    let has_delay = wait.delay > TimeDelta(0);
     let trigger = match &wait.trigger {
         Some(Trigger::Facts(awaited)) => {
-            format!("{} {}", if wait.delay > TimeDelta(0) { "after" } else { "when" }, facts(awaited))
+            let conjunction = if has_delay { "after" } else { "when" };
+            format!("{conjunction} {}", facts(awaited))
         }
         Some(Trigger::Message { arrives, pattern }) => {
-            format!("after {} {}", message_text(pattern), if *arrives { "arrived" } else { "was sent" })
+            let verb = if *arrives { "arrived" } else { "was sent" };
+            format!("after {} {verb}", message_text(pattern))
         }
         None => "after the previous step".into(),
     };
-    if wait.delay > TimeDelta(0) { format!("{} {trigger}", time_text(wait.delay)) } else { trigger }
+    if has_delay { format!("{} {trigger}", time_text(wait.delay)) } else { trigger }
 }
 
 /// Describes the messages that a pattern matches.
 pub(super) fn message_text(pattern: &Pattern) -> String {
-    let kind = pattern.kind.as_deref().unwrap_or("message");
-    let side = |word: &str, ends: &[Selector]| match ends.is_empty() {
-        true => String::new(),
-        false => format!(" {word} {}", all_of(ends, "")),
-    };
-    format!("{kind}{}{}", side("from", &pattern.from), side("to", &pattern.to))
+    let mut text = pattern.kind.as_deref().unwrap_or("message").to_owned();
+    if !pattern.from.is_empty() {
+        text.push_str(&format!(" from {}", all_of(&pattern.from, "")));
+    }
+    if !pattern.to.is_empty() {
+        text.push_str(&format!(" to {}", all_of(&pattern.to, "")));
+    }
+    text
 }
 
 /// The name of the outcome of an early acknowledgement.
-pub(super) fn fate_name(fate: EarlyAckOutcome) -> &'static str {
-    match fate {
+pub(super) fn early_ack_outcome_name(outcome: EarlyAckOutcome) -> &'static str {
+    match outcome {
         EarlyAckOutcome::Open => "open",
         EarlyAckOutcome::Safe => "safe",
         EarlyAckOutcome::Lost => "lost",
@@ -199,17 +207,18 @@ mod tests {
 
     #[test]
     fn expectations_format_as_sentences() {
-        let told = sentences(include_str!("../../../scenarios/pbft-members.toml"));
-        assert_eq!(told[0], "At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4.");
-        assert!(told[1].starts_with("By 4 s: ") && told[1].contains("x is “1” on n5"), "{}", told[1]);
+        let lines = sentences(include_str!("../../../scenarios/pbft-members.toml"));
+        assert_eq!(lines[0], "At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4.");
+        assert!(lines[1].starts_with("By 4 s: ") && lines[1].contains("x is “1” on n5"), "{}", lines[1]);
         assert!(
-            told[2].contains("the logs of n2, n3, n5 are equal; ") && told[2].contains("changes of voters: 1 or more"),
+            lines[2].contains("the logs of n2, n3, n5 are equal; ")
+                && lines[2].contains("changes of voters: 1 or more"),
             "{}",
-            told[2]
+            lines[2]
         );
-        assert_eq!(told.last().expect("the list is not empty"), "At all times: no invariant is violated.");
-        let broken = sentences(include_str!("../../../scenarios/pbft-two-liars.toml"));
-        assert!(broken.iter().any(|text| text == "At 6 s: “agreement” is violated."), "{broken:?}");
+        assert_eq!(lines.last().expect("the list is not empty"), "At all times: no invariant is violated.");
+        let violation_lines = sentences(include_str!("../../../scenarios/pbft-two-liars.toml"));
+        assert!(violation_lines.iter().any(|text| text == "At 6 s: “agreement” is violated."), "{violation_lines:?}");
     }
 
     #[test]
@@ -223,9 +232,8 @@ mod tests {
             include_str!("../../../scenarios/leader-lost.toml"),
             include_str!("../../../scenarios/hybrid-convicted.toml"),
         ] {
-            for told in sentences(scenario) {
-                let of_a_file = ['{', '}', '[', ']', '"', '_'].iter().any(|sign| told.contains(*sign));
-                assert!(!of_a_file, "{told}");
+            for sentence in sentences(scenario) {
+                assert!(!sentence.contains(['{', '}', '[', ']', '"', '_']), "{sentence}");
             }
         }
     }

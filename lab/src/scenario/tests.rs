@@ -1,4 +1,5 @@
 use quorumscope_core::protocols::raft;
+use quorumscope_core::record::Command;
 use quorumscope_core::types::TimeDelta;
 
 use super::*;
@@ -156,12 +157,12 @@ early = { operation = "set z = 1", is = "lost" }
 counted = { what = "elections", at_most = 3 }
 "#;
 
-fn rejection(text: &str) -> String {
+fn parse_error(text: &str) -> String {
     Scenario::from_toml(text).expect_err("the input is invalid").to_string()
 }
 
 /// A small document with one more line.
-fn with(line: &str) -> String {
+fn document_with(line: &str) -> String {
     format!("protocol = \"raft\"\nnodes = 3\n{line}\n")
 }
 
@@ -169,9 +170,9 @@ fn with(line: &str) -> String {
 fn full_document_round_trips() {
     let scenario = Scenario::from_toml(FULL).expect("the input is valid");
     let printed = scenario.to_toml();
-    let again = Scenario::from_toml(&printed).expect("the printed scenario parses");
-    assert_eq!(scenario, again);
-    assert_eq!(printed, again.to_toml(), "the printed form is canonical");
+    let reparsed = Scenario::from_toml(&printed).expect("the printed scenario parses");
+    assert_eq!(scenario, reparsed);
+    assert_eq!(printed, reparsed.to_toml(), "the printed form is canonical");
     assert_eq!(scenario.steps.len(), 23);
     assert_eq!(scenario.steps[0].bind, [("old".to_owned(), Selector::Leader)], "steps are in chronological order");
     assert_eq!(scenario.rules_off, [raft::Rule::CommitOwnTermOnly]);
@@ -180,44 +181,44 @@ fn full_document_round_trips() {
 #[test]
 fn misspelled_name_suggests_nearest_match() {
     for (text, expected) in [
-        (with("sed = 1"), "line 3: unknown key \"sed\"; did you mean \"seed\"? (in a scenario)"),
-        (with("[netwrk]"), "line 3: unknown key \"netwrk\"; did you mean \"network\"? (in a scenario)"),
+        (document_with("sed = 1"), "line 3: unknown key \"sed\"; did you mean \"seed\"? (in a scenario)"),
+        (document_with("[netwrk]"), "line 3: unknown key \"netwrk\"; did you mean \"network\"? (in a scenario)"),
         (
-            with("[rules]\n\"raft.up-to-date-chek\" = false"),
+            document_with("[rules]\n\"raft.up-to-date-chek\" = false"),
             "line 4: unknown rule \"raft.up-to-date-chek\"; did you mean \"raft.up-to-date-check\"?",
         ),
         (
-            with("[[step]]\nat = \"1s\"\ncrash = \"leadr\""),
+            document_with("[[step]]\nat = \"1s\"\ncrash = \"leadr\""),
             "line 5: crash: unknown selector \"leadr\"; did you mean \"leader\"?",
         ),
         (
-            with("[[step]]\nat = \"1s\"\nbind = { old = \"n1\" }\n[[step]]\nat = \"2s\"\ncrash = \"olf\""),
+            document_with("[[step]]\nat = \"1s\"\nbind = { old = \"n1\" }\n[[step]]\nat = \"2s\"\ncrash = \"olf\""),
             "line 8: crash: unknown selector \"olf\"; did you mean \"old\"?",
         ),
         (
-            with("[[step]]\nat = \"1s\"\ncrash = \"n4\""),
+            document_with("[[step]]\nat = \"1s\"\ncrash = \"n4\""),
             "line 5: crash: there is no node n4 in this scenario; valid nodes: n1, n2, n3",
         ),
         (
-            with("[[step]]\nat = \"1s\"\ncrsh = \"n1\""),
+            document_with("[[step]]\nat = \"1s\"\ncrsh = \"n1\""),
             "line 5: unknown key \"crsh\"; did you mean \"crash\"? (in a step)",
         ),
         (
-            with("[[expect]]\nat = \"1s\"\ninvariant = \"log-maching\""),
+            document_with("[[expect]]\nat = \"1s\"\ninvariant = \"log-maching\""),
             "line 5: invariant: unknown property \"log-maching\"; did you mean \"log-matching\"?",
         ),
         (
-            with("[[step]]\nat = \"1s\"\nhold = { kind = \"apend-entries\" }"),
+            document_with("[[step]]\nat = \"1s\"\nhold = { kind = \"apend-entries\" }"),
             "line 5: kind: unknown message kind \"apend-entries\"; did you mean \"append-entries\"?",
         ),
         (
-            with("[[expect]]\nat = \"1s\"\ncounted = { what = \"electons\", is = 1 }"),
+            document_with("[[expect]]\nat = \"1s\"\ncounted = { what = \"electons\", is = 1 }"),
             "line 5: what: unknown counter \"electons\"; did you mean \"elections\"?",
         ),
-        (with("[node.n1]\ndrift = 10.1"), "line 4: drift: a clock rate must be at most 10"),
+        (document_with("[node.n1]\ndrift = 10.1"), "line 4: drift: a clock rate must be at most 10"),
         ("protocol = \"raff\"\nnodes = 3".into(), "line 1: unknown protocol \"raff\"; did you mean \"raft\"?"),
     ] {
-        assert_eq!(rejection(&text), expected);
+        assert_eq!(parse_error(&text), expected);
     }
 }
 
@@ -232,46 +233,46 @@ fn invalid_documents_give_single_line_errors() {
         "protocol = \"raft\"\nnodes = [\"n1\", \"n1\"]",
         "protocol = \"raft\"\nnodes = [\"a\"]",
         "protocol = \"raft\nnodes = 3",
-        &with("until = \"0s\""),
-        &with("until = \"2h\""),
-        &with("seed = 9007199254740992"),
-        &with("disk = [\"2ms\", \"1ms\"]"),
-        &with("[network]\ndrop = 1.5"),
-        &with("[protocol-config]\nheartbeat = \"1s\""),
-        &with("[protocol-config]\nleader_zones = [\"n1\"]"),
-        &with("[protocol-config]\nleader_zones = [[\"n1\"], [\"n1\"]]"),
-        &with("[protocol-config]\nleader_zones = [[\"n9\"]]"),
-        &with("[[step]]\nat = \"1s\""),
-        &with("[[step]]\nat = \"1s\"\nheal = false"),
-        &with("[[step]]\nat = \"1s\"\nheal = true\ncrash = \"n1\""),
-        &with("[[step]]\nat = \"1s\"\ncrash = []"),
-        &with("[[step]]\nat = \"1s\"\ncrash = \"c1\""),
-        &with("[[step]]\nat = \"1s\"\npartition = []"),
-        &with("[[step]]\nat = \"1s\"\npartition = [[\"n1\"], [\"n2\", \"n1\"]]"),
-        &with("[[step]]\nat = \"1s\"\npropose = { to = \"n1\" }"),
-        &with("[[step]]\nat = \"1s\"\npropose = { to = \"n1\", get = \"\" }"),
-        &with("[[step]]\nat = \"1s\"\npropose = { set = { key = \"\", value = \"1\" } }"),
-        &with("[[step]]\nat = \"1s\"\npropose = { set = { key = \"x\", value = \"1\", ttl = \"0s\" } }"),
-        &with("[[step]]\nat = \"1s\"\nbind = { leader = \"n1\" }"),
-        &with("[[step]]\nat = \"1s\"\nbind = { n7 = \"n1\" }"),
-        &with("[[step]]\nat = \"1s\"\nduplicate = { for = \"1s\" }"),
-        &with("[[expect]]\nat = \"1s\""),
-        &with("[[expect]]\nleaders = 1"),
-        &with("[[expect]]\nat = \"1s\"\nby = \"1s\"\nleaders = 1"),
-        &with("[[client]]\nkeys = 3"),
-        &with("[[client]]\nclass = \"mixed\""),
-        &with("[[expect]]\nat = \"1s\"\ncounted = { what = \"elections\" }"),
-        &with("[[client]]\nid = \"c1\"\n[[client]]\nid = \"c1\""),
-        &with("step = 3"),
+        &document_with("until = \"0s\""),
+        &document_with("until = \"2h\""),
+        &document_with("seed = 9007199254740992"),
+        &document_with("disk = [\"2ms\", \"1ms\"]"),
+        &document_with("[network]\ndrop = 1.5"),
+        &document_with("[protocol-config]\nheartbeat = \"1s\""),
+        &document_with("[protocol-config]\nleader_zones = [\"n1\"]"),
+        &document_with("[protocol-config]\nleader_zones = [[\"n1\"], [\"n1\"]]"),
+        &document_with("[protocol-config]\nleader_zones = [[\"n9\"]]"),
+        &document_with("[[step]]\nat = \"1s\""),
+        &document_with("[[step]]\nat = \"1s\"\nheal = false"),
+        &document_with("[[step]]\nat = \"1s\"\nheal = true\ncrash = \"n1\""),
+        &document_with("[[step]]\nat = \"1s\"\ncrash = []"),
+        &document_with("[[step]]\nat = \"1s\"\ncrash = \"c1\""),
+        &document_with("[[step]]\nat = \"1s\"\npartition = []"),
+        &document_with("[[step]]\nat = \"1s\"\npartition = [[\"n1\"], [\"n2\", \"n1\"]]"),
+        &document_with("[[step]]\nat = \"1s\"\npropose = { to = \"n1\" }"),
+        &document_with("[[step]]\nat = \"1s\"\npropose = { to = \"n1\", get = \"\" }"),
+        &document_with("[[step]]\nat = \"1s\"\npropose = { set = { key = \"\", value = \"1\" } }"),
+        &document_with("[[step]]\nat = \"1s\"\npropose = { set = { key = \"x\", value = \"1\", ttl = \"0s\" } }"),
+        &document_with("[[step]]\nat = \"1s\"\nbind = { leader = \"n1\" }"),
+        &document_with("[[step]]\nat = \"1s\"\nbind = { n7 = \"n1\" }"),
+        &document_with("[[step]]\nat = \"1s\"\nduplicate = { for = \"1s\" }"),
+        &document_with("[[expect]]\nat = \"1s\""),
+        &document_with("[[expect]]\nleaders = 1"),
+        &document_with("[[expect]]\nat = \"1s\"\nby = \"1s\"\nleaders = 1"),
+        &document_with("[[client]]\nkeys = 3"),
+        &document_with("[[client]]\nclass = \"mixed\""),
+        &document_with("[[expect]]\nat = \"1s\"\ncounted = { what = \"elections\" }"),
+        &document_with("[[client]]\nid = \"c1\"\n[[client]]\nid = \"c1\""),
+        &document_with("step = 3"),
     ] {
-        let message = rejection(text);
+        let message = parse_error(text);
         assert!(!message.is_empty() && !message.contains('\n'), "{text}: {message}");
     }
 }
 
 #[test]
 fn protocol_config_keys_override_profile() {
-    let text = with("[protocol-config]\nprofile = \"wan\"\nheartbeat = \"100ms\"");
+    let text = document_with("[protocol-config]\nprofile = \"wan\"\nheartbeat = \"100ms\"");
     let scenario = Scenario::from_toml(&text).expect("the input is valid");
     let mut wan = crate::protocols::raft::setup::Settings::of(raft::Profile::Wan);
     wan.config.heartbeat = TimeDelta::from_millis(100);
@@ -286,14 +287,15 @@ fn protocol_config_keys_override_profile() {
         ("max_uncommitted_bytes = 10", "line 3: max_uncommitted_bytes (10) must be at least max_entry_bytes (1048576)"),
         ("max_entry_bytes = 0", "line 3: max_entry_bytes must be at least 1"),
     ] {
-        assert_eq!(rejection(&with(&format!("[protocol-config]\n{line}"))), expected);
+        assert_eq!(parse_error(&document_with(&format!("[protocol-config]\n{line}"))), expected);
     }
 }
 
 #[test]
 fn name_cannot_be_used_before_binding() {
-    let text = with("[[step]]\nat = \"1s\"\ncrash = \"old\"\n[[step]]\nat = \"2s\"\nbind = { old = \"leader\" }");
-    assert_eq!(rejection(&text), "line 5: crash: \"old\" is not bound yet: a later step binds it");
+    let text =
+        document_with("[[step]]\nat = \"1s\"\ncrash = \"old\"\n[[step]]\nat = \"2s\"\nbind = { old = \"leader\" }");
+    assert_eq!(parse_error(&text), "line 5: crash: \"old\" is not bound yet: a later step binds it");
 }
 
 #[test]
@@ -380,7 +382,7 @@ fn unmatched_selector_ends_run_with_error() {
 }
 
 #[test]
-fn forgiving_run_skips_failed_step() {
+fn lenient_run_skips_failed_step() {
     let scenario = Scenario::from_toml("protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1us\"\ncrash = \"leader\"\n");
     let mut run = Run::new(&scenario.expect("the input is valid")).expect("valid scenario");
     run.set_lenient(true);
@@ -400,37 +402,37 @@ fn step_after_end_of_run_is_rejected() {
 #[test]
 fn interactive_commands_replay_as_steps() {
     let scenario = Scenario::from_toml(CUT_OFF).expect("the input is valid");
-    let mut by_hand = Run::new(&scenario).expect("valid scenario");
-    by_hand.run_until(Time(1_500_000));
-    while by_hand.simulation().messages().next().is_none() {
-        by_hand.step();
+    let mut interactive = Run::new(&scenario).expect("valid scenario");
+    interactive.run_until(Time(1_500_000));
+    while interactive.simulation().messages().next().is_none() {
+        interactive.step();
     }
-    let message = by_hand.simulation().messages().next().expect("a message is in flight");
-    by_hand.command(quorumscope_core::record::Command::Drop(message)).expect("the message can be dropped");
-    by_hand.command(quorumscope_core::record::Command::Crash(NodeId(1))).expect("the node can crash");
-    let rejected = by_hand.command(quorumscope_core::record::Command::Crash(NodeId(1)));
-    assert!(rejected.is_err() && by_hand.scenario().steps.len() == scenario.steps.len() + 2);
-    by_hand.run_to_end();
+    let message = interactive.simulation().messages().next().expect("a message is in flight");
+    interactive.command(Command::Drop(message)).expect("the message can be dropped");
+    interactive.command(Command::Crash(NodeId(1))).expect("the node can crash");
+    let rejected = interactive.command(Command::Crash(NodeId(1)));
+    assert!(rejected.is_err() && interactive.scenario().steps.len() == scenario.steps.len() + 2);
+    interactive.run_to_end();
 
-    let written = Scenario::from_toml(&by_hand.scenario().to_toml()).expect("the input is readable");
-    assert_eq!(&written, by_hand.scenario());
-    let mut replayed = Run::new(&written).expect("valid scenario");
+    let saved = Scenario::from_toml(&interactive.scenario().to_toml()).expect("the input is readable");
+    assert_eq!(&saved, interactive.scenario());
+    let mut replayed = Run::new(&saved).expect("valid scenario");
     replayed.run_to_end();
-    assert_eq!(replayed.simulation().digest(), by_hand.simulation().digest());
+    assert_eq!(replayed.simulation().digest(), interactive.simulation().digest());
     assert_ne!(replayed.simulation().digest(), run(CUT_OFF).simulation().digest());
 }
 
 #[test]
 fn forked_run_is_independent() {
-    let mut one = Run::new(&Scenario::from_toml(CUT_OFF).expect("the input is valid")).expect("valid scenario");
-    one.run_until(Time(2_000_000));
-    let mut other = one.clone();
-    other.command(quorumscope_core::record::Command::Heal).expect("healing succeeds");
-    one.run_to_end();
-    other.run_to_end();
-    assert_eq!(one.simulation().digest(), run(CUT_OFF).simulation().digest());
-    assert_ne!(one.simulation().digest(), other.simulation().digest());
-    assert_eq!(other.scenario().steps.len(), one.scenario().steps.len() + 1);
+    let mut original = Run::new(&Scenario::from_toml(CUT_OFF).expect("the input is valid")).expect("valid scenario");
+    original.run_until(Time(2_000_000));
+    let mut fork = original.clone();
+    fork.command(Command::Heal).expect("healing succeeds");
+    original.run_to_end();
+    fork.run_to_end();
+    assert_eq!(original.simulation().digest(), run(CUT_OFF).simulation().digest());
+    assert_ne!(original.simulation().digest(), fork.simulation().digest());
+    assert_eq!(fork.scenario().steps.len(), original.scenario().steps.len() + 1);
 }
 
 #[test]
@@ -444,32 +446,32 @@ fn lasting_pattern_applies_to_future_messages() {
 #[test]
 fn step_size_does_not_affect_digest() {
     let scenario = Scenario::from_toml(CUT_OFF).expect("the input is valid");
-    let mut slowly = Run::new(&scenario).expect("valid scenario");
-    slowly.set_recording(false);
+    let mut stepwise = Run::new(&scenario).expect("valid scenario");
+    stepwise.set_recording(false);
     for at in (0..5_000).map(|step| Time(step * 1_000)) {
-        slowly.run_until(at);
+        stepwise.run_until(at);
     }
-    assert!(slowly.succeeded());
-    assert_eq!(slowly.simulation().digest(), run(CUT_OFF).simulation().digest());
+    assert!(stepwise.succeeded());
+    assert_eq!(stepwise.simulation().digest(), run(CUT_OFF).simulation().digest());
 }
 
 #[test]
 fn lease_reads_require_check_quorum() {
     let text = "protocol = \"raft\"\nnodes = 3\n[protocol-config]\ncheck_quorum = false\n[[client]]\noperations = 3\nreads = \"lease\"\n";
-    assert_eq!(rejection(text), "line 7: c1 uses lease reads, which require check_quorum = true");
+    assert_eq!(parse_error(text), "line 7: c1 uses lease reads, which require check_quorum = true");
 }
 
 #[test]
 fn lease_reads_allow_mixed_settings() {
-    for own in ["check_quorum = false", "election_timeout = [\"100ms\", \"300ms\"]"] {
+    for setting in ["check_quorum = false", "election_timeout = [\"100ms\", \"300ms\"]"] {
         let client = "[[client]]\noperations = 3\nreads = \"lease\"\n";
-        assert!(run(&with(&format!("until = \"3s\"\n[node.n2]\n{own}\n{client}"))).succeeded());
+        assert!(run(&document_with(&format!("until = \"3s\"\n[node.n2]\n{setting}\n{client}"))).succeeded());
     }
 }
 
 #[test]
 fn transfer_requires_single_target() {
-    let text = with("until = \"3s\"\n[[step]]\nat = \"1s\"\ntransfer = { to = \"followers\" }");
+    let text = document_with("until = \"3s\"\n[[step]]\nat = \"1s\"\ntransfer = { to = \"followers\" }");
     let run = run(&text);
     assert_eq!(
         run.error().map(|error| error.message.as_str()),

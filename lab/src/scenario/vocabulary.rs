@@ -21,19 +21,25 @@ fn find(
     word: &str,
     words: fn(ProtocolName) -> Vec<&'static str>,
 ) -> Result<usize, ScenarioError> {
-    let its = words(protocol);
-    match its.iter().position(|known| *known == word) {
-        Some(index) => Ok(index),
-        None if ProtocolName::ALL.into_iter().any(|other| words(other).contains(&word)) => {
-            Err(missing(protocol, what, word, &its))
-        }
-        None => Err(ScenarioError::unknown_name(what, word, &its)),
+    let valid_words = words(protocol);
+    if let Some(index) = valid_words.iter().position(|known| *known == word) {
+        return Ok(index);
     }
+    let belongs_to_other_protocol = ProtocolName::ALL.into_iter().any(|other| words(other).contains(&word));
+    if belongs_to_other_protocol {
+        return Err(unsupported_name(protocol, what, word, &valid_words));
+    }
+    Err(ScenarioError::unknown_name(what, word, &valid_words))
 }
 
 pub(super) fn role(protocol: ProtocolName, word: &str) -> Result<Role, ScenarioError> {
-    let index = find(protocol, "role", word, |protocol| protocol.spec().roles.iter().map(|(name, _)| *name).collect())?;
-    Ok(protocol.spec().roles[index].1)
+    let index = find(protocol, "role", word, role_names)?;
+    let (_, role) = protocol.spec().roles[index];
+    Ok(role)
+}
+
+fn role_names(protocol: ProtocolName) -> Vec<&'static str> {
+    protocol.spec().roles.iter().map(|(name, _)| *name).collect()
 }
 
 pub(super) fn counter(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
@@ -69,21 +75,20 @@ pub fn rule(word: &str) -> Result<Rule, ScenarioError> {
 /// # Errors
 /// If the protocol has no such property, the error suggests the nearest name or lists the valid ones.
 pub fn property(protocol: ProtocolName, word: &str) -> Result<&'static str, ScenarioError> {
-    let its = || properties_of(protocol);
-    match properties::named(word) {
-        Some(property) if has_property(protocol, property) => Ok(property),
-        Some(property) => {
-            let its: Vec<String> = its().collect();
-            Err(missing(
-                protocol,
-                "property",
-                &properties::slug(property),
-                &its.iter().map(String::as_str).collect::<Vec<_>>(),
-            ))
-        }
+    let property = properties::named(word);
+    if let Some(property) = property
+        && has_property(protocol, property)
+    {
+        return Ok(property);
+    }
+
+    let slugs: Vec<String> = properties_of(protocol).collect();
+    let mut expected: Vec<&str> = slugs.iter().map(String::as_str).collect();
+    match property {
+        Some(property) => Err(unsupported_name(protocol, "property", &properties::slug(property), &expected)),
         None => {
-            let known: Vec<String> = its().chain([properties::ANY.to_owned()]).collect();
-            Err(ScenarioError::unknown_name("property", word, &known.iter().map(String::as_str).collect::<Vec<_>>()))
+            expected.push(properties::ANY);
+            Err(ScenarioError::unknown_name("property", word, &expected))
         }
     }
 }
@@ -93,7 +98,8 @@ pub fn properties_of(protocol: ProtocolName) -> impl Iterator<Item = String> {
     properties::all().filter(move |property| has_property(protocol, property)).map(properties::slug)
 }
 
-fn missing(protocol: ProtocolName, what: &str, word: &str, expected: &[&str]) -> ScenarioError {
+/// The error for a name that only other protocols have.
+fn unsupported_name(protocol: ProtocolName, what: &str, word: &str, expected: &[&str]) -> ScenarioError {
     let message = format!("{} has no {what} \"{word}\"; expected one of: {}", protocol.name(), expected.join(", "));
     ScenarioError::new(message).with_kind(ScenarioErrorKind::unknown_name(word, expected))
 }
@@ -104,8 +110,8 @@ fn has_property(protocol: ProtocolName, name: &str) -> bool {
     if name == property::LATENCY_UNDER_LOAD {
         return protocol.signs();
     }
-    let is_of_one = ProtocolName::ALL.into_iter().any(|protocol| property::of(protocol).contains(&name));
-    property::of(protocol).contains(&name) || !is_of_one
+    let is_protocol_specific = ProtocolName::ALL.into_iter().any(|protocol| property::of(protocol).contains(&name));
+    property::of(protocol).contains(&name) || !is_protocol_specific
 }
 
 /// The counters that all Byzantine protocols share.
@@ -135,8 +141,8 @@ fn has_counter(protocol: ProtocolName, counter: &str) -> bool {
         return protocol.signs();
     }
     // A counter that no protocol lists is common to all.
-    let lists = |protocol: ProtocolName| protocol.spec().counters.contains(&counter);
-    lists(protocol) || !ProtocolName::ALL.into_iter().any(lists)
+    let is_listed_by = |protocol: ProtocolName| protocol.spec().counters.contains(&counter);
+    is_listed_by(protocol) || !ProtocolName::ALL.into_iter().any(is_listed_by)
 }
 
 #[cfg(test)]
@@ -155,13 +161,14 @@ mod tests {
     fn runs_increment_only_declared_counters() {
         for protocol in ProtocolName::ALL {
             let profile = if protocol.signs() { Profile::Byzantine } else { Profile::Heavy };
-            let mut raised = Coverage::default();
+            let mut total_coverage = Coverage::default();
             for seed in crate::sweep::seeds(0..6) {
                 let scenario = generate(protocol, 5, seed, &profile.plan(), SHORTEST_RUN, &[]);
-                raised.add(&explore(&scenario).expect("valid scenario").coverage);
+                total_coverage.add(&explore(&scenario).expect("valid scenario").coverage);
             }
-            let foreign = raised.iter().filter(|(counter, count)| *count > 0 && !has_counter(protocol, counter));
-            assert_eq!(foreign.collect::<Vec<_>>(), [], "{}", protocol.name());
+            let undeclared =
+                total_coverage.iter().filter(|(counter, count)| *count > 0 && !has_counter(protocol, counter));
+            assert_eq!(undeclared.collect::<Vec<_>>(), [], "{}", protocol.name());
         }
     }
 
@@ -176,11 +183,11 @@ mod tests {
             for record in run.take_records() {
                 let Body::Sent { message, .. } = record.body else { continue };
                 let content = Content::Peer(message);
-                let its = |kind: &&str| is_kind(kind, &content);
-                assert!(ProtocolName::all_kinds().iter().any(its), "{content:?}");
-                let foreign =
-                    ProtocolName::all_kinds().into_iter().filter(its).find(|kind| !protocol.kinds().contains(kind));
-                assert_eq!(foreign, None, "{}", protocol.name());
+                let mut matching_kinds =
+                    ProtocolName::all_kinds().into_iter().filter(|kind| is_kind(kind, &content)).peekable();
+                assert!(matching_kinds.peek().is_some(), "{content:?}");
+                let foreign_kind = matching_kinds.find(|kind| !protocol.kinds().contains(kind));
+                assert_eq!(foreign_kind, None, "{}", protocol.name());
             }
         }
     }
@@ -189,8 +196,12 @@ mod tests {
     fn required_counters_and_properties_belong_to_protocol() {
         for protocol in ProtocolName::ALL {
             for profile in Profile::ALL.into_iter().filter(|profile| protocol.signs() || !profile.is_byzantine()) {
-                let must = profile.must_cover(protocol);
-                assert!(must.iter().all(|counter| counter_is(protocol, counter)), "{}", protocol.name());
+                let required_counters = profile.must_cover(protocol);
+                assert!(
+                    required_counters.iter().all(|counter| accepts_counter(protocol, counter)),
+                    "{}",
+                    protocol.name()
+                );
             }
             assert!(property::of(protocol).iter().all(|name| has_property(protocol, name)));
             assert!(has_property(protocol, property::LIVENESS) && has_property(protocol, property::LINEARIZABILITY));
@@ -203,13 +214,13 @@ mod tests {
     #[test]
     fn role_names_round_trip() {
         for protocol in ProtocolName::ALL {
-            for (_, its) in protocol.spec().roles {
-                assert_eq!(role(protocol, its.name()), Ok(*its));
+            for (_, expected) in protocol.spec().roles {
+                assert_eq!(role(protocol, expected.name()), Ok(*expected));
             }
         }
     }
 
-    fn counter_is(protocol: ProtocolName, word: &str) -> bool {
+    fn accepts_counter(protocol: ProtocolName, word: &str) -> bool {
         counter(protocol, word).is_ok()
     }
 
@@ -217,10 +228,10 @@ mod tests {
     #[test]
     fn no_protocol_has_every_counter() {
         let count = |protocol| Coverage::NAMES.iter().filter(|name| has_counter(protocol, name)).count();
-        let of_one = |names: [&str; 4]| {
-            ProtocolName::ALL.into_iter().zip(names).all(|(protocol, name)| counter_is(protocol, name))
-        };
-        assert!(of_one(["elections", "views begun", "certificates formed", "switches to PBFT"]));
+        let specific_counters = ["elections", "views begun", "certificates formed", "switches to PBFT"];
+        for (protocol, name) in ProtocolName::ALL.into_iter().zip(specific_counters) {
+            assert!(accepts_counter(protocol, name), "{name}");
+        }
         assert!(ProtocolName::ALL.into_iter().all(|protocol| count(protocol) < Coverage::NAMES.len()));
     }
 }

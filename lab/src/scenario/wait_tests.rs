@@ -1,3 +1,5 @@
+//! Tests of steps that wait for a condition or a message.
+
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};
 
@@ -8,11 +10,11 @@ fn scenario(steps: &str) -> Result<Scenario, String> {
     Scenario::from_toml(&text).map_err(|error| error.to_string())
 }
 
-fn read(steps: &str) -> Scenario {
+fn valid_scenario(steps: &str) -> Scenario {
     scenario(steps).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn ended(scenario: &Scenario) -> Run {
+fn completed_run(scenario: &Scenario) -> Run {
     let mut run = Run::new(scenario).expect("valid scenario");
     run.run_to_end();
     run
@@ -60,8 +62,8 @@ invariant = "any"
 
 #[test]
 fn waiting_steps_run_in_sequence() {
-    let scenario = read(CHAIN);
-    let run = ended(&scenario);
+    let scenario = valid_scenario(CHAIN);
+    let run = completed_run(&scenario);
     assert!(run.error().is_none() && run.succeeded(), "{:?} {:?}", run.error(), run.expectations());
     let texts: Vec<&str> = run.expectations().iter().map(|result| result.sentence.as_str()).collect();
     assert_eq!(
@@ -76,54 +78,56 @@ fn waiting_steps_run_in_sequence() {
 /// A waiting step runs at the same instant, however the caller advances the run.
 #[test]
 fn step_size_and_forks_preserve_wait_timing() {
-    let scenario = read(CHAIN);
-    let whole = ended(&scenario).simulation().digest();
-    let mut slowly = Run::new(&scenario).expect("valid scenario");
-    slowly.set_recording(false);
-    for at in (0..3_000).map(|milli| Time(milli * 1_000)) {
-        slowly.run_until(at);
-        slowly = slowly.clone();
+    let scenario = valid_scenario(CHAIN);
+    let expected_digest = completed_run(&scenario).simulation().digest();
+    let mut stepwise = Run::new(&scenario).expect("valid scenario");
+    stepwise.set_recording(false);
+    for at in (0..3_000).map(|millis| Time(millis * 1_000)) {
+        stepwise.run_until(at);
+        stepwise = stepwise.clone();
     }
-    slowly.run_to_end();
-    assert_eq!(slowly.simulation().digest(), whole);
+    stepwise.run_to_end();
+    assert_eq!(stepwise.simulation().digest(), expected_digest);
 }
 
 /// An interactive command between a step and its waiting successor joins the list, and does not wait itself.
 #[test]
 fn interactive_command_between_waiting_steps_replays() {
-    let scenario = read(CHAIN);
+    let scenario = valid_scenario(CHAIN);
     for at in [1, 20_000, 60_000, 110_000, 400_000, 2_000_000] {
-        for thing in 0..12 {
+        for event_count in 0..12 {
             let mut run = Run::new(&scenario).expect("valid scenario");
             run.set_lenient(true);
             run.run_until(Time(at));
-            for _ in 0..thing {
+            for _ in 0..event_count {
                 assert!(run.step());
             }
             run.command(Command::Skew { node: NodeId(3), by: quorumscope_core::types::TimeDelta(7) }).expect("a clock");
-            let written = Scenario::from_toml(&run.scenario().to_toml()).expect("the input is readable");
-            assert_eq!(&written, run.scenario());
+            let saved = Scenario::from_toml(&run.scenario().to_toml()).expect("the input is readable");
+            assert_eq!(&saved, run.scenario());
             run.run_to_end();
-            let mut again = Run::new(&written).expect("valid scenario");
-            again.set_lenient(true);
-            again.run_to_end();
-            assert_eq!(again.simulation().digest(), run.simulation().digest(), "{at} {thing}");
+            let mut replayed = Run::new(&saved).expect("valid scenario");
+            replayed.set_lenient(true);
+            replayed.run_to_end();
+            assert_eq!(replayed.simulation().digest(), run.simulation().digest(), "{at} {event_count}");
         }
     }
 }
 
 #[test]
 fn unmet_wait_reports_missing_trigger() {
-    let error = |steps: &str| ended(&read(steps)).error().map(ToString::to_string).unwrap_or_default();
-    let late = "[[step]]\nwhen = \"n2 is in term 9\"\nwithin = \"2s\"\ncrash = \"n2\"\n";
+    let error =
+        |steps: &str| completed_run(&valid_scenario(steps)).error().map(ToString::to_string).unwrap_or_default();
+    let unmet_condition = "[[step]]\nwhen = \"n2 is in term 9\"\nwithin = \"2s\"\ncrash = \"n2\"\n";
     assert_eq!(
-        error(late),
+        error(unmet_condition),
         "step 1 (when the term of n2 is 9: crash = \"n2\"): within 2s this condition was not met: \
          the term of n2 is 9 (n2 is in term 1)"
     );
-    let lost = "[[step]]\nafter = { arrived = \"install-snapshot\", to = \"n2\" }\ncrash = \"n2\"\n[[step]]\ndelay = \"1s\"\nheal = true\n";
+    let missing_message = "[[step]]\nafter = { arrived = \"install-snapshot\", to = \"n2\" }\ncrash = \"n2\"\n\
+                           [[step]]\ndelay = \"1s\"\nheal = true\n";
     assert_eq!(
-        error(lost),
+        error(missing_message),
         "step 1 (after install-snapshot to n2 arrived: crash = \"n2\"): when the run ended, no install-snapshot to n2 \
          had arrived"
     );
@@ -133,14 +137,16 @@ fn unmet_wait_reports_missing_trigger() {
 fn waiting_step_does_not_block_timed_step() {
     let steps = "[[step]]\nat = \"100ms\"\npartition = [[\"n1\"], [\"n2\"], [\"n3\"]]\n[[step]]\nwhen = \"a node leads\"\n\
                  expect = { term = { at_least = 1 } }\n[[step]]\nat = \"1s\"\nheal = true\n";
-    let run = ended(&read(steps));
+    let run = completed_run(&valid_scenario(steps));
     assert!(run.succeeded(), "{:?}", run.error());
     assert!(run.expectations()[0].settled > Some(Time(1_000_000)));
 }
 
 #[test]
 fn delayed_step_text_includes_delay() {
-    let run = ended(&read("[[step]]\nwhen = \"a node leads\"\ndelay = \"100ms\"\nexpect = { leaders = 1 }\n"));
+    let run = completed_run(&valid_scenario(
+        "[[step]]\nwhen = \"a node leads\"\ndelay = \"100ms\"\nexpect = { leaders = 1 }\n",
+    ));
     assert_eq!(run.expectations()[0].text, "100 ms after one node leads: expect = { leaders = 1 }");
 }
 

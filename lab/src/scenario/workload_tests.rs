@@ -31,12 +31,12 @@ fn run(scenario: &Scenario) -> Run {
 fn churn_closes_sessions_in_every_protocol() {
     for protocol in ProtocolName::ALL {
         let mut run = run(&scenario(protocol, "session_operations = 4", ""));
-        let mut folded = View::default();
+        let mut view = View::default();
         for record in run.take_records() {
-            folded.fold(&record);
+            view.fold(&record);
         }
         let simulation = run.simulation();
-        assert_eq!(folded.clients, simulation.view().clients);
+        assert_eq!(view.clients, simulation.view().clients);
         assert_eq!(simulation.coverage().sessions_closed, 4);
         assert_eq!(simulation.node(NodeId(1)).expect("n1 exists").machine.open_count(), 2);
         let ids: BTreeSet<u64> = simulation.history().responses().map(|((client, _), _)| client.0).collect();
@@ -49,7 +49,7 @@ fn history_check_finds_duplicates_under_churn() {
     let fails = |rules: &str| {
         let rest = format!("network.duplicate = 0.5\n{rules}");
         let outcome = explore(&scenario(ProtocolName::Raft, "session_operations = 2", &rest)).expect("valid scenario");
-        outcome.violations.iter().any(|found| found.property == crate::check::property::LINEARIZABILITY)
+        outcome.violations.iter().any(|violation| violation.property == crate::check::property::LINEARIZABILITY)
     };
     assert!(!fails(""));
     assert!(fails("rules = { 'session.exactly-once' = false }"));
@@ -58,7 +58,7 @@ fn history_check_finds_duplicates_under_churn() {
 #[test]
 fn few_values_are_large() {
     let run = run(&scenario(ProtocolName::Raft, "large_value_bytes = 500", ""));
-    let writes = run.simulation().operations().filter_map(|seen| seen.operation.as_kv()?.value());
+    let writes = run.simulation().operations().filter_map(|request| request.operation.as_kv()?.value());
     let (large, small): (Vec<_>, Vec<_>) = writes.partition(|value| value.len() >= 500);
     assert!(!large.is_empty() && large.len() < small.len(), "{} large, {} small", large.len(), small.len());
 }

@@ -179,11 +179,11 @@ pub enum Bound {
 impl Bound {
     /// Whether a number satisfies the bound.
     #[must_use]
-    pub fn matches(&self, found: u64) -> bool {
+    pub fn matches(&self, actual: u64) -> bool {
         match self {
-            Self::Exactly(wanted) => found == *wanted,
-            Self::AtLeast(wanted) => found >= *wanted,
-            Self::AtMost(wanted) => found <= *wanted,
+            Self::Exactly(bound) => actual == *bound,
+            Self::AtLeast(bound) => actual >= *bound,
+            Self::AtMost(bound) => actual <= *bound,
         }
     }
 }

@@ -48,7 +48,8 @@ impl<'de> Deserializer<'de> for Value<'_> {
 
     /// Bytes are a command of the scenario's state machine.
     fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        visitor.visit_bytes(&self.parse(|text| AnyCommand::read(self.names.machine, text))?.encode())
+        let command = self.parse(|text| AnyCommand::read(self.names.machine, text))?;
+        visitor.visit_bytes(&command.encode())
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -98,15 +99,20 @@ struct Fields<'a>(Vec<(&'static str, Value<'a>)>);
 
 impl<'a> Fields<'a> {
     fn of(table: Value<'a>, keys: Keys) -> Result<Self> {
-        let field = |key: &&'static str| match *key {
-            INLINE | BARE => Some((*key, Value { outer: keys, ..table })),
-            key => Some((key, table.get(key)?)),
-        };
         // If there is an inline field, it validates the keys, because only it knows all of them.
         if !keys.contains(&INLINE) && keys != [BARE] {
             table.table(table.name, keys)?;
         }
-        Ok(Self(keys.iter().rev().filter_map(field).collect()))
+
+        let mut fields = Vec::new();
+        for &key in keys.iter().rev() {
+            if key == INLINE || key == BARE {
+                fields.push((key, Value { outer: keys, ..table }));
+            } else if let Some(value) = table.get(key) {
+                fields.push((key, value));
+            }
+        }
+        Ok(Self(fields))
     }
 }
 
@@ -114,37 +120,42 @@ impl<'de> de::MapAccess<'de> for Fields<'_> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
-        self.0.last().map(|(key, _)| seed.deserialize(StrDeserializer::new(key))).transpose()
+        let Some((key, _)) = self.0.last() else { return Ok(None) };
+        seed.deserialize(StrDeserializer::new(key)).map(Some)
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
-        seed.deserialize(self.0.pop().expect("serde requests a value only after its key").1)
+        let (_, value) = self.0.pop().expect("serde requests a value only after its key");
+        seed.deserialize(value)
     }
 }
 
 /// A variant's name and its content.
-pub(super) struct Variant<'a>(&'a str, Value<'a>);
+pub(super) struct Variant<'a> {
+    name: &'a str,
+    content: Value<'a>,
+}
 
 impl<'a> Variant<'a> {
     /// Wraps a table entry so that it deserializes as the variant named by its key.
     pub(super) fn entry(value: Value<'a>) -> de::value::EnumAccessDeserializer<Self> {
-        de::value::EnumAccessDeserializer::new(Self(value.name, value))
+        de::value::EnumAccessDeserializer::new(Self { name: value.name, content: value })
     }
 
     fn of(value: Value<'a>, name: &str, variants: Keys) -> Result<Self> {
         if variants.iter().copied().all(super::is_word) {
             let words: Vec<String> = variants.iter().map(|variant| variant.to_ascii_lowercase()).collect();
             let what = if name.eq_ignore_ascii_case(value.name) { value.name } else { "value" };
-            return Ok(Self(variants[value.one_of(what, words.iter().map(String::as_str).collect())?], value));
+            let index = value.one_of(what, words.iter().map(String::as_str).collect())?;
+            return Ok(Self { name: variants[index], content: value });
         }
-        match value.table(value.name, variants)?.present(variants)[..] {
-            [one] => Ok(Self(one.name, one)),
-            _ => Err(value.shape_error(&format!(
-                "{} needs exactly one of these keys: {}",
-                value.name,
-                variants.join(", ")
-            ))),
-        }
+
+        let entries = value.table(value.name, variants)?.present(variants);
+        let [entry] = entries[..] else {
+            let message = format!("{} needs exactly one of these keys: {}", value.name, variants.join(", "));
+            return Err(value.shape_error(&message));
+        };
+        Ok(Self { name: entry.name, content: entry })
     }
 }
 
@@ -153,7 +164,8 @@ impl<'de> de::EnumAccess<'de> for Variant<'_> {
     type Variant = Self;
 
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self)> {
-        Ok((seed.deserialize(StrDeserializer::<Error>::new(self.0))?, self))
+        let variant = seed.deserialize(StrDeserializer::<Error>::new(self.name))?;
+        Ok((variant, self))
     }
 }
 
@@ -161,33 +173,33 @@ impl<'de> de::VariantAccess<'de> for Variant<'_> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<()> {
-        if super::is_word(self.0) { Ok(()) } else { self.1.only_true() }
+        if super::is_word(self.name) { Ok(()) } else { self.content.only_true() }
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value> {
-        seed.deserialize(self.1).map_err(|error| self.1.locate(error))
+        seed.deserialize(self.content).map_err(|error| self.content.locate(error))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value> {
-        self.1.deserialize_seq(visitor)
+        self.content.deserialize_seq(visitor)
     }
 
     fn struct_variant<V: Visitor<'de>>(self, keys: Keys, visitor: V) -> Result<V::Value> {
-        self.1.deserialize_struct("", keys, visitor)
+        self.content.deserialize_struct("", keys, visitor)
     }
 }
 
 /// The names of an enum's variants, given its `deserialize`.
-pub(super) fn variants<T>(deserialize: impl FnOnce(Probe<'_>) -> Result<T>) -> Keys {
+pub(super) fn variants<T>(deserialize: impl FnOnce(VariantRecorder<'_>) -> Result<T>) -> Keys {
     let mut names: Keys = &[];
-    drop(deserialize(Probe(&mut names)));
+    drop(deserialize(VariantRecorder(&mut names)));
     names
 }
 
 /// A deserializer that only records the variant names of an enum.
-pub(super) struct Probe<'a>(&'a mut Keys);
+pub(super) struct VariantRecorder<'a>(&'a mut Keys);
 
-impl<'de> Deserializer<'de> for Probe<'_> {
+impl<'de> Deserializer<'de> for VariantRecorder<'_> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value> {

@@ -1,7 +1,7 @@
 //! Examples for errors about the shape of a table.
 
 /// Keys of a step, each with a valid value.
-const STEPS: [(&str, &str); 12] = [
+const STEP_EXAMPLES: [(&str, &str); 12] = [
     ("bind", r#"{ old = "leader" }"#),
     ("cut", r#"{ from = "n1", to = "n2" }"#),
     ("mend", r#"{ from = "n1", to = "n2" }"#),
@@ -17,7 +17,7 @@ const STEPS: [(&str, &str); 12] = [
 ];
 
 /// Keys of an expectation, each with a valid value.
-const FACTS: [(&str, &str); 7] = [
+const FACT_EXAMPLES: [(&str, &str); 7] = [
     ("role", r#"{ node = "n1", is = "follower" }"#),
     ("term", "{ at_least = 2 }"),
     ("vote", r#"{ node = "n1", is = "n2" }"#),
@@ -29,7 +29,7 @@ const FACTS: [(&str, &str); 7] = [
 
 /// Appends the key's example to a message, if it has one.
 pub(super) fn with_example(key: &str, message: &str) -> String {
-    match STEPS.iter().chain(&FACTS).find(|(known, _)| *known == key) {
+    match STEP_EXAMPLES.iter().chain(&FACT_EXAMPLES).find(|(known, _)| *known == key) {
         Some((_, value)) => format!("{message}; for example, {key} = {value}"),
         None => message.into(),
     }
@@ -40,18 +40,18 @@ mod tests {
     use super::*;
     use crate::scenario::Scenario;
 
-    fn error(table: &str, line: &str) -> Option<String> {
+    fn parse_error(table: &str, line: &str) -> Option<String> {
         let text = format!("protocol = \"raft\"\nnodes = 3\n[[{table}]]\nat = \"1s\"\n{line}");
         Scenario::from_toml(&text).err().map(|error| error.to_string())
     }
 
     #[test]
     fn wrong_shape_error_includes_valid_example() {
-        for (table, examples) in [("step", &STEPS[..]), ("expect", &FACTS[..])] {
+        for (table, examples) in [("step", &STEP_EXAMPLES[..]), ("expect", &FACT_EXAMPLES[..])] {
             for (key, value) in examples {
                 let example = format!("{key} = {value}");
-                assert_eq!(error(table, &example), None);
-                let message = error(table, &format!("{key} = true")).expect("a flag is not a table");
+                assert_eq!(parse_error(table, &example), None);
+                let message = parse_error(table, &format!("{key} = true")).expect("a flag is not a table");
                 assert!(message.ends_with(&example), "{message}");
             }
         }
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn incomplete_table_error_includes_example() {
         for line in ["skew = { node = \"n1\" }", "propose = {}"] {
-            let message = error("step", line).expect("a key is missing");
+            let message = parse_error("step", line).expect("a key is missing");
             assert!(message.contains("; for example, "), "{message}");
         }
     }

@@ -32,7 +32,9 @@ use value::Value;
 /// The maximum size of a scenario file, far above that of any hand-written or generated run.
 pub const MAX_DOCUMENT_BYTES: usize = 4 << 20;
 
+/// The name of a field whose keys belong to the enclosing table.
 const INLINE: &str = "*";
+/// The name of a field that is the whole value.
 const BARE: &str = "=";
 
 /// Whether a variant is written as a bare string rather than as a table key.
@@ -74,10 +76,21 @@ fn value_error(text: &str, value::Error { at, message, kind }: value::Error) -> 
 
 /// An error for invalid TOML. It names the key at which the parser stopped.
 fn syntax_error(text: &str, error: &toml::de::Error) -> ScenarioError {
-    let index = error.span().unwrap_or(0..0);
-    let line = |end| text.get(..end).and_then(|before| before.rsplit('\n').next()).unwrap_or_default();
-    let key = line(index.start).rsplit_once('=').map_or_else(|| line(index.end), |(key, _)| key);
-    let key = key.split([' ', ',', '{', '[', ']']).rfind(|word| !word.is_empty());
-    let key = key.map(|key| format!("{key}: ")).unwrap_or_default();
-    ScenarioError::new(format!("{key}{}", error.message())).with_kind(ScenarioErrorKind::Syntax).at(text, index.start)
+    let span = error.span().unwrap_or(0..0);
+    let before_value = match line_before(text, span.start).rsplit_once('=') {
+        Some((left_side, _)) => left_side,
+        None => line_before(text, span.end),
+    };
+    let key = before_value.split([' ', ',', '{', '[', ']']).rfind(|word| !word.is_empty());
+    let message = match key {
+        Some(key) => format!("{key}: {}", error.message()),
+        None => error.message().to_owned(),
+    };
+    ScenarioError::new(message).with_kind(ScenarioErrorKind::Syntax).at(text, span.start)
+}
+
+/// The text between the start of its line and the byte `offset`.
+fn line_before(text: &str, offset: usize) -> &str {
+    let before = text.get(..offset).unwrap_or_default();
+    before.rsplit('\n').next().unwrap_or_default()
 }

@@ -42,20 +42,21 @@ impl Names {
             Selector::Client(client) if !self.clients.contains(&client) => {
                 missing("client", self.clients.iter().map(ToString::to_string).collect())
             }
-            Selector::Bound(name) if !self.bound.contains(&name) => {
-                if self.bound_anywhere.contains(&name) {
-                    return Err(format!("\"{word}\" is not bound yet: a later step binds it").into());
-                }
-                let keywords = Selector::WORDS.into_iter().map(|(name, _)| name);
-                let nodes: Vec<String> = self.nodes.iter().map(ToString::to_string).collect();
-                Err(ScenarioError::unknown_name(
-                    "selector",
-                    word,
-                    &keywords.chain(self.bound.iter().chain(&nodes).map(String::as_str)).collect::<Vec<_>>(),
-                ))
-            }
+            Selector::Bound(name) if !self.bound.contains(&name) => Err(self.unbound_name_error(&name)),
             selector => Ok(selector),
         }
+    }
+
+    fn unbound_name_error(&self, name: &str) -> ScenarioError {
+        if self.bound_anywhere.iter().any(|bound| bound == name) {
+            return format!("\"{name}\" is not bound yet: a later step binds it").into();
+        }
+        let nodes: Vec<String> = self.nodes.iter().map(ToString::to_string).collect();
+        let mut expected: Vec<&str> = Selector::WORDS.into_iter().map(|(keyword, _)| keyword).collect();
+        for known in self.bound.iter().chain(&nodes) {
+            expected.push(known);
+        }
+        ScenarioError::unknown_name("selector", name, &expected)
     }
 
     /// A selector for nodes.

@@ -21,6 +21,13 @@ use crate::sim::{ClientSetup, Network, NodeSetup, SetupError, Workload, ZoneLate
 /// The maximum length of a run: one hour of virtual time.
 const MAX_UNTIL: TimeDelta = TimeDelta::from_secs(3_600);
 
+/// The largest seed: the largest integer that JavaScript represents exactly.
+const MAX_SEED: u64 = (1 << 53) - 1;
+
+/// The default number of keys in a client's workload.
+const DEFAULT_KEY_COUNT: u32 = 3;
+
+/// The top-level keys of a scenario.
 pub(crate) const KEYS: [&str; 24] = [
     "name",
     "about",
@@ -82,13 +89,21 @@ pub(super) const DEFAULT_THINK: (TimeDelta, TimeDelta) = (TimeDelta(100_000), Ti
 /// The keys of `[protocol-config]`.
 pub(crate) fn settings_keys(protocol: ProtocolName) -> Vec<&'static str> {
     let mut settings = Settings::default();
-    let profile = settings.profile(protocol).map(|_| "profile");
-    profile.into_iter().chain(settings.of_mut(protocol).fields().into_iter().map(|(key, _)| key)).collect()
+    let mut keys = Vec::new();
+    if settings.profile(protocol).is_some() {
+        keys.push("profile");
+    }
+    for (key, _) in settings.of_mut(protocol).fields() {
+        keys.push(key);
+    }
+    keys
 }
 
 /// The keys of `[node.n2]`.
 pub(crate) fn node_keys(protocol: ProtocolName) -> Vec<&'static str> {
-    [&["disk", "low_space", "skew", "drift", "term", "voted_for", "restart"], &restart_keys(protocol)[..]].concat()
+    let mut keys = vec!["disk", "low_space", "skew", "drift", "term", "voted_for", "restart"];
+    keys.append(&mut restart_keys(protocol));
+    keys
 }
 
 /// The keys of `[[node.n2.restart]]`. All nodes share one profile.
@@ -103,6 +118,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     scenario.nodes = document.require("nodes")?.nodes()?;
     scenario.voters = scenario.nodes.clone();
     let names = &Names::of(scenario);
+
     // In the order of `KEYS`: the network needs the zones, and a node needs the common settings.
     for value in (Value { names, ..document }).present(&KEYS) {
         match value.name {
@@ -111,7 +127,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
             "signer" => scenario.signer = signer(value)?,
             "voters" => scenario.voters = value.nodes()?,
             "zones" => scenario.zones = value.zones()?,
-            "seed" => scenario.seed = value.integer((1 << 53) - 1)?,
+            "seed" => scenario.seed = value.integer(MAX_SEED)?,
             "until" => scenario.until = until(value)?,
             "network" => scenario.network = network(value, scenario.zones.len())?,
             "disk" => scenario.disk = value.range()?,
@@ -127,12 +143,13 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
                 let table = value.table("[protocol-config]", &settings_keys(names.protocol))?;
                 scenario.settings = settings(table, Settings::default())?;
             }
-            "logs" | "node" => single_nodes(value, scenario)?,
+            "logs" | "node" => read_node_overrides(value, scenario)?,
             "rules" => scenario.rules_off = rules_off(value)?,
             _ => {}
         }
     }
-    scenario.own.retain(|own| *own != NodeSetup::of(own.node));
+    scenario.own.retain(|overrides| *overrides != NodeSetup::of(overrides.node));
+
     let mut clients = Vec::new();
     for value in (Value { names, ..document }).tables("client")? {
         clients.push(client(value.table("a client", &CLIENT)?, &clients)?);
@@ -143,14 +160,15 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     if document.read("open_sessions", Value::flag)? == Some(true) {
         scenario.machine.open_sessions = scenario.clients.iter().map(|client| client.id).max();
     }
+
     scenario.setup().validate().map_err(|error| {
-        let at = culprit(document, scenario, &error).map(|value| value.tree.span().start);
+        let at = invalid_value(document, scenario, &error).map(|value| value.tree.span().start);
         Error::new(at, error.to_string())
     })
 }
 
 /// Finds the TOML value that caused a setup validation error.
-fn culprit<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupError) -> Option<Value<'a>> {
+fn invalid_value<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupError) -> Option<Value<'a>> {
     match error {
         SetupError::UnknownVoter(_) => document.get("voters"),
         SetupError::InitialState(impossible) => {
@@ -160,11 +178,12 @@ fn culprit<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupError) -> 
         _ => {
             let mut clients = scenario.clients.iter().zip(document.get("client")?.items());
             let (client, table) = clients.find(|(client, _)| Some(client.id) == error.client())?;
-            table.get(match (client.timeout, client.pause) {
+            let key = match (client.timeout, client.pause) {
                 (TimeDelta(0), _) => "timeout",
                 (_, TimeDelta(0)) => "pause",
                 _ => "reads",
-            })
+            };
+            table.get(key)
         }
     }
 }
@@ -174,50 +193,40 @@ fn signer(value: Value<'_>) -> Result<Scheme> {
     if !protocol.signs() {
         return Err(value.error(&format!("\"signer\" does not apply: {} nodes do not sign messages", protocol.name())));
     }
-    Ok(Scheme::ALL[value.one_of("signer", Scheme::ALL.map(Scheme::name).into())?])
+    let index = value.one_of("signer", Scheme::ALL.map(Scheme::name).into())?;
+    Ok(Scheme::ALL[index])
 }
 
 fn until(value: Value<'_>) -> Result<Time> {
-    let span = Some(value.duration()?).filter(|span| (TimeDelta(1)..=MAX_UNTIL).contains(span));
-    span.map(|span| Time(span.0)).ok_or_else(|| value.error("the run must last more than 0s and at most 3600s"))
+    let duration = value.duration()?;
+    if duration == TimeDelta(0) || duration > MAX_UNTIL {
+        return Err(value.error("the run must last more than 0s and at most 3600s"));
+    }
+    Ok(Time(duration.0))
 }
 
 fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
-    let (protocol, mut off) = (table.names.protocol, Vec::new());
+    let protocol = table.names.protocol;
+    let mut disabled_rules = Vec::new();
     for value in table.entries()? {
         let rule = vocabulary::rule(value.name).map_err(|error| value.wrap(error))?;
         if !protocol.has(rule) {
             return Err(value.error(&format!("{} has no rule \"{}\" to switch off", protocol.name(), value.name)));
         }
         if !value.flag()? {
-            off.push(rule);
+            disabled_rules.push(rule);
         }
     }
-    small_sort::sort(&mut off, |a, b| a < b);
-    Ok(off)
+    small_sort::sort(&mut disabled_rules, |a, b| a < b);
+    Ok(disabled_rules)
 }
 
-fn network(value: Value<'_>, zones: usize) -> Result<Network> {
+fn network(value: Value<'_>, zone_count: usize) -> Result<Network> {
     let table = value.table("[network]", &NETWORK)?;
     let pairs = table.read("between", |pairs| pairs.list("pairs such as [{ zones = [1, 2], latency = \"40ms\" }]"))?;
-    let mut between: Vec<ZoneLatency> = Vec::new();
+    let mut between = Vec::new();
     for pair in pairs.unwrap_or_default() {
-        let pair = pair.table("a pair of zones", &["zones", "latency"])?;
-        let named = pair.require("zones")?;
-        let [one, other] = named.items()[..] else { return Err(named.expected("two zones such as [1, 2]")) };
-        let (one, other) = (one.count()?, other.count()?);
-        let (near, far) = (one.min(other), one.max(other));
-        if near == 0 || far as usize > zones {
-            return Err(named.error(&format!("expected zone numbers from 1 to {zones}, as defined by \"zones\"")));
-        }
-        if near == far {
-            return Err(named.error("the two zones must differ; links within a zone use the network's \"latency\""));
-        }
-        let zones = (near - 1, far - 1);
-        if between.iter().any(|known| known.zones == zones) {
-            return Err(named.error(&format!("the latency between zones {near} and {far} is set twice")));
-        }
-        between.push(ZoneLatency { zones, latency: pair.require("latency")?.range()? });
+        between.push(zone_latency(pair, zone_count, &between)?);
     }
     Ok(Network {
         latency: table.read("latency", Value::range)?.unwrap_or(Network::default().latency),
@@ -226,6 +235,29 @@ fn network(value: Value<'_>, zones: usize) -> Result<Network> {
         duplicate_ppm: table.read("duplicate", Value::chance)?.unwrap_or(0),
         bandwidth: table.read("bandwidth", bandwidth)?,
     })
+}
+
+/// Reads the latency between two zones. The file numbers zones from 1, and the result from 0.
+fn zone_latency(value: Value<'_>, zone_count: usize, earlier: &[ZoneLatency]) -> Result<ZoneLatency> {
+    let table = value.table("a pair of zones", &["zones", "latency"])?;
+    let pair = table.require("zones")?;
+    let [first, second] = pair.items()[..] else { return Err(pair.expected("two zones such as [1, 2]")) };
+    let first = first.count()?;
+    let second = second.count()?;
+
+    let low = first.min(second);
+    let high = first.max(second);
+    if low == 0 || high as usize > zone_count {
+        return Err(pair.error(&format!("expected zone numbers from 1 to {zone_count}, as defined by \"zones\"")));
+    }
+    if low == high {
+        return Err(pair.error("the two zones must differ; links within a zone use the network's \"latency\""));
+    }
+    let zones = (low - 1, high - 1);
+    if earlier.iter().any(|other| other.zones == zones) {
+        return Err(pair.error(&format!("the latency between zones {low} and {high} is set twice")));
+    }
+    Ok(ZoneLatency { zones, latency: table.require("latency")?.range()? })
 }
 
 fn bandwidth(value: Value<'_>) -> Result<NonZeroU32> {
@@ -244,7 +276,7 @@ fn settings(table: Value<'_>, mut all: Settings) -> Result<Settings> {
         match field {
             SettingField::Count(count) => *count = value.count()?,
             SettingField::Flag(flag) => *flag = value.flag()?,
-            SettingField::Duration(span) => *span = value.duration()?,
+            SettingField::Duration(duration) => *duration = value.duration()?,
             SettingField::Range(low, high) => (*low, *high) = value.range()?,
             SettingField::Chance(ppm) => *ppm = value.chance()?,
             SettingField::Zones(zones) => *zones = value.zones()?,
@@ -255,7 +287,7 @@ fn settings(table: Value<'_>, mut all: Settings) -> Result<Settings> {
 }
 
 /// Reads `[logs]` or `[node]`, whose keys are nodes.
-fn single_nodes(value: Value<'_>, scenario: &mut Scenario) -> Result<()> {
+fn read_node_overrides(value: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     let is_logs = value.name == "logs";
     if is_logs && !scenario.protocol.supports(Feature::InitialState) {
         let reason = if scenario.protocol.signs() { "signatures" } else { "more than terms" };
@@ -266,13 +298,16 @@ fn single_nodes(value: Value<'_>, scenario: &mut Scenario) -> Result<()> {
         scenario.own = scenario.nodes.iter().copied().map(NodeSetup::of).collect();
     }
     let nodes: Vec<String> = scenario.nodes.iter().map(ToString::to_string).collect();
-    let keys: Vec<&str> = nodes.iter().map(String::as_str).chain(is_logs.then_some("committed")).collect();
+    let mut keys: Vec<&str> = nodes.iter().map(String::as_str).collect();
+    if is_logs {
+        keys.push("committed");
+    }
     let table = value.table(value.name, &keys)?;
     scenario.committed = table.read("committed", LogIndex::deserialize)?.unwrap_or(scenario.committed);
-    for (own, key) in scenario.own.iter_mut().zip(keys) {
+    for (overrides, key) in scenario.own.iter_mut().zip(keys) {
         match table.get(key) {
-            Some(value) if is_logs => own.log = log(value)?,
-            Some(value) => node(value, own, &scenario.settings)?,
+            Some(value) if is_logs => overrides.log = log(value)?,
+            Some(value) => node(value, overrides, &scenario.settings)?,
             None => {}
         }
     }
@@ -281,34 +316,41 @@ fn single_nodes(value: Value<'_>, scenario: &mut Scenario) -> Result<()> {
 
 fn log(value: Value<'_>) -> Result<Vec<Term>> {
     let text = value.text().map_err(|_| value.expected("the term of each log entry, such as \"1 1 2\""))?;
-    let term = |word: &str| {
-        let term = word.parse().ok().filter(|term| (1..=Term::MAX.0).contains(term)).map(Term);
-        let reject = || format!("\"{word}\" is not a term: list the term of each log entry, such as \"1 1 2\"");
-        term.ok_or_else(|| value.error(&reject()))
-    };
-    text.split_whitespace().map(term).collect()
+    let mut terms = Vec::new();
+    for word in text.split_whitespace() {
+        match word.parse::<u64>() {
+            Ok(term) if (1..=Term::MAX.0).contains(&term) => terms.push(Term(term)),
+            _ => {
+                let message = format!("\"{word}\" is not a term: list the term of each log entry, such as \"1 1 2\"");
+                return Err(value.error(&message));
+            }
+        }
+    }
+    Ok(terms)
 }
 
-fn node(value: Value<'_>, own: &mut NodeSetup, common: &Settings) -> Result<()> {
+fn node(value: Value<'_>, overrides: &mut NodeSetup, common: &Settings) -> Result<()> {
     let protocol = value.names.protocol;
     let table = value.table("the per-node settings", &node_keys(protocol))?;
     for value in table.entries()? {
         match value.name {
-            "disk" => own.disk = Some(value.range()?),
-            "low_space" => own.low_space = Some(value.range()?),
-            "skew" => own.skew = value.duration()?,
-            "drift" => own.rate_ppm = value.clock_rate()?,
-            "term" if protocol.supports(Feature::InitialState) => own.term = Some(Term(value.integer(Term::MAX.0)?)),
-            "voted_for" if protocol.supports(Feature::InitialState) => own.voted_for = Some(candidate(value)?),
+            "disk" => overrides.disk = Some(value.range()?),
+            "low_space" => overrides.low_space = Some(value.range()?),
+            "skew" => overrides.skew = value.duration()?,
+            "drift" => overrides.rate_ppm = value.clock_rate()?,
+            "term" if protocol.supports(Feature::InitialState) => {
+                overrides.term = Some(Term(value.integer(Term::MAX.0)?))
+            }
+            "voted_for" if protocol.supports(Feature::InitialState) => overrides.voted_for = Some(candidate(value)?),
             "term" | "voted_for" => return Err(value.error("an initial term or vote requires raft")),
             _ => {}
         }
     }
-    let first = node_settings(table, common)?;
+    let initial = node_settings(table, common)?;
     for restart in table.tables("restart")? {
-        own.restarts.push(node_settings(restart.table("a restart", &restart_keys(protocol))?, &first)?);
+        overrides.restarts.push(node_settings(restart.table("a restart", &restart_keys(protocol))?, &initial)?);
     }
-    own.settings = (first != *common).then_some(first);
+    overrides.settings = if initial == *common { None } else { Some(initial) };
     Ok(())
 }
 
@@ -330,8 +372,8 @@ fn candidate(value: Value<'_>) -> Result<NodeId> {
 }
 
 fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
-    let mut client = ClientSetup::manual(ClientId(others.iter().map(|other| other.id.0).max().unwrap_or(0) + 1));
-    let protocol = table.names.protocol;
+    let highest_id = others.iter().map(|other| other.id.0).max().unwrap_or(0);
+    let mut client = ClientSetup::manual(ClientId(highest_id + 1));
     for value in table.present(&CLIENT) {
         match (value.name, &mut client.workload) {
             ("id", _) => match Selector::named(value.text()?) {
@@ -347,7 +389,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 if value.text()? != ENDLESS {
                     return Err(value.error("expected a whole number or \"endless\""));
                 }
-                *workload = Some(Workload::endless(3, DEFAULT_THINK));
+                *workload = Some(Workload::endless(DEFAULT_KEY_COUNT, DEFAULT_THINK));
             }
             (key @ ("value_bytes" | "large_value_bytes" | "swaps"), Some(_))
                 if table.names.machine != MachineKind::Kv =>
@@ -357,7 +399,9 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
             ("value_bytes", Some(workload)) => {
                 workload.value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
             }
-            ("operations", workload) => *workload = Some(Workload::of(value.count()?, 3, DEFAULT_THINK)),
+            ("operations", workload) => {
+                *workload = Some(Workload::of(value.count()?, DEFAULT_KEY_COUNT, DEFAULT_THINK))
+            }
             ("large_value_bytes", Some(workload)) => {
                 workload.large_value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
             }
@@ -368,7 +412,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
             ("swaps", Some(workload)) => workload.swaps = bool::deserialize(value)?,
             // This key is read last, so the rest of the workload is known.
             ("takes_turns", Some(workload)) => {
-                let is_plain = *workload == Workload::of(workload.operations, 3, workload.think)
+                let is_plain = *workload == Workload::of(workload.operations, DEFAULT_KEY_COUNT, workload.think)
                     && client.attacks.is_empty()
                     && table.names.machine == MachineKind::Kv;
                 workload.takes_turns = bool::deserialize(value)?;
@@ -380,24 +424,8 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 }
             }
             ("byzantine", Some(_)) => client.attacks = client_attacks(value)?,
-            ("reads", Some(workload)) => {
-                let index = value.one_of("read mode", vec!["log", "index", "lease", "stale"])?;
-                workload.reads = (index > 0).then(|| ReadConsistency::deserialize(value)).transpose()?;
-            }
-            ("class", workload) => match (value.one_of("class", vec!["mixed", "critical", "relaxed"])?, workload) {
-                (0 | 2, _) if !protocol.supports(Feature::EarlyAcks) => {
-                    return Err(
-                        value.error(&format!("{} has no early acknowledgements: remove this line", protocol.name()))
-                    );
-                }
-                (0, Some(workload)) => workload.mixed = true,
-                (0, None) => {
-                    return Err(
-                        value.error("\"mixed\" requires \"operations\"; a single proposal can set its own class")
-                    );
-                }
-                _ => client.class = DurabilityClass::deserialize(value)?,
-            },
+            ("reads", Some(workload)) => workload.reads = read_consistency(value)?,
+            ("class", _) => read_class(value, &mut client)?,
             (key, _) => {
                 return Err(
                     value.error(&format!("\"{key}\" requires \"operations\", the number of operations to generate"))
@@ -411,6 +439,35 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
     Ok(client)
 }
 
+/// Reads a client's read mode. Returns `None` for reads through the log.
+fn read_consistency(value: Value<'_>) -> Result<Option<ReadConsistency>> {
+    value.one_of("read mode", vec!["log", "index", "lease", "stale"])?;
+    if value.text()? == "log" {
+        return Ok(None);
+    }
+    ReadConsistency::deserialize(value).map(Some)
+}
+
+/// Reads the durability class of a client's commands.
+fn read_class(value: Value<'_>, client: &mut ClientSetup) -> Result<()> {
+    value.one_of("class", vec!["mixed", "critical", "relaxed"])?;
+    let class = value.text()?;
+    let protocol = value.names.protocol;
+    if class != "critical" && !protocol.supports(Feature::EarlyAcks) {
+        return Err(value.error(&format!("{} has no early acknowledgements: remove this line", protocol.name())));
+    }
+
+    if class == "mixed" {
+        let Some(workload) = &mut client.workload else {
+            return Err(value.error("\"mixed\" requires \"operations\"; a single proposal can set its own class"));
+        };
+        workload.mixed = true;
+    } else {
+        client.class = DurabilityClass::deserialize(value)?;
+    }
+    Ok(())
+}
+
 fn client_attacks(value: Value<'_>) -> Result<Vec<ClientAttack>> {
     let protocol = value.names.protocol;
     if !protocol.signs() {
@@ -418,7 +475,8 @@ fn client_attacks(value: Value<'_>) -> Result<Vec<ClientAttack>> {
     }
     let mut attacks = Vec::new();
     for name in value.items() {
-        attacks.push(ClientAttack::ALL[name.one_of("attack", ClientAttack::ALL.map(ClientAttack::name).into())?]);
+        let index = name.one_of("attack", ClientAttack::ALL.map(ClientAttack::name).into())?;
+        attacks.push(ClientAttack::ALL[index]);
     }
     if attacks.is_empty() {
         return Err(value.error("a Byzantine client needs at least one attack, such as [\"equivocate\"]"));

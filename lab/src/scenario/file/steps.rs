@@ -34,30 +34,37 @@ pub(crate) fn keys() -> Vec<&'static str> {
 
 /// The keys of all facts.
 pub(crate) fn fact_keys() -> &'static [&'static str] {
-    variants(|probe| Fact::deserialize(probe))
+    variants(|recorder| Fact::deserialize(recorder))
 }
 
 /// Reads the steps in time order, so that each can use the names bound by earlier steps. A step without `at` inherits
 /// the time of the preceding step in the file.
 pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
-    let (keys, mut names) = (keys(), Names::of(scenario));
-    let (mut tables, mut at) = (Vec::new(), Time(0));
+    let keys = keys();
+    let mut names = Names::of(scenario);
+
+    let mut tables = Vec::new();
+    let mut at = Time(0);
     for value in document.tables("step")? {
         let table = value.table("a step", &keys)?;
         at = time(table, scenario.until)?.unwrap_or(at);
-        let bound = table.read("bind", Value::entries)?.unwrap_or_default();
-        names.bound_anywhere.extend(bound.iter().map(|entry| entry.name.into()));
-        tables.insert(tables.partition_point(|(other, _)| *other <= at), (at, table));
+        let bindings = table.read("bind", Value::entries)?.unwrap_or_default();
+        names.bound_anywhere.extend(bindings.iter().map(|entry| entry.name.into()));
+        let position = tables.partition_point(|(other, _)| *other <= at);
+        tables.insert(position, (at, table));
     }
+
+    let action_keys = &keys[TIMING.len()..];
     for (at, table) in &tables {
         let mut step = timing(Value { names: &names, ..*table }, *at)?;
         names.bound.extend(step.bind.iter().map(|(name, _)| name.clone()));
-        body(Value { names: &names, ..*table }, &keys[TIMING.len()..], &mut step)?;
+        read_action(Value { names: &names, ..*table }, action_keys, &mut step)?;
         scenario.steps.push(step);
     }
     for value in tables.iter().filter_map(|(_, table)| table.get("byzantine")) {
         byzantine::check_votes(value, scenario)?;
     }
+
     for value in document.tables("expect")? {
         scenario.expect.push(expect(Value { names: &names, outer: &TIMES, ..value }, scenario.until)?);
     }
@@ -66,21 +73,27 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
 
 /// Reads the key `at`, which must not be later than `until`.
 fn time(table: Value<'_>, until: Time) -> Result<Option<Time>> {
-    match table.read("at", Value::duration)? {
-        Some(at) if at.0 > until.0 => {
-            let (name, at, until) = (table.name, format_duration(at), format_duration(TimeDelta(until.0)));
-            Err(table.error_at("at", &format!("{name} at {at} is after the end of the run: until = \"{until}\"")))
-        }
-        at => Ok(at.map(|at| Time(at.0))),
+    let Some(at) = table.read("at", Value::duration)? else { return Ok(None) };
+    if at.0 > until.0 {
+        let at = format_duration(at);
+        let until = format_duration(TimeDelta(until.0));
+        let message = format!("{} at {at} is after the end of the run: until = \"{until}\"", table.name);
+        return Err(table.error_at("at", &message));
     }
+    Ok(Some(Time(at.0)))
 }
 
+/// Reads a step's timing and bindings. The step has no action yet.
 fn timing(table: Value<'_>, at: Time) -> Result<Step> {
-    let (after, wait) = match (table.get("at"), &table.present(&["when", "after", "within", "delay"])[..]) {
+    let wait_entries = table.present(&["when", "after", "within", "delay"]);
+    let (after, wait) = match (table.get("at"), &wait_entries[..]) {
         (Some(_), []) => (None, None),
-        (Some(_), [only]) if only.name == "after" && only.toml().is_integer() => (Some(only.integer(u64::MAX)?), None),
+        (Some(_), [entry]) if entry.name == "after" && entry.toml().is_integer() => {
+            (Some(entry.integer(u64::MAX)?), None)
+        }
         _ => (None, Some(wait(table)?)),
     };
+
     let mut bind = Vec::new();
     for entry in table.read("bind", Value::entries)?.unwrap_or_default() {
         if entry.name.is_empty() || !matches!(Selector::named(entry.name), Selector::Bound(_)) {
@@ -88,18 +101,19 @@ fn timing(table: Value<'_>, at: Time) -> Result<Step> {
         }
         bind.push((entry.name.to_owned(), entry.parse(|word| table.names.selector(word))?));
     }
-    quorumscope_core::internal::small_sort::sort(&mut bind, |a, b| a.0 < b.0);
+    quorumscope_core::internal::small_sort::sort(&mut bind, |(left, _), (right, _)| left < right);
     Ok(Step { at, after, wait, bind, command: None, expect: Vec::new() })
 }
 
 /// Reads a step's single command or expectation.
-fn body(table: Value<'_>, keys: &[&str], step: &mut Step) -> Result<()> {
+fn read_action(table: Value<'_>, keys: &[&str], step: &mut Step) -> Result<()> {
     match table.present(keys)[..] {
         [] if !table.present(&["bind", "when", "after"]).is_empty() => {}
         [] => return Err(table.error("a step needs an action, such as crash = \"leader\"")),
         [value] if value.name == "expect" => step.expect = facts(value, "a step's expectation")?,
         [value] => {
-            let (command, protocol) = (command::read(value)?, table.names.protocol);
+            let command = command::read(value)?;
+            let protocol = table.names.protocol;
             if let Some(what) = unsupported(&command, protocol) {
                 return Err(table.error_at(value.name, &format!("{} has no {what}", protocol.name())));
             }
@@ -119,7 +133,10 @@ fn expect(value: Value<'_>, until: Time) -> Result<Expect> {
     let when = match (&table.present(&TIMES)[..], time(table, until)?) {
         ([_], Some(at)) => When::At(at),
         ([by], None) if by.name == "by" => When::By(Time(by.duration()?.0)),
-        ([always], None) => always.only_true().map(|()| When::Always)?,
+        ([always], None) => {
+            always.only_true()?;
+            When::Always
+        }
         _ => return Err(table.error("an expectation needs exactly one of at = \"3s\", by = \"3s\" or always = true")),
     };
     Ok(Expect { when, facts: facts(table, table.name)? })
@@ -135,13 +152,15 @@ fn facts(value: Value<'_>, name: &str) -> Result<Vec<Fact>> {
 }
 
 fn fact(value: Value<'_>) -> Result<Fact> {
-    let (protocol, name) = (value.names.protocol, value.names.protocol.name());
-    Err(value.error(&match value.name {
+    let protocol = value.names.protocol;
+    let name = protocol.name();
+    let message = match value.name {
         "vote" if !protocol.supports(Feature::Votes) => format!("{name} does not record leader votes"),
         "convicted" if !protocol.signs() => format!("{name} has no convictions: it tolerates only crashes"),
         "convicted" if value.items().is_empty() => "to expect no conviction, write convicted = \"nobody\"".into(),
         _ => return Fact::deserialize(Variant::entry(value)),
-    }))
+    };
+    Err(value.error(&message))
 }
 
 fn wait(table: Value<'_>) -> Result<Wait> {
@@ -149,20 +168,22 @@ fn wait(table: Value<'_>) -> Result<Wait> {
         (Some(_), Some(after)) => {
             return Err(after.error("a step can have only one trigger: put \"when\" and \"after\" in separate steps"));
         }
-        (Some(when), None) => Some(Trigger::Facts(awaited(when)?)),
-        (None, after) => after.map(message).transpose()?,
+        (Some(when), None) => Some(Trigger::Facts(awaited_facts(when)?)),
+        (None, Some(after)) => Some(message_trigger(after)?),
+        (None, None) => None,
     };
     let within = table.read("within", Value::duration)?;
     if within.is_some() && trigger.is_none() {
         let message = "\"within\" limits how long a step waits, so it needs a trigger such as when = \"n2 leads\"";
         return Err(table.error_at("within", message));
     }
-    Ok(Wait { trigger, within, delay: table.read("delay", Value::duration)?.unwrap_or_default() })
+    let delay = table.read("delay", Value::duration)?.unwrap_or_default();
+    Ok(Wait { trigger, within, delay })
 }
 
-fn awaited(value: Value<'_>) -> Result<Vec<Fact>> {
+fn awaited_facts(value: Value<'_>) -> Result<Vec<Fact>> {
     if value.toml().is_str() {
-        return Ok(vec![value.parse(|text| phrase(text, value.names))?]);
+        return Ok(vec![value.parse(|text| parse_phrase(text, value.names))?]);
     }
     if let Some(Value { name, .. }) = value.present(&["invariant", "linearizable", "live"]).first() {
         let message = format!(
@@ -180,18 +201,18 @@ fn awaited(value: Value<'_>) -> Result<Vec<Fact>> {
 }
 
 /// Parses a fact written as a short phrase.
-fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, ScenarioError> {
+fn parse_phrase(text: &str, names: &Names) -> core::result::Result<Fact, ScenarioError> {
     match text.split_whitespace().collect::<Vec<_>>()[..] {
         ["no", "node", "leads"] => Ok(Fact::Leaders(0)),
         ["a", "node", "leads"] => Ok(Fact::Leaders(1)),
-        [who, "leads"] => names.node(who).map(Fact::Leader),
-        [who, "is", "in", "term" | "view", number] => {
+        [selector, "leads"] => names.node(selector).map(Fact::Leader),
+        [selector, "is", "in", "term" | "view", number] => {
             let term = number.parse().ok().filter(|term| *term <= Term::MAX.0);
             let term = term.ok_or_else(|| format!("\"{number}\" is not a term"))?;
-            Ok(Fact::Term(Comparison { node: vec![names.node(who)?], is: Bound::Exactly(term) }))
+            Ok(Fact::Term(Comparison { node: vec![names.node(selector)?], is: Bound::Exactly(term) }))
         }
-        [who, "is", role] | [who, "is", "a" | "an", role] => {
-            Ok(Fact::Role { is: vocabulary::role(names.protocol, role)?, node: vec![names.node(who)?] })
+        [selector, "is", role] | [selector, "is", "a" | "an", role] => {
+            Ok(Fact::Role { is: vocabulary::role(names.protocol, role)?, node: vec![names.node(selector)?] })
         }
         _ => {
             let forms =
@@ -202,7 +223,7 @@ fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, ScenarioError
     }
 }
 
-fn message(value: Value<'_>) -> Result<Trigger> {
+fn message_trigger(value: Value<'_>) -> Result<Trigger> {
     if !value.toml().is_table() {
         let shape =
             "a message such as { arrived = \"heartbeat\", from = \"n1\" }; to wait a fixed time, use delay = \"50ms\"";
@@ -213,7 +234,8 @@ fn message(value: Value<'_>) -> Result<Trigger> {
         return Err(table.error("a message trigger needs either sent = \"heartbeat\" or arrived = \"heartbeat\""));
     };
     let kind = if event.text()? == ANY { None } else { forms::kind(event)? };
-    let side = |key| table.read(key, forms::ends).map(Option::unwrap_or_default);
-    let pattern = Pattern { from: side("from")?, to: side("to")?, kind, lasting: None };
+    let from = table.read("from", forms::ends)?.unwrap_or_default();
+    let to = table.read("to", forms::ends)?.unwrap_or_default();
+    let pattern = Pattern { from, to, kind, lasting: None };
     Ok(Trigger::Message { arrives: event.name == "arrived", pattern })
 }

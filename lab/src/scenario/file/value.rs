@@ -14,6 +14,9 @@ use crate::scenario::{MAX_NODES, ScenarioError, ScenarioErrorKind, units};
 use crate::sim::MAX_RATE_PPM;
 use crate::suggest::unknown_key;
 
+/// A probability of 1, in parts per million.
+const CERTAINTY_PPM: u32 = 1_000_000;
+
 /// An error message, with its byte offset in the text.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
@@ -74,7 +77,8 @@ impl<'a> Value<'a> {
 
     /// An error at one key of this table, or at the table if it lacks the key.
     pub(super) fn error_at(self, key: &str, message: &str) -> Error {
-        Error::new(Some(self.get(key).unwrap_or(self).tree.span().start), message.into())
+        let location = self.get(key).unwrap_or(self);
+        Error::new(Some(location.tree.span().start), message.into())
     }
 
     pub(super) fn expected(self, what: &str) -> Error {
@@ -115,9 +119,10 @@ impl<'a> Value<'a> {
 
     /// The elements of a list. Any other value counts as a list of one.
     pub fn items(self) -> Vec<Self> {
-        self.toml()
-            .as_array()
-            .map_or_else(|| vec![self], |list| list.iter().map(|tree| Self { tree, ..self }).collect())
+        match self.toml().as_array() {
+            Some(list) => list.iter().map(|tree| Self { tree, ..self }).collect(),
+            None => vec![self],
+        }
     }
 
     /// The elements of a list; `shape` describes it for the error.
@@ -127,7 +132,10 @@ impl<'a> Value<'a> {
 
     /// The tables written as `[[key]]`.
     pub fn tables(self, key: &str) -> Result<Vec<Self>> {
-        self.get(key).map_or(Ok(Vec::new()), |value| value.list(&format!("a list, written as [[{key}]]")))
+        match self.get(key) {
+            Some(value) => value.list(&format!("a list, written as [[{key}]]")),
+            None => Ok(Vec::new()),
+        }
     }
 
     /// The value of `key`, if this is a table that has it.
@@ -179,11 +187,13 @@ impl<'a> Value<'a> {
         if self.flag()? { Ok(()) } else { Err(self.error("only true is allowed here; omit the line instead")) }
     }
 
-    /// Reads a whole number from 0 to `most`.
-    pub fn integer(self, most: u64) -> Result<u64> {
+    /// Reads a whole number from 0 to `max`.
+    pub fn integer(self, max: u64) -> Result<u64> {
         let number = self.toml().as_integer().ok_or_else(|| self.expected("a whole number"))?;
-        let number = u64::from_str_radix(number.as_str(), number.radix()).ok().filter(|number| *number <= most);
-        number.ok_or_else(|| self.error(&format!("expected a whole number from 0 to {most}")))
+        match u64::from_str_radix(number.as_str(), number.radix()) {
+            Ok(number) if number <= max => Ok(number),
+            _ => Err(self.error(&format!("expected a whole number from 0 to {max}"))),
+        }
     }
 
     /// Reads a whole number that fits in 32 bits.
@@ -229,7 +239,11 @@ impl<'a> Value<'a> {
     }
 
     pub(super) fn chance(self) -> Result<u32> {
-        Some(self.ppm()?).filter(|ppm| *ppm <= 1_000_000).ok_or_else(|| self.error("a probability must be at most 1"))
+        let ppm = self.ppm()?;
+        if ppm > CERTAINTY_PPM {
+            return Err(self.error("a probability must be at most 1"));
+        }
+        Ok(ppm)
     }
 
     /// Parses a node count or a list of node names into sorted IDs.
@@ -244,11 +258,12 @@ impl<'a> Value<'a> {
         for name in self.list("a number of nodes, or a list such as [\"n1\", \"n2\"]")? {
             nodes.push(name.parse(|word| word.parse::<NodeId>().map_err(|error| error.to_string()))?);
         }
-        let (written, nodes) = (nodes.len(), small_sort::distinct(nodes));
+        let listed_count = nodes.len();
+        let nodes = small_sort::distinct(nodes);
         match nodes.last() {
             None => Err(self.error("a run needs at least one node")),
             Some(last) if last.0 > MAX_NODES => Err(self.error(&format!("node names must be n1 to n{MAX_NODES}"))),
-            Some(_) if nodes.len() < written => Err(self.error("a node is listed twice")),
+            Some(_) if nodes.len() < listed_count => Err(self.error("a node is listed twice")),
             Some(_) => Ok(nodes),
         }
     }

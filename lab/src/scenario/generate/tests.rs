@@ -34,12 +34,15 @@ fn generated_bft_scenarios_round_trip() {
 #[test]
 fn paced_plan_adopts_timeouts_and_keeps_overrides() {
     let plan = Profile::Heavy.plan().paced(raft::Profile::Wan);
-    let own = Profile::Heavy.plan().settings.raft.config;
+    let overrides = Profile::Heavy.plan().settings.raft.config;
     let wan = Settings::of(raft::Profile::Wan).config;
     let settings = &plan.settings.raft.config;
     assert_eq!((settings.election_timeout, settings.heartbeat), (wan.election_timeout, wan.heartbeat));
     assert_eq!(settings.max_entries_per_append, wan.max_entries_per_append);
-    assert_eq!((settings.snapshots, settings.max_bytes_in_flight), (own.snapshots, own.max_bytes_in_flight));
+    assert_eq!(
+        (settings.snapshots, settings.max_bytes_in_flight),
+        (overrides.snapshots, overrides.max_bytes_in_flight)
+    );
     let scenario = generate(ProtocolName::Raft, 5, 1, &plan, SHORTEST_RUN, &[]);
     assert_eq!(scenario.until, Time(200_000_000), "a hundred election timeouts");
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
@@ -49,7 +52,8 @@ fn paced_plan_adopts_timeouts_and_keeps_overrides() {
 #[test]
 fn operations_are_split_evenly_among_clients() {
     let light = generate(ProtocolName::Raft, 5, 1, &Profile::Light.plan(), SHORTEST_RUN, &[]);
-    let shares: Vec<u32> = light.clients.iter().filter_map(|c| c.workload.map(|w| w.operations)).collect();
+    let shares: Vec<u32> =
+        light.clients.iter().filter_map(|client| client.workload).map(|workload| workload.operations).collect();
     assert_eq!(shares, [67, 67, 66]);
 }
 
@@ -57,18 +61,19 @@ fn operations_are_split_evenly_among_clients() {
 fn heavy_profile_has_expected_fault_counts() {
     let plan = FaultPlan { jumps: false, ..Profile::Heavy.plan() };
     let steps = generate(ProtocolName::Raft, 5, 3, &plan, SHORTEST_RUN, &[]).steps;
-    let count = |wanted: fn(&StepCommand) -> bool| {
-        steps.iter().filter_map(|s| s.command.as_ref()).filter(|a| wanted(a)).count()
+    let count = |is_match: fn(&StepCommand) -> bool| {
+        steps.iter().filter_map(|step| step.command.as_ref()).filter(|command| is_match(command)).count()
     };
     assert_eq!(count(|command| matches!(command, StepCommand::Partition(_))), 2);
     assert_eq!(count(|command| matches!(command, StepCommand::Cut(_))), 2);
     let edge = [Selector::Node(NodeId(6))];
     let crashes = steps.iter().filter_map(|step| match &step.command {
-        Some(StepCommand::Crash(who)) => Some(who.as_slice() == edge),
+        Some(StepCommand::Crash(targets)) => Some(targets.as_slice() == edge),
         Some(_) | None => None,
     });
     let (edges, others): (Vec<bool>, Vec<bool>) = crashes.partition(|is_edge| *is_edge);
-    assert_eq!((others.len(), edges.len()), (6, 2));
+    assert_eq!(others.len(), 6);
+    assert_eq!(edges.len(), 2);
 }
 
 #[test]
@@ -76,24 +81,28 @@ fn faults_end_at_sixty_percent_of_run() {
     let scenario = heavy(4);
     let is_fault =
         |step: &&Step| !matches!(step.command, Some(StepCommand::Propose { .. } | StepCommand::Reconfigure { .. }));
-    let last = scenario.steps.iter().filter(is_fault);
-    assert_eq!(last.map(|step| step.at).max(), Some(Time(18_000_000)));
+    let faults = scenario.steps.iter().filter(is_fault);
+    assert_eq!(faults.map(|step| step.at).max(), Some(Time(18_000_000)));
 }
 
 #[test]
 fn spare_replaces_node_that_lost_its_disk() {
     for seed in 0..40 {
         let scenario = heavy(seed);
-        let lost = |step: &Step| matches!(step.command, Some(StepCommand::LoseDisk(_)));
-        let loses = scenario.steps.iter().filter(|step| lost(step)).count();
+        let is_disk_loss = |step: &Step| matches!(step.command, Some(StepCommand::LoseDisk(_)));
+        let disk_losses = scenario.steps.iter().filter(|step| is_disk_loss(step)).count();
         // If a disk hangs permanently, no node loses its disk, because too few voters would remain.
-        let drawn = Variation::of(seed);
-        let loses_disk = drawn.loses_disk && !drawn.hangs;
-        assert_eq!((loses, scenario.nodes.len()), (usize::from(loses_disk), 6));
+        let variation = Variation::of(seed);
+        let loses_disk = variation.loses_disk && !variation.hangs;
+        assert_eq!(disk_losses, usize::from(loses_disk));
+        assert_eq!(scenario.nodes.len(), 6);
         assert_eq!(scenario.voters.len(), 5);
         let spare = vec![Selector::Node(NodeId(6))];
-        let joins = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { promote, .. }, .. }) if *promote == spare);
-        assert_eq!(scenario.steps.iter().any(joins), loses_disk);
+        let promotes_spare = |step: &Step| {
+            let Some(StepCommand::Reconfigure { change, .. }) = &step.command else { return false };
+            change.promote == spare
+        };
+        assert_eq!(scenario.steps.iter().any(promotes_spare), loses_disk);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Draws session churn and mixed value sizes for the clients' workloads.
+//! Generates session churn and mixed value sizes for the clients' workloads.
 
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::rng::Rng;
@@ -11,7 +11,7 @@ use crate::scenario::document::Scenario;
 const RNG_STREAM: u64 = 0x_C11E;
 
 /// Adds session churn to a third of the runs, and large values to a third of those with a key-value store. This changes
-/// the cluster's settings, so it precedes the draw of each node's.
+/// the cluster's settings, so it must run before the per-node settings are generated.
 pub(super) fn draw(scenario: &mut Scenario) {
     let rng = &mut Rng::new(scenario.seed, RNG_STREAM);
     let has_churn = one_in(rng, 3);
