@@ -50,8 +50,8 @@ const PROGRESS: &str = "quorumscope.lessons";
 /// The media query for reduced motion.
 const REDUCED_MOTION: &str = "(prefers-reduced-motion: reduce)";
 
-fn pace(still: bool) -> Pace {
-    if still { Pace::Steps } else { Pace::Smooth }
+fn pace(reduces_motion: bool) -> Pace {
+    if reduces_motion { Pace::Steps } else { Pace::Smooth }
 }
 
 /// The root component.
@@ -65,8 +65,8 @@ pub struct App {
     on_home: Callback<Action>,
     reseed: Callback<Option<u64>>,
     files: Callback<web_sys::File>,
-    /// Identifies the file that is being read.
-    read_id: files::ReadId,
+    /// The number of trace files that the page has started to read.
+    read_count: u32,
     ring: NodeRef,
     strip: NodeRef,
     stage: NodeRef,
@@ -84,22 +84,24 @@ pub struct App {
     embedding: Option<embed::Embedding>,
     /// The selector of the element to focus after the next render.
     pending_focus: Option<&'static str>,
-    /// The state at the last render: whether a lesson was open, and whether the lesson list was.
-    staged: Option<(bool, bool)>,
+    /// The lesson layout at the last render.
+    last_lesson_layout: Option<learn::LessonLayout>,
     /// Whether to scroll to a question's answer after the next render.
     reveal_answer: bool,
     /// The scenario list's filter text and highlighted index at the last render.
-    listed: Option<(String, usize)>,
+    last_list_state: Option<(String, usize)>,
     /// The debugger's step, row and tab at the last render.
     revealed_rule: (Option<RecordId>, Option<usize>, Tab),
     /// The element of the help dialog into which the symbol legend is rendered.
     help: Option<Element>,
     focus: js::focus::Focus,
     frames: Shared<FrameTimes>,
-    ticking: bool,
+    is_frame_requested: bool,
     last_frame: Option<f64>,
-    /// The last notice, and the number of notices so far.
-    last_notice: (Option<Notice>, u32),
+    /// The notice after the previous update.
+    last_notice: Option<Notice>,
+    /// Counts the changes of the notice, so that a timer dismisses only the notice for which it was started.
+    notice_number: u32,
 }
 
 /// Messages of the root component.
@@ -141,7 +143,9 @@ impl Component for App {
     fn create(context: &Context<Self>) -> Self {
         let pace = pace(js::media(REDUCED_MOTION));
         let link = context.link().clone();
-        js::watch_media(REDUCED_MOTION, move |still| link.send_message(Message::ReducedMotion(still)));
+        js::watch_media(REDUCED_MOTION, move |reduces_motion| {
+            link.send_message(Message::ReducedMotion(reduces_motion))
+        });
         let host = context.props().host.as_ref();
         if host.is_none() {
             let link = context.link().clone();
@@ -151,20 +155,22 @@ impl Component for App {
         }
         let link = context.link().clone();
         js::shell::watch_commands(move |name, value| link.send_message(Message::Command(name, value)));
+
         let on = context.link().callback(Message::Action);
         let respond: Callback<Response> = on.reform(Action::Response);
         // Any site may frame an embedded page, so it must never reach live nodes.
-        let attached = if host.is_some() { None } else { live::Attachment::from_url() };
-        let source: Box<dyn Source> = match attached {
+        let attachment = if host.is_some() { None } else { live::Attachment::from_url() };
+        let source: Box<dyn Source> = match attachment {
             Some(attachment) => Box::new(live::LiveSource::open(attachment, respond)),
             None => worker::open(context.props(), respond),
         };
+
         let mut app = Self {
             model: Model::new(source.offers(), pace),
             source,
             reseed: context.link().callback(Message::Reseed),
             files: context.link().callback(Message::File),
-            read_id: (0, 0),
+            read_count: 0,
             sides: pair::receivers(context.link()),
             on_home: crate::home::receiver(on.clone()),
             on,
@@ -182,20 +188,22 @@ impl Component for App {
             address: Address::default(),
             embedding: host.cloned().map(embed::Embedding::new),
             pending_focus: None,
-            staged: None,
+            last_lesson_layout: None,
             reveal_answer: false,
-            listed: None,
+            last_list_state: None,
             revealed_rule: (None, None, Tab::Rules),
             help: None,
             focus: js::focus::Focus::watch(),
             frames: Shared::default(),
-            ticking: false,
+            is_frame_requested: false,
             last_frame: None,
-            last_notice: (None, 0),
+            last_notice: None,
+            notice_number: 0,
         };
         app.model.preferences.progress = js::load_local(PROGRESS).unwrap_or_default();
         app.model.preferences.solved = js::load_local(challenge::SOLVED).unwrap_or_default();
         app.frames.publish();
+
         if let Some(host) = host {
             app.open_embedded(context, host);
         } else {
@@ -211,7 +219,7 @@ impl Component for App {
         match message {
             Message::Action(action) => self.dispatch(context, action),
             Message::Frame(now) => {
-                self.ticking = false;
+                self.is_frame_requested = false;
                 let elapsed = self.last_frame.map_or(0.0, |last| now - last);
                 self.last_frame = Some(now);
                 self.dispatch(context, Action::Frame(elapsed));
@@ -229,13 +237,14 @@ impl Component for App {
                 self.stage_height = size.height;
             }
             Message::WindowSize(size) => self.window = size,
-            Message::ReducedMotion(still) => self.model.preferences.pace = pace(still),
+            Message::ReducedMotion(reduces_motion) => self.model.preferences.pace = pace(reduces_motion),
             Message::Reseed(seed) => {
                 if let Some(scenario) = self.model.run().scenario.reseeded(seed) {
                     self.dispatch(context, Action::Open { scenario, at: None });
                 }
             }
         }
+
         self.model.preferences.has_two = if self.model.player().pair().is_some() {
             self.viewport().has_two_in_pair()
         } else {
@@ -267,19 +276,15 @@ impl Component for App {
     fn rendered(&mut self, context: &Context<Self>, _first: bool) {
         // The laboratory and the lesson stage have different elements.
         let stage = self.stage.cast::<Element>();
-        let has_new_stage = core::mem::replace(&mut self.watched_stage, stage) != self.watched_stage;
-        if self.restage() || has_new_stage {
+        let has_new_stage = stage != self.watched_stage;
+        self.watched_stage = stage;
+        if self.sync_lesson_layout() || has_new_stage {
             self.ring_watch = None;
-            let (link, of_stage) = (context.link().clone(), context.link().clone());
-            let strip = watch(&self.strip, move |size| link.send_message(Message::StripSize(size)));
-            let stage = watch(&self.stage, move |size| of_stage.send_message(Message::StageSize(size)));
-            let link = context.link().clone();
-            let window = js::body()
-                .and_then(|body| SizeWatch::new(body, move |size| link.send_message(Message::WindowSize(size))));
-            self.watches = [strip, stage, window].into_iter().flatten().collect();
+            self.watch_sizes(context);
         }
-        if let Some(wanted) = self.pending_focus.take() {
-            js::focus(wanted);
+
+        if let Some(selector) = self.pending_focus.take() {
+            js::focus(selector);
             // A browser centres a focused element, which hides the heading of a tall result.
             js::scroll_into_view(".result:focus > :first-child");
         }
@@ -287,11 +292,14 @@ impl Component for App {
             js::scroll_into_view(".verdict");
         }
         // Other renders must leave the list where the user has scrolled it.
-        if core::mem::replace(&mut self.listed, self.model.list.clone()) != self.listed && self.listed.is_some() {
+        let has_list_changed = self.last_list_state != self.model.list;
+        self.last_list_state = self.model.list.clone();
+        if has_list_changed && self.last_list_state.is_some() {
             js::scroll_into_view("[role=option][aria-selected=true]");
         }
         self.reveal_rule();
         self.focus.restore();
+
         // The picture element is recreated when the views change or a comparison opens, so observe the new one.
         let ring = self.ring.cast::<Element>();
         if self.ring_watch.as_ref().map(|(watched, _)| watched) != ring.as_ref() {
@@ -312,6 +320,18 @@ fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch>
 }
 
 impl App {
+    /// Observes the sizes of the timeline, the stage and the window.
+    fn watch_sizes(&mut self, context: &Context<Self>) {
+        let link = context.link().clone();
+        let strip = watch(&self.strip, move |size| link.send_message(Message::StripSize(size)));
+        let link = context.link().clone();
+        let stage = watch(&self.stage, move |size| link.send_message(Message::StageSize(size)));
+        let link = context.link().clone();
+        let window =
+            js::body().and_then(|body| SizeWatch::new(body, move |size| link.send_message(Message::WindowSize(size))));
+        self.watches = [strip, stage, window].into_iter().flatten().collect();
+    }
+
     fn dispatch(&mut self, context: &Context<Self>, action: Action) {
         if self.embedding.is_none() {
             self.address.before_action(&self.model, &action);
@@ -377,11 +397,12 @@ impl App {
             self.last_frame = None;
             return;
         }
-        if self.ticking {
+        if self.is_frame_requested {
             return;
         }
-        self.ticking = true;
-        let (link, frames) = (context.link().clone(), self.frames.clone());
+        self.is_frame_requested = true;
+        let link = context.link().clone();
+        let frames = self.frames.clone();
         js::next_frame(move |now| frames.measure(|| link.send_message(Message::Frame(now))));
     }
 

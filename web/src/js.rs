@@ -269,7 +269,11 @@ impl Drop for SizeWatch {
 
 /// Blurs a clicked control so that keyboard shortcuts reach the page again. Keyboard activation keeps the focus.
 pub fn release(event: &MouseEvent) {
-    let Some(active) = active().filter(|_| event.detail() > 0) else { return };
+    let is_pointer_click = event.detail() > 0;
+    if !is_pointer_click {
+        return;
+    }
+    let Some(active) = active() else { return };
     if active.tag_name() == "BUTTON" || active.has_attribute("data-keys") {
         if let Some(element) = active.dyn_ref::<HtmlElement>() {
             // A failed blur is harmless.
@@ -296,7 +300,8 @@ const FRAMES: usize = 2_048;
 impl FrameTimes {
     /// Runs `frame`, and records its script time together with that of the render that it causes.
     pub fn measure(&self, frame: impl FnOnce()) {
-        let (begun, times) = (now_ms(), self.clone());
+        let begun = now_ms();
+        let times = self.clone();
         frame();
         // Rendering is queued as a separate task. This task runs after it.
         wasm_bindgen_futures::spawn_local(async move { times.push(now_ms() - begun) });
@@ -349,7 +354,8 @@ pub fn watch_terms(callback: Callback<Option<TermEvent>>) {
     listen(&["pointerover", "focusin", "click", "keydown"], move |event| {
         let Some(target) = event.target().and_then(|target| target.dyn_into::<Element>().ok()) else { return };
         let pointer = event.dyn_ref::<PointerEvent>();
-        let (kind, by_mouse) = (event.type_(), pointer.is_some_and(|pointer| pointer.pointer_type() == "mouse"));
+        let kind = event.type_();
+        let by_mouse = pointer.is_some_and(|pointer| pointer.pointer_type() == "mouse");
         let in_tip = target.closest(TIP).is_ok_and(|tip| tip.is_some());
         let mut word = target.closest("[data-word]").ok().flatten();
         let is_drawn = word.as_ref().is_some_and(|word| word.has_attribute("data-drawn"));

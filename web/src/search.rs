@@ -14,7 +14,7 @@ use crate::words::{bar, guide, rules};
 use crate::{lessons, link};
 
 /// Words that a query may contain without a match.
-const FILLERS: &str = "a an and are be by can do does for happens how i if in is it its of on or paper section that the to what when why with";
+const STOP_WORDS: &str = "a an and are be by can do does for happens how i if in is it its of on or paper section that the to what when why with";
 
 /// The number of results up to which partial matches fill the list.
 const MIN_RESULTS: usize = 8;
@@ -57,120 +57,143 @@ impl Hit {
     /// The id of the result's element.
     pub fn id(&self) -> String {
         match &self.target {
-            Target::Scenario(built) => format!("scenario-{}", built.id),
+            Target::Scenario(built_in) => format!("scenario-{}", built_in.id),
             Target::Link(address) => format!("link-{address}"),
         }
     }
 }
 
+/// A result that matches only some words of the query.
+struct PartialMatch {
+    /// Whether the result matches each word of the query.
+    matched: Vec<bool>,
+    hit: Hit,
+}
+
 /// Returns the results for a query, group by group. An empty query lists all runs, and nothing else.
-pub fn search(typed: &str) -> Vec<Hit> {
+pub fn search(input: &str) -> Vec<Hit> {
     // The parts of a compound must be adjacent: `pre-vote` is not `previous` and `vote`.
-    let mut query = split(&typed.to_lowercase().replace('-', ""));
-    query.retain(|word| !FILLERS.split(' ').any(|filler| filler == word));
+    let mut query = tokenize(&input.to_lowercase().replace('-', ""));
+    query.retain(|word| !STOP_WORDS.split(' ').any(|stop_word| stop_word == word));
     let mut hits = Vec::new();
     let mut partial = Vec::new();
-    let mut offer = |group: &'static str, title: &str, keywords: &[&str], target: Target| {
-        let words = split(&format!("{title} {}", keywords.join(" ")));
-        let matched: Vec<bool> = query.iter().map(|wanted| contains(&words, wanted)).collect();
+    let mut consider = |group: &'static str, title: &str, keywords: &[&str], target: Target| {
+        let words = tokenize(&format!("{title} {}", keywords.join(" ")));
+        let matched: Vec<bool> = query.iter().map(|query_word| matches_word(&words, query_word)).collect();
         if !matched.contains(&false) {
             hits.push(Hit { group, title: title.into(), target });
         } else if matched.contains(&true) {
-            partial.push((matched, Hit { group: bar::CLOSEST, title: format!("{title} ({group})"), target }));
+            let hit = Hit { group: bar::CLOSEST, title: format!("{title} ({group})"), target };
+            partial.push(PartialMatch { matched, hit });
         }
     };
+
     for run in &PAPER_RUNS {
-        let built = &run.scenario;
-        offer(guide::RUNS, built.title, &[built.aliases, built.id, run.sections], Target::Scenario(built));
+        let built_in = &run.scenario;
+        consider(
+            guide::RUNS,
+            built_in.title,
+            &[built_in.aliases, built_in.id, run.sections],
+            Target::Scenario(built_in),
+        );
     }
     for protocol in ProtocolName::ALL {
-        for built in scenarios::embeddable().filter(|built| built.protocol() == protocol) {
+        for built_in in scenarios::embeddable().filter(|built_in| built_in.protocol() == protocol) {
             let group = protocol.presentation().title;
-            offer(group, built.title, &[built.aliases, built.id, group], Target::Scenario(built));
+            consider(group, built_in.title, &[built_in.aliases, built_in.id, group], Target::Scenario(built_in));
         }
     }
     if query.is_empty() {
         return hits;
     }
+
     for lesson in lessons::all() {
         let mut keywords = vec![bar::LESSONS, &lesson.file.about, lesson.id().unwrap_or_default()];
         for page in &lesson.file.pages {
             keywords.push(&page.source);
         }
-        offer(bar::LESSONS, &lesson.file.name, &keywords, Target::Link(lessons::link::make(&lesson, 0)));
+        consider(bar::LESSONS, &lesson.file.name, &keywords, Target::Link(lessons::link::make(&lesson, 0)));
     }
+
     for lesson in lessons::all() {
         for (index, page) in lesson.file.pages.iter().enumerate() {
             let number = index + 1;
             let title = format!("{}, page {number}: {}", lesson.file.name, glossary::plain(&page.question.text));
             let target = Target::Link(format!("{}/{number}", lessons::link::make(&lesson, 0)));
-            offer(bar::QUESTIONS, &title, &[&page.text.text, &page.explanation.text, &page.source], target);
+            consider(bar::QUESTIONS, &title, &[&page.text.text, &page.explanation.text, &page.source], target);
         }
     }
+
     for challenge in challenges::all() {
         let address = challenges::link::make(&challenge, &[]);
         let keywords = [&challenge.file.about, challenge.scenario.protocol.name(), &address];
-        offer(bar::CHALLENGES, &challenge.file.name, &keywords, Target::Link(address.clone()));
+        consider(bar::CHALLENGES, &challenge.file.name, &keywords, Target::Link(address.clone()));
     }
+
     for paper in [ProtocolName::Raft, ProtocolName::Pbft].into_iter().filter_map(ProtocolName::paper) {
         for handler in &paper.handlers {
             for rule in &handler.rules {
                 let Some(run) = papers::by_rule(paper.protocol, rule) else { continue };
                 let title = format!("{} · {} · {}", paper.protocol.presentation().title, handler.title, rule.title);
                 let target = Target::Link(link::to_rule(run.scenario.id, &rule.name));
-                offer(bar::PAPER_RULES, &title, &[&handler.source, &rule.operands.join(" "), &rule.why], target);
+                consider(bar::PAPER_RULES, &title, &[&handler.source, &rule.operands.join(" "), &rule.why], target);
             }
         }
     }
+
     for rule in ProtocolName::switchable() {
         let (sentence, source) = rules::description(rule);
         let title = format!("{}: {sentence}", ProtocolName::of_rule(rule).presentation().title);
         let situation = SITUATIONS.iter().find(|(other, _)| *other == rule).map_or("", |(_, words)| words);
-        offer(
+        consider(
             bar::SWITCHES,
             &title,
             &[rule.name(), source, situation, "rule"],
             Target::Link(format!("#without={}", rule.name())),
         );
     }
+
     for (address, title, keywords) in bar::PAGES {
-        offer(bar::OTHER_PAGES, title, &[keywords], Target::Link(address.into()));
+        consider(bar::OTHER_PAGES, title, &[keywords], Target::Link(address.into()));
     }
+
     hits.append(&mut closest(partial, query.len(), MIN_RESULTS.saturating_sub(hits.len())));
     hits
 }
 
-/// Returns the best `count` results, given which of the query's words each one matches. Rare words count more.
-fn closest(mut partial: Vec<(Vec<bool>, Hit)>, word_count: usize, count: usize) -> Vec<Hit> {
+/// Returns the best `count` results. Rare words count more.
+fn closest(mut partial: Vec<PartialMatch>, word_count: usize, count: usize) -> Vec<Hit> {
     /// Exceeds the number of results, so that every weight is positive.
-    const CORPUS: usize = 1_024;
+    const CORPUS_SIZE: usize = 1_024;
     let mut weights = Vec::new();
     for word in 0..word_count {
-        let frequency = partial.iter().filter(|(matched, _)| matched[word]).count();
-        weights.push((CORPUS / frequency.clamp(1, CORPUS)).ilog2());
+        let frequency = partial.iter().filter(|candidate| candidate.matched[word]).count();
+        weights.push((CORPUS_SIZE / frequency.clamp(1, CORPUS_SIZE)).ilog2());
     }
+
     let score = |matched: &[bool]| (0..word_count).filter(|word| matched[*word]).map(|word| weights[word]).sum::<u32>();
     let mut best = Vec::new();
     while best.len() < count
-        && let Some(index) = (0..partial.len()).rev().max_by_key(|index| score(&partial[*index].0))
+        && let Some(index) = (0..partial.len()).rev().max_by_key(|index| score(&partial[*index].matched))
     {
-        best.push(partial.remove(index).1);
+        best.push(partial.remove(index).hit);
     }
     best
 }
 
 /// Splits a text into lower-case words and numbers. `§5.4.2` is one number, and `Fig. 7` becomes `figure#7`.
-fn split(text: &str) -> Vec<String> {
+fn tokenize(text: &str) -> Vec<String> {
     let mut spaced = String::new();
     let mut previous = ' ';
     for letter in text.chars() {
-        let starts_hump = previous.is_ascii_lowercase() && letter.is_ascii_uppercase();
-        if starts_hump || previous.is_alphabetic() != letter.is_alphabetic() {
+        let starts_camel_case_word = previous.is_ascii_lowercase() && letter.is_ascii_uppercase();
+        if starts_camel_case_word || previous.is_alphabetic() != letter.is_alphabetic() {
             spaced.push(' ');
         }
         spaced.push(if letter.is_alphanumeric() || letter == '.' { letter.to_ascii_lowercase() } else { ' ' });
         previous = letter;
     }
+
     let mut words: Vec<String> = Vec::new();
     for word in spaced.split(' ').map(|word| word.trim_matches('.')).filter(|word| !word.is_empty()) {
         match words.last_mut() {
@@ -183,23 +206,28 @@ fn split(text: &str) -> Vec<String> {
     words
 }
 
+/// Removes an inflection from a word, unless too little of the word would remain.
+fn stem_of(word: &str) -> &str {
+    const MIN_STEM_LENGTH: usize = 4;
+    match ["s", "ed", "ing"].iter().find_map(|ending| word.strip_suffix(ending)) {
+        Some(stem) if stem.len() >= MIN_STEM_LENGTH => stem,
+        Some(_) | None => word,
+    }
+}
+
 fn is_number(word: &str) -> bool {
     word.ends_with(|letter: char| letter.is_ascii_digit())
 }
 
-/// Whether `wanted` matches. A number must be complete, but includes its subsections. A word may be incomplete, be
+/// Whether `query_word` matches. A number must be complete, but includes its subsections. A word may be incomplete, be
 /// inflected, or span several of `words`.
-fn contains(words: &[String], wanted: &str) -> bool {
-    if is_number(wanted) {
+fn matches_word(words: &[String], query_word: &str) -> bool {
+    if is_number(query_word) {
         let is_within =
-            |word: &str| word.strip_prefix(wanted).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-        return words.iter().any(|word| is_within(word) || word.strip_prefix(FIGURE) == Some(wanted));
+            |word: &str| word.strip_prefix(query_word).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+        return words.iter().any(|word| is_within(word) || word.strip_prefix(FIGURE) == Some(query_word));
     }
-    let stem = ["s", "ed", "ing"]
-        .iter()
-        .find_map(|ending| wanted.strip_suffix(ending))
-        .filter(|stem| stem.len() > 3)
-        .unwrap_or(wanted);
+    let stem = stem_of(query_word);
     let joined = words.concat();
     let mut start = 0;
     for word in words {
@@ -215,8 +243,8 @@ fn contains(words: &[String], wanted: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn found(typed: &str) -> Vec<String> {
-        search(typed).iter().map(Hit::id).collect()
+    fn result_ids(input: &str) -> Vec<String> {
+        search(input).iter().map(Hit::id).collect()
     }
 
     #[test]
@@ -232,15 +260,15 @@ mod tests {
             ("equivocating", "pbft-two-faced-primary"),
             ("paxos livelock", "paxos-duelling-proposers"),
         ] {
-            for typed in queries.split('|') {
-                assert_eq!(found(typed).first(), Some(&format!("scenario-{id}")), "{typed}");
+            for input in queries.split('|') {
+                assert_eq!(result_ids(input).first(), Some(&format!("scenario-{id}")), "{input}");
             }
         }
     }
 
     #[test]
     fn search_covers_lessons_challenges_rules_and_pages() {
-        for (typed, address) in [
+        for (input, address) in [
             ("§5.4.2", "#learn=figure-8"),
             ("figure 8", "#challenge=figure-8"),
             ("figure 8", "#without=raft.commit-own-term-only"),
@@ -250,26 +278,29 @@ mod tests {
             ("Agent", "map.html"),
             ("etcd", "analysis.html"),
         ] {
-            assert!(found(typed).iter().any(|id| id.starts_with(&format!("link-{address}"))), "{typed}: {address}");
+            assert!(
+                result_ids(input).iter().any(|id| id.starts_with(&format!("link-{address}"))),
+                "{input}: {address}"
+            );
         }
     }
 
     #[test]
     fn questions_tolerate_extra_words() {
-        for (typed, address) in [
+        for (input, address) in [
             ("What happens if AppendEntries RPCs arrive out of order?", "#without=raft.keep-matching-suffix"),
             ("Who gives way at once, please?", "#learn=higher-term/2"),
         ] {
-            assert!(found(typed)[..3].contains(&format!("link-{address}")), "{typed}");
+            assert!(result_ids(input)[..3].contains(&format!("link-{address}")), "{input}");
         }
     }
 
     #[test]
     fn unknown_words_match_nothing() {
-        for typed in ["tendermint", "figure 70", "日志"] {
-            assert!(found(typed).is_empty(), "{typed}");
+        for input in ["tendermint", "figure 70", "日志"] {
+            assert!(result_ids(input).is_empty(), "{input}");
         }
-        assert!(!found("figure 5").contains(&"scenario-raft-figure-7".into()));
-        assert_eq!(found(" ").len(), scenarios::all().count());
+        assert!(!result_ids("figure 5").contains(&"scenario-raft-figure-7".into()));
+        assert_eq!(result_ids(" ").len(), scenarios::all().count());
     }
 }

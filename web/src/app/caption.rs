@@ -34,24 +34,7 @@ impl App {
     pub(super) fn caption(&self) -> Html {
         let model = &self.model;
         let choosing = matches!(model.player().tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
-        let instead = match model.player().computing() {
-            Some(computing) => Some(words::computing(&computing)),
-            None if !choosing && let Some(age) = model.laboratory.age() => Some(age),
-            None if choosing => None,
-            None if let Some(caption) = model.player().step_caption() => Some(literal(&caption)),
-            None if model.is_projector() && model.player().follows_stream() => {
-                model.laboratory.has_native_node().then(|| words::live::SCAN.into())
-            }
-            None => {
-                let silence = || model.player().is_fast_forwarding().then(|| hints::SILENCE.into());
-                model
-                    .laboratory
-                    .first_suggestion()
-                    .map(Into::into)
-                    .or_else(|| model.sentence().map(literal))
-                    .or_else(silence)
-            }
-        };
+        let instead = self.hint_replacement(choosing);
         let props = HintProps {
             view: model.run().cursor.view.clone(),
             playing: model.player().playback.playing,
@@ -60,6 +43,34 @@ impl App {
             instead,
         };
         html! { <div class="caption">{ self.docked_menu() }{ self.note() }{ part(props, hint_line) }{ self.notice() }</div> }
+    }
+
+    /// The text that replaces the hint, if any. `is_choosing` says whether the user is selecting a partition's nodes.
+    fn hint_replacement(&self, is_choosing: bool) -> Option<String> {
+        let model = &self.model;
+        let player = model.player();
+        if let Some(computing) = player.computing() {
+            return Some(words::computing(&computing));
+        }
+        if is_choosing {
+            return None;
+        }
+        if let Some(age) = model.laboratory.age() {
+            return Some(age);
+        }
+        if let Some(caption) = player.step_caption() {
+            return Some(literal(&caption));
+        }
+        if model.is_projector() && player.follows_stream() {
+            return if model.laboratory.has_native_node() { Some(words::live::SCAN.into()) } else { None };
+        }
+        if let Some(suggestion) = model.laboratory.first_suggestion() {
+            return Some(suggestion.into());
+        }
+        if let Some(sentence) = model.sentence() {
+            return Some(literal(sentence));
+        }
+        if player.is_fast_forwarding() { Some(hints::SILENCE.into()) } else { None }
     }
 
     /// The speed of a live view, and the switch of its demo client.
@@ -117,18 +128,20 @@ impl App {
 
     /// Starts the timeout of a new notice.
     pub(super) fn start_notice_timer(&mut self, context: &Context<Self>) {
-        if self.last_notice.0 != self.model.player().notice {
-            self.last_notice = (self.model.player().notice.clone(), self.last_notice.1.wrapping_add(1));
-            if self.last_notice.0.is_some() {
-                dismiss_later(context, self.last_notice.1, NOTICE_MS);
-            }
+        if self.last_notice == self.model.player().notice {
+            return;
+        }
+        self.last_notice = self.model.player().notice.clone();
+        self.notice_number = self.notice_number.wrapping_add(1);
+        if self.last_notice.is_some() {
+            dismiss_later(context, self.notice_number, NOTICE_MS);
         }
     }
 
     /// Dismisses notice `number` after its timeout if it is still shown and is neither hovered nor focused.
     pub(super) fn dismiss(&mut self, context: &Context<Self>, number: u32) {
         // If the connection to a live cluster failed, keep the notice, which gives the reason.
-        if self.last_notice.1 != number || self.model.run().has_failed_to_connect() {
+        if self.notice_number != number || self.model.run().has_failed_to_connect() {
             return;
         }
         if js::exists(IN_USE) {

@@ -16,7 +16,11 @@ fn notice_action(text: String, bad: bool) -> Action {
 
 /// Identifies a file read by its sequence number and the number of the run shown at the time, so that stale results can
 /// be discarded.
-pub(super) type ReadId = (u32, u32);
+#[derive(Clone, Copy, PartialEq)]
+pub struct ReadId {
+    read_number: u32,
+    run_number: u32,
+}
 
 impl App {
     /// Reads a file that the user has supplied.
@@ -41,9 +45,9 @@ impl App {
             });
         }
         self.notify(notice::reading(&file.name()), false);
-        self.read_id = (self.read_id.0.wrapping_add(1), self.model.player().run_number);
+        self.read_count = self.read_count.wrapping_add(1);
         let link = context.link().clone();
-        let id = self.read_id;
+        let id = self.current_read_id();
         spawn_local(async move {
             let trace = match js::files::text(&file, MAX_BYTES).await {
                 Ok(text) => Trace::read(file.name(), &text).await,
@@ -55,20 +59,29 @@ impl App {
 
     /// Opens a trace that has been read, unless another file or run has been opened since.
     pub(super) fn open_file(&mut self, context: &Context<Self>, id: ReadId, trace: Result<Trace, String>) {
-        if id == (self.read_id.0, self.model.player().run_number) {
-            self.dispatch(context, trace.map_or_else(|reason| notice_action(reason, true), Action::Trace));
+        if id != self.current_read_id() {
+            return;
         }
+        let action = match trace {
+            Ok(trace) => Action::Trace(trace),
+            Err(reason) => notice_action(reason, true),
+        };
+        self.dispatch(context, action);
+    }
+
+    fn current_read_id(&self) -> ReadId {
+        ReadId { read_number: self.read_count, run_number: self.model.player().run_number }
     }
 
     /// Saves the run as a trace file.
     pub(super) fn save(&self) {
         let on = self.on.clone();
-        let run = self.model.run().cursor.view.clone();
+        let view = self.model.run().cursor.view.clone();
         let scenario = self.model.run().scenario.clone();
         let records = self.model.run().cursor.records(MAX_RECORDS);
         spawn_local(async move {
-            let name = file::name(&run);
-            on.emit(match file::text(&run, scenario.text(), &records).await {
+            let name = file::name(&view);
+            on.emit(match file::text(&view, scenario.text(), &records).await {
                 Ok(text) if js::files::save(&name, &text) => notice_action(notice::saved(&name), false),
                 Ok(_) => notice_action(notice::NOT_SAVED.into(), true),
                 Err(reason) => notice_action(reason, true),

@@ -19,14 +19,26 @@ use crate::parts::{board, table};
 use crate::scene::layout::Size;
 use crate::words::{learn as words, regions};
 
+/// What the page shows of the lessons.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum LessonLayout {
+    /// No lesson is open.
+    Closed,
+    /// A page of a lesson.
+    Page,
+    /// The list of lessons, which covers the page.
+    List,
+}
+
 /// Returns the action that opens a TOML file, either as a lesson or as a plain scenario in the laboratory.
 pub(super) fn opening(name: &str, text: &str) -> Action {
     if quorumscope_figure::challenges::File::is_challenge(text) {
         return super::challenge::opening(name, text);
     }
     // Only lessons have a `scenario` key, so it identifies a lesson file even if the pages are missing.
-    let builds_on = text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| key.trim() == "scenario");
-    let action = if File::is_lesson(text) || builds_on {
+    let has_scenario_key =
+        text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| key.trim() == "scenario");
+    let action = if File::is_lesson(text) || has_scenario_key {
         let open = |lesson| Action::Learn(LessonAction::Open(Arc::new(lesson), 0));
         Lesson::read(text).map(open).map_err(|error| words::invalid_file(name, &error))
     } else {
@@ -38,16 +50,23 @@ pub(super) fn opening(name: &str, text: &str) -> Action {
 
 impl App {
     /// Moves the focus into the list of lessons and back. Returns whether a lesson has just opened or closed.
-    pub(super) fn restage(&mut self) -> bool {
-        let now = self.model.lesson().map_or((false, false), |learning| (true, learning.listing));
-        let before = self.staged.replace(now);
-        match (before, now) {
-            (Some((true, false)), (true, true)) if self.model.list.is_some() => self.pending_focus = Some("#scenario"),
-            (Some((true, false)), (true, true)) => self.pending_focus = Some("#close-lessons"),
-            (Some((true, true)), (true, false)) => self.pending_focus = Some(".slide"),
-            _ => {}
+    pub(super) fn sync_lesson_layout(&mut self) -> bool {
+        let current = match self.model.lesson() {
+            None => LessonLayout::Closed,
+            Some(learning) if learning.listing => LessonLayout::List,
+            Some(_) => LessonLayout::Page,
+        };
+        let Some(previous) = self.last_lesson_layout.replace(current) else { return true };
+
+        if previous == LessonLayout::Page && current == LessonLayout::List {
+            self.pending_focus = Some(if self.model.list.is_some() { "#scenario" } else { "#close-lessons" });
+        } else if previous == LessonLayout::List && current == LessonLayout::Page {
+            self.pending_focus = Some(".slide");
         }
-        before.map(|(had_lesson, _)| had_lesson) != Some(now.0)
+
+        let was_open = previous != LessonLayout::Closed;
+        let is_open = current != LessonLayout::Closed;
+        was_open != is_open
     }
 
     /// Renders the logs or the board of a lesson page in a drawing of `size`.
@@ -75,8 +94,8 @@ impl App {
         let show = &learning.slide().show;
         let inert = model.blank || learning.listing;
         // The timeline would reveal the outcome, so it appears only after the answer. Small viewports omit it.
-        let has_bar = show.timeline && viewport.has_two() && !viewport.is_narrow();
-        let shows_bar = has_bar && matches!(learning.phase, Phase::Answered(_));
+        let has_timeline = show.timeline && viewport.has_two() && !viewport.is_narrow();
+        let shows_timeline = has_timeline && matches!(learning.phase, Phase::Answered(_));
         let panels = viewport.panels(show);
         let picture = match panels {
             Panels::Table => self.lesson_table(show, self.ring_size),
@@ -88,7 +107,7 @@ impl App {
             viewport.names(),
             model.preferences.lecture.then_some("lecture"),
             model.player().playback.playing.then_some("playing"),
-            has_bar.then_some("timed"),
+            has_timeline.then_some("timed"),
             (!matches!(learning.phase, Phase::Answered(_))).then_some("undecided")
         );
         html! {
@@ -108,7 +127,7 @@ impl App {
                     if panels == Panels::Both { { self.lesson_table(show, viewport.table_size(show, &model.run().cursor.view, self.stage_width)) } }
                 </main>
                 if !learning.listing { { self.side_panel() } }
-                <footer class={classes!("time", shows_bar.then_some("shown"))} {inert} aria-label={regions::TIMELINE}>{ self.timeline() }</footer>
+                <footer class={classes!("time", shows_timeline.then_some("shown"))} {inert} aria-label={regions::TIMELINE}>{ self.timeline() }</footer>
                 if learning.listing {
                     <section class="lessons" inert={model.blank} aria-label={words::LESSONS}>
                         { self.notice() }
@@ -128,9 +147,9 @@ mod tests {
 
     #[test]
     fn lesson_without_pages_is_rejected() {
-        let whole = include_str!("../../figure/lessons/stale-read.toml");
-        assert!(matches!(opening("a.toml", whole), Action::Learn(_)));
-        let (head, _) = whole.split_once("[[page]]").expect("it has pages");
+        let lesson = include_str!("../../figure/lessons/stale-read.toml");
+        assert!(matches!(opening("a.toml", lesson), Action::Learn(_)));
+        let (head, _) = lesson.split_once("[[page]]").expect("it has pages");
         let Action::Notice(Some(notice)) = opening("a.toml", head) else { panic!("it opens") };
         assert!(notice.text.ends_with("a lesson needs at least one [[page]]"), "{notice:?}");
         assert!(matches!(opening("a.toml", crate::scenarios::first().toml), Action::Open { .. }));

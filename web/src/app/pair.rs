@@ -19,7 +19,8 @@ use crate::words::{self as all_words, pair as words};
 /// Returns the action callback of each side.
 pub(super) fn receivers(link: &Scope<App>) -> [Callback<Action>; 2] {
     Side::BOTH.map(|side| {
-        let (link, inspect) = (link.clone(), Action::Pair(PairAction::Inspect(side)));
+        let link = link.clone();
+        let inspect = Action::Pair(PairAction::Inspect(side));
         Callback::from(move |action| {
             link.send_message(Message::Action(inspect.clone()));
             link.send_message(Message::Action(action));

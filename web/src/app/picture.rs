@@ -2,6 +2,7 @@
 
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_figure::draw::logs;
+use quorumscope_figure::lessons::PageDisplay;
 use quorumscope_figure::scene::board::width_of_row;
 use quorumscope_lab::presentation::view_model;
 use yew::prelude::*;
@@ -15,7 +16,7 @@ use crate::parts::{board, lanes, menu, table};
 use crate::scene::sides::is_weakened;
 
 /// The minimum scale of the board in a side-by-side comparison.
-const SMALLEST: f64 = 0.65;
+const MIN_BOARD_SCALE: f64 = 0.65;
 /// The height of the stage that logs leave free for its padding and a notice, if they are its only view.
 const STAGE_MARGIN: f64 = 70.0;
 /// The height of the stage below which the nodes have no logs next to them, in pixels.
@@ -34,28 +35,40 @@ impl App {
             let plain = Details { legend: false, disks: false, clients: false, ..Details::default() };
             return Details { entries: true, ..plain };
         }
-        let Some(show) = self.model.display() else {
-            // A small picture needs all its space for the nodes.
-            let roomy = self.model.preferences.has_two
-                || self.model.player().pair().is_none() && self.model.shown_views() != Views::Both;
-            let is_cramped =
-                self.model.preferences.lecture || self.viewport().is_narrow() && self.model.player().sheet.is_some();
-            // Logs would take the place of the promises and accepted values of single-decree Paxos.
-            let view = &self.model.run().cursor.view;
-            let has_notes = view.nodes.values().any(|node| !view.notes(node).is_empty());
-            let fits_logs = self.model.shows_counterexample()
-                || (self.stage_height >= MIN_HEIGHT_FOR_LOGS && !is_cramped && !has_notes);
-            return Details {
-                legend: roomy && !self.model.shows_counterexample(),
-                client_ids: self.model.player().sheet.is_some(),
-                disks: roomy,
-                clients: !(self.model.preferences.lecture && self.model.player().pair().is_some()),
-                // Without the table, the logs are next to their nodes, as on the first screen.
-                entries: fits_logs && self.model.shown_views() == Views::Ring,
-                ..Details::default()
-            };
-        };
-        let details = self.viewport().details(show);
+        match self.model.display() {
+            Some(display) => self.lesson_details(display),
+            None => self.laboratory_details(),
+        }
+    }
+
+    fn laboratory_details(&self) -> Details {
+        let model = &self.model;
+        let is_paired = model.player().pair().is_some();
+        let has_panel = model.player().sheet.is_some();
+        // A small picture needs all its space for the nodes.
+        let is_roomy = model.preferences.has_two || (!is_paired && model.shown_views() != Views::Both);
+        let is_cramped = model.preferences.lecture || (self.viewport().is_narrow() && has_panel);
+
+        // Logs would take the place of the promises and accepted values of single-decree Paxos.
+        let view = &model.run().cursor.view;
+        let has_notes = view.nodes.values().any(|node| !view.notes(node).is_empty());
+        let has_space_for_logs = self.stage_height >= MIN_HEIGHT_FOR_LOGS && !is_cramped && !has_notes;
+        let fits_logs = model.shows_counterexample() || has_space_for_logs;
+
+        Details {
+            legend: is_roomy && !model.shows_counterexample(),
+            client_ids: has_panel,
+            disks: is_roomy,
+            clients: !(model.preferences.lecture && is_paired),
+            // Without the table, the logs are next to their nodes, as on the first screen.
+            entries: fits_logs && model.shown_views() == Views::Ring,
+            ..Details::default()
+        }
+    }
+
+    /// Returns the optional elements for a lesson's page or a challenge.
+    fn lesson_details(&self, display: &PageDisplay) -> Details {
+        let details = self.viewport().details(display);
         // A low phone cannot show a large ring, its clients and a challenge's moves at once.
         let is_crowded = self.viewport().is_phone()
             && !self.model.preferences.has_two
@@ -94,12 +107,13 @@ impl App {
         let controls = self.controls_of(run);
         let menu = if controls.is_some() { self.model.menu(!self.model.shows_selection()) } else { None };
         let tool = controls.map(|player| player.tool.clone()).unwrap_or_default();
-        let history = controls.map_or((false, false), |player| (player.can_undo(), player.can_redo()));
+        let can_undo = controls.is_some_and(Player::can_undo);
+        let can_redo = controls.is_some_and(Player::can_redo);
         html! {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
                 {space} {details} {menu} weakened={scenario.parsed().is_some_and(is_weakened)}
                 time={cursor.time} linger={self.model.player().linger()} pace={self.model.preferences.pace} selection={controls.and_then(Player::drawn_selection)} compared={controls.and_then(Player::compared)} {tool}
-                offers={run.offered()} {history} on={on.clone()} />
+                offers={run.offered()} {can_undo} {can_redo} on={on.clone()} />
         }
     }
 
@@ -136,25 +150,25 @@ impl App {
     /// Renders a run's board, or its logs if the log view is selected or the protocol has no board.
     pub(super) fn table_of(&self, run: &Run, on: &Callback<Action>) -> Html {
         let view = run.cursor.view.clone();
-        let shown = self.model.shown_views();
+        let views = self.model.shown_views();
         let width = self.table_width();
         let controls = self.controls_of(run);
         let selection = controls.and_then(|player| player.selection);
         let compared = controls.and_then(Player::compared);
         let on = on.clone();
-        if shown != Views::Log && view_model::board_kind(&view).is_some() {
-            let alone = shown == Views::Board;
+        if views != Views::Log && view_model::board_kind(&view).is_some() {
+            let alone = views == Views::Board;
             let tall = alone && self.viewport().has_two();
             // Two rows of grids do not fit in half the stage, so scale down a single row instead.
-            let one_row = width_of_row(view.nodes.len()).min(width / SMALLEST);
+            let one_row = width_of_row(view.nodes.len()).min(width / MIN_BOARD_SCALE);
             let width = if self.model.player().pair().is_some() { width.max(one_row) } else { width };
             part(board::Props { view, width, alone, tall, selection, compared, on }, board::board)
         } else {
-            let is_alone = shown == Views::Log && self.model.player().pair().is_none();
+            let is_alone = views == Views::Log && self.model.player().pair().is_none();
             // The cells grow to fill the stage, so enlarging them would only cost columns.
             let width = if is_alone && !self.model.preferences.lecture { self.stage_width } else { width };
-            let filling = (self.stage_height - STAGE_MARGIN) * width / self.stage_width;
-            let height = is_alone.then(|| filling.max(logs::height(&view, width)));
+            let available_height = (self.stage_height - STAGE_MARGIN) * width / self.stage_width;
+            let height = is_alone.then(|| available_height.max(logs::height(&view, width)));
             html! { <table::LogTable {view} time={run.cursor.time} pace={self.model.preferences.pace} {width} {height} {selection} {compared} {on} /> }
         }
     }
@@ -163,13 +177,19 @@ impl App {
     /// the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
-        let is_large =
-            self.model.preferences.lecture && self.model.preferences.has_two || !self.model.shown_views().has_picture();
-        let is_large = is_large && self.model.player().pair().is_none();
-        if !is_large && self.model.player().pair().is_none() {
-            return self.stage_width.min(MAX_TABLE_WIDTH);
+        let preferences = &self.model.preferences;
+        let is_phone = self.viewport().is_phone();
+        if self.model.player().pair().is_some() {
+            return if is_phone { self.stage_width } else { self.stage_width / 2.0 };
         }
-        let across = if self.model.player().pair().is_some() && !self.viewport().is_phone() { 2.0 } else { 1.0 };
-        self.stage_width / across / if is_large && !self.viewport().is_phone() { ENLARGED } else { 1.0 }
+
+        let is_enlarged = (preferences.lecture && preferences.has_two) || !self.model.shown_views().has_picture();
+        if !is_enlarged {
+            self.stage_width.min(MAX_TABLE_WIDTH)
+        } else if is_phone {
+            self.stage_width
+        } else {
+            self.stage_width / ENLARGED
+        }
     }
 }

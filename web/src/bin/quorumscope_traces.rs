@@ -48,7 +48,8 @@ mod tests {
         let toml = include_str!("../../figure/scenarios/first-election.toml");
         let mut run = Run::new(&Scenario::from_toml(toml).expect("it can be read")).expect("it runs");
         run.run_until(Time(400_000));
-        let (scenario, records) = (run.scenario().to_toml(), run.take_records());
+        let scenario = run.scenario().to_toml();
+        let records = run.take_records();
         let bytes = postcard::to_allocvec(&records).expect("records have bytes");
         let text = write("raft", "A run", &scenario, &bytes).expect("the bytes are records");
         let back = read(&text).expect("it was just written");

@@ -55,7 +55,7 @@ pub fn picture(home: &Home, pace: Pace, size: Size, on: &Callback<Action>) -> Ht
     html! {
         <Stage key={home.view.protocol_name().name()} view={home.view.clone()} recent={home.recent.clone()} insight={run.insight.clone()} space={space(size)}
             details={details(pace)} weakened=false time={run.cursor.time} linger={home.player.linger()} {pace}
-            selection={None} tool={Tool::Select} offers={Capabilities::LIVE} history={(false, false)} on={on.clone()} />
+            selection={None} tool={Tool::Select} offers={Capabilities::LIVE} can_undo=false can_redo=false on={on.clone()} />
     }
 }
 

@@ -87,7 +87,9 @@ fn crashed_leader_is_replaced_within_eight_seconds() {
     let mut slowest: f64 = 0.0;
     for click in (0..120).step_by(sweep::stride()) {
         let mut page = visit(0);
-        (0..click * 5).for_each(|_| page.run(Action::Frame(FRAME_MS)));
+        for _ in 0..click * 5 {
+            page.run(Action::Frame(FRAME_MS));
+        }
         let old = page.home().view.leader().expect("a healthy cluster has a leader");
         page.inject(Fault::CrashLeader);
         slowest =
@@ -184,8 +186,12 @@ fn two_leaders_and_their_resolution_are_narrated() {
 #[test]
 fn minority_commits_nothing_and_says_why() {
     let mut page = visit(0);
-    (1..=3).for_each(|node| page.inject(Fault::Toggle(NodeId(node))));
-    (0..400).for_each(|_| page.run(Action::Frame(FRAME_MS)));
+    for node in 1..=3 {
+        page.inject(Fault::Toggle(NodeId(node)));
+    }
+    for _ in 0..400 {
+        page.run(Action::Frame(FRAME_MS));
+    }
     assert_eq!(page.home().committed, 2);
     assert!(page.home().narration().starts_with("A commit needs 3 of 5"));
     page.inject(Fault::Toggle(NodeId(2)));

@@ -14,7 +14,9 @@ pub fn watch_drops(callback: impl Fn(File) + 'static) {
     let over = Closure::<dyn FnMut(DragEvent)>::new(|event: DragEvent| event.prevent_default()).into_js_value();
     let dropped = Closure::<dyn FnMut(DragEvent)>::new(move |event: DragEvent| {
         event.prevent_default();
-        event.data_transfer().and_then(|dropped| dropped.files()?.get(0)).into_iter().for_each(&callback);
+        if let Some(file) = event.data_transfer().and_then(|transfer| transfer.files()?.get(0)) {
+            callback(file);
+        }
     });
     // Without these listeners files are opened by the button alone.
     let _ = window.add_event_listener_with_callback("dragover", over.unchecked_ref());

@@ -146,7 +146,8 @@ pub(super) fn seed_field(scenario: &Document, reseed: &Callback<Option<u64>>, on
         Callback::from(move |_: MouseEvent| reseed.emit(None))
     };
     let typed = {
-        let (reseed, on) = (reseed.clone(), on.clone());
+        let reseed = reseed.clone();
+        let on = on.clone();
         Callback::from(move |event: Event| {
             // An invalid seed leaves the run as it is.
             let seed = js::field::target_value(&event).trim().parse::<u64>().ok().filter(|seed| *seed < 1 << 53);

@@ -16,7 +16,7 @@ use crate::model::Action;
 use crate::scene::geometry::FixedDecimal;
 
 /// The attributes that Yew compares by position, which is faster than by name.
-static COMMON: [&str; 25] = [
+static COMMON_ATTRIBUTES: [&str; 25] = [
     "transform",
     "class",
     "fill",
@@ -63,37 +63,46 @@ fn list(shapes: &[Shape], on: &Callback<Selection>) -> Html {
 }
 
 fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
-    let (mut values, mut others) = (vec![None; COMMON.len()], Vec::new());
-    let mut set = |name: &'static str, value: AttrValue| match COMMON.iter().position(|common| *common == name) {
-        Some(place) => values[place] = Some(AttributeOrProperty::Attribute(value)),
-        None => others.push((name, value)),
-    };
+    let (mut values, mut other_attributes) = (vec![None; COMMON_ATTRIBUTES.len()], Vec::new());
+    let mut set =
+        |name: &'static str, value: AttrValue| match COMMON_ATTRIBUTES.iter().position(|common| *common == name) {
+            Some(index) => values[index] = Some(AttributeOrProperty::Attribute(value)),
+            None => other_attributes.push((name, value)),
+        };
+
     let mut tag = VTag::new(shape.element(&mut |name, value| set(name, value.into())));
     if let Some((name, value)) = shape.motion.attribute() {
         set(name, value.into());
     }
-    for (name, part) in [("fill", shape.paint.fill), ("stroke", shape.paint.stroke)] {
-        if let Some((ink, _)) = part {
+    for (name, paint) in [("fill", shape.paint.fill), ("stroke", shape.paint.stroke)] {
+        if let Some((ink, _)) = paint {
             set(name, ink.token().into());
         }
     }
+
     if let Some(hooks) = &shape.hooks {
         tag.key = hooks.key.as_deref().map(Into::into);
-        let class = Some(("class", &hooks.class)).filter(|(_, class)| !class.is_empty());
-        let test = hooks.test.as_ref().map(|test| ("data-testid", test));
-        for (name, value) in hooks.attributes.iter().map(|(name, value)| (*name, value)).chain(class).chain(test) {
+        for (name, value) in &hooks.attributes {
             set(name, AttrValue::Rc(value.as_str().into()));
         }
+        if !hooks.class.is_empty() {
+            set("class", AttrValue::Rc(hooks.class.as_str().into()));
+        }
+        if let Some(test_id) = &hooks.test {
+            set("data-testid", AttrValue::Rc(test_id.as_str().into()));
+        }
+
         if let Some(selection) = hooks.selects {
             tag.add_listener(Rc::new(onclick::Wrapper::new(on.reform(move |_| selection))));
         }
         if let Some(selection) = hooks.button {
-            tag.add_listener(Rc::new(onkeydown::Wrapper::new(pressed(selection, on.clone()))));
+            tag.add_listener(Rc::new(onkeydown::Wrapper::new(select_on_key(selection, on.clone()))));
         }
         if let Some(title) = &hooks.title {
             tag.add_child(html! { <title>{ title.clone() }</title> });
         }
     }
+
     match &shape.geometry {
         Geometry::Group { shapes, .. } if shape.motion == Motion::Rest => tag.add_child(list(shapes, on)),
         // An animated group moves on every frame, but its children rarely change, so memoize them.
@@ -113,15 +122,16 @@ fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
         }
         Geometry::Circle(..) | Geometry::Rect(..) | Geometry::Path(_) => {}
     }
-    tag.set_attributes(Attributes::Dynamic { keys: &COMMON, values: values.into() });
-    for (name, value) in others {
+
+    tag.set_attributes(Attributes::Dynamic { keys: &COMMON_ATTRIBUTES, values: values.into() });
+    for (name, value) in other_attributes {
         tag.add_attribute(name, value);
     }
     tag.into()
 }
 
 /// Makes Enter and Space select, as they press a button.
-fn pressed(selection: Selection, on: Callback<Selection>) -> Callback<KeyboardEvent> {
+fn select_on_key(selection: Selection, on: Callback<Selection>) -> Callback<KeyboardEvent> {
     Callback::from(move |event: KeyboardEvent| {
         if event.key() == "Enter" || event.key() == " " {
             event.prevent_default();
@@ -151,11 +161,11 @@ pub fn choosing(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
     group(shapes.into_iter().map(|shape| memoized(shape, on, true)).collect())
 }
 
-fn memoized(shape: Shape, on: &Callback<Action>, chooses: bool) -> Html {
+fn memoized(shape: Shape, on: &Callback<Action>, is_choosing: bool) -> Html {
     let key = shape.hooks.as_ref().and_then(|hooks| hooks.key.as_deref()).map(Into::into);
-    keyed_part(key, (shape, on.clone(), chooses), |&(ref shape, ref on, chooses)| {
+    keyed_part(key, (shape, on.clone(), is_choosing), |&(ref shape, ref on, is_choosing)| {
         let on = on.reform(move |selection| match selection {
-            Selection::Node(node) if chooses => Action::Choose(node),
+            Selection::Node(node) if is_choosing => Action::Choose(node),
             other => Action::Select(Some(other)),
         });
         element(shape, &on)

@@ -46,7 +46,8 @@ fn prose(text: &str) -> Html {
 /// Renders the open challenge: its task, goals, moves, hints and result.
 pub fn panel(props: &PanelProps) -> Html {
     let Game { challenge, attempt, hints, own, .. } = &props.game;
-    let (file, status) = (&challenge.file, props.turn().status);
+    let file = &challenge.file;
+    let status = props.turn().status;
     let state = match status {
         Status::Open if props.finished < attempt.moves.len() => "playing",
         Status::Open => "open",
@@ -91,7 +92,8 @@ pub fn panel(props: &PanelProps) -> Html {
 }
 
 fn goals(props: &PanelProps) -> Html {
-    let (file, turn) = (&props.game.challenge.file, props.turn());
+    let file = &props.game.challenge.file;
+    let turn = props.turn();
     let [reached, open, kept, broken] = words::STATES;
     let goals = file.goals.iter().enumerate();
     let goals =
@@ -157,7 +159,8 @@ fn deck(props: &PanelProps) -> Html {
 
 fn result(props: &PanelProps) -> Html {
     let Game { challenge, attempt, own, .. } = &props.game;
-    let (file, turn) = (&challenge.file, props.turn());
+    let file = &challenge.file;
+    let turn = props.turn();
     let problem = match turn.status {
         Status::Open => return Html::default(),
         Status::Solved => None,

@@ -26,7 +26,9 @@ pub fn Door(props: &Props) -> Html {
             let typed = js::field::value(LINK_FIELD);
             let link = pasted(&typed);
             is_wrong.set(link.is_none());
-            link.into_iter().for_each(js::tab::go);
+            if let Some(link) = link {
+                js::tab::go(link);
+            }
         })
     };
     html! {

@@ -27,10 +27,12 @@ pub struct NodesProps {
 
 /// Renders one row of state for each node.
 pub fn nodes(NodesProps { view, selected, on }: &NodesProps) -> Html {
-    let (columns, leader) = (Column::of_table(view), tracking_leader(view, *selected));
+    let columns = Column::of_table(view);
+    let leader = tracking_leader(view, *selected);
     let row = |(id, node): (&NodeId, &NodeView)| {
         let is_down = !matches!(node.liveness, Liveness::Up | Liveness::Paused);
-        let (select, notes) = (emits(on, Action::Select(Some(Selection::Node(*id)))), view.notes(node));
+        let select = emits(on, Action::Select(Some(Selection::Node(*id))));
+        let notes = view.notes(node);
         html! {
             <tbody class={classes!(is_down.then_some("down"), (*selected == Some(*id)).then_some("selected"))}>
                 <tr data-testid={format!("state-{id}")}>

@@ -65,8 +65,10 @@ fn slider_list((scenario, on): &(Document, Callback<Action>)) -> Html {
 }
 
 fn slider(slider: Slider, on: &Callback<Action>) -> Html {
-    let (label, value) = (words::slider(&slider), words::value(&slider));
-    let (position, last) = (slider.position(), slider.stops.len() - 1);
+    let label = words::slider(&slider);
+    let value = words::value(&slider);
+    let position = slider.position();
+    let last = slider.stops.len() - 1;
     let moved = on.reform(move |event: InputEvent| {
         let stop = js::field::target_value(&event).parse().ok().and_then(|index: usize| slider.stops.get(index));
         Action::Edit(EditAction::Slide(slider.setting, stop.copied().unwrap_or(slider.value)))

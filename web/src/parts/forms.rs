@@ -331,7 +331,8 @@ fn same_property(one: &str, other: &str) -> bool {
     let letters = |text: &str| -> String {
         text.chars().filter(char::is_ascii_alphabetic).map(|letter| letter.to_ascii_lowercase()).collect()
     };
-    let (one, other) = (letters(one), letters(other));
+    let one = letters(one);
+    let other = letters(other);
     one == other || one.ends_with(&other)
 }
 

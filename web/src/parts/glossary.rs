@@ -77,7 +77,8 @@ impl Component for Glossary {
                     touch.filter(|touch| touch.is_hover && (touch.word.is_some() || self.open.is_some()))
                 {
                     self.next = Some(touch);
-                    let (link, turn) = (context.link().clone(), self.turn);
+                    let link = context.link().clone();
+                    let turn = self.turn;
                     js::after(HOVER_DELAY_MS, move || link.send_message(Message::Rested(turn)));
                     return false;
                 }

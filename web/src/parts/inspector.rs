@@ -133,13 +133,15 @@ fn of_node(id: NodeId, props: &Props) -> Html {
     let status = &node.status;
     let up = matches!(node.liveness, Liveness::Up | Liveness::Paused);
     let durable_log = node.durable.0.min(node.last_index().0);
-    let (members, cluster) = (props.view.members_at(node), props.view.members());
+    let silent_since = if up && !props.offers.past { props.insight.silent_since } else { None };
+    let members = props.view.members_at(node);
+    let cluster = props.view.members();
     let rounds = props.insight.rounds.as_ref();
     let verdict = view_model::verdict(&props.view, id);
     html! {
         <>
             <h2>{ words::inspector::node(id) }{ close(props) }</h2>
-            if let Some(at) = props.insight.silent_since.filter(|_| up && !props.offers.past) {
+            if let Some(at) = silent_since {
                 <p class="note" data-testid="silent">{ words::inspector::silent(id, at) }</p>
             }
             <dl class="node-state" data-testid="node-state">{ for Column::of_node(&props.view).iter().map(|column| html! {

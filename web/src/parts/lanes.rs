@@ -58,30 +58,37 @@ pub struct Props {
 /// The scale factor in lecture mode, and for a round on a large stage.
 const ENLARGED: f64 = 1.2;
 /// The minimum size of a large stage.
-const LARGE: Size = Size { width: 760.0, height: 420.0 };
+const LARGE_STAGE: Size = Size { width: 760.0, height: 420.0 };
 /// The width of the buttons beside a round's title.
-const TOOLS: f64 = 140.0;
+const TOOLS_WIDTH: f64 = 140.0;
+/// The minimum width of a stage that lecture mode enlarges.
+const MIN_WIDTH_TO_ENLARGE: f64 = 560.0;
+/// The minimum width of a drawing that has the buttons beside its title.
+const MIN_WIDTH_FOR_TOOLS: f64 = 420.0;
 
 impl Props {
     fn flights(&self) -> Vec<&Flight> {
-        self.chart.as_ref().map_or_else(|| self.lanes.flights.iter().collect(), |chart| chart.flights().collect())
+        match &self.chart {
+            Some(chart) => chart.flights().collect(),
+            None => self.lanes.flights.iter().collect(),
+        }
     }
 
-    fn chosen(&self) -> Option<&Flight> {
+    fn selected_flight(&self) -> Option<&Flight> {
         let Some(Selection::Message(id, copy)) = self.selection else { return None };
         self.flights().into_iter().find(|flight| flight.key == (id, copy))
     }
 
     /// Selects the message before or after the selected one.
-    fn key(&self, event: &KeyboardEvent) {
+    fn on_key(&self, event: &KeyboardEvent) {
         let forward = match event.key().as_str() {
             "ArrowDown" => true,
             "ArrowUp" => false,
             _ => return,
         };
         event.prevent_default();
-        if let Some((id, copy)) = neighbour(&self.flights(), self.chosen().map(|flight| flight.key), self.time, forward)
-        {
+        let selected_key = self.selected_flight().map(|flight| flight.key);
+        if let Some((id, copy)) = neighbour(&self.flights(), selected_key, self.time, forward) {
             self.on.emit(Action::Select(Some(Selection::Message(id, copy))));
         }
     }
@@ -89,81 +96,91 @@ impl Props {
 
 /// The size of the drawing on a stage, in its own pixels, and the width of the buttons beside a round's title.
 pub fn drawing(stage: Size, by_phase: bool, large: bool) -> (Size, f64) {
-    let has_room = by_phase && stage.width >= LARGE.width && stage.height >= LARGE.height;
-    let scale = if has_room || large && stage.width >= 560.0 { ENLARGED } else { 1.0 };
+    let has_room = by_phase && stage.width >= LARGE_STAGE.width && stage.height >= LARGE_STAGE.height;
+    let scale = if has_room || (large && stage.width >= MIN_WIDTH_TO_ENLARGE) { ENLARGED } else { 1.0 };
     let size = Size { width: stage.width / scale, height: stage.height / scale };
     // On a phone the buttons are above the picture.
-    (size, if size.width < 420.0 { 0.0 } else { TOOLS / scale })
+    (size, if size.width < MIN_WIDTH_FOR_TOOLS { 0.0 } else { TOOLS_WIDTH / scale })
 }
 
 /// The whole diagram.
 pub fn lanes(props: &Props) -> Html {
     let Props { chart, size, on, .. } = props;
-    let (size, reserved) = drawing(*size, chart.is_some(), props.large);
-    let keys = {
+    let (size, tools_width) = drawing(*size, chart.is_some(), props.large);
+    let on_key_down = {
         let props = props.clone();
-        Callback::from(move |event: KeyboardEvent| props.key(&event))
+        Callback::from(move |event: KeyboardEvent| props.on_key(&event))
     };
-    let (picture, other, text, title) = match chart {
-        Some(chart) => (by_phase(props, chart, size, reserved), Views::Lanes, words::REAL_TIME, words::REAL_TIME_MEANS),
+    let (picture, other_view, text, title) = match chart {
+        Some(chart) => {
+            (by_phase(props, chart, size, tools_width), Views::Lanes, words::REAL_TIME, words::REAL_TIME_MEANS)
+        }
         None => (in_real_time(props, size), Views::Round, words::BY_PHASE, words::BY_PHASE_MEANS),
     };
     html! {
         <div class="ring">
-            <svg class="lanes" viewBox={view_box(size)} role="group" tabindex="0" aria-label={regions::LANES} data-testid="lanes" data-gesture={chart.is_none().then_some("lanes-gesture")} onkeydown={keys}>
+            <svg class="lanes" viewBox={view_box(size)} role="group" tabindex="0" aria-label={regions::LANES} data-testid="lanes" data-gesture={chart.is_none().then_some("lanes-gesture")} onkeydown={on_key_down}>
                 <rect class="ground" width="100%" height="100%" fill="transparent" onclick={emits(on, Action::Select(None))} />
                 { picture }
             </svg>
             if chart.is_none() { { part(LegendProps { view: props.view.clone(), losing: props.losing, ring: false }, legend) } }
             <div class="tools">
                 if chart.is_none() {
-                    { zoom(Icon::Plus, words::NARROWER, Gesture::IN, "lanes-narrower", on) }
-                    { zoom(Icon::Minus, words::WIDER, Gesture::OUT, "lanes-wider", on) }
+                    { zoom_button(Icon::Plus, words::NARROWER, Gesture::IN, "lanes-narrower", on) }
+                    { zoom_button(Icon::Minus, words::WIDER, Gesture::OUT, "lanes-wider", on) }
                 }
-                <button class="axis" {title} data-testid="lanes-axis" onclick={emits(on, Action::Views(other))}>{ text }</button>
+                <button class="axis" {title} data-testid="lanes-axis" onclick={emits(on, Action::Views(other_view))}>{ text }</button>
             </div>
-            <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.chosen().map(wording::flight) }</p>
+            <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.selected_flight().map(wording::flight) }</p>
         </div>
     }
 }
 
 fn in_real_time(Props { view, lanes, window, time, selection, on, .. }: &Props, size: Size) -> Html {
-    let frame = LanesLayout::new(size, view, *window);
-    let axis = gesture_axis(frame.x(window.0), frame.x(window.1));
-    let still = part((lanes.clone(), frame.clone(), *selection, on.clone()), |(lanes, frame, selection, on)| {
-        canvas(&in_time::static_layer(lanes, frame, *selection), &selects(on))
-    });
-    let cursor = canvas(&in_time::cursor(&frame, *time), &Callback::noop());
-    let names =
-        part((view.clone(), frame, selection.and_then(Selection::node), on.clone()), |(view, frame, node, on)| {
-            resting(names::names(view, frame, *node), on)
+    let layout = LanesLayout::new(size, view, *window);
+    let (start, end) = *window;
+    let axis = gesture_axis(layout.x(start), layout.x(end));
+    let static_layer =
+        part((lanes.clone(), layout.clone(), *selection, on.clone()), |(lanes, layout, selection, on)| {
+            canvas(&in_time::static_layer(lanes, layout, *selection), &selects(on))
         });
-    html! { <g>{ axis }{ still }{ cursor }{ names }</g> }
+    let cursor = canvas(&in_time::cursor(&layout, *time), &Callback::noop());
+    let names =
+        part((view.clone(), layout, selection.and_then(Selection::node), on.clone()), |(view, layout, node, on)| {
+            resting(names::names(view, layout, *node), on)
+        });
+    html! { <g>{ axis }{ static_layer }{ cursor }{ names }</g> }
 }
 
 fn by_phase(
     Props { view, time, pace, selection, compared, on, .. }: &Props,
     chart: &Shared<Chart>,
     size: Size,
-    reserved: f64,
+    tools_width: f64,
 ) -> Html {
-    let steps = RoundLayout::new(size, reserved, view, chart, *time);
+    let steps = RoundLayout::new(size, tools_width, view, chart, *time);
     let mut overlay = round::filled(chart, &steps, *time, *pace);
     if let Some(compared) = compared {
         overlay.append(&mut round::counted_votes(chart, &steps, compared));
     }
     let filled = canvas(&overlay, &Callback::noop());
-    let still = part((chart.clone(), steps.clone(), *selection, on.clone()), |(chart, steps, selection, on)| {
+    let static_layer = part((chart.clone(), steps.clone(), *selection, on.clone()), |(chart, steps, selection, on)| {
         canvas(&round::static_layer(chart, steps, *selection), &selects(on))
     });
-    let standing =
+    let state_layer =
         part((view.clone(), chart.clone(), steps, *selection, on.clone()), |(view, chart, steps, selection, on)| {
             resting(round::state_layer(view, chart, steps, *selection), on)
         });
-    html! { <g class="round">{ still }{ filled }{ standing }</g> }
+    html! { <g class="round">{ static_layer }{ filled }{ state_layer }</g> }
 }
 
-fn zoom(icon: Icon, title: &'static str, gesture: Gesture, test: &'static str, on: &Callback<Action>) -> Html {
+fn zoom_button(
+    icon: Icon,
+    title: &'static str,
+    gesture: Gesture,
+    test_id: &'static str,
+    on: &Callback<Action>,
+) -> Html {
     let click = emits(on, Action::Zoom(ZoomAction::Lanes(gesture)));
-    html! { <button class="square" {title} aria-label={title} data-testid={test} onclick={click}>{ glyph(icon) }</button> }
+    html! { <button class="square" {title} aria-label={title} data-testid={test_id} onclick={click}>{ glyph(icon) }</button> }
 }

@@ -150,8 +150,11 @@ pub fn list(props: &ListProps) -> Html {
         }
     };
     let files = props.files.clone();
-    let chosen =
-        Callback::from(move |event: Event| js::files::chosen(&event).into_iter().for_each(|file| files.emit(file)));
+    let chosen = Callback::from(move |event: Event| {
+        if let Some(file) = js::files::chosen(&event) {
+            files.emit(file);
+        }
+    });
     html! {
         <>
             <div class="place"><h1>{ words::LESSONS }</h1>

@@ -69,8 +69,11 @@ pub fn lesson(props: &Props) -> Html {
 /// `analysis.html`.
 fn open_file(props: &Props) -> Html {
     let files = props.files.clone();
-    let chosen =
-        Callback::from(move |event: Event| js::files::chosen(&event).into_iter().for_each(|file| files.emit(file)));
+    let chosen = Callback::from(move |event: Event| {
+        if let Some(file) = js::files::chosen(&event) {
+            files.emit(file);
+        }
+    });
     html! {
         <label class="open-file">{ words::OPEN_FILE }<input type="file" multiple=true data-testid="open-file" onchange={chosen} /></label>
     }

@@ -35,8 +35,8 @@ enum MemberEdit {
 impl MemberEdit {
     const ALL: [Self; 5] = [Self::Add, Self::Observe, Self::Promote, Self::Demote, Self::Remove];
 
-    fn words(self, changing: ChangeMechanism) -> &'static str {
-        match (self, changing) {
+    fn label(self, mechanism: ChangeMechanism) -> &'static str {
+        match (self, mechanism) {
             (Self::Add, _) => act::ADD,
             (Self::Observe, _) => act::OBSERVE,
             (Self::Demote, _) => act::DEMOTE,
@@ -53,16 +53,16 @@ impl MemberEdit {
 
     /// Whether the edit applies to a node with this membership role. Without learners, a spare node becomes a voter
     /// directly.
-    fn fits(self, part: MemberStatus, protocol: ProtocolName) -> bool {
-        let learners = protocol.supports(Feature::Learners);
+    fn applies_to(self, status: MemberStatus, protocol: ProtocolName) -> bool {
+        let has_learners = protocol.supports(Feature::Learners);
         match self {
-            Self::Add => part == MemberStatus::Spare && learners,
-            Self::Observe => part == MemberStatus::Spare && protocol.supports(Feature::Observers),
-            Self::Promote if part == MemberStatus::Spare => !learners,
-            Self::Promote => matches!(part, MemberStatus::Learner | MemberStatus::Standby | MemberStatus::Retired),
-            Self::Demote => matches!(part, MemberStatus::Voter | MemberStatus::Joining) && learners,
+            Self::Add => status == MemberStatus::Spare && has_learners,
+            Self::Observe => status == MemberStatus::Spare && protocol.supports(Feature::Observers),
+            Self::Promote if status == MemberStatus::Spare => !has_learners,
+            Self::Promote => matches!(status, MemberStatus::Learner | MemberStatus::Standby | MemberStatus::Retired),
+            Self::Demote => matches!(status, MemberStatus::Voter | MemberStatus::Joining) && has_learners,
             Self::Remove => matches!(
-                part,
+                status,
                 MemberStatus::Voter
                     | MemberStatus::Joining
                     | MemberStatus::Learner
@@ -74,22 +74,22 @@ impl MemberEdit {
 }
 
 /// Combines these edits into one change.
-fn change(wanted: &LiteMap<NodeId, MemberEdit>) -> MembershipChange {
-    let whom = |edit| wanted.iter().filter(|(_, wanted)| **wanted == edit).map(|(node, _)| *node).collect();
+fn combine_edits(edits: &LiteMap<NodeId, MemberEdit>) -> MembershipChange {
+    let nodes_with = |edit| edits.iter().filter(|(_, other)| **other == edit).map(|(node, _)| *node).collect();
     MembershipChange {
-        add: whom(MemberEdit::Add),
-        promote: whom(MemberEdit::Promote),
-        remove: whom(MemberEdit::Remove),
-        observe: whom(MemberEdit::Observe),
-        demote: whom(MemberEdit::Demote),
+        add: nodes_with(MemberEdit::Add),
+        promote: nodes_with(MemberEdit::Promote),
+        remove: nodes_with(MemberEdit::Remove),
+        observe: nodes_with(MemberEdit::Observe),
+        demote: nodes_with(MemberEdit::Demote),
         edge: Vec::new(),
     }
 }
 
 /// Whether these edits leave no voter: they remove or demote every voter and promote no node.
-fn leaves_no_voter(view: &View, wanted: &LiteMap<NodeId, MemberEdit>) -> bool {
+fn leaves_no_voter(view: &View, edits: &LiteMap<NodeId, MemberEdit>) -> bool {
     let members = view.members();
-    let votes = |node: &NodeId| match wanted.get(node) {
+    let is_voter_afterwards = |node: &NodeId| match edits.get(node) {
         Some(MemberEdit::Remove | MemberEdit::Demote) => false,
         Some(MemberEdit::Promote) => true,
         Some(MemberEdit::Add | MemberEdit::Observe) | None => {
@@ -97,42 +97,44 @@ fn leaves_no_voter(view: &View, wanted: &LiteMap<NodeId, MemberEdit>) -> bool {
                 && matches!(view.member_status_in(*node, &members), MemberStatus::Voter | MemberStatus::Joining)
         }
     };
-    !wanted.is_empty() && !view.nodes.keys().any(votes)
+    !edits.is_empty() && !view.nodes.keys().any(is_voter_afterwards)
 }
 
-/// Renders a node's membership actions, and on the leader the form for batch changes. `subscribing` says whether the
+/// Renders a node's membership actions, and on the leader the form for batch changes. `can_subscribe` says whether the
 /// node can be added as an edge.
-pub fn actions_of_member(id: NodeId, view: &Shared<View>, subscribing: bool, on: &Callback<Action>) -> Html {
-    let changing = view.change_mechanism();
-    let Some(leader) = asked(view) else {
-        let nobody = if changing == ChangeMechanism::ByEpochs { act::NOBODY_TO_ASK } else { act::NO_LEADER };
-        return html! { <p class="quiet">{ nobody }</p> };
+pub fn actions_of_member(id: NodeId, view: &Shared<View>, can_subscribe: bool, on: &Callback<Action>) -> Html {
+    let mechanism = view.change_mechanism();
+    let Some(leader) = change_recipient(view) else {
+        let reason = if mechanism == ChangeMechanism::ByEpochs { act::NOBODY_TO_ASK } else { act::NO_LEADER };
+        return html! { <p class="quiet">{ reason }</p> };
     };
-    let part = view.member_status(id);
+    let status = view.member_status(id);
     let button = |edit: MemberEdit| {
-        let mut wanted = LiteMap::new();
-        wanted.insert(id, edit);
-        let command = Command::Reconfigure { node: leader, change: change(&wanted) };
+        let mut edits = LiteMap::new();
+        edits.insert(id, edit);
+        let command = Command::Reconfigure { node: leader, change: combine_edits(&edits) };
         let click = emits(on, Action::Act(command));
-        html! { <button data-testid={edit.name()} onclick={click}>{ edit.words(changing) }</button> }
+        html! { <button data-testid={edit.name()} onclick={click}>{ edit.label(mechanism) }</button> }
     };
     html! {
         <>
-            <div class="actions">{ for MemberEdit::ALL.into_iter().filter(|edit| edit.fits(part, view.protocol_name())).map(button) }</div>
-            if subscribing && part == MemberStatus::Spare { { subscription(id, leader, on) } }
-            if id == leader || changing == ChangeMechanism::ByEpochs { { form(leader, view, on) } }
+            <div class="actions">{ for MemberEdit::ALL.into_iter().filter(|edit| edit.applies_to(status, view.protocol_name())).map(button) }</div>
+            if can_subscribe && status == MemberStatus::Spare { { subscription(id, leader, on) } }
+            if id == leader || mechanism == ChangeMechanism::ByEpochs { { form(leader, view, on) } }
         </>
     }
 }
 
 /// The node that receives a change: the leader. In a Byzantine protocol, the leader if it is honest, or else the first
 /// honest voter that is up.
-fn asked(view: &View) -> Option<NodeId> {
-    let honest =
+fn change_recipient(view: &View) -> Option<NodeId> {
+    let is_honest_and_up =
         |node: &NodeId| view.nodes.get(node).is_some_and(|node| !node.is_byzantine && node.liveness == Liveness::Up);
     match view.change_mechanism() {
         ChangeMechanism::ByLog => view.leader(),
-        ChangeMechanism::ByEpochs => view.leader().filter(honest).or_else(|| view.voters.iter().copied().find(honest)),
+        ChangeMechanism::ByEpochs => {
+            view.leader().filter(is_honest_and_up).or_else(|| view.voters.iter().copied().find(is_honest_and_up))
+        }
     }
 }
 
@@ -164,45 +166,50 @@ fn subscription(id: NodeId, leader: NodeId, on: &Callback<Action>) -> Html {
 
 /// Renders the form for several changes in one step. Adding and removing voters together is a joint change.
 fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
-    let (members, changing) = (view.members(), view.change_mechanism());
-    let (title, ask, hint) = match changing {
+    let members = view.members();
+    let mechanism = view.change_mechanism();
+    let (title, submit_label, hint) = match mechanism {
         ChangeMechanism::ByEpochs => (act::CHANGE_VOTERS, act::ASK_AS_OPERATOR, Some(act::EPOCH_HINT)),
         ChangeMechanism::ByLog => (act::CHANGE_MEMBERS, act::PROPOSE_CHANGE, None),
     };
-    let list = |node: NodeId| format!("wanted-{node}");
+    let field_id = |node: NodeId| format!("wanted-{node}");
     let row = |node: NodeId| {
-        let part = view.member_status_in(node, &members);
+        let status = view.member_status_in(node, &members);
         html! {
-            <label key={node.0}><b>{ node.to_string() }</b><span>{ view_model::member_status_label(part) }</span>
-                <select data-testid={list(node)}>
+            <label key={node.0}><b>{ node.to_string() }</b><span>{ view_model::member_status_label(status) }</span>
+                <select data-testid={field_id(node)}>
                     <option key="" value="" selected=true>{ act::STAYS }</option>
-                    { for MemberEdit::ALL.into_iter().filter(|edit| edit.fits(part, view.protocol_name())).map(|edit| html! {
-                        <option key={edit.name()} value={edit.name()}>{ edit.words(changing) }</option>
+                    { for MemberEdit::ALL.into_iter().filter(|edit| edit.applies_to(status, view.protocol_name())).map(|edit| html! {
+                        <option key={edit.name()} value={edit.name()}>{ edit.label(mechanism) }</option>
                     }) }
                 </select>
             </label>
         }
     };
     let submit = {
-        let (on, view) = (on.clone(), view.clone());
+        let on = on.clone();
+        let view = view.clone();
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
-            let chosen = |node: &NodeId| field::value(&list(*node));
-            let edit = |name: String| MemberEdit::ALL.into_iter().find(|edit| edit.name() == name);
-            let wanted = small_sort::map(view.nodes.keys().filter_map(|node| Some((*node, edit(chosen(node))?))));
-            if leaves_no_voter(&view, &wanted) {
+            let chosen_edit = |node: NodeId| {
+                let name = field::value(&field_id(node));
+                MemberEdit::ALL.into_iter().find(|edit| edit.name() == name)
+            };
+            let edits = small_sort::map(view.nodes.keys().filter_map(|node| Some((*node, chosen_edit(*node)?))));
+
+            if leaves_no_voter(&view, &edits) {
                 // Keep the choices, so that the user can correct them.
                 on.emit(Action::Notice(Some(Notice { text: act::NOBODY_VOTES.into(), bad: true, undo: false })));
                 return;
             }
-            if wanted.is_empty() {
+            if edits.is_empty() {
                 on.emit(Action::Notice(Some(Notice { text: act::NOTHING_CHOSEN.into(), bad: true, undo: false })));
                 return;
             }
             for node in view.nodes.keys() {
-                field::set_value(&list(*node), "");
+                field::set_value(&field_id(*node), "");
             }
-            on.emit(Action::Act(Command::Reconfigure { node: leader, change: change(&wanted) }));
+            on.emit(Action::Act(Command::Reconfigure { node: leader, change: combine_edits(&edits) }));
         })
     };
     html! {
@@ -210,7 +217,7 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
             if let Some(hint) = hint { <p class="quiet">{ hint }</p> }
             <form onsubmit={submit}>
                 { for view.nodes.keys().map(|node| row(*node)) }
-                <button class="primary" type="submit" data-testid="ask-change">{ ask }</button>
+                <button class="primary" type="submit" data-testid="ask-change">{ submit_label }</button>
             </form>
         </details>
     }
@@ -222,16 +229,19 @@ mod tests {
 
     #[test]
     fn edits_combine_into_one_membership_change() {
-        let mut wanted = LiteMap::new();
+        let mut edits = LiteMap::new();
         for (node, edit) in
             [(1, MemberEdit::Remove), (2, MemberEdit::Promote), (3, MemberEdit::Add), (4, MemberEdit::Observe)]
         {
-            wanted.insert(NodeId(node), edit);
+            edits.insert(NodeId(node), edit);
         }
-        let list = |node| vec![NodeId(node)];
-        let (add, promote, remove, observe) = (list(3), list(2), list(1), list(4));
+        let only = |node| vec![NodeId(node)];
+        let add = only(3);
+        let promote = only(2);
+        let remove = only(1);
+        let observe = only(4);
         let expected = MembershipChange { add, promote, remove, observe, ..MembershipChange::default() };
-        assert_eq!(change(&wanted), expected);
+        assert_eq!(combine_edits(&edits), expected);
     }
 
     #[test]
@@ -240,15 +250,15 @@ mod tests {
         for id in 1..=5 {
             view.nodes.insert(NodeId(id), quorumscope_lab::view::NodeView::default());
         }
-        let mut wanted = LiteMap::new();
-        assert!(!leaves_no_voter(&view, &wanted), "nothing is asked for");
+        let mut edits = LiteMap::new();
+        assert!(!leaves_no_voter(&view, &edits), "nothing is asked for");
         for id in 1..=4 {
-            assert!(!leaves_no_voter(&view, &wanted), "n{id} is left");
-            wanted.insert(NodeId(id), MemberEdit::Remove);
+            assert!(!leaves_no_voter(&view, &edits), "n{id} is left");
+            edits.insert(NodeId(id), MemberEdit::Remove);
         }
-        assert!(leaves_no_voter(&view, &wanted));
-        wanted.insert(NodeId(5), MemberEdit::Promote);
-        assert!(!leaves_no_voter(&view, &wanted), "n5 gets a vote");
+        assert!(leaves_no_voter(&view, &edits));
+        edits.insert(NodeId(5), MemberEdit::Promote);
+        assert!(!leaves_no_voter(&view, &edits), "n5 gets a vote");
     }
 
     #[test]
@@ -259,16 +269,17 @@ mod tests {
 
     #[test]
     fn available_edits_depend_on_membership_role() {
-        let by =
-            |protocol, part| MemberEdit::ALL.into_iter().filter(|edit| edit.fits(part, protocol)).collect::<Vec<_>>();
-        let edits = |part| by(ProtocolName::Raft, part);
-        assert_eq!(edits(MemberStatus::Voter), [MemberEdit::Demote, MemberEdit::Remove]);
-        assert_eq!(by(ProtocolName::Pbft, MemberStatus::Voter), [MemberEdit::Remove]);
-        assert_eq!(edits(MemberStatus::Learner), [MemberEdit::Promote, MemberEdit::Remove]);
-        assert_eq!(edits(MemberStatus::Spare), [MemberEdit::Add, MemberEdit::Observe]);
-        assert_eq!(edits(MemberStatus::Leaving), []);
+        let available_edits = |protocol, status| {
+            MemberEdit::ALL.into_iter().filter(|edit| edit.applies_to(status, protocol)).collect::<Vec<_>>()
+        };
+        let raft_edits = |status| available_edits(ProtocolName::Raft, status);
+        assert_eq!(raft_edits(MemberStatus::Voter), [MemberEdit::Demote, MemberEdit::Remove]);
+        assert_eq!(available_edits(ProtocolName::Pbft, MemberStatus::Voter), [MemberEdit::Remove]);
+        assert_eq!(raft_edits(MemberStatus::Learner), [MemberEdit::Promote, MemberEdit::Remove]);
+        assert_eq!(raft_edits(MemberStatus::Spare), [MemberEdit::Add, MemberEdit::Observe]);
+        assert_eq!(raft_edits(MemberStatus::Leaving), []);
         assert_eq!(
-            [edits(MemberStatus::Standby), edits(MemberStatus::Retired)],
+            [raft_edits(MemberStatus::Standby), raft_edits(MemberStatus::Retired)],
             [[MemberEdit::Promote], [MemberEdit::Promote]]
         );
     }

@@ -29,46 +29,48 @@ const FORM_SIZES: [Size; 2] = [Size { width: 340.0, height: 300.0 }, Size { widt
 #[derive(PartialEq)]
 pub struct Props {
     menu: Menu,
-    around: Option<Surroundings>,
+    surroundings: Option<Surroundings>,
     /// The inputs of the attack form. The other pages omit them, so that an event does not render them again.
     form: Option<(Shared<View>, Shared<Insight>)>,
     on: Callback<Action>,
 }
 
 impl Props {
-    /// Without `around`, the menu is a row in the flow of the page.
+    /// Without `surroundings`, the menu is a row in the flow of the page.
     #[must_use]
     pub fn new(
         menu: Menu,
-        around: Option<Surroundings>,
+        surroundings: Option<Surroundings>,
         view: &Shared<View>,
         insight: &Shared<Insight>,
         on: &Callback<Action>,
     ) -> Self {
         let form = (menu.page == MenuPage::Attacks).then(|| (view.clone(), insight.clone()));
-        Self { menu, around, form, on: on.clone() }
+        Self { menu, surroundings, form, on: on.clone() }
     }
 }
 
 /// Renders the menu.
-pub fn menu(Props { menu, around, form, on }: &Props) -> Html {
+pub fn menu(Props { menu, surroundings, form, on }: &Props) -> Html {
     let has_no_messages = menu.page == MenuPage::Messages && menu.items.len() == 1;
     let width = button_width(&menu.items);
     let mut style = format!("--button:{}px", px(width));
-    if let Some(around) = around {
-        let grids = grid_sizes(menu.items.len() + usize::from(has_no_messages), width);
-        let Bounds { from, to } = around.place(if form.is_some() { &FORM_SIZES } else { &grids });
+    if let Some(surroundings) = surroundings {
+        // The note that there are no messages takes the place of a button.
+        let cell_count = if has_no_messages { menu.items.len() + 1 } else { menu.items.len() };
+        let grids = grid_sizes(cell_count, width);
+        let Bounds { from, to } = surroundings.place(if form.is_some() { &FORM_SIZES } else { &grids });
         for (name, value) in [("left", from.x), ("top", from.y), ("width", to.x - from.x), ("height", to.y - from.y)] {
             style.extend([";", name, ":", &px(value), "px"]);
         }
     }
     let button = |(index, item): (usize, &MenuItem)| {
         // The run adds and removes items. The key keeps a focused button from turning into an unrelated action.
-        let earlier = menu.items[..index].iter().filter(|other| identity(other) == identity(item)).count();
-        html! { <button key={format!("{}/{earlier}", identity(item))} data-testid={item.id} onclick={emits(on, item.action.clone())}>{ &item.label }</button> }
+        let occurrence = menu.items[..index].iter().filter(|other| identity(other) == identity(item)).count();
+        html! { <button key={format!("{}/{occurrence}", identity(item))} data-testid={item.id} onclick={emits(on, item.action.clone())}>{ &item.label }</button> }
     };
     html! {
-        <div class={classes!("action-menu", around.is_none().then_some("docked"))} {style} role="group"
+        <div class={classes!("action-menu", surroundings.is_none().then_some("docked"))} {style} role="group"
             aria-label={act::menu(menu.subject)} data-testid="action-menu">
             // The key resets the scroll position and the focus for each page.
             <div key={menu.page as usize}>

@@ -24,8 +24,16 @@ struct Cell {
     value: u64,
     text: String,
     note: String,
-    /// The parts of the bar: the kind's name in the style sheet, its share, and its text in the legend.
-    parts: Vec<(&'static str, u64, String)>,
+    parts: Vec<BarPart>,
+}
+
+/// The part of a bar that stands for one kind of message.
+struct BarPart {
+    /// The kind's name in the style sheet.
+    kind: &'static str,
+    count: u64,
+    /// The text in the legend.
+    label: String,
 }
 
 impl Cell {
@@ -40,7 +48,8 @@ fn per_command(tally: &Tally, protocol: ProtocolName) -> Cell {
     };
     let part = |((traffic, kind), name): ((Traffic, &'static str), &str)| {
         let count = tally.sent(traffic);
-        (kind, count, format!("{} {name}", words::tenths(tally.tenths_per_command(count).unwrap_or_default())))
+        let tenths = tally.tenths_per_command(count).unwrap_or_default();
+        BarPart { kind, count, label: format!("{} {name}", words::tenths(tenths)) }
     };
     let kinds = Traffic::REPLICATION.into_iter().zip(["proposal", "vote", "commit"]);
     let parts = kinds.zip(words::phases(protocol)).map(part).collect();
@@ -54,7 +63,7 @@ fn all_messages(tally: &Tally) -> Cell {
         ("heartbeat", tally.sent(Traffic::Heartbeat)),
         ("other", tally.sent(Traffic::Other)),
     ];
-    let part = |((kind, count), name)| (kind, count, format!("{} {name}", words::count(count)));
+    let part = |((kind, count), name)| BarPart { kind, count, label: format!("{} {name}", words::count(count)) };
     let parts = counts.into_iter().zip(words::PURPOSES).map(part).collect();
     Cell { parts, ..Cell::plain(tally.total(), words::count(tally.total()), String::new()) }
 }
@@ -72,7 +81,8 @@ pub fn metrics(Props { tallies, protocols }: &Props) -> Html {
         [per_command(tally, protocols[side.index()]), all_messages(tally), bytes, latency(tally)]
     });
     let row = |(index, (name, meaning)): (usize, (&'static str, &'static str))| {
-        let (a, b) = (&columns[0][index], &columns[1][index]);
+        let a = &columns[0][index];
+        let b = &columns[1][index];
         // Draw bars only if both runs have a value to compare.
         let scale = (a.value > 0 && b.value > 0).then_some(a.value.max(b.value));
         html! { <tr>{ cell(Side::A, a, scale) }<th scope="row" title={meaning}>{ name }</th>{ cell(Side::B, b, scale) }</tr> }
@@ -87,16 +97,17 @@ pub fn metrics(Props { tallies, protocols }: &Props) -> Html {
 
 /// Renders one value with its bar. `scale` is the value of a full bar; `None` draws no bar.
 fn cell(side: Side, Cell { value, text, note, parts }: &Cell, scale: Option<u64>) -> Html {
-    let parts = || parts.iter().filter(|(_, share, _)| *share > 0);
-    let width = format!("width:{}%", scale.map_or(0, |scale| (value * 100).div_ceil(scale)));
+    let parts = || parts.iter().filter(|part| part.count > 0);
+    let percent = scale.map_or(0, |scale| (value * 100).div_ceil(scale));
+    let width = format!("width:{percent}%");
     html! {
         <td data-side={words::letter(side)}>
             <p>
                 <b>{ text }</b>
                 if !note.is_empty() { <small>{ note }</small> }
-                { for parts().map(|(kind, _, text)| html! { <small data-kind={*kind}>{ text }</small> }) }
+                { for parts().map(|part| html! { <small data-kind={part.kind}>{ &part.label }</small> }) }
             </p>
-            <div style={width}>{ for parts().map(|(kind, share, _)| html! { <i data-kind={*kind} style={format!("flex:{share}")}></i> }) }</div>
+            <div style={width}>{ for parts().map(|part| html! { <i data-kind={part.kind} style={format!("flex:{}", part.count)}></i> }) }</div>
         </td>
     }
 }

@@ -86,7 +86,8 @@ pub struct TitleProps {
 
 /// The line above a side's picture.
 pub fn title(TitleProps { side, setup, inspected, broken, on }: &TitleProps) -> Html {
-    let (title, broken) = (&setup.titles[side.index()], small_sort::distinct(broken.iter().map(String::as_str)));
+    let title = &setup.titles[side.index()];
+    let broken = small_sort::distinct(broken.iter().map(String::as_str));
     html! {
         <div class="side-title">
             <button class="plain named" aria-pressed={inspected.to_string()} title={words::inspect(*side, title)} data-testid="side-title" onclick={does(on, PairAction::Inspect(*side))}>{ badge(*side) }<span>{ title }</span></button>
@@ -150,7 +151,8 @@ pub fn about(AboutProps { inspected, setup, skipped, whole, on }: &AboutProps) -
         html! { <li>{ text }if let Some(reason) = reason { <small>{ reason }</small> }</li> }
     };
     let side = |side: Side| {
-        let (only, skipped) = (&setup.only[side.index()], &skipped[side.index()]);
+        let only = &setup.only[side.index()];
+        let skipped = &skipped[side.index()];
         let tolerance = setup.tolerance.as_ref().map(|both| &both[side.index()]);
         html! {
             <>

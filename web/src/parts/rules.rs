@@ -41,8 +41,8 @@ impl Switches {
         html! { <button {class} data-testid={name} onclick={emits(&self.on, Action::Break(action))}>{ text }</button> }
     }
 
-    /// Renders a rule's switch and description, followed by its citation if `cited`.
-    fn switch(&self, rule: Rule, cited: bool) -> Html {
+    /// Renders a rule's switch and description, followed by its citation if `with_citation`.
+    fn switch(&self, rule: Rule, with_citation: bool) -> Html {
         let (is_on, (sentence, section)) = (!self.scenario.off().contains(&rule), words::description(rule));
         let onclick = emits(&self.on, Action::Break(SearchAction::Switch(rule, !is_on)));
         let is_unused = matches!(rule, Rule::CheckQuorum | Rule::VoteLease)
@@ -53,7 +53,7 @@ impl Switches {
                 <span>
                     if !is_on { <b aria-hidden="true">{ words::OFF }</b>{ " " } }
                     { sentence }
-                    if cited && !section.is_empty() { { " " }<cite>{ section }</cite> }
+                    if with_citation && !section.is_empty() { { " " }<cite>{ section }</cite> }
                     if rule.kind() == RuleKind::Liveness { { " " }<em>{ words::LIVENESS }</em> }
                     if is_unused { { " " }<em>{ words::NEEDS_CHECK_QUORUM }</em> }
                 </span>
@@ -73,14 +73,20 @@ impl Switches {
 
 /// The list of the protocol's rules. The browser keeps the dialog closed until `js::dialog::open`.
 pub fn list(switches: &Switches) -> Html {
-    let Some(scenario) = switches.scenario.parsed().filter(|_| switches.movable) else { return Html::default() };
+    if !switches.movable {
+        return Html::default();
+    }
+    let Some(scenario) = switches.scenario.parsed() else { return Html::default() };
+
     let main: Vec<Rule> = words::main(scenario.protocol).collect();
-    let others = |rules: &[words::RuleText]| -> Vec<Rule> {
+    let other_rules = |rules: &[words::RuleText]| -> Vec<Rule> {
         rules.iter().map(|text| text.0).filter(|rule| switches.has(*rule) && !main.contains(rule)).collect()
     };
-    let topics: Vec<_> = words::TOPICS.iter().map(|(topic, rules)| (*topic, others(rules))).collect();
-    let folded = || topics.iter().flat_map(|(_, rules)| rules);
-    let more = words::more(folded().count(), folded().filter(|rule| scenario.rules_off.contains(rule)).count());
+    let topics: Vec<_> = words::TOPICS.iter().map(|(topic, rules)| (*topic, other_rules(rules))).collect();
+    let folded_rules = || topics.iter().flat_map(|(_, rules)| rules);
+    let folded_off_count = folded_rules().filter(|rule| scenario.rules_off.contains(rule)).count();
+    let summary = words::more(folded_rules().count(), folded_off_count);
+
     let group = |topic: &'static str, rules: &[Rule]| {
         html! { <div role="group" aria-label={topic}><h3>{ topic }</h3><div>{ for rules.iter().map(|rule| switches.switch(*rule, true)) }</div></div> }
     };
@@ -90,9 +96,9 @@ pub fn list(switches: &Switches) -> Html {
     });
     let close = Callback::from(|_: MouseEvent| js::dialog::close(LIST));
     // The content fills the dialog, so only a click on the backdrop reaches the dialog's close handler.
-    let stay = Callback::from(|event: MouseEvent| event.stop_propagation());
+    let stop_propagation = Callback::from(|event: MouseEvent| event.stop_propagation());
     html! {
-        <dialog id="rules" aria-labelledby="rules-title" onclick={close.clone()}><div onclick={stay}>
+        <dialog id="rules" aria-labelledby="rules-title" onclick={close.clone()}><div onclick={stop_propagation}>
             <div class="head">
                 <h2 id="rules-title">{ words::title(scenario.protocol) }</h2>
                 <button class="square" aria-label={inspect::CLOSE} data-testid="close-rules" onclick={close}>{ glyph(Icon::Close) }</button>
@@ -100,7 +106,7 @@ pub fn list(switches: &Switches) -> Html {
             </div>
             <div class="topics">
                 { group(words::MAIN_HEADING, &main) }
-                <details><summary data-testid="more-rules">{ more }</summary>
+                <details><summary data-testid="more-rules">{ summary }</summary>
                     { for topics.iter().filter(|(_, rules)| !rules.is_empty()).map(|(topic, rules)| group(topic, rules)) }
                 </details>
             </div>
@@ -132,23 +138,26 @@ pub fn strip(props: &StripProps) -> Html {
     if off.is_empty() && search.is_none() && pin.is_none() {
         return Html::default();
     }
-    let busy = search.as_ref().is_some_and(|search| search.phase.is_busy());
+
+    let is_busy = search.as_ref().is_some_and(|search| search.phase.is_busy());
     let pin = if search.is_none() { pin.as_ref() } else { None };
     let witness =
         pin.filter(|pin| matches!(pin.origin, PinOrigin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
     let is_witness = pin.is_some_and(|pin| matches!(pin.origin, PinOrigin::Witness { runs: 0 }));
-    let is_violated =
-        pin.is_some_and(|pin| pin.found.captions.iter().take(*reached).any(|it| it.kind == CaptionKind::Violation));
+    let is_violated = pin.is_some_and(|pin| {
+        pin.found.captions.iter().take(*reached).any(|caption| caption.kind == CaptionKind::Violation)
+    });
+
     // One button changes its function, so that it keeps the keyboard focus from the search to the last caption.
-    let first = match pin {
-        _ if busy => switches.button(words::CANCEL, "cancel-search", SearchAction::Cancel),
+    let main_button = match pin {
+        _ if is_busy => switches.button(words::CANCEL, "cancel-search", SearchAction::Cancel),
         Some(pin) if *reached == pin.found.captions.len() => {
             switches.button(words::REPLAY, "replay", SearchAction::Replay)
         }
         Some(_) => switches.button(words::NEXT, "next-caption", SearchAction::Caption(*reached)),
         None => switches.button(words::FIND, "find", SearchAction::Find),
     };
-    let others = html! {
+    let other_buttons = html! {
         <>
             if let Some(rule) = pin.map_or(off, |pin| &pin.blamed).first() {
                 <button data-testid="compare-rule" onclick={emits(&switches.on, Action::Pair(PairAction::Open(CompareWith::Rule(*rule))))}>{ words::COMPARE }</button>
@@ -164,20 +173,20 @@ pub fn strip(props: &StripProps) -> Html {
     html! {
         <section class={classes!("breaking", pin.map(|_| "pinned"), is_violated.then_some("reached"))} aria-label={words::REGION} data-testid="breaking">
             <div class="told">
-                <div role="status" aria-busy={busy.to_string()}>
+                <div role="status" aria-busy={is_busy.to_string()}>
                     if let Some(pin) = pin { { pinned(pin) } }
-                    if let Some(search) = search { <p class={classes!("searching", busy.then_some("busy"))} data-testid="search-state">{ words::search(search) }</p> }
+                    if let Some(search) = search { <p class={classes!("searching", is_busy.then_some("busy"))} data-testid="search-state">{ words::search(search) }</p> }
                 </div>
                 if let Some(pin) = pin { { captions(&pin.found.captions, *reached, &switches.on) } }
                 <div class="rules-off" data-testid="rule-off">{ for off.iter().map(|rule| switches.switch(*rule, true)) }</div>
             </div>
             if switches.movable {
                 <div class="doing">
-                    { first }
+                    { main_button }
                     if let Some(pin) = pin {
-                        <details><summary data-testid="pin-origin">{ words::ORIGIN }</summary><div><p class="origin">{ words::origin(pin) }</p>{ others }</div></details>
-                    } else if !busy { { others } }
-                    if search.is_some() && !busy {
+                        <details><summary data-testid="pin-origin">{ words::ORIGIN }</summary><div><p class="origin">{ words::origin(pin) }</p>{ other_buttons }</div></details>
+                    } else if !is_busy { { other_buttons } }
+                    if search.is_some() && !is_busy {
                         <button class="square" aria-label={inspect::CLOSE} onclick={emits(&switches.on, Action::Break(SearchAction::Cancel))}>{ glyph(Icon::Close) }</button>
                     }
                 </div>

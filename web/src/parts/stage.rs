@@ -74,8 +74,10 @@ pub struct Props {
     pub tool: Tool,
     /// The source's capabilities.
     pub offers: Capabilities,
-    /// Whether undo and redo are possible.
-    pub history: (bool, bool),
+    /// Whether there is a command to undo.
+    pub can_undo: bool,
+    /// Whether there is a command to redo.
+    pub can_redo: bool,
     /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
@@ -84,38 +86,47 @@ pub struct Props {
 #[component]
 pub fn Stage(props: &Props) -> Html {
     let Props { view, space, details, weakened, selection, tool, .. } = props;
-    let (lasso, glide, redraw) = (use_state(Vec::<Point>::new), use_mut_ref(Transition::default), use_force_update());
-    let wanted = LayoutInputs { view: view.clone(), space: *space, details: *details, weakened: *weakened };
-    let cluster = glide.borrow_mut().cluster(wanted, props.pace, js::now_ms());
+    let lasso = use_state(Vec::<Point>::new);
+    let transition = use_mut_ref(Transition::default);
+    let redraw = use_force_update();
+    let inputs = LayoutInputs { view: view.clone(), space: *space, details: *details, weakened: *weakened };
+    let cluster = transition.borrow_mut().cluster(inputs, props.pace, js::now_ms());
+
     let scroller = use_node_ref();
     // The menu stays in the visible part of a picture that scrolls.
-    let onscroll = props.menu.is_some().then(|| {
+    let onscroll = if props.menu.is_some() {
         let redraw = redraw.clone();
-        Callback::from(move |_: Event| redraw.force_update())
-    });
-    let waiting = use_mut_ref(bool::default);
-    if glide.borrow().is_moving() && !waiting.replace(true) {
+        Some(Callback::from(move |_: Event| redraw.force_update()))
+    } else {
+        None
+    };
+
+    let is_frame_requested = use_mut_ref(bool::default);
+    if transition.borrow().is_moving() && !is_frame_requested.replace(true) {
         js::next_frame(move |_| {
-            waiting.replace(false);
+            is_frame_requested.replace(false);
             redraw.force_update();
         });
     }
+
     // Memoize the callbacks so that child parts see equal props and skip rendering.
     let callbacks = use_memo((props.on.clone(), details.controls), |(on, controls)| {
         let on = if *controls { on.clone() } else { Callback::noop() };
         (selects(&on), on)
     });
-    let (select, on) = (&callbacks.0, &callbacks.1);
+    let (select, on) = &*callbacks;
     let choosing = matches!(tool, Tool::Partition(_));
-    let (down, moved, up) = lasso_handlers(&lasso, choosing, &cluster, on);
-    let background = (!choosing).then(|| emits(on, Action::Select(None)));
-    let rest = || RestProps {
+    let (on_down, on_move, on_up) = lasso_handlers(&lasso, choosing, &cluster, on);
+    let deselect = if choosing { None } else { Some(emits(on, Action::Select(None))) };
+
+    let static_props = || StaticLayerProps {
         view: view.clone(),
         cluster: cluster.clone(),
         selection: *selection,
         tool: tool.clone(),
         on: on.clone(),
     };
+
     let size = cluster.layout.space.size;
     let scrolls = size.height > space.size.height;
     let style = scrolls.then(|| format!("width:{}px;height:{}px", px(size.width), px(size.height)));
@@ -135,11 +146,11 @@ pub fn Stage(props: &Props) -> Html {
     html! {
         <div ref={scroller} {class} {onscroll} tabindex={scrolls.then_some("0")}>
             <svg {style} viewBox={format!("0 0 {:.0} {:.0}", size.width, size.height)} aria-label={regions::RING} role="group"
-                data-testid="ring" onpointerdown={down} onpointermove={moved} onpointerup={up}>
-                <rect class="ground" width={px(size.width)} height={px(size.height)} onclick={background} />
-                { part(rest(), ground) }
+                data-testid="ring" onpointerdown={on_down} onpointermove={on_move} onpointerup={on_up}>
+                <rect class="ground" width={px(size.width)} height={px(size.height)} onclick={deselect} />
+                { part(static_props(), ground) }
                 { canvas(&traffic, select) }
-                { part(rest(), nodes) }
+                { part(static_props(), nodes) }
                 { canvas(&Vec::from_iter(copies(props, &cluster).into_iter().chain(notice)), select) }
                 if !lasso.is_empty() {
                     <polygon class="lasso" points={lasso.iter().map(|p| format!("{:.0},{:.0} ", p.x, p.y)).collect::<String>()} />
@@ -163,20 +174,25 @@ fn action_menu(props: &Props, cluster: &ClusterPicture, traffic: &[Shape], scrol
         visible = visible.moved(0.0, f64::from(element.scroll_top()));
         visible.to.x -= SCROLL_BAR;
     }
+
     let is_subject = |shape: &&Shape| shape.hooks.as_ref().is_some_and(|hooks| hooks.selects == Some(menu.subject));
-    let message = traffic.iter().flat_map(Shape::children).find(is_subject).map(core::slice::from_ref).and_then(extent);
-    let mut around = Surroundings::new(&cluster.layout, menu.subject, message, visible)?;
+    let message_shape = traffic.iter().flat_map(Shape::children).find(is_subject);
+    let message = message_shape.map(core::slice::from_ref).and_then(extent);
+    let mut surroundings = Surroundings::new(&cluster.layout, menu.subject, message, visible)?;
     // Labels without a log change with each role, and would make the menu jump.
     if cluster.details.entries {
-        around.shapes.extend_from_slice(cluster.routes.labels());
+        surroundings.shapes.extend_from_slice(cluster.routes.labels());
     }
-    Some(part(menu::Props::new(menu, Some(around), view, insight, on), menu::menu))
+    Some(part(menu::Props::new(menu, Some(surroundings), view, insight, on), menu::menu))
 }
 
-type Pointer = Callback<PointerEvent>;
+type PointerHandler = Callback<PointerEvent>;
 
 /// The selector of the drawing. Positions count from its upper left corner.
 const DRAWING: &str = ".ring > svg";
+
+/// A drag with at most this many points counts as a click.
+const MAX_CLICK_POINTS: usize = 8;
 
 /// The handlers of the lasso, which chooses the nodes that it encloses.
 fn lasso_handlers(
@@ -184,43 +200,47 @@ fn lasso_handlers(
     choosing: bool,
     cluster: &Shared<ClusterPicture>,
     on: &Callback<Action>,
-) -> (Pointer, Pointer, Pointer) {
-    let down = {
+) -> (PointerHandler, PointerHandler, PointerHandler) {
+    let on_down = {
         let lasso = lasso.clone();
         Callback::from(move |event: PointerEvent| {
-            if let (true, Some(point)) = (choosing, js::pointer_in(&event, DRAWING)) {
+            if choosing && let Some(point) = js::pointer_in(&event, DRAWING) {
                 lasso.set(vec![point]);
             }
         })
     };
-    let moved = {
+    let on_move = {
         let lasso = lasso.clone();
         Callback::from(move |event: PointerEvent| {
-            if let (false, Some(point)) = (lasso.is_empty(), js::pointer_in(&event, DRAWING)) {
+            if !lasso.is_empty()
+                && let Some(point) = js::pointer_in(&event, DRAWING)
+            {
                 let mut points = (*lasso).clone();
                 points.push(point);
                 lasso.set(points);
             }
         })
     };
-    let up = {
-        let (lasso, cluster, on) = (lasso.clone(), cluster.clone(), on.clone());
+    let on_up = {
+        let lasso = lasso.clone();
+        let cluster = cluster.clone();
+        let on = on.clone();
         Callback::from(move |_: PointerEvent| {
-            let held: BTreeSet<NodeId> = small_sort::set(
+            let enclosed: BTreeSet<NodeId> = small_sort::set(
                 cluster.layout.nodes().filter(|(_, place)| inside(&lasso, *place)).map(|(node, _)| node),
             );
             // A short drag is a click on a node, which chooses it by itself.
-            if lasso.len() > 8 && !held.is_empty() {
-                on.emit(Action::Tool(Tool::Partition(held)));
+            if lasso.len() > MAX_CLICK_POINTS && !enclosed.is_empty() {
+                on.emit(Action::Tool(Tool::Partition(enclosed)));
             }
             lasso.set(Vec::new());
         })
     };
-    (down, moved, up)
+    (on_down, on_move, on_up)
 }
 
 #[derive(PartialEq)]
-struct RestProps {
+struct StaticLayerProps {
     view: Shared<View>,
     cluster: Shared<ClusterPicture>,
     selection: Option<Selection>,
@@ -228,11 +248,11 @@ struct RestProps {
     on: Callback<Action>,
 }
 
-fn ground(props: &RestProps) -> Html {
+fn ground(props: &StaticLayerProps) -> Html {
     resting(props.cluster.background(&props.view, props.selection), &props.on)
 }
 
-fn nodes(RestProps { cluster, view, selection, tool, on, .. }: &RestProps) -> Html {
+fn nodes(StaticLayerProps { cluster, view, selection, tool, on, .. }: &StaticLayerProps) -> Html {
     let shapes =
         |chosen| cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::number(view.era())) });
     match tool {
@@ -246,19 +266,21 @@ fn traffic(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) -> [Shape
     let Props { view, recent, time, linger, pace, selection, .. } = props;
     let now = TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
     let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.by, strength));
-    let layers = [
-        props.compared.as_ref().map_or_else(|| Vec::from_iter(quorum), |compared| cluster.compared_nodes(compared)),
-        cluster.timers(view, *time),
-        cluster.losses(now),
-        cluster.messages(view, now, overlay),
-    ];
+    let highlights = match &props.compared {
+        Some(compared) => cluster.compared_nodes(compared),
+        None => Vec::from_iter(quorum),
+    };
+    let layers = [highlights, cluster.timers(view, *time), cluster.losses(now), cluster.messages(view, now, overlay)];
     layers.map(Shape::group)
 }
 
 /// The entry that has just been committed, and the strength of its flash from 1 down to 0.
 fn fading_commit(Props { recent, time, linger, details, .. }: &Props) -> Option<(LogIndex, f64)> {
-    let fading = recent.decided.iter().rev().map(|(index, _, at)| (*index, fade(*at, *time, *linger)));
-    fading.filter(|_| details.commits).find(|(_, strength)| *strength > 0.0)
+    if !details.commits {
+        return None;
+    }
+    let mut fading = recent.decided.iter().rev().map(|(index, _, at)| (*index, fade(*at, *time, *linger)));
+    fading.find(|(_, strength)| *strength > 0.0)
 }
 
 /// Marks the copies of the selected entry, or else of the entry that has just been committed.
@@ -312,30 +334,35 @@ fn ring_legend((view, losing, cluster): &(Shared<View>, bool, Shared<ClusterPict
 
 fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details, kinds: &[MessageKind]) -> Html {
     /// The most terms in the legend. Further terms are identified by their numbers alone.
-    const TERMS: usize = 4;
-    let terms = table::legend_terms(view, if details.terms { TERMS } else { 0 });
-    let sign = |kind: &MessageKind| (message::sample(*kind, Point::default(), 1.0), wording::kind(view, *kind));
-    let mut signs: Vec<_> = kinds.iter().map(sign).collect();
+    const MAX_TERMS: usize = 4;
+    let terms = table::legend_terms(view, if details.terms { MAX_TERMS } else { 0 });
+    let symbol = |kind: &MessageKind| (message::sample(*kind, Point::default(), 1.0), wording::kind(view, *kind));
+    let mut symbols: Vec<_> = kinds.iter().map(symbol).collect();
     if *ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
-        signs.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
+        symbols.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
     }
     if *ring && view.nodes.values().any(|node| view_model::threat(view, node).is_some()) {
-        signs.push((Shape::placed(Point::default(), 1.5, node::meter(2)), words::THREAT));
+        symbols.push((Shape::placed(Point::default(), 1.5, node::meter(2)), words::THREAT));
     }
     if *ring && !view.tabs.roster.tabs.is_empty() {
-        signs.push((Shape::group(node::browser_tab()), crate::words::live::TAB));
+        symbols.push((Shape::group(node::browser_tab()), crate::words::live::TAB));
     }
     if *ring && view.messages.values().any(|message| message.held) {
-        signs.push((Shape::circle(Point::default(), 11.0, stroke(FOREGROUND, 3.5).dashed(4.0, 7.0)), words::HELD));
+        symbols.push((Shape::circle(Point::default(), 11.0, stroke(FOREGROUND, 3.5).dashed(4.0, 7.0)), words::HELD));
     }
-    signs.extend((!view.convicted.is_empty()).then(|| (Shape::group(node::seal()), words::CONVICTED)));
-    signs.extend(losing.then(|| (Shape::path(cross(Point::default(), 7.5), stroke(BAD, 4.0)), words::LOST)));
+    if !view.convicted.is_empty() {
+        symbols.push((Shape::group(node::seal()), words::CONVICTED));
+    }
+    if *losing {
+        symbols.push((Shape::path(cross(Point::default(), 7.5), stroke(BAD, 4.0)), words::LOST));
+    }
+
     html! {
         <ul class="legend" aria-label={words::LEGEND}>
             { for terms.iter().map(|term| html! {
                 <li class="term" data-hue={ring::hue_in(view, *term).to_string()}><i class="swatch"></i>{ words::term(view, *term) }</li>
             }) }
-            { for signs.into_iter().map(|(shape, words)| html! { <li>{ legend_icon(&[shape]) }{ words }</li> }) }
+            { for symbols.into_iter().map(|(shape, words)| html! { <li>{ legend_icon(&[shape]) }{ words }</li> }) }
         </ul>
     }
 }
@@ -346,13 +373,23 @@ struct ToolsProps {
     nodes: usize,
     is_cut: bool,
     offers: Capabilities,
-    history: (bool, bool),
+    can_undo: bool,
+    can_redo: bool,
     on: Callback<Action>,
 }
 
-fn tools_props(Props { view, tool, offers, history, on, .. }: &Props) -> ToolsProps {
-    let (nodes, is_cut) = (view.nodes.len(), !view.cut.is_empty());
-    ToolsProps { tool: tool.clone(), nodes, is_cut, offers: *offers, history: *history, on: on.clone() }
+fn tools_props(Props { view, tool, offers, can_undo, can_redo, on, .. }: &Props) -> ToolsProps {
+    let nodes = view.nodes.len();
+    let is_cut = !view.cut.is_empty();
+    ToolsProps {
+        tool: tool.clone(),
+        nodes,
+        is_cut,
+        offers: *offers,
+        can_undo: *can_undo,
+        can_redo: *can_redo,
+        on: on.clone(),
+    }
 }
 
 /// The tools that act on the whole run. Each appears only while it applies.
@@ -374,9 +411,9 @@ fn tools(props: &ToolsProps) -> Html {
                 <button data-testid="heal" onclick={send(Action::Act(Command::Heal))}>{ act::HEAL }</button>
             }
             // A disabled button is invisible but keeps its space, so that the other does not move under the pointer.
-            if props.offers.past && (props.history.0 || props.history.1) {
-                <button class="square" title={act::UNDO} aria-label={act::UNDO} data-testid="undo" disabled={!props.history.0} onclick={send(Action::Undo)}>{ glyph(Icon::Undo) }</button>
-                <button class="square" title={act::REDO} aria-label={act::REDO} data-testid="redo" disabled={!props.history.1} onclick={send(Action::Redo)}>{ glyph(Icon::Redo) }</button>
+            if props.offers.past && (props.can_undo || props.can_redo) {
+                <button class="square" title={act::UNDO} aria-label={act::UNDO} data-testid="undo" disabled={!props.can_undo} onclick={send(Action::Undo)}>{ glyph(Icon::Undo) }</button>
+                <button class="square" title={act::REDO} aria-label={act::REDO} data-testid="redo" disabled={!props.can_redo} onclick={send(Action::Redo)}>{ glyph(Icon::Redo) }</button>
             }
         </div>
     }

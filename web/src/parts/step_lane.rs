@@ -39,9 +39,9 @@ pub struct Props {
 struct Drag {
     handle: Handle,
     /// The pointer's position at the start, in pixels.
-    from: f64,
+    start_x: f64,
     /// The step's new time. `None` until the pointer has moved far enough to tell a drag from a tap.
-    to: Option<Time>,
+    new_time: Option<Time>,
 }
 
 const LANE: &str = ".step-lane";
@@ -49,13 +49,14 @@ const HANDLE: &str = ".step-handle";
 /// A pointer that moves fewer pixels than this is a tap.
 const DRAG_THRESHOLD: f64 = 4.0;
 /// An arrow key moves a step by this many microseconds, and ten times as far with Shift.
-const KEY_STEP: u64 = 10_000;
+const KEY_STEP_MICROS: u64 = 10_000;
 
 /// The lane of steps.
 #[component]
 pub fn StepLane(props: &Props) -> Html {
     // Pointer events can arrive faster than renders, so the handlers share the drag instead of capturing its value.
-    let (drag, redraw) = (use_mut_ref(|| None::<Drag>), use_force_update());
+    let drag = use_mut_ref(|| None::<Drag>);
+    let redraw = use_force_update();
     // A step that passes another one changes its index, and with it its element.
     use_effect_with(props.selected, |_| {
         if js::exists(".step-handle:focus") {
@@ -63,21 +64,24 @@ pub fn StepLane(props: &Props) -> Html {
         }
     });
     let ruler = props.ruler;
-    let moved = {
-        let (drag, redraw) = (drag.clone(), redraw.clone());
+    let on_move = {
+        let drag = drag.clone();
+        let redraw = redraw.clone();
         Callback::from(move |event: PointerEvent| {
-            let Some(now) = *drag.borrow() else { return };
+            let Some(current) = *drag.borrow() else { return };
             let Some(point) = js::pointer_in(&event, LANE) else { return };
-            if now.to.is_some() || (point.x - now.from).abs() >= DRAG_THRESHOLD {
-                drag.replace(Some(Drag { to: Some(dragged(now.handle.at, point.x - now.from, &ruler)), ..now }));
+            let distance = point.x - current.start_x;
+            if current.new_time.is_some() || distance.abs() >= DRAG_THRESHOLD {
+                drag.replace(Some(Drag { new_time: Some(dragged(current.handle.at, distance, &ruler)), ..current }));
                 redraw.force_update();
             }
         })
     };
-    let ended = {
-        let (drag, on) = (drag.clone(), props.on.clone());
+    let on_end = {
+        let drag = drag.clone();
+        let on = props.on.clone();
         Callback::from(move |event: PointerEvent| {
-            if let Some(Drag { handle, to: Some(to), .. }) = drag.take() {
+            if let Some(Drag { handle, new_time: Some(to), .. }) = drag.take() {
                 if event.type_() == "pointerup" {
                     on.emit(Action::Edit(EditAction::MoveStep(handle.index, to)));
                 }
@@ -87,22 +91,23 @@ pub fn StepLane(props: &Props) -> Html {
     };
     let start = {
         let drag = drag.clone();
-        Callback::from(move |started: Drag| *drag.borrow_mut() = Some(started))
+        Callback::from(move |new_drag: Drag| *drag.borrow_mut() = Some(new_drag))
     };
+
     let mut placed = handles(props.steps.iter().map(|step| step.at), &ruler);
     let current = *drag.borrow();
-    if let Some(Drag { handle, to: Some(at), .. }) = current
-        && let Some(shown) = placed.iter_mut().find(|shown| shown.index == handle.index)
+    if let Some(Drag { handle, new_time: Some(at), .. }) = current
+        && let Some(dragged_handle) = placed.iter_mut().find(|dragged_handle| dragged_handle.index == handle.index)
     {
-        *shown = Handle { at, x: ruler.x(Micros::from(at)), ..*shown };
+        *dragged_handle = Handle { at, x: ruler.x(Micros::from(at)), ..*dragged_handle };
     }
-    let hidden = props.steps.len() - placed.len();
+    let hidden_count = props.steps.len() - placed.len();
     html! {
-        <div class="step-lane" role="group" aria-label={words::STEPS} onpointermove={moved} onpointerup={ended.clone()} onpointercancel={ended}>
+        <div class="step-lane" role="group" aria-label={words::STEPS} onpointermove={on_move} onpointerup={on_end.clone()} onpointercancel={on_end}>
             <div>{ for placed.iter().map(|placed| handle(*placed, &start, props)) }</div>
             if let Some(selected) = placed.iter().find(|placed| Some(placed.index) == props.selected) { { card(*selected, props) } }
             if props.steps.is_empty() { <p class="quiet">{ words::NO_STEPS }</p> }
-            if hidden > 0 { <span class="more" title={words::HIDDEN_STEPS}>{ words::hidden_steps(hidden) }</span> }
+            if hidden_count > 0 { <span class="more" title={words::HIDDEN_STEPS}>{ words::hidden_steps(hidden_count) }</span> }
         </div>
     }
 }
@@ -114,24 +119,26 @@ fn is_timed(index: usize, props: &Props) -> bool {
 
 fn handle(handle: Handle, start: &Callback<Drag>, props: &Props) -> Html {
     let Handle { index, at, x, width, row } = handle;
-    let (is_timed, sentence) = (is_timed(index, props), props.steps[index].sentence.clone());
-    let down = {
-        let (start, on) = (start.clone(), props.on.clone());
+    let is_timed = is_timed(index, props);
+    let sentence = props.steps[index].sentence.clone();
+    let on_down = {
+        let start = start.clone();
+        let on = props.on.clone();
         Callback::from(move |event: PointerEvent| {
-            if let Some(point) = js::pointer_in(&event, LANE).filter(|_| is_timed) {
+            if is_timed && let Some(point) = js::pointer_in(&event, LANE) {
                 js::capture(&event, HANDLE);
-                start.emit(Drag { handle, from: point.x, to: None });
+                start.emit(Drag { handle, start_x: point.x, new_time: None });
             }
             on.emit(Action::Edit(EditAction::SelectStep(index)));
         })
     };
-    let key = {
+    let on_key = {
         let on = props.on.clone();
         Callback::from(move |event: KeyboardEvent| {
-            let by = if event.shift_key() { 10 * KEY_STEP } else { KEY_STEP };
+            let distance = if event.shift_key() { 10 * KEY_STEP_MICROS } else { KEY_STEP_MICROS };
             let action = match event.key().as_str() {
-                "ArrowLeft" | "ArrowDown" => EditAction::MoveStep(index, Time(at.0.saturating_sub(by))),
-                "ArrowRight" | "ArrowUp" => EditAction::MoveStep(index, Time(at.0 + by)),
+                "ArrowLeft" | "ArrowDown" => EditAction::MoveStep(index, Time(at.0.saturating_sub(distance))),
+                "ArrowRight" | "ArrowUp" => EditAction::MoveStep(index, Time(at.0 + distance)),
                 "Delete" | "Backspace" => EditAction::DeleteStep(index),
                 _ => return,
             };
@@ -139,14 +146,14 @@ fn handle(handle: Handle, start: &Callback<Drag>, props: &Props) -> Html {
             on.emit(Action::Edit(action));
         })
     };
-    let focused = props.on.reform(move |_: FocusEvent| Action::Edit(EditAction::SelectStep(index)));
+    let on_focus = props.on.reform(move |_: FocusEvent| Action::Edit(EditAction::SelectStep(index)));
     let class = classes!("step-handle", (props.selected == Some(index)).then_some("selected"));
     let until = props.scenario.parsed().map_or(at, |scenario| scenario.until);
     html! {
         <div key={index} {class} style={format!("--row:{row};left:{x:.0}px;max-width:{width:.0}px")} title={sentence.clone()} data-testid="step"
             role="slider" tabindex="0" aria-label={sentence.clone()} aria-readonly={(!is_timed).to_string()} aria-valuemin="0"
             aria-valuemax={(until.0 / 1_000).to_string()} aria-valuenow={(at.0 / 1_000).to_string()} aria-valuetext={clock(at)}
-            onpointerdown={down} onkeydown={key} onfocus={focused}>{ handle.label(&sentence) }</div>
+            onpointerdown={on_down} onkeydown={on_key} onfocus={on_focus}>{ handle.label(&sentence) }</div>
     }
 }
 

@@ -76,18 +76,29 @@ pub struct SecondRun {
 
 /// The selector of the strip. Positions count from its left edge.
 const STRIP: &str = ".strip";
-/// Height of the strip with bands, marks and labels.
-const HEIGHT: f64 = 78.0;
-/// Top and height of the bands.
-const BAND: (f64, f64) = (26.0, 24.0);
-/// The layout for two runs: the strip height, the band height, and each run's vertical offset.
-const PAIRED: (f64, f64, [f64; 2]) = (94.0, 17.0, [-6.0, 30.0]);
+/// The top of the bands, in pixels.
+const BAND_TOP: f64 = 26.0;
+/// The height of the time axis with its labels, in pixels.
+const AXIS_HEIGHT: f64 = 18.0;
+
+/// The vertical layout of the strip, in pixels.
+struct StripLayout {
+    /// The height of the strip with bands, marks and labels.
+    height: f64,
+    band_height: f64,
+    /// The vertical offset of each side's run.
+    offsets: [f64; 2],
+}
+
+const SINGLE_RUN: StripLayout = StripLayout { height: 78.0, band_height: 24.0, offsets: [0.0, 0.0] };
+const TWO_RUNS: StripLayout = StripLayout { height: 94.0, band_height: 17.0, offsets: [-6.0, 30.0] };
 
 /// The timeline component.
 #[component]
 pub fn TimelineBar(props: &Props) -> Html {
-    let ruler = Ruler::new(props.shown.0, props.shown.1, props.width);
-    let dragging = use_mut_ref(|| false);
+    let (from, to) = props.shown;
+    let ruler = Ruler::new(from, to, props.width);
+    let is_dragging = use_mut_ref(|| false);
     let seek = {
         let on = props.on.clone();
         move |event: &PointerEvent| {
@@ -96,62 +107,77 @@ pub fn TimelineBar(props: &Props) -> Html {
             }
         }
     };
-    let down = {
-        let (dragging, seek) = (dragging.clone(), seek.clone());
+    let on_down = {
+        let is_dragging = is_dragging.clone();
+        let seek = seek.clone();
         Callback::from(move |event: PointerEvent| {
             js::capture(&event, STRIP);
-            *dragging.borrow_mut() = true;
+            *is_dragging.borrow_mut() = true;
             // A finger may be the first of a pinch, so it seeks only when it moves or lifts.
             if event.pointer_type() != "touch" {
                 seek(&event);
             }
         })
     };
-    let moved = {
-        let dragging = dragging.clone();
+    let on_move = {
+        let is_dragging = is_dragging.clone();
         let seek = seek.clone();
         Callback::from(move |event: PointerEvent| {
-            if *dragging.borrow() {
+            if *is_dragging.borrow() {
                 seek(&event)
             }
         })
     };
-    let up = Callback::from(move |event: PointerEvent| {
-        if dragging.replace(false) && event.type_() == "pointerup" && event.pointer_type() == "touch" {
+    let on_up = Callback::from(move |event: PointerEvent| {
+        if is_dragging.replace(false) && event.type_() == "pointerup" && event.pointer_type() == "touch" {
             seek(&event);
         }
     });
+
     let x = ruler.x(props.time).max(0.0);
-    let (height, band, lanes) = if props.second.is_some() { PAIRED } else { (HEIGHT, BAND.1, [0.0; 2]) };
+    let StripLayout { height, band_height, offsets } = if props.second.is_some() { TWO_RUNS } else { SINGLE_RUN };
     let lane = |side: Side, marks: &Shared<Marks>, protocol, hits| {
         // Bands after the cursor do not reveal their leader.
-        let begun = marks.terms.partition_point(|band| Micros::from(band.from) <= props.time);
-        let ((from, to), top) = (props.shown, lanes[side.index()]);
-        part(StripProps { marks: marks.clone(), hits, protocol, from, to, width: props.width, begun, top, band }, strip)
+        let started_bands = marks.terms.partition_point(|band| Micros::from(band.from) <= props.time);
+        let top = offsets[side.index()];
+        part(
+            StripProps {
+                marks: marks.clone(),
+                hits,
+                protocol,
+                from,
+                to,
+                width: props.width,
+                started_bands,
+                top,
+                band_height,
+            },
+            strip,
+        )
     };
-    let own = props.second.as_ref().map_or(Side::A, |second| second.inspected);
+    let inspected_side = props.second.as_ref().map_or(Side::A, |second| second.inspected);
     let difference = props.second.as_ref().and_then(|second| second.difference).filter(|at| ruler.shows(*at));
     html! {
         <>
             { part(ControlsProps { playing: props.playing, speed: props.speed, following: props.following, on: props.on.clone() }, controls) }
             <div class="strip" ref={props.strip.clone()} role="slider" tabindex="0" aria-label={words::CURSOR} data-testid="timeline" data-gesture={props.zoomable.then_some("timeline-gesture")}
-                aria-valuemin={seconds(props.shown.0)} aria-valuemax={seconds(props.shown.1)} aria-valuenow={seconds(props.time)}
+                aria-valuemin={seconds(from)} aria-valuemax={seconds(to)} aria-valuenow={seconds(props.time)}
                 aria-valuetext={texts::clock(props.time.0)}
-                onpointerdown={down} onpointermove={moved} onpointerup={up.clone()} onpointercancel={up}>
+                onpointerdown={on_down} onpointermove={on_move} onpointerup={on_up.clone()} onpointercancel={on_up}>
                 if props.second.is_some() { { for Side::BOTH.map(badge) } }
                 <svg viewBox={format!("0 0 {:.0} {height:.0}", props.width)} aria-hidden="true">
-                    { lane(own, &props.marks, props.protocol, props.hits.clone()) }
-                    if let Some(second) = &props.second { { lane(own.other(), &second.marks, second.protocol, None) } }
+                    { lane(inspected_side, &props.marks, props.protocol, props.hits.clone()) }
+                    if let Some(second) = &props.second { { lane(inspected_side.other(), &second.marks, second.protocol, None) } }
                     { part((props.shown, props.width, height), ticks) }
-                    <rect class="future" x={px(x)} y="0" width={px((props.width - x).max(0.0))} height={px(height - 18.0)} />
+                    <rect class="future" x={px(x)} y="0" width={px((props.width - x).max(0.0))} height={px(height - AXIS_HEIGHT)} />
                     if let Some(at) = difference {
                         <g class="parts-here" data-testid="mark-difference" transform={format!("translate({:.1} 0)", ruler.x(at))}>
-                            <path d={format!("M0 0V{:.0}", height - 18.0)} /><g><rect x="-8" y="77" width="16" height="16" rx="4" /><text y="89.5">{ "≠" }</text></g>
+                            <path d={format!("M0 0V{:.0}", height - AXIS_HEIGHT)} /><g><rect x="-8" y="77" width="16" height="16" rx="4" /><text y="89.5">{ "≠" }</text></g>
                         </g>
                     }
                     if ruler.shows(props.time) {
                         <g class="cursor" transform={format!("translate({x:.1} 0)")}>
-                            <path d={format!("M0 8V{:.0}", height - 18.0)} /><circle cy="8" r="5" />
+                            <path d={format!("M0 8V{:.0}", height - AXIS_HEIGHT)} /><circle cy="8" r="5" />
                         </g>
                     }
                 </svg>
@@ -182,8 +208,8 @@ fn menu_items(on: &Callback<Action>) -> Html {
         (words::WHOLE_RUN, "zoom-all", Action::Zoom(ZoomAction::WholeRun)),
         (words::FIT, "zoom-fit", Action::Zoom(ZoomAction::Fit)),
     ];
-    let button = |(text, test, action): (&'static str, &'static str, Action)| {
-        html! { <button data-testid={test} onclick={emits(on, action)}>{ text }</button> }
+    let button = |(text, test_id, action): (&'static str, &'static str, Action)| {
+        html! { <button data-testid={test_id} onclick={emits(on, action)}>{ text }</button> }
     };
     items.into_iter().map(button).collect()
 }
@@ -207,13 +233,13 @@ fn controls(props: &ControlsProps) -> Html {
         <div class="controls">
             <shell-transport slim="" playing={props.playing.to_string()} speeds={speeds.join("|")} speed={props.speed.index().to_string()} />
             if props.following == Some(false) {
-                { follow(&props.on) }
+                { follow_button(&props.on) }
             }
         </div>
     }
 }
 
-fn follow(on: &Callback<Action>) -> Html {
+fn follow_button(on: &Callback<Action>) -> Html {
     html! { <button class="primary" data-testid="follow" onclick={emits(on, Action::ToEnd)}>{ words::FOLLOW }</button> }
 }
 
@@ -225,22 +251,27 @@ struct StripProps {
     from: Micros,
     to: Micros,
     width: f64,
-    begun: usize,
+    /// The number of bands that start at or before the cursor.
+    started_bands: usize,
     top: f64,
-    band: f64,
+    band_height: f64,
 }
 
 /// Renders one run's bands and marks. They are memoized, so most cursor movements do not rebuild them.
 fn strip(props: &StripProps) -> Html {
     let ruler = Ruler::new(props.from, props.to, props.width);
+    let bands = props.marks.terms.iter().enumerate().filter_map(|(index, band)| {
+        let order = (index + 1).cmp(&props.started_bands);
+        render_band(band, props.protocol, order, props.band_height, &ruler)
+    });
+    let gaps = props.marks.gaps.iter().filter_map(|(from, to)| ruler.span(Micros::from(*from), Micros::from(*to)));
+    let gap_y = BAND_TOP + props.band_height - 2.0;
     html! {
         <g transform={format!("translate(0 {:.0})", props.top)}>
-            { for props.marks.terms.iter().enumerate().filter_map(|(index, band)| band_of(band, props.protocol, (index + 1).cmp(&props.begun), props.band, &ruler)) }
-            { for props.marks.gaps.iter().filter_map(|(from, to)| ruler.span(Micros::from(*from), Micros::from(*to))).map(|(x, width)| html! {
-                <path class="missing" d={format!("M{x:.1} {:.1}h{width:.1}", BAND.0 + props.band - 2.0)} />
-            }) }
-            { for thinned(&props.marks.marks, &ruler).into_iter().map(|(mark, x)| mark_of(mark, x, &props.marks)) }
-            { for props.hits.iter().flat_map(|hits| found(hits, &ruler)).map(|x| html! { <path class="hit" data-testid="hit" d={format!("M{x} 1v7")} /> }) }
+            { for bands }
+            { for gaps.map(|(x, width)| html! { <path class="missing" d={format!("M{x:.1} {gap_y:.1}h{width:.1}")} /> }) }
+            { for thin_marks(&props.marks.marks, &ruler).into_iter().map(|(mark, x)| render_mark(mark, x, &props.marks)) }
+            { for props.hits.iter().flat_map(|hits| hit_positions(hits, &ruler)).map(|x| html! { <path class="hit" data-testid="hit" d={format!("M{x} 1v7")} /> }) }
         </g>
     }
 }
@@ -253,79 +284,83 @@ fn ticks(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
     let ticks = Ruler::new(from, to, width.min(TICKED_WIDTH)).ticks();
     let step = if let [first, second, ..] = ticks[..] { second - first } else { (to - from) / 2.0 };
     let tick = |(index, time): (usize, &Micros)| {
-        let full = label(*time, step);
+        let full_label = label(*time, step);
         // Only the last label has the unit.
-        let text = if index + 1 == ticks.len() { &full } else { full.split(' ').next().unwrap_or_default() };
-        let half = text.len() as f64 * LETTER / 2.0;
+        let text =
+            if index + 1 == ticks.len() { &full_label } else { full_label.split(' ').next().unwrap_or_default() };
+        let half_width = text.len() as f64 * CHARACTER_WIDTH / 2.0;
         let x = ruler.x(*time);
         html! {
-            <g class="tick"><path d={format!("M{x:.1} {:.0}v4", height - 18.0)} />
-            <text x={px(x.max(half).min(width - half))} y={px(height - 3.0)}>{ text }</text></g>
+            <g class="tick"><path d={format!("M{x:.1} {:.0}v4", height - AXIS_HEIGHT)} />
+            <text x={px(x.max(half_width).min(width - half_width))} y={px(height - 3.0)}>{ text }</text></g>
         }
     };
     let [left, right] = [ruler.from, ruler.to].map(|time| ruler.x(time));
     html! {
         <g>
             { gesture_axis(left, right) }
-            <g class="tick"><path d={format!("M{left:.1} {:.0}H{right:.1}", height - 18.0)} /></g>
+            <g class="tick"><path d={format!("M{left:.1} {:.0}H{right:.1}", height - AXIS_HEIGHT)} /></g>
             { for ticks.iter().enumerate().map(tick) }
         </g>
     }
 }
 
 /// The pixel positions of the search hits, at most one for every two pixels.
-fn found(hits: &[Time], ruler: &Ruler) -> Vec<i64> {
+fn hit_positions(hits: &[Time], ruler: &Ruler) -> Vec<i64> {
     let shown = hits.iter().filter(|hit| ruler.shows(Micros::from(**hit)));
-    let mut places: Vec<i64> = shown.map(|hit| (ruler.x(Micros::from(*hit)) / 2.0) as i64 * 2).collect();
-    places.dedup();
-    places
+    let mut positions: Vec<i64> = shown.map(|hit| (ruler.x(Micros::from(*hit)) / 2.0) as i64 * 2).collect();
+    positions.dedup();
+    positions
 }
 
 /// The width of one character of a band's label, in pixels.
-const LETTER: f64 = 7.5;
+const CHARACTER_WIDTH: f64 = 7.5;
 
 /// The share of the strip that a past band needs for a label. This bounds the number of labels.
 const MIN_LABELLED_SHARE: f64 = 1.0 / 6.0;
 
 /// Renders a band. `order` compares it with the latest band at the cursor, which alone names its leader.
-fn band_of(band: &TermBand, protocol: ProtocolName, order: Ordering, height: f64, ruler: &Ruler) -> Option<Html> {
+fn render_band(band: &TermBand, protocol: ProtocolName, order: Ordering, height: f64, ruler: &Ruler) -> Option<Html> {
     let to = band.to.map_or(ruler.to, Micros::from);
     let (x, width) = ruler.span(Micros::from(band.from), to)?;
-    let full = texts::band(protocol, band);
-    let labels = [full.clone(), view_model::term(protocol, band.epoch, band.term), texts::short_band(band.term)];
+    let full_label = texts::band(protocol, band);
+    let labels = [full_label.clone(), view_model::term(protocol, band.epoch, band.term), texts::short_band(band.term)];
     let skipped = match order {
         Ordering::Equal => 0,
         Ordering::Less if width >= ruler.width * MIN_LABELLED_SHARE => 1,
         Ordering::Less | Ordering::Greater => labels.len(),
     };
-    let text = labels.into_iter().skip(skipped).find(|text| (text.chars().count() + 2) as f64 * LETTER < width);
+    let text =
+        labels.into_iter().skip(skipped).find(|text| (text.chars().count() + 2) as f64 * CHARACTER_WIDTH < width);
     let class = classes!("band", band.term.0.is_multiple_of(2).then_some("even"));
     Some(html! {
         <g {class} data-hue={working_hue(band.term).to_string()} key={format!("{}-{}", band.term.0, band.from.0)}>
-            <rect x={px(x)} y={px(BAND.0)} width={px((width - 1.5).max(1.0))} height={px(height)} rx="4" />
-            if order.is_le() { <title>{ full }</title> }
-            if let Some(text) = text { <text x={px(x + 9.0)} y={px(BAND.0 + height / 2.0 + 4.0)}>{ text }</text> }
+            <rect x={px(x)} y={px(BAND_TOP)} width={px((width - 1.5).max(1.0))} height={px(height)} rx="4" />
+            if order.is_le() { <title>{ full_label }</title> }
+            if let Some(text) = text { <text x={px(x + 9.0)} y={px(BAND_TOP + height / 2.0 + 4.0)}>{ text }</text> }
         </g>
     })
 }
 
 /// Of two overlapping marks, keeps the more important. An epoch that begins right after the hybrid switched protocols
 /// appears beside that mark, because neither implies the other. So does a snapshot transfer right after a restart.
-fn thinned<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
+fn thin_marks<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
     /// The minimum distance between two marks, in pixels.
     const MARK_SPACING: f64 = 15.0;
     let mut shown: Vec<(&Mark, f64)> = Vec::new();
     for mark in marks.iter().filter(|mark| ruler.shows(Micros::from(mark.at))) {
         let x = ruler.x(Micros::from(mark.at));
         match shown.last_mut() {
-            Some((before, at)) if x - *at < MARK_SPACING => {
-                let changes = matches!(before.kind, MarkKind::Switch | MarkKind::Return);
+            Some((previous, previous_x)) if x - *previous_x < MARK_SPACING => {
+                let follows_switch = matches!(previous.kind, MarkKind::Switch | MarkKind::Return);
+                let is_epoch_after_switch = mark.kind == MarkKind::Epoch && follows_switch;
                 let is_transfer = matches!(mark.kind, MarkKind::SnapshotSent | MarkKind::SnapshotInstalled);
-                if weight(mark) > weight(before) {
-                    *before = mark;
-                } else if (mark.kind == MarkKind::Epoch && changes) || (is_transfer && before.kind < mark.kind) {
-                    let beside = *at + MARK_SPACING;
-                    shown.push((mark, beside));
+                let is_next_transfer_step = is_transfer && previous.kind < mark.kind;
+                if priority(mark) > priority(previous) {
+                    *previous = mark;
+                } else if is_epoch_after_switch || is_next_transfer_step {
+                    let shifted_x = *previous_x + MARK_SPACING;
+                    shown.push((mark, shifted_x));
                 }
             }
             Some(_) | None => shown.push((mark, x)),
@@ -334,7 +369,7 @@ fn thinned<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
     shown
 }
 
-fn weight(mark: &Mark) -> u8 {
+fn priority(mark: &Mark) -> u8 {
     match mark.kind {
         MarkKind::Violation => 6,
         MarkKind::Crash => 5,
@@ -348,7 +383,7 @@ fn weight(mark: &Mark) -> u8 {
     }
 }
 
-fn mark_of(mark: &Mark, x: f64, Marks { words, leaderless, .. }: &Marks) -> Html {
+fn render_mark(mark: &Mark, x: f64, Marks { words, leaderless, .. }: &Marks) -> Html {
     let description = words.iter().find(|(position, _)| *position == mark.position).map(|(_, text)| text.clone());
     let (class, path) = match mark.kind {
         MarkKind::Election => ("election", "M0-5.500 5.500 4.500H-5.500Z"),
@@ -391,15 +426,15 @@ mod tests {
 
     #[test]
     fn thinning_keeps_epoch_beside_return_mark() {
-        let of = |(at, kind)| Mark { at: Time(at), position: at, node: None, kind };
+        let mark = |(at, kind)| Mark { at: Time(at), position: at, node: None, kind };
         use MarkKind::{Commit, Epoch, Leader, Return};
         let marks: Vec<Mark> =
             [(1_000, Commit), (1_010, Return), (1_020, Return), (1_030, Leader), (1_040, Epoch), (1_050, Epoch)]
-                .map(of)
+                .map(mark)
                 .into();
         let ruler = Ruler::new(Micros::ZERO, Micros(10_000_000.0), 1_000.0);
         let shown: Vec<(MarkKind, i64)> =
-            thinned(&marks, &ruler).into_iter().map(|(mark, x)| (mark.kind, x.round() as i64)).collect();
+            thin_marks(&marks, &ruler).into_iter().map(|(mark, x)| (mark.kind, x.round() as i64)).collect();
         let kinds: Vec<MarkKind> = shown.iter().map(|(kind, _)| *kind).collect();
         assert_eq!(kinds, [Return, Epoch]);
         assert!(shown[1].1 - shown[0].1 >= 13, "{shown:?}");
@@ -411,7 +446,7 @@ mod tests {
         let kinds = [Restart, SnapshotSent, SnapshotInstalled, SnapshotSent, SnapshotInstalled];
         let marks: Vec<Mark> =
             (1..).zip(kinds).map(|(at, kind)| Mark { at: Time(at), position: at, node: None, kind }).collect();
-        let shown = thinned(&marks, &Ruler::new(Micros::ZERO, Micros(10_000_000.0), 1_000.0));
+        let shown = thin_marks(&marks, &Ruler::new(Micros::ZERO, Micros(10_000_000.0), 1_000.0));
         assert_eq!(shown.iter().map(|(mark, _)| mark.kind).collect::<Vec<_>>(), kinds[..3]);
     }
 

@@ -117,7 +117,8 @@ impl LabelCoverage {
 fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
     let cluster = ClusterPicture::new(view, Layout::scrollable(space, &details.cast(view)), details, false);
     let space = cluster.layout.space;
-    let (layout, time) = (&cluster.layout, Micros::from(time));
+    let layout = &cluster.layout;
+    let time = Micros::from(time);
     let mut shapes = cluster.background(view, None);
     let messages = messages(&cluster, view, time);
     let dots_are_behind =
@@ -127,7 +128,11 @@ fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String>
     shapes.extend(cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0));
     let legend = Bounds::new(Point::default(), space.size.width, space.reserved.0);
     let mut flaws = faults(&shapes, space.size, &[legend]);
-    let mut demand = |holds: bool, flaw: String| flaws.extend((!holds).then_some(flaw));
+    let mut demand = |holds: bool, flaw: String| {
+        if !holds {
+            flaws.push(flaw);
+        }
+    };
     demand(dots_are_behind, "a heartbeat can cover a named message".into());
     demand(count(&shapes, "name") == view.nodes.len(), "a name is missing".into());
     demand(!details.roles || count(&shapes, "role") >= view.nodes.len(), "a role is missing".into());
@@ -144,7 +149,8 @@ fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String>
     // Without timers and selections, only the leader's thick outline reaches beyond a node.
     let rim = if details.timers || details.controls { RIM } else { 2.5 };
     for (node, at) in layout.nodes() {
-        let (home, disc) = (layout.home(node).0, Bounds::new(at, 0.0, 0.0).grown(layout.radius + RIM));
+        let home = layout.home(node).0;
+        let disc = Bounds::new(at, 0.0, 0.0).grown(layout.radius + RIM);
         demand(home.with(disc) == home, format!("{node} leaves its side"));
         let mut others = layout.nodes().filter(|(other, _)| *other != node);
         demand(
@@ -240,13 +246,16 @@ fn round_and_lane_labels_are_never_obscured() {
     let mut flaws = Vec::new();
     for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
         let script = Script::read(&name, &Overrides::default()).expect(&name);
-        let (mut run, mut timeline) = (Run::new(&script.scenario).expect(&name), Timeline::new());
+        let mut run = Run::new(&script.scenario).expect(&name);
+        let mut timeline = Timeline::new();
         run.set_lenient(true);
         run.run_until(Time(script.end.0 + 200_000));
         timeline.push(run.take_records());
-        let (mut charts, mut chart) = (Charts::default(), Chart::default());
+        let mut charts = Charts::default();
+        let mut chart = Chart::default();
         for at in key_moments(&script, timeline.marks().iter().map(|mark| mark.at)) {
-            let (time, span) = (Micros::from(at), window(Micros::from(at), Micros(120_000.0), Micros::ZERO));
+            let time = Micros::from(at);
+            let span = window(Micros::from(at), Micros(120_000.0), Micros::ZERO);
             chart = charts.follow(&timeline, at).unwrap_or(chart);
             let in_time = timeline.lanes(Time(span.0.whole()), Time(span.1.whole()));
             let found = flaws_of_lanes(timeline.view_at(timeline.position_at(at)), &chart, (&in_time, span), time);
@@ -261,7 +270,8 @@ fn cluster_labels_are_never_obscured() {
     let mut flaws = Vec::new();
     for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
         let mut figure = figure(&name);
-        let (script, show) = (figure.script().clone(), show(&name));
+        let script = figure.script().clone();
+        let show = show(&name);
         while !figure.prepare(script.end) {}
         for at in key_moments(&script, figure.events().iter().map(|event| event.at)) {
             flaws.extend(flaws_in_all_windows(&format!("{name} at {}us", at.0), figure.view(at), at));
@@ -305,7 +315,8 @@ fn labels_of_built_in_runs_are_rarely_covered() {
 
 #[test]
 fn commit_text_fits_its_background() {
-    let (mut figure, at) = (figure("nodes = 5\nuntil = '1s'"), Time(500_000));
+    let mut figure = figure("nodes = 5\nuntil = '1s'");
+    let at = Time(500_000);
     while !figure.prepare(at) {}
     let view = figure.view(at);
     for space in spaces() {
@@ -326,7 +337,8 @@ fn commit_text_fits_its_background() {
 
 #[test]
 fn partition_sides_never_overlap() {
-    let (mut flaws, at) = (Vec::new(), Time(700_000));
+    let mut flaws = Vec::new();
+    let at = Time(700_000);
     for (protocol, nodes) in [("raft", 3..=7), ("paxos", 3..=5)] {
         for nodes in nodes {
             let mut figure = figure(&format!("protocol = '{protocol}'\nnodes = {nodes}\nuntil = '1s'\n[[client]]"));

@@ -26,46 +26,84 @@ pub struct LayoutInputs {
 /// The cached layout and the animation state from the last render.
 #[derive(Default)]
 pub struct Transition {
-    shown: Option<(LayoutInputs, Shared<ClusterPicture>)>,
-    goal: Option<(Participants, Space, Layout)>,
-    /// The layout that the animation started from, and its start time in milliseconds.
-    left: Option<(Layout, f64)>,
+    last_render: Option<Render>,
+    target: Option<TargetLayout>,
+    animation: Option<Animation>,
+}
+
+/// A rendered cluster with its inputs.
+struct Render {
+    inputs: LayoutInputs,
+    cluster: Shared<ClusterPicture>,
+}
+
+/// The layout at the end of the animation, with the values that it was computed from.
+struct TargetLayout {
+    participants: Participants,
+    space: Space,
+    layout: Layout,
+}
+
+/// An animation in progress.
+struct Animation {
+    start_layout: Layout,
+    start_ms: f64,
 }
 
 impl Transition {
     /// Returns the cluster at real time `now`, in milliseconds. Returns the cached value if nothing has changed.
-    pub fn cluster(&mut self, wanted: LayoutInputs, pace: Pace, now: f64) -> Shared<ClusterPicture> {
-        if let Some((_, cluster)) = self.shown.as_ref().filter(|(shown, _)| *shown == wanted && self.left.is_none()) {
-            return cluster.clone();
+    pub fn cluster(&mut self, inputs: LayoutInputs, pace: Pace, now: f64) -> Shared<ClusterPicture> {
+        if let Some(render) = &self.last_render
+            && render.inputs == inputs
+            && !self.is_moving()
+        {
+            return render.cluster.clone();
         }
-        let (cast, space) = (wanted.details.cast(&wanted.view), wanted.space);
-        let goal = match self.goal.take() {
-            Some((before, available, goal)) if before == cast && available == space => goal,
-            before => {
-                let count = |cast: &Participants| cast.groups.iter().map(Vec::len).sum::<usize>();
-                let regrouped =
-                    before.is_some_and(|(before, ..)| before.groups != cast.groups && count(&before) == count(&cast));
-                if regrouped && pace == Pace::Smooth {
-                    self.left = self.shown.as_ref().map(|(_, cluster)| (cluster.layout.clone(), now));
+
+        let participants = inputs.details.cast(&inputs.view);
+        let space = inputs.space;
+        let target = match self.target.take() {
+            Some(target) if target.participants == participants && target.space == space => target,
+            previous => {
+                let should_animate =
+                    previous.is_some_and(|previous| is_regrouped(&previous.participants, &participants));
+                if should_animate
+                    && pace == Pace::Smooth
+                    && let Some(render) = &self.last_render
+                {
+                    self.animation = Some(Animation { start_layout: render.cluster.layout.clone(), start_ms: now });
                 }
-                Layout::scrollable(space, &cast)
+                let layout = Layout::scrollable(space, &participants);
+                TargetLayout { participants, space, layout }
             }
         };
-        self.left = self.left.take().filter(|(_, since)| now - since < GLIDE_MS);
-        let layout = match &self.left {
-            Some((earlier, since)) => goal.coming_from(earlier, (now - since) / GLIDE_MS),
-            None => goal.clone(),
+
+        self.animation = self.animation.take().filter(|animation| now - animation.start_ms < GLIDE_MS);
+        let layout = match &self.animation {
+            Some(animation) => {
+                let progress = (now - animation.start_ms) / GLIDE_MS;
+                target.layout.coming_from(&animation.start_layout, progress)
+            }
+            None => target.layout.clone(),
         };
-        let cluster = Shared::new(ClusterPicture::new(&wanted.view, layout, wanted.details, wanted.weakened));
-        (self.shown, self.goal) = (Some((wanted, cluster.clone())), Some((cast, space, goal)));
+
+        let cluster = Shared::new(ClusterPicture::new(&inputs.view, layout, inputs.details, inputs.weakened));
+        self.last_render = Some(Render { inputs, cluster: cluster.clone() });
+        self.target = Some(target);
         cluster
     }
 
     /// Whether the animation is in progress and needs another frame.
     #[must_use]
     pub fn is_moving(&self) -> bool {
-        self.left.is_some()
+        self.animation.is_some()
     }
+}
+
+/// Whether the same number of nodes is divided into different groups.
+fn is_regrouped(before: &Participants, after: &Participants) -> bool {
+    let node_count = |participants: &Participants| participants.groups.iter().map(Vec::len).sum::<usize>();
+    before.groups != after.groups && node_count(before) == node_count(after)
 }
 
 #[cfg(test)]
@@ -77,11 +115,13 @@ mod tests {
     use super::*;
     use crate::scene::layout::Size;
 
-    fn pair(cut: bool) -> LayoutInputs {
+    fn two_nodes(is_partitioned: bool) -> LayoutInputs {
         let mut view = View::default();
         for (node, other) in [(NodeId(1), NodeId(2)), (NodeId(2), NodeId(1))] {
             view.nodes.insert(node, NodeView::default());
-            view.cut.extend(cut.then_some((Endpoint::Node(node), Endpoint::Node(other))));
+            if is_partitioned {
+                view.cut.insert((Endpoint::Node(node), Endpoint::Node(other)));
+            }
         }
         LayoutInputs {
             view: Shared::new(view),
@@ -93,19 +133,20 @@ mod tests {
 
     #[test]
     fn partition_animates_then_caches_layout() {
-        let (mut glide, apart) = (Transition::default(), pair(true));
-        let first = glide.cluster(pair(false), Pace::Smooth, 0.0).layout.node(NodeId(1));
-        assert_eq!(glide.cluster(apart.clone(), Pace::Smooth, 10.0).layout.node(NodeId(1)), first);
-        assert!(glide.is_moving());
-        let last = glide.cluster(apart.clone(), Pace::Smooth, 10.0 + GLIDE_MS);
-        assert!(!glide.is_moving() && glide.cluster(apart.clone(), Pace::Smooth, 9e9) == last);
-        assert_eq!(last.layout, Transition::default().cluster(apart, Pace::Smooth, 0.0).layout);
+        let mut transition = Transition::default();
+        let partitioned = two_nodes(true);
+        let first = transition.cluster(two_nodes(false), Pace::Smooth, 0.0).layout.node(NodeId(1));
+        assert_eq!(transition.cluster(partitioned.clone(), Pace::Smooth, 10.0).layout.node(NodeId(1)), first);
+        assert!(transition.is_moving());
+        let last = transition.cluster(partitioned.clone(), Pace::Smooth, 10.0 + GLIDE_MS);
+        assert!(!transition.is_moving() && transition.cluster(partitioned.clone(), Pace::Smooth, 9e9) == last);
+        assert_eq!(last.layout, Transition::default().cluster(partitioned, Pace::Smooth, 0.0).layout);
     }
 
     #[test]
     fn reduced_motion_skips_partition_animation() {
-        let mut glide = Transition::default();
-        glide.cluster(pair(false), Pace::Steps, 0.0);
-        assert_eq!(glide.cluster(pair(true), Pace::Steps, 0.0).layout.settled, 1.0);
+        let mut transition = Transition::default();
+        transition.cluster(two_nodes(false), Pace::Steps, 0.0);
+        assert_eq!(transition.cluster(two_nodes(true), Pace::Steps, 0.0).layout.settled, 1.0);
     }
 }

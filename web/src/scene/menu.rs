@@ -29,12 +29,19 @@ const NODE_COST: f64 = 900.0;
 const SHAPE_COST: f64 = 100.0;
 const LINK_COST: f64 = 15.0;
 const SCROLL_COST: f64 = 20_000.0;
+/// The cost of each pixel between the centres of the menu and its subject.
+const OFF_CENTRE_COST: f64 = 0.2;
+
+/// The number of segments that approximate each link of a selected node.
+const NODE_LINK_SEGMENTS: u8 = 4;
+/// The number of segments that approximate a selected link.
+const SELECTED_LINK_SEGMENTS: u8 = 16;
 
 /// The parts of a picture that determine the menu's position, in pixels.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Surroundings {
     /// The region that the menu stays in.
-    within: Bounds,
+    region: Bounds,
     /// The box that the menu is next to.
     anchor: Bounds,
     /// The boxes that make up the subject.
@@ -70,39 +77,42 @@ impl Surroundings {
         for side in &layout.sides {
             shapes.push(Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y), ..side.bounds });
         }
+
         let mut links = Vec::new();
         let subject = match selection {
             Selection::Node(node) => {
                 for (other, _) in layout.nodes().filter(|(other, _)| *other != node).take(RING_LIMIT) {
-                    links.append(&mut along_link(layout, node, other, 4));
+                    links.append(&mut along_link(layout, node, other, NODE_LINK_SEGMENTS));
                 }
                 vec![square(layout.goal(node)?, layout.radius + RIM)]
             }
-            Selection::Link(from, to) => along_link(layout, from, to, 16),
+            Selection::Link(from, to) => along_link(layout, from, to, SELECTED_LINK_SEGMENTS),
             Selection::Message(..) => {
                 let message = message?.grown(MESSAGE_OUTLINE);
                 vec![message.with(square(message.center(), BUTTON_HEIGHT / 2.0))]
             }
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
         };
+
         let anchor = subject.get(subject.len() / 2)?.grown(GAP);
-        let mut within = visible.grown(-BORDERS);
-        within.from.y = within.from.y.max(layout.space.reserved.0);
+        let mut region = visible.grown(-BORDERS);
+        region.from.y = region.from.y.max(layout.space.reserved.0);
         let nodes = layout.nodes().filter_map(|(node, _)| layout.goal(node)).collect();
-        Some(Self { within, anchor, subject, links, nodes, radius: layout.radius, shapes })
+        Some(Self { region, anchor, subject, links, nodes, radius: layout.radius, shapes })
     }
 
     /// Returns the best box for a menu that can have any of `sizes`. A box that is lower than its size scrolls.
     #[must_use]
     pub fn place(&self, sizes: &[Size]) -> Bounds {
-        let Self { within, anchor, .. } = *self;
-        let whole_height = within.to.y - within.from.y;
-        let above_or_below = (anchor.from.y - within.from.y).max(within.to.y - anchor.to.y).min(whole_height);
+        let Self { region, anchor, .. } = *self;
+        let whole_height = region.to.y - region.from.y;
+        let height_above_or_below = (anchor.from.y - region.from.y).max(region.to.y - anchor.to.y).min(whole_height);
         let centre = anchor.center();
-        let mut best = within;
-        let mut least = f64::INFINITY;
-        for max_height in [whole_height, above_or_below] {
-            for size in sizes.iter().filter(|size| size.width <= within.to.x - within.from.x) {
+
+        let mut best = region;
+        let mut best_cost = f64::INFINITY;
+        for max_height in [whole_height, height_above_or_below] {
+            for size in sizes.iter().filter(|size| size.width <= region.to.x - region.from.x) {
                 let width = size.width;
                 let height = size.height.min(max_height).max(BUTTON_HEIGHT + BORDERS);
                 // Of two sizes that fit equally well, the smaller area wins.
@@ -111,17 +121,20 @@ impl Surroundings {
                 let step_y = (anchor.to.y - centre.y + height / 2.0) / f64::from(STEPS);
                 for row in -2 * STEPS..=2 * STEPS {
                     let top = centre.y - height / 2.0 + step_y * f64::from(row);
-                    let top = top.min(within.to.y - height).max(within.from.y);
+                    let top = top.min(region.to.y - height).max(region.from.y);
                     for column in -2 * STEPS..=2 * STEPS {
                         let left = centre.x - width / 2.0 + step_x * f64::from(column);
-                        let left = left.min(within.to.x - width).max(within.from.x);
+                        let left = left.min(region.to.x - width).max(region.from.x);
                         let bounds = Bounds::new(Point::new(left, top), width, height);
-                        let mut cost = size_cost + bounds.distance(centre) + 0.2 * bounds.center().distance(centre);
-                        if cost < least {
+
+                        // The covering cost is slow to compute, so skip it for a position that has already lost.
+                        let mut cost =
+                            size_cost + bounds.distance(centre) + OFF_CENTRE_COST * bounds.center().distance(centre);
+                        if cost < best_cost {
                             cost += self.covering_cost(bounds);
                         }
-                        if cost < least {
-                            least = cost;
+                        if cost < best_cost {
+                            best_cost = cost;
                             best = bounds;
                         }
                     }
@@ -176,9 +189,9 @@ mod tests {
         ) {
             let (one, other): (Vec<_>, Vec<_>) = (1..=nodes).map(NodeId).partition(|node| node.0 <= first_side);
             let groups = [one, other].into_iter().filter(|side| !side.is_empty()).collect();
-            let cast = Participants { groups, clients: vec![ClientId(1)], lines: 1, banner: None };
+            let participants = Participants { groups, clients: vec![ClientId(1)], lines: 1, banner: None };
             let space = Space { size: Size { width, height }, reserved: (0.0, 0.0), font_size: 12.0 };
-            let layout = Layout::scrollable(space, &cast);
+            let layout = Layout::scrollable(space, &participants);
             let visible = Bounds::new(Point::new(0.0, scrolled * (layout.space.size.height - height)), width, height);
             let node = NodeId(index % nodes + 1);
             let peer = NodeId((index + nodes / 2) % nodes + 1);
@@ -188,10 +201,10 @@ mod tests {
                 (Selection::Link(node, peer), 3),
                 (Selection::Message(RecordId::default(), 0), 5),
             ] {
-                let around = Surroundings::new(&layout, selection, Some(message), visible).expect("it is drawn");
-                let menu = around.place(&grid_sizes(count, 84.0));
+                let surroundings = Surroundings::new(&layout, selection, Some(message), visible).expect("it is drawn");
+                let menu = surroundings.place(&grid_sizes(count, 84.0));
                 prop_assert_eq!(visible.with(menu), visible);
-                prop_assert!(around.subject.iter().all(|part| !part.overlaps(menu)), "{selection:?}: {menu:?}");
+                prop_assert!(surroundings.subject.iter().all(|part| !part.overlaps(menu)), "{selection:?}: {menu:?}");
             }
         }
     }

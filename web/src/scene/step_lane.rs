@@ -13,7 +13,7 @@ const MIN_WIDTH: f64 = 24.0;
 /// The width in pixels that each handle gets if all steps fit. It holds the first word of any sentence.
 const READABLE_WIDTH: f64 = 90.0;
 /// The estimated width of a character, and the width of a handle's border and padding, in pixels.
-const LETTER: f64 = 6.6;
+const CHARACTER_WIDTH: f64 = 6.6;
 const PADDING: f64 = 12.0;
 /// The maximum width of a handle in pixels. A longer sentence is cut off.
 const MAX_WIDTH: f64 = 260.0;
@@ -41,7 +41,7 @@ impl Handle {
     /// As many whole words of the step's `sentence` as fit, or else the step's number.
     #[must_use]
     pub fn label(self, sentence: &str) -> String {
-        let capacity = ((self.width - PADDING) / LETTER) as usize;
+        let capacity = ((self.width - PADDING) / CHARACTER_WIDTH) as usize;
         let mut text = sentence.trim_end_matches('.');
         if text.chars().count() <= capacity {
             return text.into();
@@ -63,8 +63,8 @@ pub fn handles(times: impl Iterator<Item = Option<Time>>, ruler: &Ruler) -> Vec<
     for (index, at) in times.enumerate() {
         if let Some(at) = at.filter(|at| ruler.shows(Micros::from(*at))) {
             // A step that waits may run after later ones.
-            let place = steps.partition_point(|other| other.at <= at);
-            steps.insert(place, Handle { index, at, x: ruler.x(Micros::from(at)), width: MIN_WIDTH, row: 0 });
+            let position = steps.partition_point(|other| other.at <= at);
+            steps.insert(position, Handle { index, at, x: ruler.x(Micros::from(at)), width: MIN_WIDTH, row: 0 });
         }
     }
     let readable = arrange(&steps, READABLE_WIDTH, ruler.width);
@@ -77,8 +77,8 @@ fn arrange(steps: &[Handle], min_width: f64, lane_width: f64) -> Vec<Handle> {
     for step in steps {
         let row = placed.len() % 2;
         let previous = placed.iter_mut().rfind(|other| other.row == row);
-        let free = previous.as_ref().map_or(0.0, |previous| previous.x + min_width + GAP);
-        let x = step.x.min(lane_width - MIN_WIDTH).max(free);
+        let first_free_x = previous.as_ref().map_or(0.0, |previous| previous.x + min_width + GAP);
+        let x = step.x.min(lane_width - MIN_WIDTH).max(first_free_x);
         if x - step.x > MAX_PUSH || x + MIN_WIDTH > lane_width {
             continue;
         }
@@ -93,8 +93,8 @@ fn arrange(steps: &[Handle], min_width: f64, lane_width: f64) -> Vec<Handle> {
 /// The time of a step at `from` after a drag by `pixels`. It stays on the ruler, and snaps to a round number.
 #[must_use]
 pub fn dragged(from: Time, pixels: f64, ruler: &Ruler) -> Time {
-    let per_pixel = (ruler.to - ruler.from) / ruler.width;
-    let grid = [1_000, 10_000].into_iter().find(|grid| *grid as f64 >= per_pixel.0).unwrap_or(100_000);
+    let time_per_pixel = (ruler.to - ruler.from) / ruler.width;
+    let grid = [1_000, 10_000].into_iter().find(|grid| *grid as f64 >= time_per_pixel.0).unwrap_or(100_000);
     let time = ruler.time(ruler.x(Micros::from(from)) + pixels).whole();
     Time((time + grid / 2) / grid * grid)
 }

@@ -16,17 +16,21 @@ use super::layout::{Size, Space};
 /// The viewport size that lecture mode lays out for, so that everything is readable when projected.
 const LECTURE: Size = Size { width: 800.0, height: 450.0 };
 /// Up to this width, the tools are in a menu.
-const SNUG: f64 = 1180.0;
+const SNUG_WIDTH: f64 = 1180.0;
 /// Up to this width, a selection does not open the side panel.
-const NARROW: f64 = 900.0;
+const NARROW_WIDTH: f64 = 900.0;
 /// Up to this width, the page uses the phone layout, with bottom sheets.
-const PHONE: f64 = 560.0;
+const PHONE_WIDTH: f64 = 560.0;
 /// From this height, a comparison has tables below its pictures.
-const TALL: f64 = 1_000.0;
+const TALL_HEIGHT: f64 = 1_000.0;
 /// Up to this height, the bars are more compact.
-const LOW: f64 = 760.0;
+const LOW_HEIGHT: f64 = 760.0;
 /// Up to this height, only one view fits on the stage.
-const SHORT: f64 = 600.0;
+const SHORT_HEIGHT: f64 = 600.0;
+/// The height of the picture's top row if it has the tools.
+const TOOLS_HEIGHT: f64 = 40.0;
+/// The height of the picture's top row if it has only the legend.
+const LEGEND_HEIGHT: f64 = 24.0;
 
 /// The page's viewport, in unscaled pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -41,39 +45,40 @@ impl Viewport {
     /// Creates the viewport for a window of this size.
     #[must_use]
     pub fn new(window: Size, lecture: bool) -> Self {
-        let fills = (window.width / LECTURE.width).min(window.height / LECTURE.height).max(1.0);
-        let scale = if lecture { fills } else { 1.0 };
+        let lecture_scale = (window.width / LECTURE.width).min(window.height / LECTURE.height).max(1.0);
+        let scale = if lecture { lecture_scale } else { 1.0 };
         Self { size: Size { width: window.width / scale, height: window.height / scale }, scale, lecture }
     }
 
     /// Whether the tools do not fit in a row.
     #[must_use]
     pub fn is_snug(self) -> bool {
-        self.size.width <= SNUG
+        self.size.width <= SNUG_WIDTH
     }
 
     /// Whether a panel beside the stage would leave little space for it.
     #[must_use]
     pub fn is_narrow(self) -> bool {
-        self.size.width <= NARROW
+        self.size.width <= NARROW_WIDTH
     }
 
     /// Whether the page uses the phone layout.
     #[must_use]
     pub fn is_phone(self) -> bool {
-        self.size.width <= PHONE
+        self.size.width <= PHONE_WIDTH
     }
 
     /// Whether the log fits below the picture.
     #[must_use]
     pub fn has_two(self) -> bool {
-        self.size.height > if self.is_phone() { LOW } else { SHORT }
+        let threshold = if self.is_phone() { LOW_HEIGHT } else { SHORT_HEIGHT };
+        self.size.height > threshold
     }
 
     /// Whether the logs fit below the pictures of two runs.
     #[must_use]
     pub fn has_two_in_pair(self) -> bool {
-        self.size.height >= TALL && !self.is_phone()
+        self.size.height >= TALL_HEIGHT && !self.is_phone()
     }
 
     /// Whether a table below the picture leaves space for all of its details.
@@ -84,32 +89,42 @@ impl Viewport {
 
     /// Returns the panels of a lesson page that fit into this viewport.
     #[must_use]
-    pub fn panels(self, show: &PageDisplay) -> Panels {
-        if self.is_roomy() { show.large } else { show.small }
+    pub fn panels(self, display: &PageDisplay) -> Panels {
+        if self.is_roomy() { display.large } else { display.small }
     }
 
     /// Returns the optional elements of a lesson's cluster picture. In a small viewport with a panel below, the clients
     /// and the legend are hidden.
     #[must_use]
-    pub fn details(self, show: &PageDisplay) -> Details {
-        let is_roomy = self.is_roomy() || self.panels(show) != Panels::Both;
-        Details { clients: show.details.clients && is_roomy, legend: show.details.legend && is_roomy, ..show.details }
+    pub fn details(self, display: &PageDisplay) -> Details {
+        let is_roomy = self.is_roomy() || self.panels(display) != Panels::Both;
+        Details {
+            clients: display.details.clients && is_roomy,
+            legend: display.details.legend && is_roomy,
+            ..display.details
+        }
     }
 
     /// Returns the size of the drawing of a lesson's logs or board below its picture. The drawing is scaled to the
-    /// width of the `stage`: HotStuff's blocks need little height, so a tall viewport scales them up.
+    /// width of the stage: HotStuff's blocks need little height, so a tall viewport scales them up.
     #[must_use]
-    pub fn table_size(self, show: &PageDisplay, view: &View, stage: f64) -> Size {
+    pub fn table_size(self, display: &PageDisplay, view: &View, stage_width: f64) -> Size {
         /// The width below which a chain of four blocks is not enlarged.
-        const FOUR_BLOCKS: f64 = 488.0;
-        let is_tall = self.size.height > LOW;
-        let board = view_model::board(view, 1).filter(|_| show.below == Some(Panel::Board));
+        const FOUR_BLOCKS_WIDTH: f64 = 488.0;
+        let is_tall = self.size.height > LOW_HEIGHT;
+        let board = if display.below == Some(Panel::Board) { view_model::board(view, 1) } else { None };
         let (width, height) = match board {
-            None => (stage, logs::height_with_pitch(view, stage, if is_tall { 32.0 } else { 25.0 })),
-            Some(Board::Grids(_)) => (stage, if is_tall { 224.0 } else { 182.0 }),
+            None => {
+                let row_pitch = if is_tall { 32.0 } else { 25.0 };
+                (stage_width, logs::height_with_pitch(view, stage_width, row_pitch))
+            }
+            Some(Board::Grids(_)) => {
+                let grid_height = if is_tall { 224.0 } else { 182.0 };
+                (stage_width, grid_height)
+            }
             Some(Board::Tree(_) | Board::Table(_)) => {
                 let scale = if view.protocol_name() == ProtocolName::HotStuff && is_tall { 1.6 } else { 1.0 };
-                let width = (stage / scale).max(stage.min(FOUR_BLOCKS));
+                let width = (stage_width / scale).max(stage_width.min(FOUR_BLOCKS_WIDTH));
                 (width, board::draw(view, width, false, None, None).map_or(0.0, |(_, height)| height))
             }
         };
@@ -120,21 +135,26 @@ impl Viewport {
     /// On a phone that row is outside the picture, and lecture mode has no tools.
     #[must_use]
     pub fn space(self, size: Size, details: Details) -> Space {
-        let head = match (details.controls && !self.lecture, details.legend) {
-            _ if self.is_phone() => 0.0,
-            (true, _) => 40.0,
-            (false, true) => 24.0,
-            (false, false) => 0.0,
+        let has_tools = details.controls && !self.lecture;
+        let top_row_height = if self.is_phone() {
+            0.0
+        } else if has_tools {
+            TOOLS_HEIGHT
+        } else if details.legend {
+            LEGEND_HEIGHT
+        } else {
+            0.0
         };
-        let letters: f64 = match (self.is_phone(), self.lecture) {
+
+        let min_font_size: f64 = match (self.is_phone(), self.lecture) {
             (true, _) => 11.5,
             (false, true) => 14.0,
             (false, false) => 13.0,
         };
         // The font size scales with the picture.
-        let largest = if details.controls { 17.0 } else { 20.0 };
-        let letters = (size.width / 46.0).min(size.height / 34.0).clamp(letters, largest);
-        Space { size, reserved: (head, 0.0), font_size: letters }
+        let max_font_size = if details.controls { 17.0 } else { 20.0 };
+        let font_size = (size.width / 46.0).min(size.height / 34.0).clamp(min_font_size, max_font_size);
+        Space { size, reserved: (top_row_height, 0.0), font_size }
     }
 
     /// The class names for the style sheet.
@@ -144,10 +164,10 @@ impl Viewport {
             ("snug", self.is_snug()),
             ("narrow", self.is_narrow()),
             ("phone", self.is_phone()),
-            ("low", self.size.height <= LOW),
-            ("short", self.size.height <= SHORT),
+            ("low", self.size.height <= LOW_HEIGHT),
+            ("short", self.size.height <= SHORT_HEIGHT),
         ];
-        names.into_iter().filter(|(_, holds)| *holds).map(|(name, _)| name).collect()
+        names.into_iter().filter(|(_, applies)| *applies).map(|(name, _)| name).collect()
     }
 }
 

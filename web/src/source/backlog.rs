@@ -36,24 +36,28 @@ pub(super) struct Backlog {
     records: Vec<Record>,
     wire_bytes: usize,
     /// The smallest difference so far between the page's clock and the stream's, in milliseconds.
-    best_offset: Option<f64>,
+    min_offset: Option<f64>,
     /// Whether the previous batch was late.
     was_late: bool,
 }
 
 impl Backlog {
-    /// Adds a batch that the relay sent at `sent` on the stream's clock, and that arrives at `now_ms` on the page's.
-    pub(super) fn push(&mut self, records: Vec<Record>, wire_bytes: usize, sent: Time, now_ms: f64) -> Delivery {
-        let offset = now_ms - sent.0 as f64 / 1_000.0;
-        let best = self.best_offset.map_or(offset, |best| best.min(offset));
-        self.best_offset = Some(best);
-        let lag = offset - best;
+    /// Adds a batch that the relay sent at `sent_at` on the stream's clock, and that arrives at `now_ms` on the page's.
+    pub(super) fn push(&mut self, records: Vec<Record>, wire_bytes: usize, sent_at: Time, now_ms: f64) -> Delivery {
+        let offset = now_ms - sent_at.0 as f64 / 1_000.0;
+        let min_offset = self.min_offset.map_or(offset, |min_offset| min_offset.min(offset));
+        self.min_offset = Some(min_offset);
+        let lag = offset - min_offset;
+
         let is_first = self.records.is_empty();
         self.records.extend(records);
         self.wire_bytes += wire_bytes;
+
         let is_late = lag > MAX_LAG_MS;
-        let has_caught_up = core::mem::replace(&mut self.was_late, is_late) && !is_late;
-        if has_caught_up || self.records.len() >= MAX_RECORDS || self.wire_bytes >= MAX_BYTES {
+        let has_caught_up = self.was_late && !is_late;
+        self.was_late = is_late;
+        let is_full = self.records.len() >= MAX_RECORDS || self.wire_bytes >= MAX_BYTES;
+        if has_caught_up || is_full {
             Delivery::Now
         } else if is_first {
             Delivery::After(if is_late { lag.min(MAX_HOLD_MS) as i32 } else { MERGE_MS })
@@ -94,8 +98,8 @@ mod tests {
         assert_eq!(push(&mut backlog, 60, 0.0), Delivery::After(MERGE_MS));
         assert_eq!(push(&mut backlog, 60, 1.0), Delivery::Scheduled);
         backlog.take();
-        let due = [61, 62, 63].map(|seconds| push(&mut backlog, seconds, 3_000.0));
-        assert_eq!(due, [Delivery::After(2_000), Delivery::Scheduled, Delivery::Now]);
+        let deliveries = [61, 62, 63].map(|seconds| push(&mut backlog, seconds, 3_000.0));
+        assert_eq!(deliveries, [Delivery::After(2_000), Delivery::Scheduled, Delivery::Now]);
         let (records, wire_bytes) = backlog.take();
         assert_eq!((records.len(), wire_bytes), (3, 30));
     }

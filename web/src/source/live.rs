@@ -120,7 +120,8 @@ impl LiveSource {
             Closure::<dyn FnMut(JsValue)>::new(move |_| send(&socket, &hello))
         };
         let received = {
-            let (state, respond) = (Rc::clone(&state), respond.clone());
+            let state = Rc::clone(&state);
+            let respond = respond.clone();
             Closure::<dyn FnMut(JsValue)>::new(move |event: JsValue| {
                 let bytes = event.dyn_into::<MessageEvent>().ok().map(|event| event.data());
                 let Some(bytes) = bytes.filter(|data| data.is_instance_of::<js_sys::ArrayBuffer>()) else { return };
@@ -135,7 +136,8 @@ impl LiveSource {
             let state = Rc::clone(&state);
             Closure::<dyn FnMut(JsValue)>::new(move |_| {
                 let mut state = state.borrow_mut();
-                let (problem, is_admitted) = (state.problem.take(), state.is_admitted);
+                let problem = state.problem.take();
+                let is_admitted = state.is_admitted;
                 drop(state);
                 let reason = match problem {
                     Some(problem) if !is_admitted => {

@@ -197,7 +197,8 @@ impl LocalSource {
 
 impl Source for LocalSource {
     fn request(&mut self, request: Request) {
-        let (engine, answer) = (Rc::clone(&self.engine), self.respond.clone());
+        let engine = Rc::clone(&self.engine);
+        let answer = self.respond.clone();
         // A timer lets the browser draw between two slices of a search.
         crate::js::after(0, move || engine.borrow_mut().handle(request, &mut |batch| answer.emit(batch)));
     }

@@ -20,9 +20,9 @@ use crate::words;
 /// A slice ends after the run that brings it to this many events, which takes about 100 ms.
 const SLICE_EVENTS: u64 = 20_000;
 /// The search gives up after this many events.
-const TRYING_EVENTS: u64 = 1_000_000;
+const MAX_SEARCH_EVENTS: u64 = 1_000_000;
 /// Shrinking ends after this many events.
-const SHRINKING_EVENTS: u64 = 1_500_000;
+const MAX_SHRINK_EVENTS: u64 = 1_500_000;
 
 /// The rules that have no witness scenario. `docs/reference/rules.md` explains why.
 const WITHOUT_WITNESS: [Rule; 11] = [
@@ -120,82 +120,102 @@ pub struct Counterexample {
 /// Returns the URL of a rule's witness relative to the wasm module, or `None` if the rule has none.
 #[must_use]
 pub fn witness_address(rule: Rule) -> Option<String> {
+    if WITHOUT_WITNESS.contains(&rule) {
+        return None;
+    }
     let name = rule.name().trim_start_matches("raft.").trim_start_matches("session.").replace('.', "-");
-    (!WITHOUT_WITNESS.contains(&rule)).then(|| format!("witness/{name}.toml"))
+    Some(format!("witness/{name}.toml"))
 }
 
 /// The engine's search, if one is under way.
 #[derive(Default)]
-pub struct Searcher(Option<TargetedSearch>);
+pub struct Searcher {
+    search: Option<TargetedSearch>,
+}
 
 struct TargetedSearch {
     protocol: ProtocolName,
-    off: Vec<Rule>,
+    rules_off: Vec<Rule>,
     plan: FaultPlan,
-    /// The next seed to consider.
-    seed: u64,
+    next_seed: u64,
     runs: usize,
     events: u64,
-    from: usize,
-    shrinking: Option<Shrinker>,
+    /// The number of steps in the first failing run.
+    steps_before_shrinking: usize,
+    shrinker: Option<Shrinker>,
 }
 
 impl Searcher {
     /// Handles one request.
-    pub fn handle(&mut self, ask: SearchRequest) -> SearchReply {
-        let ended = |found: Option<Counterexample>| found.map_or(SearchProgress::Nothing, SearchProgress::Found);
-        let goes_on = ask != SearchRequest::Finish;
-        match ask {
-            SearchRequest::Begin(scenario) => self.0 = Scenario::from_toml(&scenario).ok().map(TargetedSearch::new),
+    pub fn handle(&mut self, request: SearchRequest) -> SearchReply {
+        let is_cancelled = request == SearchRequest::Finish;
+        match request {
+            SearchRequest::Begin(scenario) => {
+                self.search = Scenario::from_toml(&scenario).ok().map(TargetedSearch::new)
+            }
             SearchRequest::More | SearchRequest::Finish => {}
             SearchRequest::Witness { rule, scenario } => {
-                return SearchReply { runs: 0, from: 0, progress: ended(witness(&rule, &scenario)) };
+                return SearchReply { runs: 0, from: 0, progress: final_progress(witness(&rule, &scenario)) };
             }
-            SearchRequest::Explain(mut found) => {
-                if let Ok(scenario) = Scenario::from_toml(&found.scenario) {
-                    found.captions = captions::explain(&scenario, &found, &scenario.rules_off);
+            SearchRequest::Explain(mut counterexample) => {
+                if let Ok(scenario) = Scenario::from_toml(&counterexample.scenario) {
+                    counterexample.captions = captions::explain(&scenario, &counterexample, &scenario.rules_off);
                 }
-                return SearchReply { runs: 0, from: 0, progress: SearchProgress::Explained(found) };
+                return SearchReply { runs: 0, from: 0, progress: SearchProgress::Explained(counterexample) };
             }
         }
-        let Some(mut hunt) = self.0.take() else {
+
+        let Some(mut search) = self.search.take() else {
             return SearchReply { runs: 0, from: 0, progress: SearchProgress::Nothing };
         };
-        let goes_on = goes_on && hunt.slice();
-        let progress = match &hunt.shrinking {
-            _ if !goes_on => ended(hunt.result()),
-            Some(shrinking) => SearchProgress::Shrinking(shrinking.best().steps.len()),
-            None => SearchProgress::Trying,
+        let has_more_work = !is_cancelled && search.run_slice();
+        let progress = if !has_more_work {
+            final_progress(search.result())
+        } else if let Some(shrinker) = &search.shrinker {
+            SearchProgress::Shrinking(shrinker.best().steps.len())
+        } else {
+            SearchProgress::Trying
         };
-        let reply = SearchReply { runs: hunt.runs, from: hunt.from, progress };
-        self.0 = goes_on.then_some(hunt);
+
+        let reply = SearchReply { runs: search.runs, from: search.steps_before_shrinking, progress };
+        if has_more_work {
+            self.search = Some(search);
+        }
         reply
     }
 }
 
+fn final_progress(result: Option<Counterexample>) -> SearchProgress {
+    match result {
+        Some(counterexample) => SearchProgress::Found(counterexample),
+        None => SearchProgress::Nothing,
+    }
+}
+
 impl TargetedSearch {
-    fn new(Scenario { protocol, rules_off: off, .. }: Scenario) -> Self {
-        let plan = targeted_search::plan_for(&off);
-        Self { protocol, plan, off, seed: 0, runs: 0, events: 0, from: 0, shrinking: None }
+    fn new(Scenario { protocol, rules_off, .. }: Scenario) -> Self {
+        let plan = targeted_search::plan_for(&rules_off);
+        Self { protocol, plan, rules_off, next_seed: 0, runs: 0, events: 0, steps_before_shrinking: 0, shrinker: None }
     }
 
     /// Does one slice of work. Returns whether there is more to do.
-    fn slice(&mut self) -> bool {
-        if let Some(shrinking) = &mut self.shrinking {
-            let end = shrinking.events() + SLICE_EVENTS;
-            while shrinking.events() < end {
-                if !shrinking.step() {
+    fn run_slice(&mut self) -> bool {
+        if let Some(shrinker) = &mut self.shrinker {
+            let end = shrinker.events() + SLICE_EVENTS;
+            while shrinker.events() < end {
+                if !shrinker.step() {
                     return false;
                 }
             }
-            return shrinking.events() < SHRINKING_EVENTS;
+            return shrinker.events() < MAX_SHRINK_EVENTS;
         }
+
         // The targeted searches are tuned for these cluster sizes.
         let nodes = if self.protocol.signs() { 4 } else { 5 };
         let end = self.events + SLICE_EVENTS;
         while self.events < end {
-            let scenario = generate_targeted(self.protocol, nodes, self.seed, &self.plan, &self.off);
-            self.seed += 1;
+            let scenario = generate_targeted(self.protocol, nodes, self.next_seed, &self.plan, &self.rules_off);
+            self.next_seed += 1;
             // A reader knows keys and values. The commands of the other state machines would need explaining.
             if scenario.machine.kind != MachineKind::Kv {
                 continue;
@@ -205,52 +225,56 @@ impl TargetedSearch {
             self.events += outcome.events.max(1);
             // Prefer other violations: the picture shows the consequences of a premature commit, but not the commit
             // itself.
-            let sought = outcome.violations.iter().filter(|found| self.seeks(&found.property));
-            if let Some(found) = sought.min_by_key(|found| found.property == property::COMMIT_IS_DECIDED) {
-                self.from = scenario.steps.len();
-                self.shrinking = Some(Shrinker::new(&scenario, &found.property));
+            let relevant = outcome.violations.iter().filter(|violation| self.is_relevant(&violation.property));
+            if let Some(violation) = relevant.min_by_key(|violation| violation.property == property::COMMIT_IS_DECIDED)
+            {
+                self.steps_before_shrinking = scenario.steps.len();
+                self.shrinker = Some(Shrinker::new(&scenario, &violation.property));
                 return true;
             }
         }
-        self.events < TRYING_EVENTS
+        self.events < MAX_SEARCH_EVENTS
     }
 
     /// Whether a violation counts. With a safety rule disabled, liveness violations are ignored because they may have
     /// unrelated causes.
-    fn seeks(&self, broken: &str) -> bool {
-        match broken {
+    fn is_relevant(&self, property_name: &str) -> bool {
+        match property_name {
             UNPLAYABLE | property::CLIENT_REQUEST => false,
-            property::LIVENESS => self.off.iter().all(|rule| rule.kind() == RuleKind::Liveness),
-            _ => !property::RECOVERY.contains(&broken),
+            property::LIVENESS => self.rules_off.iter().all(|rule| rule.kind() == RuleKind::Liveness),
+            _ => !property::RECOVERY.contains(&property_name),
         }
     }
 
     fn result(&self) -> Option<Counterexample> {
-        let shrinking = self.shrinking.as_ref()?;
-        let (name, about) = words::rules::found(&self.off, shrinking.property());
-        counterexample(Scenario { name, about, ..shrinking.best().clone() }, shrinking.property(), &self.off)
+        let shrinker = self.shrinker.as_ref()?;
+        let (name, about) = words::rules::found(&self.rules_off, shrinker.property());
+        counterexample(Scenario { name, about, ..shrinker.best().clone() }, shrinker.property(), &self.rules_off)
     }
 }
 
 /// The violation that a witness expects.
 fn witness(rule: &str, text: &str) -> Option<Counterexample> {
-    let (rule, mut scenario) = (Rule::named(rule)?, Scenario::from_toml(text).ok()?);
-    let Fact::Violation(Some(broken)) = scenario.expect.first()?.facts.first()?.clone() else { return None };
+    let rule = Rule::named(rule)?;
+    let mut scenario = Scenario::from_toml(text).ok()?;
+    let Fact::Violation(Some(property_name)) = scenario.expect.first()?.facts.first()?.clone() else { return None };
     scenario.about = words::rules::witness(rule, &scenario.about);
-    counterexample(scenario, &broken, &[rule])
+    counterexample(scenario, &property_name, &[rule])
 }
 
-/// The violation of `broken` in a scenario, unless it also occurs with the `blamed` rules on.
-fn counterexample(mut scenario: Scenario, broken: &str, blamed: &[Rule]) -> Option<Counterexample> {
-    let found = violation_of(&scenario, broken)?;
-    let mut sound = scenario.clone();
-    sound.rules_off.retain(|rule| !blamed.contains(rule));
-    if !blamed.is_empty() && explore(&sound).ok()?.violates(broken) {
+/// The violation of `property_name` in a scenario, unless it also occurs with the `blamed` rules on.
+fn counterexample(mut scenario: Scenario, property_name: &str, blamed: &[Rule]) -> Option<Counterexample> {
+    let violation = violation_of(&scenario, property_name)?;
+    let mut with_rules_on = scenario.clone();
+    with_rules_on.rules_off.retain(|rule| !blamed.contains(rule));
+    if !blamed.is_empty() && explore(&with_rules_on).ok()?.violates(property_name) {
         return None;
     }
-    scenario.expect = vec![Expect { when: When::At(found.at), facts: vec![Fact::Violation(Some(broken.into()))] }];
-    let Violation { at, node, property, detail } = found;
-    let mut found = Counterexample { scenario: scenario.to_toml(), property, detail, node, at, captions: Vec::new() };
-    found.captions = captions::explain(&scenario, &found, blamed);
-    Some(found)
+
+    scenario.expect =
+        vec![Expect { when: When::At(violation.at), facts: vec![Fact::Violation(Some(property_name.into()))] }];
+    let Violation { at, node, property, detail } = violation;
+    let mut result = Counterexample { scenario: scenario.to_toml(), property, detail, node, at, captions: Vec::new() };
+    result.captions = captions::explain(&scenario, &result, blamed);
+    Some(result)
 }

@@ -48,7 +48,8 @@ impl WorkerSource {
         };
         worker.set_onerror(Some(on_error.as_ref().unchecked_ref()));
         let on_message = {
-            let (waiting, worker) = (waiting.clone(), worker.clone());
+            let waiting = waiting.clone();
+            let worker = worker.clone();
             Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
                 let data = event.data();
                 if data.is_string() {

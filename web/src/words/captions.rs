@@ -52,7 +52,8 @@ fn owned_value(entry: &Entry) -> String {
 
 /// An entry's position in the protocol's words.
 fn slot(entry: &Entry, protocol: ProtocolName) -> String {
-    format!("{} {}", if protocol == ProtocolName::Paxos { "for instance" } else { "at index" }, entry.index)
+    let prefix = if protocol == ProtocolName::Paxos { "for instance" } else { "at index" };
+    format!("{prefix} {}", entry.index)
 }
 
 /// A node commits an entry.
@@ -64,16 +65,22 @@ pub fn commits(node: NodeId, entry: &Entry, protocol: ProtocolName) -> String {
 /// A node has committed a write, and its client gets the response.
 #[must_use]
 pub fn acknowledged(node: NodeId, entry: &Entry, protocol: ProtocolName) -> String {
-    let (value, slot, client) = (value(entry), slot(entry, protocol), client(entry.client));
+    let value = value(entry);
+    let slot = slot(entry, protocol);
+    let client = client(entry.client);
     format!("{node} has committed {value} {slot}, and {client} is told that the write succeeded.")
 }
 
 /// A node commits an entry at an index at which another node has committed a different one.
 #[must_use]
 pub fn commits_other(second: (NodeId, &Entry), first: (NodeId, &Entry), protocol: ProtocolName) -> String {
-    let (value, slot, other) = (owned_value(second.1), slot(second.1, protocol), owned_value(first.1));
-    let other = if other == value { "a different one".into() } else { other };
-    format!("{} commits {value} {slot}, where {} has committed {other}.", second.0, first.0)
+    let (first_node, first_entry) = first;
+    let (second_node, second_entry) = second;
+    let value = owned_value(second_entry);
+    let slot = slot(second_entry, protocol);
+    let first_value = owned_value(first_entry);
+    let other = if first_value == value { "a different one".into() } else { first_value };
+    format!("{second_node} commits {value} {slot}, where {first_node} has committed {other}.")
 }
 
 /// The write `lost`, which `node` has committed, is missing at `nodes`, which have committed `kept` at its index.
@@ -83,9 +90,10 @@ pub fn lost((node, lost): (NodeId, &Entry), is_acknowledged: bool, (nodes, kept)
         [most @ .., last] if !most.is_empty() => format!("{} and {last} have", joined(most, ", ")),
         _ => format!("{} has", joined(nodes, "")),
     };
-    let promise = match is_acknowledged {
-        true => format!("{} was told that {} succeeded", client(lost.client), value(lost)),
-        false => format!("{node} has committed {}", owned_value(lost)),
+    let promise = if is_acknowledged {
+        format!("{} was told that {} succeeded", client(lost.client), value(lost))
+    } else {
+        format!("{node} has committed {}", owned_value(lost))
     };
     format!("{promise}, but {nodes} committed {} in its place.", value(kept))
 }
@@ -101,14 +109,14 @@ pub fn reads(reader: ClientId, key: &str, value: Option<&str>) -> String {
 
 /// The response that makes a history non-linearizable.
 #[must_use]
-pub fn impossible_response(asker: ClientId, operation: &ClientOperation, result: &OperationResult) -> String {
-    format!("{} gets “{result}” for “{operation}”, which contradicts the other responses.", client(asker))
+pub fn impossible_response(requester: ClientId, operation: &ClientOperation, result: &OperationResult) -> String {
+    format!("{} gets “{result}” for “{operation}”, which contradicts the other responses.", client(requester))
 }
 
 /// A request that has no response.
 #[must_use]
-pub fn still_waiting(asker: ClientId, operation: &ClientOperation, since: Time) -> String {
-    format!("{} has been waiting for “{operation}” since {}.", client(asker), marks::clock(since.0 as f64))
+pub fn still_waiting(requester: ClientId, operation: &ClientOperation, since: Time) -> String {
+    format!("{} has been waiting for “{operation}” since {}.", client(requester), marks::clock(since.0 as f64))
 }
 
 /// A node becomes leader.
@@ -144,8 +152,13 @@ pub fn second_vote(node: NodeId, term: Term, first: NodeId, second: NodeId) -> S
 /// Raft: a node votes for a candidate whose log is behind its own. Each log is given by its last index and term.
 #[must_use]
 pub fn vote_for_stale_log(node: NodeId, own: (LogIndex, Term), candidate: NodeId, other: (LogIndex, Term)) -> String {
-    let (unit, own, other) =
-        if own.1 == other.1 { ("at index", own.0.0, other.0.0) } else { ("in term", own.1.0, other.1.0) };
+    let (own_index, own_term) = own;
+    let (other_index, other_term) = other;
+    let (unit, own, other) = if own_term == other_term {
+        ("at index", own_index.0, other_index.0)
+    } else {
+        ("in term", own_term.0, other_term.0)
+    };
     format!("{node} votes for {candidate}, although {candidate}'s log ends {unit} {other} and its own {unit} {own}.")
 }
 
@@ -173,7 +186,8 @@ pub fn commit_of_older_term(node: NodeId, term: Term, entry: &Entry) -> String {
 #[must_use]
 pub fn lower_ballot_adopted(node: NodeId, lower: &Vote, higher: &Vote) -> String {
     if value(&lower.value) == value(&higher.value) {
-        let (lower, higher) = (lower.ballot, higher.ballot);
+        let lower = lower.ballot;
+        let higher = higher.ballot;
         return format!(
             "{node} proposes the entry of ballot {lower}, although a promise reports the higher ballot {higher}."
         );

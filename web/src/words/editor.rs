@@ -98,6 +98,7 @@ pub fn value(slider: &Slider) -> String {
 
 /// Formats `value` divided by 10 to the power of `places`, without trailing zeros.
 fn decimal(value: u64, places: u32) -> String {
-    let (unit, width) = (10_u64.pow(places), places as usize);
+    let unit = 10_u64.pow(places);
+    let width = places as usize;
     format!("{}.{:0width$}", value / unit, value % unit).trim_end_matches('0').trim_end_matches('.').into()
 }

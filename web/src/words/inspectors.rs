@@ -294,7 +294,8 @@ pub mod insight {
     #[must_use]
     pub fn role(view: &View, node: NodeId) -> String {
         let Some(shown) = view.nodes.get(&node) else { return String::new() };
-        let (look, part) = (view.role_display(shown), view.member_status(node));
+        let look = view.role_display(shown);
+        let part = view.member_status(node);
         let is_voter = matches!(part, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving);
         if look.ring == RingStyle::Small && (is_voter || matches!(part, MemberStatus::Standby | MemberStatus::Retired))
         {

@@ -52,8 +52,10 @@ pub fn place(number: Option<usize>, page: usize, pages: usize) -> String {
 #[must_use]
 pub fn progress(results: &[PageResult]) -> String {
     let count = |wanted: PageResult| results.iter().filter(|result| **result == wanted).count();
-    let (pages, correct) = (results.len(), count(PageResult::Correct));
-    let (seen, predicted) = (pages - count(PageResult::Unseen), correct + count(PageResult::Wrong));
+    let pages = results.len();
+    let correct = count(PageResult::Correct);
+    let seen = pages - count(PageResult::Unseen);
+    let predicted = correct + count(PageResult::Wrong);
     match (seen, predicted) {
         (0, _) => format!("{pages} pages"),
         _ if correct == pages => format!("✓ all {pages} correct"),

@@ -92,7 +92,8 @@ pub mod hints {
     #[must_use]
     pub fn joint(members: &Membership) -> String {
         let names = |nodes: &[NodeId]| crate::words::joined(nodes, " ");
-        let (new, old) = (names(&members.voters), names(&members.outgoing));
+        let new = names(&members.voters);
+        let old = names(&members.outgoing);
         format!("[[Joint consensus]]: every decision needs a [[majority]] of {new} and a majority of {old}.")
     }
 

@@ -59,30 +59,43 @@ pub enum CaptionKind {
 impl Caption {
     /// The caption of the violation itself, which needs no records.
     #[must_use]
-    pub fn of_violation(found: &Counterexample, protocol: ProtocolName) -> Self {
-        let detail = rules::detail(found, protocol);
-        let text = if detail.is_empty() { rules::happens(found) } else { detail };
-        Self { at: found.at, kind: CaptionKind::Violation, text }
+    pub fn of_violation(violation: &Counterexample, protocol: ProtocolName) -> Self {
+        let detail = rules::detail(violation, protocol);
+        let text = if detail.is_empty() { rules::happens(violation) } else { detail };
+        Self { at: violation.at, kind: CaptionKind::Violation, text }
     }
 }
 
-/// Runs `scenario` and explains its violation `found`, which the rules `blamed` would have prevented.
+/// Runs `scenario` and explains its `violation`, which the rules `blamed` would have prevented.
 ///
 /// Returns one to [`MAX_CAPTIONS`] captions in time order. One of them is the violation.
 #[must_use]
-pub fn explain(scenario: &Scenario, found: &Counterexample, blamed: &[Rule]) -> Vec<Caption> {
-    let mut captions = vec![Caption::of_violation(found, scenario.protocol)];
-    let Some(mut history) = History::record(scenario, found.at + AFTERMATH) else { return captions };
+pub fn explain(scenario: &Scenario, violation: &Counterexample, blamed: &[Rule]) -> Vec<Caption> {
+    let mut captions = vec![Caption::of_violation(violation, scenario.protocol)];
+    let Some(mut history) = History::record(scenario, violation.at + AFTERMATH) else { return captions };
     let [first, second, loss] = values::captions(&mut history);
-    let rule = rule::caption(&mut history, scenario, blamed, found.at);
+    let rule = rule::caption(&mut history, scenario, blamed, violation.at);
+
     // If leaders rotate, the one that matters is the one under which the rule would have acted.
     let rotates = scenario.protocol.presentation().rotates;
-    let leader = last_leader_change(&history, rule.as_ref().filter(|_| rotates).map_or(found.at, |rule| rule.at));
+    let leader_deadline = match &rule {
+        Some(rule) if rotates => rule.at,
+        Some(_) | None => violation.at,
+    };
+    let leader = last_leader_change(&history, leader_deadline);
     // A leader that goes on to commit the first value before the violation is only part of the setup.
-    let leader = leader.filter(|leader| first.as_ref().is_none_or(|first| !(leader.at..found.at).contains(&first.at)));
-    let fault = last_fault(&history, found.at);
-    captions.extend(rule);
-    captions.extend(client_at_violation(&mut history, found).or(loss));
+    let leader = match (leader, &first) {
+        (Some(leader), Some(first)) if (leader.at..violation.at).contains(&first.at) => None,
+        (leader, _) => leader,
+    };
+    let fault = last_fault(&history, violation.at);
+
+    if let Some(rule) = rule {
+        captions.push(rule);
+    }
+    if let Some(client) = client_at_violation(&mut history, violation).or(loss) {
+        captions.push(client);
+    }
     for context in [first, leader, second, fault].into_iter().flatten() {
         if captions.len() < MAX_CAPTIONS && captions.iter().all(|caption| caption.at != context.at) {
             captions.push(context);
@@ -141,15 +154,15 @@ impl History {
 }
 
 /// For a property that is judged by responses: the response that violates it, or the request that has waited longest.
-fn client_at_violation(history: &mut History, found: &Counterexample) -> Option<Caption> {
-    let view = history.view_before(history.end_of(found.at));
+fn client_at_violation(history: &mut History, violation: &Counterexample) -> Option<Caption> {
+    let view = history.view_before(history.end_of(violation.at));
     let mut operations = view
         .clients
         .iter()
         .flat_map(|(client, view)| view.operations.iter().map(move |operation| (*client, operation)));
-    let text = match found.property.as_str() {
+    let text = match violation.property.as_str() {
         property::LINEARIZABILITY => operations.find_map(|(client, operation)| {
-            let (_, _, result) = operation.completion.as_ref().filter(|(at, ..)| *at == found.at)?;
+            let (_, _, result) = operation.completion.as_ref().filter(|(at, ..)| *at == violation.at)?;
             Some(words::impossible_response(client, &operation.operation, result))
         }),
         property::LIVENESS => operations
@@ -158,32 +171,32 @@ fn client_at_violation(history: &mut History, found: &Counterexample) -> Option<
             .map(|(client, operation)| words::still_waiting(client, &operation.operation, operation.invoked_at)),
         _ => None,
     };
-    Some(Caption { at: found.at, kind: CaptionKind::Client, text: text? })
+    Some(Caption { at: violation.at, kind: CaptionKind::Client, text: text? })
 }
 
-/// The last node to become leader before the time `before`.
-fn last_leader_change(history: &History, before: Time) -> Option<Caption> {
+/// The last node to become leader before `deadline`.
+fn last_leader_change(history: &History, deadline: Time) -> Option<Caption> {
     let protocol = history.timeline.protocol();
     let mut leaders = Vec::new();
-    let mut last = None;
-    for record in history.records.iter().take_while(|record| record.at < before) {
+    let mut last_change = None;
+    for record in history.records.iter().take_while(|record| record.at < deadline) {
         if let (Body::Status(StatusChange { status, .. }), Some(node)) = (&record.body, record.node)
             && status.role == Role::Leader
             && !leaders.contains(&(node, status.term))
         {
             leaders.push((node, status.term));
-            last = Some((record.at, node, status.term));
+            last_change = Some((record.at, node, status.term));
         }
     }
     // A leader that the protocol starts with is not a change.
-    let (at, node, term) = last.filter(|(at, ..)| at.0 > 0)?;
+    let (at, node, term) = last_change.filter(|(at, ..)| at.0 > 0)?;
     Some(Caption { at, kind: CaptionKind::Context, text: words::leads(node, term, protocol) })
 }
 
-/// The last crash, link change or Byzantine node before the time `before`.
-fn last_fault(history: &History, before: Time) -> Option<Caption> {
+/// The last crash, link change or Byzantine node before `deadline`.
+fn last_fault(history: &History, deadline: Time) -> Option<Caption> {
     let is_fault =
         |body: &Body| matches!(body, Body::Crashed { .. } | Body::LinksCut { .. } | Body::BecameByzantine { .. });
-    let record = history.records.iter().rfind(|record| record.at < before && is_fault(&record.body))?;
+    let record = history.records.iter().rfind(|record| record.at < deadline && is_fault(&record.body))?;
     Some(Caption { at: record.at, kind: CaptionKind::Context, text: history.sentence(record) })
 }

@@ -23,13 +23,18 @@ pub(super) fn caption(history: &mut History, scenario: &Scenario, blamed: &[Rule
     // A forbidden step at the time of the violation is often only the one that exposes an earlier one.
     let start = history.records.partition_point(|record| record.at < violation);
     let positions = (0..start).rev().chain(start..history.end_of(violation));
-    let detected = blamed.iter().filter_map(|rule| detector(*rule)).find_map(|detect| {
-        positions.clone().find_map(|position| {
+    for detect in blamed.iter().filter_map(|rule| detector(*rule)) {
+        for position in positions.clone() {
             let Record { at, node, .. } = history.records[position];
-            Some((at, detect(history, position, node?)?))
-        })
-    });
-    let (at, text) = detected.or_else(|| first_difference(history, scenario, blamed, violation))?;
+            if let Some(node) = node
+                && let Some(text) = detect(history, position, node)
+            {
+                return Some(Caption { at, kind: CaptionKind::Rule, text });
+            }
+        }
+    }
+
+    let (at, text) = first_difference(history, scenario, blamed, violation)?;
     Some(Caption { at, kind: CaptionKind::Rule, text })
 }
 
@@ -74,7 +79,8 @@ fn minority_leader(history: &mut History, position: usize, node: NodeId) -> Opti
     let Event::Raft(raft::Event::BecameLeader { term, votes }) = event(&history.records[position])? else {
         return None;
     };
-    let (term, votes) = (*term, votes.len() as u32);
+    let term = *term;
+    let votes = votes.len() as u32;
     // After a membership change, the initial voters no longer say what a majority is.
     let is_change = |event: &Event| matches!(event, Event::Raft(raft::Event::MembershipActivated { .. }));
     if events_of(&history.records[..position], node).any(is_change) {
@@ -103,7 +109,9 @@ fn vote_for_stale_log(history: &mut History, position: usize, node: NodeId) -> O
     else {
         return None;
     };
-    let is_behind = (candidate_last.1, candidate_last.0) < (own_last.1, own_last.0);
+    let (candidate_index, candidate_term) = candidate_last;
+    let (own_index, own_term) = own_last;
+    let is_behind = (candidate_term, candidate_index) < (own_term, own_index);
     is_behind.then(|| words::vote_for_stale_log(node, own_last, candidate, candidate_last))
 }
 
@@ -118,9 +126,10 @@ fn append_after_mismatch(history: &mut History, position: usize, node: NodeId) -
     else {
         return None;
     };
-    let (index, expected) = (append.prev_log_index, append.prev_log_term);
-    let found = history.view_before(arrival).nodes.get(&node)?.term_at(index)?;
-    (found != expected).then(|| words::append_after_mismatch(node, leader, index, found, expected))
+    let index = append.prev_log_index;
+    let expected = append.prev_log_term;
+    let actual = history.view_before(arrival).nodes.get(&node)?.term_at(index)?;
+    (actual != expected).then(|| words::append_after_mismatch(node, leader, index, actual, expected))
 }
 
 fn commit_of_older_term(history: &mut History, position: usize, node: NodeId) -> Option<String> {
@@ -140,13 +149,13 @@ fn lower_ballot_adopted(history: &mut History, position: usize, node: NodeId) ->
     else {
         return None;
     };
-    let promised = events_of(&history.records[..position], node).find_map(|event| match event {
-        Event::Paxos(paxos::Event::BecameLeader(won, by)) if *won == ballot => Some(by.clone()),
+    let promising_acceptors = events_of(&history.records[..position], node).find_map(|event| match event {
+        Event::Paxos(paxos::Event::BecameLeader(won_ballot, by)) if *won_ballot == ballot => Some(by.clone()),
         _ => None,
     })?;
     // An acceptor accepts no lower ballot after its promise, so its votes for those are still the ones it reported.
     let view = history.view_before(position);
-    let votes = promised.iter().filter_map(|acceptor| match &view.nodes.get(acceptor)?.hard {
+    let votes = promising_acceptors.iter().filter_map(|acceptor| match &view.nodes.get(acceptor)?.hard {
         Some(AnyHard::Paxos(hard)) => hard.accepted.iter().rfind(|vote| vote.value.index == instance),
         _ => None,
     });
@@ -160,10 +169,11 @@ fn small_quorum(history: &mut History, position: usize, node: NodeId) -> Option<
     let Event::Pbft(pbft::Event::Prepared { sequence, by, .. }) = event(&history.records[position])? else {
         return None;
     };
-    let (sequence, votes) = (*sequence, by.len() as u32);
+    let sequence = *sequence;
+    let votes = by.len() as u32;
     let voters = history.view_before(position).voters.len() as u32;
-    let needed = byzantine_quorum(voters);
-    (votes < needed).then(|| words::small_quorum(node, sequence, votes, voters, needed))
+    let quorum_size = byzantine_quorum(voters);
+    (votes < quorum_size).then(|| words::small_quorum(node, sequence, votes, voters, quorum_size))
 }
 
 /// The view and the sequence number that a PBFT replica prepares in `event`.
@@ -181,14 +191,15 @@ fn unprepared_commit(history: &mut History, position: usize, node: NodeId) -> Op
     else {
         return None;
     };
-    let slot = (vote.subject.view, vote.subject.sequence);
-    let counts_it = |event: &Event| {
+    let sequence = vote.subject.sequence;
+    let slot = (vote.subject.view, sequence);
+    let counts_vote = |event: &Event| {
         matches!(event, Event::Pbft(pbft::Event::Committed { view, sequence, by, .. })
             if (*view, *sequence) == slot && by.contains(&node))
     };
-    let is_counted = history.records[position..].iter().filter_map(event).any(counts_it);
+    let is_counted = history.records[position..].iter().filter_map(event).any(counts_vote);
     let is_prepared = events_of(&history.records, node).any(|event| prepared(event) == Some(slot));
-    (is_counted && !is_prepared).then(|| words::unprepared_commit(node, slot.1))
+    (is_counted && !is_prepared).then(|| words::unprepared_commit(node, sequence))
 }
 
 fn forgetful_view_change(history: &mut History, position: usize, node: NodeId) -> Option<String> {
@@ -198,8 +209,8 @@ fn forgetful_view_change(history: &mut History, position: usize, node: NodeId) -
         return None;
     };
     let (_, sequence) = events_of(&history.records[..position], node).find_map(prepared)?;
-    let omits = change.replica == node && change.prepared.is_empty() && sequence > change.low();
-    omits.then(|| words::forgetful_view_change(node, change.view, sequence))
+    let omits_prepared_batch = change.replica == node && change.prepared.is_empty() && sequence > change.low();
+    omits_prepared_batch.then(|| words::forgetful_view_change(node, change.view, sequence))
 }
 
 fn vote_against_lock(history: &mut History, position: usize, node: NodeId) -> Option<String> {
@@ -210,27 +221,51 @@ fn vote_against_lock(history: &mut History, position: usize, node: NodeId) -> Op
     (justify < lock).then(|| words::vote_against_lock(node, view, justify, lock))
 }
 
-/// The first event, up to the time `until`, that differs if the rules `blamed` are on.
-fn first_difference(off: &History, scenario: &Scenario, blamed: &[Rule], until: Time) -> Option<(Time, String)> {
-    let mut sound = scenario.clone();
-    sound.rules_off.retain(|rule| !blamed.contains(rule));
-    let on = History::record(&sound, until)?;
-    let agree = |(a, b): (&Record, &Record)| {
-        (a.at, a.node) == (b.at, b.node) && (a.body == b.body || off.sentence(a) == on.sentence(b))
+/// The first event, up to the time `deadline`, that differs if the rules `blamed` are on.
+fn first_difference(
+    rules_off: &History,
+    scenario: &Scenario,
+    blamed: &[Rule],
+    deadline: Time,
+) -> Option<(Time, String)> {
+    let mut with_rules = scenario.clone();
+    with_rules.rules_off.retain(|rule| !blamed.contains(rule));
+    let rules_on = History::record(&with_rules, deadline)?;
+
+    let are_equivalent = |off: &Record, on: &Record| {
+        let is_same_place = off.at == on.at && off.node == on.node;
+        is_same_place && (off.body == on.body || rules_off.sentence(off) == rules_on.sentence(on))
     };
-    let position = off.records.iter().zip(&on.records).position(|pair| !agree(pair))?;
-    let at = off.records[position].at.min(on.records[position].at);
-    let [without, with] = [off, &on].map(|history| {
-        let rest = history.records[position..].iter().take_while(|record| record.at == at);
-        let same_event = rest.enumerate().take_while(|(offset, record)| *offset == 0 || !record.body.begins_an_event());
-        let is_network = |record: &Record| matches!(record.body, Body::Departed { .. } | Body::Dropped { .. });
-        same_event.map(|(_, record)| record).filter(|record| !is_network(record)).collect::<Vec<_>>()
-    });
-    // A node's note says more than the message or the write that it causes.
-    let describe = |history: &History, own: &[&Record], other: &[&Record]| {
-        let is_new = |record: &&&Record| other.iter().all(|other| other.body != record.body);
-        let note = own.iter().filter(is_new).find(|record| event(record).is_some());
-        note.or_else(|| own.iter().find(is_new)).map(|record| history.sentence(record))
-    };
-    Some((at, words::difference(describe(off, &without, &with), describe(&on, &with, &without))?))
+    let position = rules_off.records.iter().zip(&rules_on.records).position(|(off, on)| !are_equivalent(off, on))?;
+    let at = rules_off.records[position].at.min(rules_on.records[position].at);
+
+    let records_off = rest_of_event(&rules_off.records[position..], at);
+    let records_on = rest_of_event(&rules_on.records[position..], at);
+    let text_off = describe_extra_record(rules_off, &records_off, &records_on);
+    let text_on = describe_extra_record(&rules_on, &records_on, &records_off);
+    Some((at, words::difference(text_off, text_on)?))
+}
+
+/// The leading `records` that belong to one event at the time `at`, without those of the network.
+fn rest_of_event(records: &[Record], at: Time) -> Vec<&Record> {
+    let mut event_records = Vec::new();
+    for (offset, record) in records.iter().enumerate() {
+        let begins_next_event = offset > 0 && record.body.begins_an_event();
+        if record.at != at || begins_next_event {
+            break;
+        }
+        if !matches!(record.body, Body::Departed { .. } | Body::Dropped { .. }) {
+            event_records.push(record);
+        }
+    }
+    event_records
+}
+
+/// Describes one of `records` that `others` lacks. It prefers a protocol event, which says more than the message or the
+/// write that it causes.
+fn describe_extra_record(history: &History, records: &[&Record], others: &[&Record]) -> Option<String> {
+    let is_extra = |record: &Record| others.iter().all(|other| other.body != record.body);
+    let extra_event = records.iter().find(|record| is_extra(record) && event(record).is_some());
+    let record = extra_event.or_else(|| records.iter().find(|record| is_extra(record)))?;
+    Some(history.sentence(record))
 }

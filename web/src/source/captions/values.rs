@@ -37,15 +37,17 @@ pub(super) fn captions(history: &mut History) -> [Option<Caption>; 3] {
     let loss = lost_write(&history.records, &commits, &conflicts);
     // The caption of the loss already names a no-op that replaces a write.
     let adds_nothing = loss.is_some() && write(&second.entry).is_none();
-    [
-        match acknowledged {
-            Some(at) => context(at, words::acknowledged(first.node, &first.entry, protocol)),
-            None => context(first.at, words::commits(first.node, &first.entry, protocol)),
-        },
+
+    let first_caption = match acknowledged {
+        Some(at) => context(at, words::acknowledged(first.node, &first.entry, protocol)),
+        None => context(first.at, words::commits(first.node, &first.entry, protocol)),
+    };
+    let second_caption = if adds_nothing {
+        None
+    } else {
         context(second.at, words::commits_other((second.node, &second.entry), (first.node, &first.entry), protocol))
-            .filter(|_| !adds_nothing),
-        loss,
-    ]
+    };
+    [first_caption, second_caption, loss]
 }
 
 /// Lists each honest node's first commit at each index, in time order.
@@ -54,24 +56,24 @@ fn commits(history: &mut History) -> Vec<Commit> {
     let mut applied = LiteMap::<NodeId, LogIndex>::new();
     for (position, record) in history.records.iter().enumerate() {
         let (Body::AppliedThrough { through, .. }, Some(node)) = (&record.body, record.node) else { continue };
-        let before = applied.get(&node).copied().unwrap_or_default();
-        applied.insert(node, before.max(*through));
+        let previously_applied = applied.get(&node).copied().unwrap_or_default();
+        applied.insert(node, previously_applied.max(*through));
         let view = history.timeline.view_at(position as u64);
         let Some(state) = view.nodes.get(&node).filter(|state| !state.is_byzantine) else { continue };
-        let entries = (before.0 + 1..=through.0).filter_map(|index| state.entry(LogIndex(index)));
-        let whole = entries.filter(|entry| entry.kind != EntryKind::Elided);
-        commits.extend(whole.map(|entry| Commit { at: record.at, node, entry: Arc::clone(entry) }));
+        let entries = (previously_applied.0 + 1..=through.0).filter_map(|index| state.entry(LogIndex(index)));
+        let full_entries = entries.filter(|entry| entry.kind != EntryKind::Elided);
+        commits.extend(full_entries.map(|entry| Commit { at: record.at, node, entry: Arc::clone(entry) }));
     }
     commits
 }
 
 /// Pairs the first commit at each index with every later one that has a different content.
 fn conflicts(commits: &[Commit]) -> Vec<[&Commit; 2]> {
-    let mut firsts = LiteMap::<LogIndex, &Commit>::new();
+    let mut first_commits = LiteMap::<LogIndex, &Commit>::new();
     let mut conflicts = Vec::new();
     for commit in commits {
-        match firsts.get(&commit.entry.index) {
-            None => _ = firsts.insert(commit.entry.index, commit),
+        match first_commits.get(&commit.entry.index) {
+            None => _ = first_commits.insert(commit.entry.index, commit),
             Some(first) if !is_same_request(&first.entry, &commit.entry) => conflicts.push([*first, commit]),
             Some(_) => {}
         }
@@ -86,7 +88,10 @@ fn is_same_request(one: &Entry, other: &Entry) -> bool {
 
 /// The command of an entry, if it changes the state machine.
 fn write(entry: &Entry) -> Option<AnyCommand> {
-    let payload = Payload::decode(&entry.payload).filter(|_| entry.kind == EntryKind::Command)?;
+    if entry.kind != EntryKind::Command {
+        return None;
+    }
+    let payload = Payload::decode(&entry.payload)?;
     let Payload::Command { command, .. } = payload else { return None };
     AnyCommand::decode(&command).filter(|command| command.queried_name().is_none())
 }
@@ -104,7 +109,41 @@ fn response(records: &[Record], request: RequestId) -> Option<(Time, &OperationR
 /// The time at which the client was told that the write in `entry` succeeded.
 fn acknowledged(records: &[Record], entry: &Entry) -> Option<Time> {
     write(entry)?;
-    Some(response(records, (entry.client, entry.number))?.0)
+    let (completed_at, _) = response(records, (entry.client, entry.number))?;
+    Some(completed_at)
+}
+
+/// A committed write that other nodes have replaced with another entry.
+struct LostWrite<'a> {
+    commit: &'a Commit,
+    replacement: &'a Arc<Entry>,
+    /// The nodes that commit the replacement and never commit the write.
+    replacing_nodes: Vec<NodeId>,
+    /// When the client was told that the write succeeded, if it was.
+    acknowledged_at: Option<Time>,
+    /// The time from which all of this is true.
+    at: Time,
+}
+
+impl<'a> LostWrite<'a> {
+    /// Returns `None` if `commit` is not a write, or if every node that commits `replacement` also commits the write.
+    fn find(records: &[Record], commits: &[Commit], commit: &'a Commit, replacement: &'a Arc<Entry>) -> Option<Self> {
+        write(&commit.entry)?;
+        let acknowledged_at = acknowledged(records, &commit.entry);
+
+        let commits_write =
+            |node| commits.iter().any(|other| other.node == node && is_same_request(&other.entry, &commit.entry));
+        let replaces_write = |other: &&Commit| {
+            other.entry.index == replacement.index
+                && is_same_request(&other.entry, replacement)
+                && !commits_write(other.node)
+        };
+        let rivals: Vec<&Commit> = commits.iter().filter(replaces_write).collect();
+
+        let at = rivals.last()?.at.max(acknowledged_at.unwrap_or(commit.at));
+        let replacing_nodes = small_sort::distinct(rivals.iter().map(|rival| rival.node));
+        Some(Self { commit, replacement, replacing_nodes, acknowledged_at, at })
+    }
 }
 
 /// Describes the committed write that the most nodes have replaced with another entry. A write whose client was told
@@ -112,27 +151,18 @@ fn acknowledged(records: &[Record], entry: &Entry) -> Option<Time> {
 fn lost_write(records: &[Record], commits: &[Commit], conflicts: &[[&Commit; 2]]) -> Option<Caption> {
     /// Later conflicts usually follow from the first ones, and each costs a pass over the records.
     const MAX_CONFLICTS: usize = 16;
-    let candidates = conflicts.iter().take(MAX_CONFLICTS).flat_map(|[one, other]| [(one, other), (other, one)]);
-    let losses = candidates.filter_map(|(lost, kept)| {
-        write(&lost.entry)?;
-        let told = acknowledged(records, &lost.entry);
-        let has_lost = |node| commits.iter().any(|it| it.node == node && is_same_request(&it.entry, &lost.entry));
-        let replaces = |commit: &&Commit| {
-            commit.entry.index == kept.entry.index
-                && is_same_request(&commit.entry, &kept.entry)
-                && !has_lost(commit.node)
-        };
-        let rivals: Vec<&Commit> = commits.iter().filter(replaces).collect();
-        let at = rivals.last()?.at.max(told.unwrap_or(lost.at));
-        Some((lost, &kept.entry, small_sort::distinct(rivals.iter().map(|rival| rival.node)), told, at))
-    });
-    let (lost, kept, nodes, told, at) =
-        losses.rev().max_by_key(|(_, _, nodes, told, _)| (told.is_some(), nodes.len()))?;
-    let text = words::lost((lost.node, &lost.entry), told.is_some(), (&nodes, kept));
-    let (at, text) = match stale_read(records, &lost.entry, told.unwrap_or(lost.at)) {
-        Some((read_at, read)) => (at.max(read_at), format!("{text} {read}")),
-        None => (at, text),
-    };
+    let candidates =
+        conflicts.iter().take(MAX_CONFLICTS).flat_map(|[first, second]| [(first, second), (second, first)]);
+    let losses = candidates.filter_map(|(lost, kept)| LostWrite::find(records, commits, lost, &kept.entry));
+    let loss = losses.rev().max_by_key(|loss| (loss.acknowledged_at.is_some(), loss.replacing_nodes.len()))?;
+
+    let LostWrite { commit, replacement, replacing_nodes, acknowledged_at, mut at } = loss;
+    let mut text =
+        words::lost((commit.node, &commit.entry), acknowledged_at.is_some(), (&replacing_nodes, replacement));
+    if let Some((read_at, read)) = stale_read(records, &commit.entry, acknowledged_at.unwrap_or(commit.at)) {
+        at = at.max(read_at);
+        text = format!("{text} {read}");
+    }
     Some(Caption { at, kind: CaptionKind::Client, text })
 }
 
@@ -144,9 +174,10 @@ fn stale_read(records: &[Record], lost: &Entry, since: Time) -> Option<(Time, St
         let Body::RequestSent { client, number, operation, attempt: 1, .. } = &record.body else { return None };
         (operation.as_kv()?.key() == key).then_some(((*client, *number), operation))
     })?;
-    let (at, OperationResult::Value { value: found, .. }) = response(records, request)? else { return None };
-    if !operation.is_read() || found.as_ref() == Some(&value) {
+    let (at, OperationResult::Value { value: read_value, .. }) = response(records, request)? else { return None };
+    if !operation.is_read() || read_value.as_ref() == Some(&value) {
         return None;
     }
-    Some((at, words::reads(request.0, &key, found.as_deref())))
+    let (client, _) = request;
+    Some((at, words::reads(client, &key, read_value.as_deref())))
 }
