@@ -14,7 +14,7 @@ use quorumscope_lab::scenario::{Fact, Scenario, Step, StepCommand};
 use crate::model::speed::{Speed, latency};
 
 /// The end time of a prolonged run (ten minutes), which leaves time for manual commands.
-const LONG: Time = Time(600_000_000);
+const PROLONGED_END: Time = Time(600_000_000);
 
 /// A scenario with its canonical TOML text. It is empty for a live cluster. Unparsable text is kept unchanged.
 #[derive(Clone, Debug, Default)]
@@ -37,7 +37,10 @@ impl From<Scenario> for Document {
 
 impl From<&str> for Document {
     fn from(text: &str) -> Self {
-        Scenario::from_toml(text).map_or_else(|_| Self { text: text.into(), parsed: None }, Self::from)
+        match Scenario::from_toml(text) {
+            Ok(scenario) => Self::from(scenario),
+            Err(_) => Self { text: text.into(), parsed: None },
+        }
     }
 }
 
@@ -103,7 +106,8 @@ impl Document {
 
     /// Returns a copy with `rule` enabled or disabled, or `None` if nothing changes or the protocol lacks the rule.
     pub fn with_rule(&self, rule: Rule, on: bool) -> Option<Self> {
-        if !self.parsed()?.protocol.has(rule) || self.off().contains(&rule) != on {
+        let is_on = !self.off().contains(&rule);
+        if !self.parsed()?.protocol.has(rule) || is_on == on {
             return None;
         }
         self.edited(&|scenario| {
@@ -117,9 +121,9 @@ impl Document {
         })
     }
 
-    /// Returns a copy that runs at least until `LONG`, so that the user can continue after the last step.
+    /// Returns a copy that runs at least until `PROLONGED_END`, so that the user can continue after the last step.
     pub fn prolonged(&self) -> Self {
-        self.edited(&|scenario| scenario.until = scenario.until.max(LONG)).unwrap_or_else(|| self.clone())
+        self.edited(&|scenario| scenario.until = scenario.until.max(PROLONGED_END)).unwrap_or_else(|| self.clone())
     }
 
     /// Returns a copy with this seed, or with the next seed if `None`.

@@ -62,8 +62,8 @@ pub fn media(query: &str) -> bool {
 /// Calls back whenever the result of a media query changes, for the lifetime of the page.
 pub fn watch_media(query: &str, callback: impl Fn(bool) + 'static) {
     let Some(list) = window().and_then(|window| window.match_media(query).ok().flatten()) else { return };
-    let asked = list.clone();
-    let closure = Closure::<dyn FnMut()>::new(move || callback(asked.matches())).into_js_value();
+    let watched_list = list.clone();
+    let closure = Closure::<dyn FnMut()>::new(move || callback(watched_list.matches())).into_js_value();
     // If the listener cannot be added, the initial result stays in effect.
     let _ = list.add_event_listener_with_callback("change", closure.unchecked_ref());
 }
@@ -133,15 +133,15 @@ pub fn fragment() -> String {
     window().and_then(|window| window.location().hash().ok()).unwrap_or_default()
 }
 
-/// Sets the URL fragment. With `as_another`, pushes a history entry instead of replacing the current one.
-pub fn set_fragment(fragment: &str, as_another: bool) {
+/// Sets the URL fragment. With `push_entry`, pushes a history entry instead of replacing the current one.
+pub fn set_fragment(fragment: &str, push_entry: bool) {
     // A redundant update could race with the Back button.
-    if !as_another && fragment == self::fragment() {
+    if !push_entry && fragment == self::fragment() {
         return;
     }
     if let Some(history) = window().and_then(|window| window.history().ok()) {
         // A sandboxed frame may forbid it; the page works without.
-        let _ = if as_another {
+        let _ = if push_entry {
             history.push_state_with_url(&JsValue::NULL, "", Some(fragment))
         } else {
             history.replace_state_with_url(&JsValue::NULL, "", Some(fragment))
@@ -163,7 +163,7 @@ pub fn host() -> Option<(String, bool)> {
 }
 
 /// Copies a text to the clipboard, and calls back with whether that succeeded.
-pub fn copy(text: String, done: impl FnOnce(bool) + 'static) {
+pub fn copy(text: String, on_done: impl FnOnce(bool) + 'static) {
     // Over plain http from another machine there is no clipboard.
     let clipboard = window()
         .map(|window| window.navigator())
@@ -172,9 +172,9 @@ pub fn copy(text: String, done: impl FnOnce(bool) + 'static) {
         .map(JsCast::unchecked_into::<web_sys::Clipboard>);
     match clipboard {
         Some(clipboard) => wasm_bindgen_futures::spawn_local(async move {
-            done(wasm_bindgen_futures::JsFuture::from(clipboard.write_text(&text)).await.is_ok());
+            on_done(wasm_bindgen_futures::JsFuture::from(clipboard.write_text(&text)).await.is_ok());
         }),
-        None => done(false),
+        None => on_done(false),
     }
 }
 
@@ -221,11 +221,11 @@ pub fn pointer_in(event: &PointerEvent, selector: &str) -> Option<Point> {
         width => rect.width() / f64::from(width),
     };
     // Browsers report fractions of a pixel, which `client_x` truncates.
-    let own = |name: &str, edge: f64| {
-        let place = js_sys::Reflect::get(event, &JsValue::from_str(name)).ok()?.as_f64()?;
-        Some((place - edge) / scale)
+    let coordinate = |name: &str, edge: f64| {
+        let position = js_sys::Reflect::get(event, &JsValue::from_str(name)).ok()?.as_f64()?;
+        Some((position - edge) / scale)
     };
-    Some(Point::new(own("clientX", rect.left())?, own("clientY", rect.top())?))
+    Some(Point::new(coordinate("clientX", rect.left())?, coordinate("clientY", rect.top())?))
 }
 
 /// Captures the pointer in the enclosing element that matches this selector.
@@ -295,26 +295,26 @@ struct RingBuffer {
 }
 
 /// The capacity of the ring buffer: about 30 seconds of frames.
-const FRAMES: usize = 2_048;
+const MAX_FRAMES: usize = 2_048;
 
 impl FrameTimes {
     /// Runs `frame`, and records its script time together with that of the render that it causes.
     pub fn measure(&self, frame: impl FnOnce()) {
-        let begun = now_ms();
+        let started_at = now_ms();
         let times = self.clone();
         frame();
         // Rendering is queued as a separate task. This task runs after it.
-        wasm_bindgen_futures::spawn_local(async move { times.push(now_ms() - begun) });
+        wasm_bindgen_futures::spawn_local(async move { times.push(now_ms() - started_at) });
     }
 
     fn push(&self, milliseconds: f64) {
         let mut ring = self.0.borrow_mut();
-        if ring.times.len() < FRAMES {
+        if ring.times.len() < MAX_FRAMES {
             ring.times.push(milliseconds);
         } else {
             let next = ring.next;
             ring.times[next] = milliseconds;
-            ring.next = (next + 1) % FRAMES;
+            ring.next = (next + 1) % MAX_FRAMES;
         }
     }
 
@@ -351,14 +351,18 @@ pub struct TermEvent {
 /// is over the tooltip. Escape only closes the tooltip. The listener lasts for the lifetime of the page.
 pub fn watch_terms(callback: Callback<Option<TermEvent>>) {
     const TIP: &str = ".tip";
+    /// Below this share of the window's height, the tooltip opens above its term.
+    const MAX_ANCHOR_DEPTH: f64 = 0.7;
+
     listen(&["pointerover", "focusin", "click", "keydown"], move |event| {
         let Some(target) = event.target().and_then(|target| target.dyn_into::<Element>().ok()) else { return };
         let pointer = event.dyn_ref::<PointerEvent>();
         let kind = event.type_();
-        let by_mouse = pointer.is_some_and(|pointer| pointer.pointer_type() == "mouse");
-        let in_tip = target.closest(TIP).is_ok_and(|tip| tip.is_some());
+        let is_mouse = pointer.is_some_and(|pointer| pointer.pointer_type() == "mouse");
+        let is_in_tooltip = target.closest(TIP).is_ok_and(|tip| tip.is_some());
         let mut word = target.closest("[data-word]").ok().flatten();
         let is_drawn = word.as_ref().is_some_and(|word| word.has_attribute("data-drawn"));
+
         match kind.as_str() {
             "keydown" => {
                 let key = event.dyn_ref::<KeyboardEvent>().map(KeyboardEvent::key).unwrap_or_default();
@@ -377,17 +381,18 @@ pub fn watch_terms(callback: Callback<Option<TermEvent>>) {
                 word = word.or_else(|| node?.query_selector("[data-drawn]").ok().flatten());
             }
             // A click on a node's number selects the node. On a phone there is no space for a tooltip as well.
-            "click" if is_drawn && (by_mouse || media("(max-width: 900px)")) => word = None,
-            "pointerover" if !by_mouse => return,
+            "click" if is_drawn && (is_mouse || media("(max-width: 900px)")) => word = None,
+            "pointerover" if !is_mouse => return,
             _ => {}
         }
-        if in_tip && kind != "keydown" {
+        if is_in_tooltip && kind != "keydown" {
             return callback.emit(None);
         }
+
         let rect = word.as_ref().map(Element::get_bounding_client_rect);
         let height = window().and_then(|window| window.inner_height().ok()?.as_f64()).unwrap_or_default();
         let (x, top, bottom) = rect.map_or((0.0, 0.0, 0.0), |rect| (rect.left(), rect.top(), rect.bottom()));
-        let above = bottom > height * 0.7;
+        let above = bottom > height * MAX_ANCHOR_DEPTH;
         callback.emit(Some(TermEvent {
             word: word.and_then(|word| word.get_attribute("data-word")?.parse().ok()),
             is_hover: kind == "pointerover",

@@ -13,7 +13,7 @@ use web_sys::{Element, Event, HtmlElement, KeyboardEvent};
 use super::{active, leave_field, listen, window};
 
 /// Elements in one region with the same value of this attribute share a tab stop.
-const STOP: &str = "data-stop";
+const STOP_ATTRIBUTE: &str = "data-stop";
 
 /// The controls that can take over the focus from a removed element.
 const CONTROLS: &str = "button:enabled, input, select, summary, [tabindex='0']:not(.word)";
@@ -25,9 +25,9 @@ pub struct Focus(Rc<RefCell<State>>);
 #[derive(Default)]
 struct State {
     /// Whether the last input came from the keyboard.
-    by_key: bool,
+    is_keyboard_input: bool,
     /// The element that has the keyboard focus, followed by its ancestors.
-    around: Vec<Element>,
+    focus_path: Vec<Element>,
 }
 
 impl Focus {
@@ -35,27 +35,36 @@ impl Focus {
     #[must_use]
     pub fn watch() -> Self {
         let focus = Self::default();
-        let followed = focus.clone();
-        listen(&["mousedown", "keydown", "focusin"], move |event| followed.follow(&event));
+        let tracker = focus.clone();
+        listen(&["mousedown", "keydown", "focusin"], move |event| tracker.on_event(&event));
         focus
     }
 
-    fn follow(&self, event: &Event) {
+    fn on_event(&self, event: &Event) {
         let Some(target) = event.target().and_then(|target| target.dyn_into::<Element>().ok()) else { return };
-        let Some(key) = event.dyn_ref::<KeyboardEvent>().map(KeyboardEvent::key) else {
-            let mut state = self.0.borrow_mut();
-            state.by_key &= event.type_() == "focusin";
-            // The browser itself gives the focus back when a dialog of the shell closes.
-            let is_ours = target.closest("dialog").is_ok_and(|dialog| dialog.is_none());
-            let around = core::iter::successors(Some(target), |element| element.parent_element());
-            state.around = if state.by_key && is_ours { around.collect() } else { Vec::new() };
-            return;
-        };
-        self.0.borrow_mut().by_key = true;
-        match key.as_str() {
-            "Tab" => leave_one_stop(&target),
-            "ArrowUp" | "ArrowDown" if target.has_attribute(STOP) => {
-                move_focus(&target, key == "ArrowDown");
+        match event.dyn_ref::<KeyboardEvent>() {
+            Some(key_event) => self.on_key(event, &key_event.key(), &target),
+            None => self.on_focus_or_click(event, target),
+        }
+    }
+
+    fn on_focus_or_click(&self, event: &Event, target: Element) {
+        let mut state = self.0.borrow_mut();
+        if event.type_() != "focusin" {
+            state.is_keyboard_input = false;
+        }
+        // The browser itself gives the focus back when a dialog of the shell closes.
+        let is_outside_dialog = target.closest("dialog").is_ok_and(|dialog| dialog.is_none());
+        let path = core::iter::successors(Some(target), |element| element.parent_element());
+        state.focus_path = if state.is_keyboard_input && is_outside_dialog { path.collect() } else { Vec::new() };
+    }
+
+    fn on_key(&self, event: &Event, key: &str, target: &Element) {
+        self.0.borrow_mut().is_keyboard_input = true;
+        match key {
+            "Tab" => update_tab_indexes(target),
+            "ArrowUp" | "ArrowDown" if target.has_attribute(STOP_ATTRIBUTE) => {
+                move_focus(target, key == "ArrowDown");
                 event.prevent_default();
                 event.stop_propagation();
             }
@@ -66,7 +75,7 @@ impl Focus {
     /// Blurs a `<select>` after a pointer selection, so that shortcuts reach the page again. A keyboard selection keeps
     /// the focus.
     pub fn leave_list(&self) {
-        if !self.0.borrow().by_key {
+        if !self.0.borrow().is_keyboard_input {
             leave_field(&["SELECT"]);
         }
     }
@@ -74,15 +83,15 @@ impl Focus {
     /// Restores the focus if a render removed the focused element.
     pub fn restore(&self) {
         let is_lost = || active().is_none_or(|active| active.tag_name() == "BODY");
-        if self.0.borrow().around.is_empty() || !is_lost() {
+        if self.0.borrow().focus_path.is_empty() || !is_lost() {
             return;
         }
-        let around = core::mem::take(&mut self.0.borrow_mut().around);
+        let focus_path = core::mem::take(&mut self.0.borrow_mut().focus_path);
         // If the element still exists, it lost the focus on purpose.
-        if !around[0].is_connected() {
-            let there = around.iter().filter(|around| around.is_connected());
-            let next = there.filter_map(|around| around.query_selector(CONTROLS).ok()?).next();
-            give(next);
+        if !focus_path[0].is_connected() {
+            let remaining_ancestors = focus_path.iter().filter(|element| element.is_connected());
+            let control = remaining_ancestors.filter_map(|element| element.query_selector(CONTROLS).ok()?).next();
+            give(control);
         }
     }
 }
@@ -98,24 +107,24 @@ pub(super) fn give(element: Option<Element>) {
 
 /// All elements that share a tab stop.
 fn items() -> Vec<Element> {
-    let found = window().and_then(|window| window.document()?.query_selector_all(&format!("[{STOP}]")).ok());
-    let Some(found) = found else { return Vec::new() };
-    (0..found.length()).filter_map(|place| found.item(place)?.dyn_into().ok()).collect()
+    let nodes = window().and_then(|window| window.document()?.query_selector_all(&format!("[{STOP_ATTRIBUTE}]")).ok());
+    let Some(nodes) = nodes else { return Vec::new() };
+    (0..nodes.length()).filter_map(|index| nodes.item(index)?.dyn_into().ok()).collect()
 }
 
 /// The tab stop of an element. Elements that share a stop give equal values.
-fn stop(item: &Element) -> (Option<Element>, Option<String>) {
-    (item.closest("main, aside").ok().flatten(), item.get_attribute(STOP))
+fn tab_stop(item: &Element) -> (Option<Element>, Option<String>) {
+    (item.closest("main, aside").ok().flatten(), item.get_attribute(STOP_ATTRIBUTE))
 }
 
 /// Makes one element of each group reachable by Tab: the focused one, or else the first.
-fn leave_one_stop(active: &Element) {
-    let mut left = vec![stop(active)];
+fn update_tab_indexes(active: &Element) {
+    let mut seen_stops = vec![tab_stop(active)];
     for item in items() {
-        let of = stop(&item);
-        let is_first = !left.contains(&of);
+        let group = tab_stop(&item);
+        let is_first = !seen_stops.contains(&group);
         if is_first {
-            left.push(of);
+            seen_stops.push(group);
         }
         let index = if is_first || item == *active { "0" } else { "-1" };
         // This fails only for an invalid attribute name.
@@ -125,10 +134,10 @@ fn leave_one_stop(active: &Element) {
 
 /// Moves the focus to the next or previous element with the same tab stop.
 fn move_focus(from: &Element, forward: bool) {
-    let of = stop(from);
-    let mut beside: Vec<Element> = items().into_iter().filter(|item| stop(item) == of).collect();
+    let group = tab_stop(from);
+    let mut group_items: Vec<Element> = items().into_iter().filter(|item| tab_stop(item) == group).collect();
     if !forward {
-        beside.reverse();
+        group_items.reverse();
     }
-    give(beside.into_iter().skip_while(|item| item != from).nth(1));
+    give(group_items.into_iter().skip_while(|item| item != from).nth(1));
 }

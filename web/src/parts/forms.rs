@@ -39,13 +39,13 @@ pub struct ClientsProps {
 }
 
 /// At most this many operations are listed.
-const OPERATIONS: usize = 5;
+const MAX_OPERATIONS: usize = 5;
 
 /// The clients' operations, latest first, and the form for the next.
 pub fn clients(props: &ClientsProps) -> Html {
     let (sessions, mut operations): (Vec<_>, Vec<_>) =
-        latest_operations(&props.view).into_iter().partition(|(_, it)| it.operation.opens_session());
-    operations.truncate(OPERATIONS);
+        latest_operations(&props.view).into_iter().partition(|(_, view)| view.operation.opens_session());
+    operations.truncate(MAX_OPERATIONS);
     let protocol = props.view.protocol_name();
     html! {
         <section class="clients">
@@ -53,13 +53,13 @@ pub fn clients(props: &ClientsProps) -> Html {
             if operations.is_empty() && props.pending.is_empty() { <p class="quiet">{ if props.offers.propose { inspect::NO_OPERATIONS } else { inspect::NONE_RECORDED } }</p> }
             <ul>{ for props.pending.iter().rev().map(|text| html! {
                 <li class="waits" data-testid="operation"><i aria-label={words::WAITS}>{ "…" }</i><b>{ text }</b><span>{ words::WAITS }</span></li>
-            }) }{ for operations.into_iter().map(|(id, operation)| line(id, operation, props)) }</ul>
+            }) }{ for operations.into_iter().map(|(id, operation)| operation_row(id, operation, props)) }</ul>
             if props.offers.propose {
                 <RequestForms key={props.machine.name()} to={props.to} {protocol} machine={props.machine} reads={props.offers.reads} on={props.on.clone()} />
             }
             if !sessions.is_empty() {
                 <details><summary data-testid="sessions">{ words::SESSIONS }</summary>
-                    <ul>{ for sessions.into_iter().take(OPERATIONS).map(|(id, operation)| line(id, operation, props)) }</ul>
+                    <ul>{ for sessions.into_iter().take(MAX_OPERATIONS).map(|(id, operation)| operation_row(id, operation, props)) }</ul>
                 </details>
             }
         </section>
@@ -70,9 +70,9 @@ pub fn clients(props: &ClientsProps) -> Html {
 pub(super) fn latest_operations(view: &View) -> Vec<(ClientId, &OperationView)> {
     let clients = view.clients.iter().chain(view.tabs.clients.iter());
     let mut operations: Vec<_> = clients
-        .flat_map(|(id, client)| client.operations.iter().rev().take(OPERATIONS).map(|operation| (*id, operation)))
+        .flat_map(|(id, client)| client.operations.iter().rev().take(MAX_OPERATIONS).map(|operation| (*id, operation)))
         .collect();
-    small_sort::sort(&mut operations, |a, b| a.1.invoked_at > b.1.invoked_at);
+    small_sort::sort(&mut operations, |(_, a), (_, b)| a.invoked_at > b.invoked_at);
     operations
 }
 
@@ -86,30 +86,31 @@ pub(super) fn outcome_mark(sign: Option<Glyph>) -> (&'static str, &'static str) 
     }
 }
 
-fn line(client: ClientId, operation: &OperationView, props: &ClientsProps) -> Html {
+fn operation_row(client: ClientId, operation: &OperationView, props: &ClientsProps) -> Html {
     let machine = props.machine;
     let (mut sign, verdict) = view_model::operation(operation);
-    let rejected = operation.completion.as_ref().is_some_and(|(_, _, result)| result.is_rejection());
-    if rejected {
+    let is_rejected = operation.completion.as_ref().is_some_and(|(_, _, result)| result.is_rejection());
+    if is_rejected {
         sign = Some(Glyph::Minus);
     }
     let (class, mark) = outcome_mark(sign);
     let sender = props.view.tabs.name(Endpoint::Client(client)).map(|name| format!("{name}: "));
-    let told = operation.completion.as_ref().map_or_else(
-        || match operation.replies.iter().max_by_key(|word| word.equal) {
-            None => format!("{} · {}{}", words::WAITS, operation.to, words::attempts(operation.attempts)),
-            Some(word) => words::unconfirmed(verdict, word.by, word.equal, word.needed),
-        },
-        |(at, _, result)| {
+    let outcome = match &operation.completion {
+        Some((completed_at, _, result)) => {
             // The outcome of a command with an early response is known only after that response, so show no duration.
-            let took = if judged(operation) { TimeDelta(0) } else { *at - operation.invoked_at };
-            words::outcome(&result_text(operation, sign, verdict, machine, result), took)
-                + &words::attempts(operation.attempts)
+            let duration =
+                if is_early_response_settled(operation) { TimeDelta(0) } else { *completed_at - operation.invoked_at };
+            let text = result_text(operation, sign, verdict, machine, result);
+            words::outcome(&text, duration) + &words::attempts(operation.attempts)
+        }
+        None => match operation.replies.iter().max_by_key(|reply| reply.equal) {
+            None => format!("{} · {}{}", words::WAITS, operation.to, words::attempts(operation.attempts)),
+            Some(reply) => words::unconfirmed(verdict, reply.by, reply.equal, reply.needed),
         },
-    );
+    };
     html! {
         <li {class} key={format!("{client}/{}", operation.number.0)} data-testid="operation">
-            <i aria-label={verdict}>{ mark }</i><b>{ sender }{ operation.operation.to_string() }</b><span>{ told }</span>
+            <i aria-label={verdict}>{ mark }</i><b>{ sender }{ operation.operation.to_string() }</b><span>{ outcome }</span>
         </li>
     }
 }
@@ -123,12 +124,16 @@ fn result_text(
     machine: MachineKind,
     result: &OperationResult,
 ) -> String {
-    let plain = machine != MachineKind::Workflow && !operation.operation.is_read();
-    if judged(operation) || (plain && sign == Some(Glyph::Plus)) { verdict.into() } else { result.to_string() }
+    let is_plain_write = machine != MachineKind::Workflow && !operation.operation.is_read();
+    if is_early_response_settled(operation) || (is_plain_write && sign == Some(Glyph::Plus)) {
+        verdict.into()
+    } else {
+        result.to_string()
+    }
 }
 
 /// Whether the operation got an early response and its final outcome is now known.
-fn judged(operation: &OperationView) -> bool {
+fn is_early_response_settled(operation: &OperationView) -> bool {
     matches!(&operation.completion, Some((_, Verdict::Early, _))) && operation.early != Some(EarlyAckOutcome::Open)
 }
 
@@ -195,6 +200,7 @@ fn RequestForms(props: &RequestProps) -> Html {
     let validate = Callback::from(move |_: InputEvent| {
         errors.set([RequestKind::Command, DEFAULT_READ].map(|kind| parse_fields(machine, kind).err()));
     });
+
     let on = props.on.clone();
     let send = Callback::from(move |kind: RequestKind| {
         let Ok(request) = parse_fields(machine, kind) else { return };
@@ -212,6 +218,7 @@ fn RequestForms(props: &RequestProps) -> Html {
             kind
         })
     };
+
     let input = |name: &'static str, label: &'static str, initial: &'static str, max_length: &'static str| {
         // The keyboard shortcut focuses the first field by this ID.
         let id = matches!(name, KEY_FIELD | COMMAND_FIELD).then_some(KEY_FIELD);
@@ -219,14 +226,15 @@ fn RequestForms(props: &RequestProps) -> Html {
     };
     let command_disabled = command_error.is_some().then_some("true");
     let read_disabled = read_error.is_some().then_some("true");
-    let button = |kind: RequestKind, test: &'static str, label: &'static str, disabled: Option<&'static str>| {
-        html! { <button data-testid={test} type="button" aria-disabled={disabled} onclick={send.reform(move |_| kind)}>{ label }</button> }
+    let button = |kind: RequestKind, test_id: &'static str, label: &'static str, disabled: Option<&'static str>| {
+        html! { <button data-testid={test_id} type="button" aria-disabled={disabled} onclick={send.reform(move |_| kind)}>{ label }</button> }
     };
     let read_buttons: Html = READS
         .into_iter()
         .filter(|(consistency, ..)| protocol.reads(*consistency))
-        .map(|(consistency, test, label)| button(RequestKind::Read(consistency), test, label, read_disabled))
+        .map(|(consistency, test_id, label)| button(RequestKind::Read(consistency), test_id, label, read_disabled))
         .collect();
+
     let routing = to.map_or_else(|| protocol.presentation().request_routing.to_owned(), act::to);
     let hint = html! { <p class="quiet">{ command_error.unwrap_or(routing) }</p> };
     if machine == MachineKind::Kv {
@@ -285,22 +293,26 @@ pub fn checks(props: &ChecksProps) -> Html {
     if props.computing {
         return html! { <section class="checks" data-testid="checks"><h2>{ inspect::CHECKS }</h2><p class="quiet">{ words::COMPUTING }</p></section> };
     }
-    let broken = |name: &str| props.view.violations.iter().find(|violation| same_property(&violation.property, name));
+    let violation_of =
+        |name: &str| props.view.violations.iter().find(|violation| is_same_property(&violation.property, name));
     // Without edge replicas, the edge state property cannot fail, so omit it.
-    let edges = !props.view.members().edges.is_empty();
-    let checked = |name: &&&str| edges || **name != EDGE_STATE;
+    let has_edges = !props.view.members().edges.is_empty();
+    let is_checked = |name: &&&str| has_edges || **name != EDGE_STATE;
     let properties = props.view.checked_properties();
+
     // Show only the first violation of each property, which is the most informative.
-    let mut others: Vec<&Violation> = Vec::new();
+    let mut other_violations: Vec<&Violation> = Vec::new();
     for violation in &props.view.violations {
-        let listed = others.iter().any(|other| other.property == violation.property);
-        if !listed && !properties.iter().any(|name| same_property(&violation.property, name)) {
-            others.push(violation);
+        let is_listed = other_violations.iter().any(|other| other.property == violation.property);
+        if !is_listed && !properties.iter().any(|name| is_same_property(&violation.property, name)) {
+            other_violations.push(violation);
         }
     }
-    let failed = properties.iter().filter_map(|name| Some((*name, broken(name)?)));
-    let failed = failed.chain(others.into_iter().map(|violation| (violation.property.as_str(), violation)));
-    let passed: Vec<&str> = properties.iter().filter(|name| checked(name) && broken(name).is_none()).copied().collect();
+
+    let failed = properties.iter().filter_map(|name| Some((*name, violation_of(name)?)));
+    let failed = failed.chain(other_violations.into_iter().map(|violation| (violation.property.as_str(), violation)));
+    let passed: Vec<&str> =
+        properties.iter().filter(|name| is_checked(name) && violation_of(name).is_none()).copied().collect();
     html! {
         <section class="checks" data-testid="checks">
             <h2>{ inspect::CHECKS }</h2>
@@ -314,20 +326,31 @@ pub fn checks(props: &ChecksProps) -> Html {
             }
             if !props.expectations.is_empty() {
                 <h2>{ inspect::EXPECTED }</h2>
-                <ul>{ for props.expectations.iter().zip(&props.verdicts).map(|(expected, verdict)| {
-                    let undecided = expected.held.is_none() && expected.settled.is_some_and(|at| at <= props.view.at);
-                    let (class, mark) = match verdict { Some(true) => ("ok", "✓"), Some(false) => ("bad", "✕"), None if undecided => ("waits", "?"), None => ("waits", "…") };
-                    html! { <li {class}><i>{ mark }</i><b>{ &expected.text }</b>
-                        if *verdict == Some(false) || undecided { <span>{ &expected.detail }</span> }
-                        else if verdict.is_none() { <span>{ words::OPEN }</span> }</li> }
-                }) }</ul>
+                <ul>{ for props.expectations.iter().zip(&props.verdicts).map(|(expectation, verdict)| expectation_row(expectation, *verdict, &props.view)) }</ul>
             }
         </section>
     }
 }
 
+/// Renders an expectation with its `verdict` at the cursor.
+fn expectation_row(expectation: &Expectation, verdict: Option<bool>, view: &View) -> Html {
+    let is_undecided = expectation.held.is_none() && expectation.settled.is_some_and(|at| at <= view.at);
+    let (class, mark) = match verdict {
+        Some(true) => ("ok", "✓"),
+        Some(false) => ("bad", "✕"),
+        None if is_undecided => ("waits", "?"),
+        None => ("waits", "…"),
+    };
+    html! {
+        <li {class}><i>{ mark }</i><b>{ &expectation.text }</b>
+            if verdict == Some(false) || is_undecided { <span>{ &expectation.detail }</span> }
+            else if verdict.is_none() { <span>{ words::OPEN }</span> }
+        </li>
+    }
+}
+
 /// Whether two spellings name one property: case, blanks and hyphens do not matter.
-fn same_property(one: &str, other: &str) -> bool {
+fn is_same_property(one: &str, other: &str) -> bool {
     let letters = |text: &str| -> String {
         text.chars().filter(char::is_ascii_alphabetic).map(|letter| letter.to_ascii_lowercase()).collect()
     };
@@ -352,8 +375,8 @@ mod tests {
 
     #[test]
     fn property_names_match_across_spellings() {
-        assert!(same_property("raft.leader-append-only", "Leader append-only"));
-        assert!(same_property("election_safety", "Election safety"));
-        assert!(!same_property("log matching", "Election safety"));
+        assert!(is_same_property("raft.leader-append-only", "Leader append-only"));
+        assert!(is_same_property("election_safety", "Election safety"));
+        assert!(!is_same_property("log matching", "Election safety"));
     }
 }

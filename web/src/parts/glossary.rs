@@ -14,13 +14,13 @@ const HOVER_DELAY_MS: i32 = 350;
 
 /// Renders a text with keyboard-accessible tooltips on its marked terms.
 pub fn explained(text: &str) -> Html {
-    let piece = |piece: Segment| match piece {
+    let segment = |segment: Segment| match segment {
         Segment::Plain(text) => html! { { text.to_owned() } },
         Segment::Term(form, word) => html! {
             <span class="word" tabindex="0" role="button" data-keys="" data-stop="words" data-word={word.to_string()} aria-describedby={id(word)}>{ form.to_owned() }</span>
         },
     };
-    glossary::segments(text).into_iter().map(piece).collect()
+    glossary::segments(text).into_iter().map(segment).collect()
 }
 
 /// The id of the element from which assistive technology reads a term's definition.
@@ -39,17 +39,43 @@ pub fn number(era: &str) -> (String, String) {
 pub struct Glossary {
     open: Option<TermEvent>,
     /// The hover target that is waiting for its delay to expire.
-    next: Option<TermEvent>,
+    pending_hover: Option<TermEvent>,
     /// An interaction counter, so that a later interaction cancels a pending hover timer.
-    turn: u32,
+    interaction_number: u32,
 }
 
 /// Messages of the tooltip component.
 pub enum Message {
     /// A user interaction.
-    Touch(Option<TermEvent>),
+    Interaction(Option<TermEvent>),
     /// The hover timer for this interaction number has fired.
-    Rested(u32),
+    HoverElapsed(u32),
+}
+
+impl Glossary {
+    /// Starts the delay after which a hover opens or closes the tooltip.
+    fn on_hover(&mut self, context: &Context<Self>, hover: TermEvent) {
+        let is_ignored = match self.open {
+            // A tooltip opened by focus or tap stays open when the pointer moves elsewhere.
+            Some(open) => !open.is_hover && (hover.word.is_none() || hover.word == open.word),
+            None => hover.word.is_none(),
+        };
+        if is_ignored {
+            return;
+        }
+        self.pending_hover = Some(hover);
+        let link = context.link().clone();
+        let interaction_number = self.interaction_number;
+        js::after(HOVER_DELAY_MS, move || link.send_message(Message::HoverElapsed(interaction_number)));
+    }
+
+    /// Opens the tooltip of the event's term, or closes it if there is no term. Returns whether that is a change.
+    fn apply(&mut self, event: TermEvent) -> bool {
+        let open = if event.word.is_some() { Some(event) } else { None };
+        let has_changed = open != self.open;
+        self.open = open;
+        has_changed
+    }
 }
 
 impl Component for Glossary {
@@ -57,37 +83,29 @@ impl Component for Glossary {
     type Properties = ();
 
     fn create(context: &Context<Self>) -> Self {
-        js::watch_terms(context.link().callback(Message::Touch));
+        js::watch_terms(context.link().callback(Message::Interaction));
         Self::default()
     }
 
     fn update(&mut self, context: &Context<Self>, message: Message) -> bool {
-        let next = match message {
-            Message::Rested(turn) if turn == self.turn => self.next.take(),
-            Message::Rested(_) => None,
-            Message::Touch(touch) => {
-                self.turn = self.turn.wrapping_add(1);
-                // A tooltip opened by focus or tap stays open when the pointer moves elsewhere.
-                let stays = |touch: &TermEvent, open: TermEvent| {
-                    !open.is_hover && (touch.word.is_none() || touch.word == open.word)
-                };
-                let held = |touch: &TermEvent| touch.is_hover && self.open.is_some_and(|open| stays(touch, open));
-                let touch = touch.filter(|touch| !held(touch));
-                if let Some(touch) =
-                    touch.filter(|touch| touch.is_hover && (touch.word.is_some() || self.open.is_some()))
-                {
-                    self.next = Some(touch);
-                    let link = context.link().clone();
-                    let turn = self.turn;
-                    js::after(HOVER_DELAY_MS, move || link.send_message(Message::Rested(turn)));
-                    return false;
+        match message {
+            Message::HoverElapsed(interaction_number) if interaction_number == self.interaction_number => {
+                match self.pending_hover.take() {
+                    Some(hover) => self.apply(hover),
+                    None => false,
                 }
-                touch
             }
-        };
-        let Some(next) = next else { return false };
-        let open = Some(next).filter(|next| next.word.is_some());
-        core::mem::replace(&mut self.open, open) != self.open
+            Message::HoverElapsed(_) => false,
+            Message::Interaction(event) => {
+                self.interaction_number = self.interaction_number.wrapping_add(1);
+                let Some(event) = event else { return false };
+                if !event.is_hover {
+                    return self.apply(event);
+                }
+                self.on_hover(context, event);
+                false
+            }
+        }
     }
 
     fn view(&self, _context: &Context<Self>) -> Html {

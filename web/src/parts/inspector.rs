@@ -53,14 +53,16 @@ pub struct Props {
 /// Draws the selection and the answers.
 pub fn inspector(props: &Props) -> Html {
     let about = match props.selection {
-        Some(Selection::Node(node)) => of_node(node, props),
-        Some(Selection::Link(from, to)) => of_link(from, to, props),
-        Some(Selection::Message(id, copy)) => of_message(id, copy, props),
-        Some(Selection::Entry(node, index)) => of_entry(node, index, props),
+        Some(Selection::Node(node)) => node_details(node, props),
+        Some(Selection::Link(from, to)) => link_details(from, to, props),
+        Some(Selection::Message(id, copy)) => message_details(id, copy, props),
+        Some(Selection::Entry(node, index)) => entry_details(node, index, props),
         Some(Selection::Client(client)) => {
-            html! { <><h2>{ words::inspector::client(client) }{ close(props) }</h2>{ why(props) }</> }
+            html! { <><h2>{ words::inspector::client(client) }{ close_button(props) }</h2>{ why(props) }</> }
         }
-        Some(Selection::Record(_)) => html! { <><h2>{ words::inspector::EVENT }{ close(props) }</h2>{ why(props) }</> },
+        Some(Selection::Record(_)) => {
+            html! { <><h2>{ words::inspector::EVENT }{ close_button(props) }</h2>{ why(props) }</> }
+        }
         None => html! { <><p class="quiet invite">{ inspect::NOTHING }</p>{ why(props) }</> },
     };
     html! { <><section class="about" aria-live="off">{ about }</section>{ causes(props) }</> }
@@ -117,7 +119,7 @@ fn event_button(at: Time, text: &str, action: Action, props: &Props) -> Html {
     html! { <li><button class="event" onclick={emits(&props.on, action)}><time>{ words::inspector::at(at) }</time><span>{ text }</span></button></li> }
 }
 
-fn close(props: &Props) -> Html {
+fn close_button(props: &Props) -> Html {
     html! {
         <button class="square small" title={inspect::CLOSE} aria-label={inspect::CLOSE}
             onclick={emits(&props.on, Action::Select(None))}>{ glyph(Icon::Close) }</button>
@@ -128,19 +130,21 @@ fn row(name: &str, value: impl Into<Html>) -> Html {
     html! { <><dt>{ explained(name) }</dt><dd>{ value.into() }</dd></> }
 }
 
-fn of_node(id: NodeId, props: &Props) -> Html {
+fn node_details(id: NodeId, props: &Props) -> Html {
     let Some(node) = props.view.nodes.get(&id) else { return Html::default() };
     let status = &node.status;
-    let up = matches!(node.liveness, Liveness::Up | Liveness::Paused);
+    let is_up = matches!(node.liveness, Liveness::Up | Liveness::Paused);
     let durable_log = node.durable.0.min(node.last_index().0);
-    let silent_since = if up && !props.offers.past { props.insight.silent_since } else { None };
+    let silent_since = if is_up && !props.offers.past { props.insight.silent_since } else { None };
     let members = props.view.members_at(node);
-    let cluster = props.view.members();
+    let cluster_members = props.view.members();
     let rounds = props.insight.rounds.as_ref();
     let verdict = view_model::verdict(&props.view, id);
+    let conflict = ring::find_conflict(&props.view).filter(|conflict| conflict.at(id).is_some());
+
     html! {
         <>
-            <h2>{ words::inspector::node(id) }{ close(props) }</h2>
+            <h2>{ words::inspector::node(id) }{ close_button(props) }</h2>
             if let Some(at) = silent_since {
                 <p class="note" data-testid="silent">{ words::inspector::silent(id, at) }</p>
             }
@@ -153,15 +157,15 @@ fn of_node(id: NodeId, props: &Props) -> Html {
                 if let Some(lies) = &props.insight.lies { { row(inspect::LIES, attack_rows(lies, props)) } }
                 if let Some(verdict) = verdict { { row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::at(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
                 if let Some(threat) = view_model::threat(&props.view, node) { { row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
-                if props.view.change_mechanism() == ChangeMechanism::ByEpochs { { row(inspect::EPOCH, words::inspector::epoch(node.epoch(), props.view.epoch, up)) } }
-                { row(inspect::PART, view_model::member_status_label(props.view.member_status_in(id, &cluster))) }
+                if props.view.change_mechanism() == ChangeMechanism::ByEpochs { { row(inspect::EPOCH, words::inspector::epoch(node.epoch(), props.view.epoch, is_up)) } }
+                { row(inspect::PART, view_model::member_status_label(props.view.member_status_in(id, &cluster_members))) }
                 { row(inspect::MEMBERS, view_model::members(&members)) }
                 if let Some(rounds) = rounds { { row(inspect::ROUND, words::inspector::rounds(rounds, props.view.at)) } }
-                if let Some(conflict) = ring::find_conflict(&props.view).filter(|conflict| conflict.at(id).is_some()) { { row(inspect::DIFFERS, html! { <span class="bad" data-testid="differs">{ conflict.text }</span> }) } }
-                { row(inspect::LOG, words::inspector::log(node.log.len() as u64, node.base.index, status.commit, up)) }
-                if let Some(edge) = cluster.edge(id) {
-                    { row(inspect::HOLDS, holds(edge, &props.subscribed)) }
-                    { row(inspect::LEFT_OUT, left_out(node)) }
+                if let Some(conflict) = conflict { { row(inspect::DIFFERS, html! { <span class="bad" data-testid="differs">{ conflict.text }</span> }) } }
+                { row(inspect::LOG, words::inspector::log(node.log.len() as u64, node.base.index, status.commit, is_up)) }
+                if let Some(edge) = cluster_members.edge(id) {
+                    { row(inspect::HOLDS, subscriptions(edge, &props.subscribed)) }
+                    { row(inspect::LEFT_OUT, elided_commands(node)) }
                 }
                 if let Some(snapshot) = &node.snapshot {
                     { row(inspect::SNAPSHOT, words::inspector::snapshot(snapshot.index)) }
@@ -171,67 +175,70 @@ fn of_node(id: NodeId, props: &Props) -> Html {
                 if node.incarnation.0 > 1 { { row(inspect::RESTARTS, (node.incarnation.0 - 1).to_string()) } }
             </dl>
             if let Some((through, rows)) = &props.insight.state { { state(*through, rows) } }
-            if props.offers.members { { actions_of_member(id, &props.view, subscribing(props), &props.on) } }
+            if props.offers.members { { actions_of_member(id, &props.view, supports_edges(props), &props.on) } }
         </>
     }
 }
 
 /// Describes a Byzantine node's current attacks and when they began.
 fn attack_rows(lies: &AttackState, props: &Props) -> Html {
-    let known = view_model::attacks(&props.view);
-    let words = |name: &String| {
+    let catalogue = view_model::attacks(&props.view);
+    let description = |name: &String| {
         // A delay may follow the attack's name.
         let name = name.split(' ').next().unwrap_or_default();
-        known.iter().find(|(known, _)| *known == name).map_or_else(String::new, |(_, words)| (*words).into())
+        match catalogue.iter().find(|(attack, _)| *attack == name) {
+            Some((_, text)) => (*text).into(),
+            None => String::new(),
+        }
     };
     html! {
         <span data-testid="lies">
             <b>{ words::inspector::since(lies.since, lies.at) }</b>
-            { for lies.attacks.iter().map(|name| html! { <span class="trick"><b>{ name }</b>{ ": " }{ words(name) }</span> }) }
+            { for lies.attacks.iter().map(|name| html! { <span class="trick"><b>{ name }</b>{ ": " }{ description(name) }</span> }) }
             <span class="quiet">{ words::inspector::against(&view_model::targeted(&props.view, &lies.attacks, &lies.against)) }</span>
         </span>
     }
 }
 
 /// Whether edges are available. They need a simulation, and a state machine with parts to subscribe to.
-fn subscribing(props: &Props) -> bool {
+fn supports_edges(props: &Props) -> bool {
     props.offers.past && props.machine != MachineKind::Cluster && props.view.protocol_name().supports(Feature::Edges)
 }
 
 /// An edge's subscriptions. The configuration has only range numbers, so the names come from the subscription requests.
-fn holds(edge: &Edge, subscribed: &[String]) -> String {
-    let held = |name: &&str| edge.ranges.binary_search(&range_of(name)).is_ok();
-    let names: Vec<&str> = subscribed.iter().map(String::as_str).filter(held).collect();
+fn subscriptions(edge: &Edge, subscribed: &[String]) -> String {
+    let is_held = |name: &&str| edge.ranges.binary_search(&range_of(name)).is_ok();
+    let names: Vec<&str> = subscribed.iter().map(String::as_str).filter(is_held).collect();
     words::inspector::holds(&names, edge.ranges.len().saturating_sub(names.len()))
 }
 
 /// Says how many commands in an edge's log have no body.
-fn left_out(node: &NodeView) -> String {
-    let of = |kind| node.log.iter().filter(|entry| entry.kind == kind).count();
-    let left_out = of(EntryKind::Elided);
-    words::inspector::left_out(left_out, left_out + of(EntryKind::Command))
+fn elided_commands(node: &NodeView) -> String {
+    let count = |kind| node.log.iter().filter(|entry| entry.kind == kind).count();
+    let elided = count(EntryKind::Elided);
+    words::inspector::left_out(elided, elided + count(EntryKind::Command))
 }
 
 /// Renders the leader's replication progress for each follower: matchIndex, nextIndex, mode and last response.
 fn progress(id: NodeId, node: &NodeView, props: &Props) -> Html {
     let members = props.view.members_at(node);
-    let heard = |known: &Progress| {
+    let last_response = |peer: &Progress| {
         let rounds = props.insight.rounds.as_ref()?;
-        let (_, _, at) = rounds.acked.iter().find(|(other, ..)| *other == known.node)?;
+        let (_, _, at) = rounds.acked.iter().find(|(other, ..)| *other == peer.node)?;
         Some(words::inspector::ago(props.view.at - *at))
     };
     // An observer gets committed entries at its own pace. All other peers get every entry that the window allows.
-    let held_back = |known: &Progress| {
-        let entries = (node.last_index().0 + 1).saturating_sub(known.next.0);
-        if members.is_observer(known.node) { 0 } else { entries }
+    let unsent_entries = |peer: &Progress| {
+        let entries = (node.last_index().0 + 1).saturating_sub(peer.next.0);
+        if members.is_observer(peer.node) { 0 } else { entries }
     };
     html! {
         <table class="progress" aria-label={inspect::PROGRESS} data-testid="progress">
             <thead><tr><th>{ words::inspector::PEER }</th><th>{ words::inspector::NEXT }</th><th>{ words::inspector::MATCH }</th><th>{ words::inspector::HEARD }</th></tr></thead>
-            <tbody>{ for node.status.progress.iter().filter(|known| known.node != id).map(|known| html! {
-                <tr key={known.node.0} data-testid={format!("progress-{}", known.node)}>
-                    <th scope="row">{ known.node.to_string() }<span>{ words::inspector::feeds(known, held_back(known)) }</span></th>
-                    <td>{ known.next.0 }</td><td>{ known.matched.0 }</td><td>{ heard(known) }</td>
+            <tbody>{ for node.status.progress.iter().filter(|peer| peer.node != id).map(|peer| html! {
+                <tr key={peer.node.0} data-testid={format!("progress-{}", peer.node)}>
+                    <th scope="row">{ peer.node.to_string() }<span>{ words::inspector::feeds(peer, unsent_entries(peer)) }</span></th>
+                    <td>{ peer.next.0 }</td><td>{ peer.matched.0 }</td><td>{ last_response(peer) }</td>
                 </tr>
             }) }</tbody>
         </table>
@@ -256,34 +263,34 @@ fn disk(node: &NodeView, durable: u64) -> String {
     }
 }
 
-fn of_link(from: NodeId, to: NodeId, props: &Props) -> Html {
+fn link_details(from: NodeId, to: NodeId, props: &Props) -> Html {
     let cut = is_cut(&props.view, from, to);
     html! {
         <>
-            <h2>{ words::inspector::link_title(from, to) }{ close(props) }</h2>{ why(props) }
+            <h2>{ words::inspector::link_title(from, to) }{ close_button(props) }</h2>{ why(props) }
             <p class="quiet">{ if cut { words::inspector::LINK_CUT } else { words::inspector::LINK_OPEN } }</p>
         </>
     }
 }
 
-fn of_message(id: RecordId, copy: u32, props: &Props) -> Html {
+fn message_details(id: RecordId, copy: u32, props: &Props) -> Html {
     let Some(message) = props.view.messages.get(&(id, copy)) else {
         let text = match props.insight.unsent {
             Some(UnsentReason::Until(at)) => inspect::unsent(at),
             Some(UnsentReason::Disk) => inspect::WAITS.into(),
             None => inspect::ARRIVED.into(),
         };
-        return html! { <><h2>{ words::inspector::MESSAGE }{ close(props) }</h2>{ why(props) }<p class="quiet" data-testid="not-on-its-way">{ text }</p></> };
+        return html! { <><h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ why(props) }<p class="quiet" data-testid="not-on-its-way">{ text }</p></> };
     };
-    let look = view_model::message(&message.content);
+    let display = view_model::message(&message.content);
     html! {
         <>
-            <h2>{ words::inspector::MESSAGE }{ close(props) }</h2>{ why(props) }
-            <p class="title">{ look.name }</p>
+            <h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ why(props) }
+            <p class="title">{ display.name }</p>
             <dl class="values">
                 { row(inspect::FROM, message.from.to_string()) }
                 { row(inspect::TO, message.to.to_string()) }
-                { for look.fields.into_iter().map(|(name, value)| row(name, value)) }
+                { for display.fields.into_iter().map(|(name, value)| row(name, value)) }
                 { row(inspect::LEFT, words::inspector::at(message.departed)) }
                 if message.held { { row(inspect::ARRIVES, inspect::HELD) } }
                 else if let Some(arrives) = message.arrives { { row(inspect::ARRIVES, words::inspector::at(arrives)) } }
@@ -292,29 +299,29 @@ fn of_message(id: RecordId, copy: u32, props: &Props) -> Html {
     }
 }
 
-fn of_entry(node: NodeId, index: LogIndex, props: &Props) -> Html {
+fn entry_details(node: NodeId, index: LogIndex, props: &Props) -> Html {
     let view = &props.view;
     let Some(entry) = view.nodes.get(&node).and_then(|node| node.entry(index)) else {
-        return html! { <><h2>{ words::inspector::entry(index, node) }{ close(props) }</h2>{ why(props) }<p class="quiet">{ words::inspector::NO_ENTRY }</p></> };
+        return html! { <><h2>{ words::inspector::entry(index, node) }{ close_button(props) }</h2>{ why(props) }<p class="quiet">{ words::inspector::NO_ENTRY }</p></> };
     };
-    let holds = |test: &dyn Fn(&NodeView) -> bool| {
+    let holders = |condition: &dyn Fn(&NodeView) -> bool| {
         let names: Vec<String> = view
             .nodes
             .iter()
-            .filter(|(_, other)| other.term_at(index) == Some(entry.term) && test(other))
+            .filter(|(_, other)| other.term_at(index) == Some(entry.term) && condition(other))
             .map(|(id, _)| id.to_string())
             .collect();
         if names.is_empty() { inspect::NOBODY.to_owned() } else { names.join(" ") }
     };
     html! {
         <>
-            <h2>{ words::inspector::entry(index, node) }{ close(props) }</h2>{ why(props) }
+            <h2>{ words::inspector::entry(index, node) }{ close_button(props) }</h2>{ why(props) }
             <p class="title">{ view_model::entry(entry.borrowed()).text }</p>
             <dl class="values">
                 { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
-                { row(inspect::ON, holds(&|_| true)) }
-                { row(inspect::DURABLE_ON, holds(&|other| other.durable >= index)) }
-                { row(inspect::COMMITTED_ON, holds(&|other| other.status.commit >= index)) }
+                { row(inspect::ON, holders(&|_| true)) }
+                { row(inspect::DURABLE_ON, holders(&|other| other.durable >= index)) }
+                { row(inspect::COMMITTED_ON, holders(&|other| other.status.commit >= index)) }
             </dl>
         </>
     }
@@ -327,7 +334,8 @@ mod tests {
     #[test]
     fn edge_lists_named_ranges_and_counts_rest() {
         let edge = Edge::new(NodeId(4), [range_of("cart"), range_of("user")]);
-        let names = |names: &[&str]| holds(&edge, &names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>());
+        let names =
+            |names: &[&str]| subscriptions(&edge, &names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>());
         assert_eq!(names(&["cart", "other", "user"]), "cart, user");
         assert_eq!(names(&["cart"]), "cart, 1 range");
         assert_eq!(names(&[]), "2 ranges");

@@ -28,11 +28,13 @@ trait Draw {
 
 impl<P: PartialEq + 'static> Draw for (P, fn(&P) -> Html) {
     fn draw(&self) -> Html {
-        (self.1)(&self.0)
+        let (props, draw) = self;
+        draw(props)
     }
 
     fn is_same(&self, other: &dyn Draw) -> bool {
-        other.as_any().downcast_ref::<Self>().is_some_and(|other| self.0 == other.0)
+        let (props, _) = self;
+        other.as_any().downcast_ref::<Self>().is_some_and(|(other_props, _)| props == other_props)
     }
 
     fn as_any(&self) -> &dyn Any {

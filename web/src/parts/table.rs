@@ -18,9 +18,11 @@ use crate::shared::Shared;
 use crate::words::regions;
 
 /// The distance in pixels that a wheel or a drag covers for each index.
-const STEP: f64 = 56.0;
+const PIXELS_PER_INDEX: f64 = 56.0;
 /// The number of indexes that Page Up and Page Down scroll.
-const PAGE: i64 = 10;
+const INDEXES_PER_PAGE: i64 = 10;
+/// The value of `PointerEvent::buttons` while only the primary button is pressed.
+const PRIMARY_BUTTON: u16 = 1;
 
 /// The props of the table.
 #[derive(Properties, PartialEq)]
@@ -55,7 +57,7 @@ pub struct LogTable {
     /// The last index of the window. `None` follows the end of the longest log.
     scroll: Option<LogIndex>,
     /// The pointer's latest horizontal position during a drag, in pixels.
-    drag: Option<f64>,
+    drag_x: Option<f64>,
     /// The distance in pixels that has not yet amounted to a step.
     remainder: f64,
     panel: NodeRef,
@@ -123,12 +125,17 @@ impl Component for LogTable {
             overlay.append(&mut logs::frames(view, size, self.scroll, compared));
         }
         let moving = canvas(&overlay, &Callback::noop());
+
         let range = logs::scroll_range(view, size);
         // Yew may run `update` after the event has been dispatched, so the listeners themselves prevent its default.
         let panel = self.panel.clone();
         let bar = self.bar.clone();
-        let onwheel = range.is_some().then(|| link.batch_callback(move |event| on_wheel(&event, &panel)));
-        let onkeydown = range.is_some().then(|| link.batch_callback(move |event| on_key(&event, &bar)));
+        let mut onwheel = None;
+        let mut onkeydown = None;
+        if range.is_some() {
+            onwheel = Some(link.batch_callback(move |event| on_wheel(&event, &panel)));
+            onkeydown = Some(link.batch_callback(move |event| on_key(&event, &bar)));
+        }
         let pointer = link.callback(ScrollInput::Pointer);
         html! {
             <div ref={&self.panel} class="log" role="group" aria-label={regions::LOG} data-testid="log" tabindex={range.is_some().then_some("-1")}
@@ -149,14 +156,14 @@ impl LogTable {
     fn on_pointer(&mut self, event: &PointerEvent) -> i64 {
         let Some(point) = js::pointer_in(event, ".log") else { return 0 };
         if event.type_() == "pointerdown" {
-            self.drag = Some(point.x);
+            self.drag_x = Some(point.x);
             self.remainder = 0.0;
         }
-        if event.buttons() != 1 {
-            self.drag = None;
+        if event.buttons() != PRIMARY_BUTTON {
+            self.drag_x = None;
         }
-        let Some(previous) = self.drag else { return 0 };
-        self.drag = Some(point.x);
+        let Some(previous) = self.drag_x else { return 0 };
+        self.drag_x = Some(point.x);
         let steps = self.advance(previous - point.x);
         // An earlier capture would take the click from an entry.
         if steps != 0 {
@@ -167,8 +174,8 @@ impl LogTable {
 
     fn advance(&mut self, pixels: f64) -> i64 {
         self.remainder += pixels;
-        let steps = (self.remainder / STEP).trunc();
-        self.remainder -= steps * STEP;
+        let steps = (self.remainder / PIXELS_PER_INDEX).trunc();
+        self.remainder -= steps * PIXELS_PER_INDEX;
         steps as i64
     }
 }
@@ -177,21 +184,24 @@ fn on_wheel(event: &WheelEvent, panel: &NodeRef) -> Option<ScrollInput> {
     let is_vertical = event.delta_y().abs() > event.delta_x().abs();
     let hides_rows = panel.cast::<HtmlElement>().is_some_and(|panel| panel.scroll_height() > panel.client_height() + 2);
     // The browser zooms, or scrolls to the hidden rows.
-    if event.ctrl_key() || is_vertical && hides_rows {
+    if event.ctrl_key() || (is_vertical && hides_rows) {
         return None;
     }
     event.prevent_default();
-    let unit = if event.delta_mode() == WheelEvent::DOM_DELTA_PIXEL { 1.0 } else { STEP };
-    Some(ScrollInput::Wheel(unit * if is_vertical { event.delta_y() } else { event.delta_x() }))
+    let unit = if event.delta_mode() == WheelEvent::DOM_DELTA_PIXEL { 1.0 } else { PIXELS_PER_INDEX };
+    let delta = if is_vertical { event.delta_y() } else { event.delta_x() };
+    Some(ScrollInput::Wheel(unit * delta))
 }
 
 fn on_key(event: &KeyboardEvent, bar: &NodeRef) -> Option<ScrollInput> {
+    if event.alt_key() || event.ctrl_key() || event.meta_key() {
+        return None;
+    }
     let steps = match event.key().as_str() {
-        _ if event.alt_key() || event.ctrl_key() || event.meta_key() => return None,
         "ArrowLeft" => -1,
         "ArrowRight" => 1,
-        "PageUp" => -PAGE,
-        "PageDown" => PAGE,
+        "PageUp" => -INDEXES_PER_PAGE,
+        "PageDown" => INDEXES_PER_PAGE,
         "Home" => i64::MIN,
         "End" => i64::MAX,
         _ => return None,

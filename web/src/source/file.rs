@@ -63,22 +63,23 @@ impl Trace {
 ///
 /// # Errors
 /// The module cannot be fetched.
-pub async fn text(run: &View, scenario: &str, records: &[Record]) -> Result<String, String> {
+pub async fn text(view: &View, scenario: &str, records: &[Record]) -> Result<String, String> {
     let bytes = postcard::to_allocvec(records).map_err(|error| error.to_string())?;
-    let text = write(&run.protocol, &run.name, scenario, &bytes).await.map_err(|error| not_loaded(&error))?;
+    let text = write(&view.protocol, &view.name, scenario, &bytes).await.map_err(|error| not_loaded(&error))?;
     text.as_string().ok_or_else(|| notice::NO_TRACES.into())
 }
 
 /// The notice for a module that did not load. `traces.js` throws the server's status if it got one.
 fn not_loaded(error: &JsValue) -> &'static str {
-    if error.as_f64() == Some(503.0) { notice::TRACES_NOT_BUILT } else { notice::NO_TRACES }
+    const SERVICE_UNAVAILABLE: f64 = 503.0;
+    if error.as_f64() == Some(SERVICE_UNAVAILABLE) { notice::TRACES_NOT_BUILT } else { notice::NO_TRACES }
 }
 
 /// The file name for a run.
 #[must_use]
-pub fn name(run: &View) -> String {
-    let letters = |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '-' };
-    let name: String = run.name.chars().map(letters).collect();
+pub fn name(view: &View) -> String {
+    let sanitize = |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '-' };
+    let name: String = view.name.chars().map(sanitize).collect();
     format!("{}.qs-trace", name.trim_matches('-'))
 }
 

@@ -48,15 +48,15 @@ impl Attachment {
     #[must_use]
     pub fn from_url() -> Option<Self> {
         let Target::Live(credentials) = link::parse(&js::fragment()).target else { return None };
-        let remembered = || read(&js::tab::load_session(STORAGE_KEY)?);
+        let remembered = || parse_credentials(&js::tab::load_session(STORAGE_KEY)?);
         let Credentials { room, token } = credentials.or_else(remembered).unwrap_or_default();
-        let (host, encrypted) = js::host()?;
-        let scheme = if encrypted { "wss" } else { "ws" };
+        let (host, is_encrypted) = js::host()?;
+        let scheme = if is_encrypted { "wss" } else { "ws" };
         Some(Self { url: format!("{scheme}://{host}{PATH}"), room, token })
     }
 
     /// Returns the error message for a failed connection. Empty if the URL names no cluster.
-    fn unconnected(&self) -> &'static str {
+    fn connection_error(&self) -> &'static str {
         match (self.room.as_str(), self.token.as_str()) {
             ("", "") => "",
             (_, "") => words::NO_TOKEN,
@@ -65,7 +65,7 @@ impl Attachment {
     }
 }
 
-fn read(fragment: &str) -> Option<Credentials> {
+fn parse_credentials(fragment: &str) -> Option<Credentials> {
     if let Target::Live(credentials) = link::parse(fragment).target { credentials } else { None }
 }
 
@@ -73,12 +73,12 @@ fn read(fragment: &str) -> Option<Credentials> {
 #[must_use]
 pub fn pasted(text: &str) -> Option<&str> {
     let link = text.split_whitespace().find(|word| word.starts_with("http://") || word.starts_with("https://"))?;
-    let credentials = read(link.get(link.find('#')?..)?)?;
+    let credentials = parse_credentials(link.get(link.find('#')?..)?)?;
     (!credentials.token.is_empty()).then_some(link)
 }
 
 /// The number of every background command. The user's commands count from 1.
-const BACKGROUND: u64 = 0;
+const BACKGROUND_COMMAND: u64 = 0;
 
 /// A connection to a live cluster.
 pub struct LiveSource {
@@ -89,7 +89,9 @@ pub struct LiveSource {
 
 #[derive(Default)]
 struct State {
-    number: u64,
+    /// The number of the user's latest command.
+    command_number: u64,
+    /// The time up to which the stream is complete.
     known: Time,
     backlog: Backlog,
     /// The relay's last error. If the relay then closes the connection, this is the reason.
@@ -103,9 +105,9 @@ impl LiveSource {
     #[must_use]
     pub fn open(attachment: Attachment, respond: Callback<Response>) -> Self {
         let state = Rc::new(RefCell::new(State::default()));
-        let has_token = !attachment.token.is_empty();
-        let Some(socket) = has_token.then(|| WebSocket::new(&attachment.url).ok()).flatten() else {
-            respond.emit(Response::Detached { reason: attachment.unconnected().into() });
+        let socket = if attachment.token.is_empty() { None } else { WebSocket::new(&attachment.url).ok() };
+        let Some(socket) = socket else {
+            respond.emit(Response::Detached { reason: attachment.connection_error().into() });
             return Self { socket: None, state, _listeners: Vec::new() };
         };
         socket.set_binary_type(BinaryType::Arraybuffer);
@@ -115,11 +117,12 @@ impl LiveSource {
             token: attachment.token,
             cluster: None,
         });
-        let opened = {
+
+        let on_open = {
             let socket = socket.clone();
             Closure::<dyn FnMut(JsValue)>::new(move |_| send(&socket, &hello))
         };
-        let received = {
+        let on_message = {
             let state = Rc::clone(&state);
             let respond = respond.clone();
             Closure::<dyn FnMut(JsValue)>::new(move |event: JsValue| {
@@ -132,7 +135,7 @@ impl LiveSource {
                 }
             })
         };
-        let closed = {
+        let on_close = {
             let state = Rc::clone(&state);
             Closure::<dyn FnMut(JsValue)>::new(move |_| {
                 let mut state = state.borrow_mut();
@@ -151,10 +154,11 @@ impl LiveSource {
                 respond.emit(Response::Detached { reason });
             })
         };
-        socket.set_onopen(Some(opened.as_ref().unchecked_ref()));
-        socket.set_onmessage(Some(received.as_ref().unchecked_ref()));
-        socket.set_onclose(Some(closed.as_ref().unchecked_ref()));
-        Self { socket: Some(socket), state, _listeners: vec![opened, received, closed] }
+
+        socket.set_onopen(Some(on_open.as_ref().unchecked_ref()));
+        socket.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
+        socket.set_onclose(Some(on_close.as_ref().unchecked_ref()));
+        Self { socket: Some(socket), state, _listeners: vec![on_open, on_message, on_close] }
     }
 }
 
@@ -166,8 +170,8 @@ fn receive(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<State>>, respond:
             let newest = records.iter().map(|record| record.at).max().unwrap_or_default();
             let known = at.max(newest).max(state.borrow().known);
             state.borrow_mut().known = known;
-            let due = state.borrow_mut().backlog.push(records, wire_bytes, known, js::now_ms());
-            match due {
+            let delivery = state.borrow_mut().backlog.push(records, wire_bytes, known, js::now_ms());
+            match delivery {
                 Delivery::Now => deliver(state, respond),
                 Delivery::After(milliseconds) => {
                     let state = Rc::clone(state);
@@ -177,7 +181,7 @@ fn receive(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<State>>, respond:
                 Delivery::Scheduled => {}
             }
         }
-        Frame::Done { number: BACKGROUND, .. } => {}
+        Frame::Done { number: BACKGROUND_COMMAND, .. } => {}
         Frame::Done { problem: Some(problem), .. } => respond.emit(Response::Rejected { reason: problem.text }),
         Frame::Problem(problem) => {
             state.borrow_mut().problem = Some(problem.text.clone());
@@ -246,14 +250,14 @@ impl Source for LiveSource {
         match request {
             Request::Act { command, .. } => {
                 let mut state = self.state.borrow_mut();
-                state.number += 1;
+                state.command_number += 1;
                 if let Some(socket) = &self.socket {
-                    send(socket, &Frame::Command { number: state.number, command });
+                    send(socket, &Frame::Command { number: state.command_number, command });
                 }
             }
             Request::Background(command) => {
                 if let Some(socket) = &self.socket {
-                    send(socket, &Frame::Command { number: BACKGROUND, command });
+                    send(socket, &Frame::Command { number: BACKGROUND_COMMAND, command });
                 }
             }
             // A live cluster cannot be replayed or run ahead.
@@ -284,12 +288,12 @@ mod tests {
 
     #[test]
     fn fragment_parses_room_and_token() {
-        let read = |fragment| read(fragment).map(|Credentials { room, token }| (room, token));
-        assert_eq!(read("#lecture&token=abc&live=main"), Some(("main".into(), "abc".into())));
-        assert_eq!(read("#live=main&token=abc"), Some(("main".into(), "abc".into())));
-        assert_eq!(read("#live=main"), Some(("main".into(), String::new())));
-        assert_eq!(read("#v1.abc"), None);
-        assert_eq!(read(""), None);
+        let parse_credentials = |fragment| parse_credentials(fragment).map(|Credentials { room, token }| (room, token));
+        assert_eq!(parse_credentials("#lecture&token=abc&live=main"), Some(("main".into(), "abc".into())));
+        assert_eq!(parse_credentials("#live=main&token=abc"), Some(("main".into(), "abc".into())));
+        assert_eq!(parse_credentials("#live=main"), Some(("main".into(), String::new())));
+        assert_eq!(parse_credentials("#v1.abc"), None);
+        assert_eq!(parse_credentials(""), None);
     }
 
     #[test]
@@ -303,9 +307,9 @@ mod tests {
 
     #[test]
     fn connection_error_distinguishes_missing_token() {
-        let error = |Credentials { room, token }| Attachment { url: String::new(), room, token }.unconnected();
-        assert_eq!(read("#live=x&token=").map(error), Some(words::NO_TOKEN));
-        assert_eq!(read("#live=x&token=y").map(error), Some(words::NO_RESPONSE));
+        let error = |Credentials { room, token }| Attachment { url: String::new(), room, token }.connection_error();
+        assert_eq!(parse_credentials("#live=x&token=").map(error), Some(words::NO_TOKEN));
+        assert_eq!(parse_credentials("#live=x&token=y").map(error), Some(words::NO_RESPONSE));
         assert_eq!(error(Credentials::default()), "");
     }
 }

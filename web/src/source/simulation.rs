@@ -19,7 +19,7 @@ const MIN_SPACING: TimeDelta = TimeDelta::from_millis(250);
 /// The interval between old copies. An edit in the past reruns at most about this much.
 const MAX_SPACING: TimeDelta = TimeDelta::from_secs(4);
 /// The most copies to keep. The oldest are dropped, and their moments are rerun from the start.
-const KEYFRAMES: usize = 240;
+const MAX_KEYFRAMES: usize = 240;
 /// The virtual time covered by one batch of records, so that the page can render between batches.
 const BATCH: TimeDelta = TimeDelta::from_millis(250);
 /// The batch while more than `LONG_SEEK` remains. Otherwise a long seek spends much of its time rendering.
@@ -36,7 +36,7 @@ pub struct Engine {
     /// The engine of the second run of a pair.
     second: Option<Box<Self>>,
     /// How many of the run's last expectations are choices of a question. They are not part of the scenario.
-    choices: usize,
+    choice_count: usize,
 }
 
 impl Engine {
@@ -44,18 +44,18 @@ impl Engine {
     pub fn handle(&mut self, request: Request, out: &mut dyn FnMut(Response)) {
         match request {
             Request::Open { scenario, until, choices } => {
-                self.choices = choices.matches("[[expect]]").count();
-                let whole = Scenario::from_toml(&format!("{scenario}\n{choices}"));
-                let read = whole.or_else(|_| {
-                    self.choices = 0;
-                    Scenario::from_toml(&scenario)
-                });
-                self.open(read.and_then(|scenario| Run::new(&scenario)), until, out);
+                self.choice_count = choices.matches("[[expect]]").count();
+                let mut parsed = Scenario::from_toml(&format!("{scenario}\n{choices}"));
+                if parsed.is_err() {
+                    self.choice_count = 0;
+                    parsed = Scenario::from_toml(&scenario);
+                }
+                self.open(parsed.and_then(|scenario| Run::new(&scenario)), until, out);
             }
-            Request::Search(number, ask) => out(Response::Searched(number, self.searcher.handle(ask))),
+            Request::Search(number, request) => out(Response::Searched(number, self.searcher.handle(request))),
             Request::Second { request: None, .. } => self.second = None,
             Request::Second { pair, request: Some(request) } => {
-                let mut out = |answer| out(Response::Second { pair, response: Box::new(answer) });
+                let mut out = |response| out(Response::Second { pair, response: Box::new(response) });
                 self.second.get_or_insert_default().handle(*request, &mut out);
             }
             Request::Until(until) => self.run_until(until, out),
@@ -70,7 +70,7 @@ impl Engine {
             Ok(mut run) => {
                 // After an edit or with another seed, a step may name a leader that does not exist. The run skips it.
                 run.set_lenient(true);
-                out(Response::Opened { scenario: self.text(&run) });
+                out(Response::Opened { scenario: self.scenario_text(&run) });
                 self.keyframes.clear();
                 self.start = Some(run.clone());
                 self.run = Some(run);
@@ -85,32 +85,35 @@ impl Engine {
         loop {
             let now = run.simulation().now();
             let batch = if now + LONG_SEEK < until.min(run.until()) { LONG_BATCH } else { BATCH };
-            let next = (now + batch).min(until).max(now);
-            run.run_until(next);
+            let batch_end = (now + batch).min(until).max(now);
+            run.run_until(batch_end);
             let records = run.take_records();
-            let known = run.simulation().now().max(next);
+            let known = run.simulation().now().max(batch_end);
             for (at, error) in run.take_skipped() {
                 out(Response::Skipped { at, reason: error.message });
             }
             out(Response::Records { records, known });
-            let last = self.keyframes.back().map_or(Time(0), |keyframe| keyframe.simulation().now());
-            if known - last >= spacing(known, until.min(run.until())) {
+
+            let last_keyframe_at = self.keyframes.back().map_or(Time(0), |keyframe| keyframe.simulation().now());
+            if known - last_keyframe_at >= spacing(known, until.min(run.until())) {
                 thin_out(&mut self.keyframes, known);
                 self.keyframes.push_back(run.clone());
-                if self.keyframes.len() > KEYFRAMES {
+                if self.keyframes.len() > MAX_KEYFRAMES {
                     self.keyframes.pop_front();
                 }
             }
+
             if known >= until || run.finished() {
                 break;
             }
         }
-        let mut own = expectations(run);
+
+        let mut results = expectations(run);
         // The expectations of steps follow the scenario's own.
         let end = run.scenario().expect.len();
-        let choices = own.drain(end - self.choices..end).collect();
+        let choices = results.drain(end - self.choice_count..end).collect();
         out(Response::Steps(run.step_summaries()));
-        out(Response::Expectations(own));
+        out(Response::Expectations(results));
         out(Response::Choices(choices));
         if run.finished() {
             out(Response::Finished { problem: run.error().map(ToString::to_string) });
@@ -125,7 +128,7 @@ impl Engine {
                 while self.keyframes.back().is_some_and(|keyframe| keyframe.simulation().now() > at) {
                     self.keyframes.pop_back();
                 }
-                out(Response::Acted { at, scenario: self.text(&run) });
+                out(Response::Acted { at, scenario: self.scenario_text(&run) });
                 out(Response::Records { records: run.take_records(), known: at });
                 // Older keyframes lack this step, so a seek to a later moment must start here.
                 self.keyframes.push_back(run.clone());
@@ -136,9 +139,9 @@ impl Engine {
     }
 
     /// The scenario of a run, without the choices of a question.
-    fn text(&self, run: &Run) -> String {
+    fn scenario_text(&self, run: &Run) -> String {
         let mut scenario = run.scenario().clone();
-        scenario.expect.truncate(scenario.expect.len() - self.choices);
+        scenario.expect.truncate(scenario.expect.len() - self.choice_count);
         scenario.to_toml()
     }
 
@@ -190,17 +193,17 @@ pub struct LocalSource {
 impl LocalSource {
     /// An engine without a run.
     #[must_use]
-    pub fn open(answer: Callback<Response>) -> Self {
-        Self { engine: Rc::default(), respond: answer }
+    pub fn open(respond: Callback<Response>) -> Self {
+        Self { engine: Rc::default(), respond }
     }
 }
 
 impl Source for LocalSource {
     fn request(&mut self, request: Request) {
         let engine = Rc::clone(&self.engine);
-        let answer = self.respond.clone();
+        let respond = self.respond.clone();
         // A timer lets the browser draw between two slices of a search.
-        crate::js::after(0, move || engine.borrow_mut().handle(request, &mut |batch| answer.emit(batch)));
+        crate::js::after(0, move || engine.borrow_mut().handle(request, &mut |response| respond.emit(response)));
     }
 
     fn offers(&self) -> Capabilities {
@@ -227,7 +230,8 @@ mod tests {
         assert!(engine.keyframes.len() < 20, "{}", engine.keyframes.len());
         for at in (0..5_000_000).step_by(100_000).map(Time) {
             let steps = engine.run_at(at).unwrap().scenario().steps.len();
-            assert_eq!(steps, usize::from(at >= crash_at), "at {at}");
+            let expected_steps = if at >= crash_at { 1 } else { 0 };
+            assert_eq!(steps, expected_steps, "at {at}");
         }
     }
 }
