@@ -168,10 +168,8 @@ impl Laboratory {
     /// The violation of the open run, if a search has found that run.
     #[must_use]
     pub fn pin(&self) -> Option<&PinnedViolation> {
-        self.breaking
-            .pin
-            .as_ref()
-            .filter(|pin| self.player.run().file().is_none() && pin.scenario == self.player.run().scenario)
+        let run = self.player.run();
+        self.breaking.pin.as_ref().filter(|pin| run.file().is_none() && pin.scenario == run.scenario)
     }
 
     pub(super) fn on_search_action(&mut self, action: SearchAction) -> Vec<Effect> {
@@ -181,10 +179,11 @@ impl Laboratory {
         match action {
             SearchAction::Switch(rule, is_on) => return self.player.switch_rule(rule, is_on),
             SearchAction::Find => {
-                return self.on_search_action(match *self.player.run().scenario.off() {
+                let action = match *self.player.run().scenario.off() {
                     [rule] if WITH_SHORT_WITNESS.contains(&rule) => SearchAction::Witness(rule),
                     _ => SearchAction::Search,
-                });
+                };
+                return self.on_search_action(action);
             }
             SearchAction::Search => {
                 let number = self.begin_search();
@@ -204,18 +203,16 @@ impl Laboratory {
                 self.breaking.autoplay = true;
                 return self.player.seek(place.time);
             }
-            SearchAction::Elapsed(number, lasted_ms) => {
+            SearchAction::Elapsed(number, elapsed_ms) => {
                 if let Some(search) = self.search_by_number(number) {
-                    search.elapsed_ms = lasted_ms;
+                    search.elapsed_ms = elapsed_ms;
                 }
             }
             SearchAction::Fetched(number, text) => {
                 let Some(search) = self.search_by_number(number) else { return Vec::new() };
                 if let (Phase::Witness(rule), Some(scenario)) = (search.phase, text) {
-                    return vec![Effect::Send(Request::Search(
-                        number,
-                        SearchRequest::Witness { rule: rule.name().into(), scenario },
-                    ))];
+                    let request = SearchRequest::Witness { rule: rule.name().into(), scenario };
+                    return vec![Effect::Send(Request::Search(number, request))];
                 }
                 search.phase = Phase::FetchFailed;
             }
@@ -260,11 +257,11 @@ impl Laboratory {
             }
             (SearchProgress::Found(found), Phase::Witness(rule)) => {
                 let origin = PinOrigin::Witness { runs: search.runs };
-                return self.play(found, vec![rule], origin);
+                return self.play_counterexample(found, vec![rule], origin);
             }
             (SearchProgress::Found(found), _) => {
                 let blamed = search.off.clone();
-                return self.play(found, blamed, PinOrigin::Search { runs, from });
+                return self.play_counterexample(found, blamed, PinOrigin::Search { runs, from });
             }
             // Some servers return an HTML page for any URL, which does not parse as a witness.
             (SearchProgress::Nothing, Phase::Witness(_)) => {
@@ -290,7 +287,7 @@ impl Laboratory {
         vec![Effect::Break(self.breaking.number, SearchTask::Fetch(address))]
     }
 
-    fn play(&mut self, found: Counterexample, blamed: Vec<Rule>, origin: PinOrigin) -> Vec<Effect> {
+    fn play_counterexample(&mut self, found: Counterexample, blamed: Vec<Rule>, origin: PinOrigin) -> Vec<Effect> {
         let pin =
             PinnedViolation { scenario: Document::from(found.scenario.as_str()).prolonged(), found, blamed, origin };
         let effects = self.open(pin.scenario.clone(), Some(pin.opening()));
@@ -303,27 +300,40 @@ impl Laboratory {
 
     /// Reconstructs the pin of a counterexample from a link or a file, once the cursor has reached the violation.
     fn expected_pin(&self) -> Option<PinnedViolation> {
-        let [expect] = &self.player.run().scenario.parsed()?.expect[..] else { return None };
-        let (When::At(at), [Fact::Violation(Some(property))]) = (&expect.when, &expect.facts[..]) else { return None };
-        let seen =
-            self.player.run().cursor.view.violations.iter().find(|seen| seen.at == *at && seen.property == *property);
+        let run = self.player.run();
+        let parsed = run.scenario.parsed()?;
+        let [expect] = &parsed.expect[..] else { return None };
+        let When::At(at) = expect.when else { return None };
+        let [Fact::Violation(Some(property))] = &expect.facts[..] else { return None };
+
+        let violation =
+            run.cursor.view.violations.iter().find(|violation| violation.at == at && violation.property == *property);
         // These two violations produce no trace record. Only the expectation reports them, without details.
         let is_unrecorded = [property::LINEARIZABILITY, property::LIVENESS].contains(&property.as_str());
-        let (detail, node) = match seen {
-            Some(seen) => (seen.detail.clone(), seen.node),
-            None if is_unrecorded && self.player.run().verdicts().first() == Some(&Some(true)) => (String::new(), None),
+        let (detail, node) = match violation {
+            Some(violation) => (violation.detail.clone(), violation.node),
+            None if is_unrecorded && run.verdicts().first() == Some(&Some(true)) => (String::new(), None),
             None => return None,
         };
-        let scenario = self.player.run().scenario.text().into();
+
+        let scenario = run.scenario.text().into();
         let property = property.clone();
-        let mut found = Counterexample { scenario, property, detail, node, at: *at, captions: Vec::new() };
-        found.captions.push(Caption::of_violation(&found, self.player.run().scenario.parsed()?.protocol));
+        let mut counterexample = Counterexample { scenario, property, detail, node, at, captions: Vec::new() };
+        counterexample.captions.push(Caption::of_violation(&counterexample, parsed.protocol));
         Some(PinnedViolation {
-            scenario: self.player.run().scenario.clone(),
-            found,
-            blamed: self.player.run().scenario.off().to_vec(),
+            scenario: run.scenario.clone(),
+            found: counterexample,
+            blamed: run.scenario.off().to_vec(),
             origin: PinOrigin::Expected,
         })
+    }
+
+    /// Whether the open run is a single, fully loaded run without a pin.
+    fn can_pin(&self) -> bool {
+        let run = self.player.run();
+        // Until an edit has been computed, the cursor shows the previous run.
+        let is_loaded = run.has_arrived() && !self.editor.is_ahead() && run.awaited == 0;
+        is_loaded && run.has_switches() && self.player.pair().is_none() && self.pin().is_none()
     }
 
     /// Runs after an action moved the cursor from `before`. Cancels a search whose run is no longer open, starts a
@@ -335,21 +345,18 @@ impl Laboratory {
             self.breaking.search = None;
         }
         let mut effects = Vec::new();
-        if self.player.run().has_arrived()
-            && self.player.run().has_switches()
-            && self.player.pair().is_none()
-            && self.pin().is_none()
-            // Until an edit has been computed, the cursor shows the previous run.
-            && !self.editor.is_ahead()
-            && self.player.run().awaited == 0
+        if self.can_pin()
             && let Some(pin) = self.expected_pin()
         {
-            effects
-                .push(Effect::Send(Request::Search(self.breaking.number, SearchRequest::Explain(pin.found.clone()))));
+            let request = SearchRequest::Explain(pin.found.clone());
+            effects.push(Effect::Send(Request::Search(self.breaking.number, request)));
             self.breaking.pin = Some(pin);
         }
-        if self.player.run().has_arrived() && core::mem::take(&mut self.breaking.autoplay) {
-            self.player.playback.playing |= self.pin().is_some();
+        if self.player.run().has_arrived() && self.breaking.autoplay {
+            self.breaking.autoplay = false;
+            if self.pin().is_some() {
+                self.player.playback.playing = true;
+            }
             self.breaking.hold_ms = 0.0;
         }
         if is_frame {

@@ -43,8 +43,10 @@ fn without(rule: Rule) -> Page {
 
 /// Applies an action and all its effects. Returns the search's status messages.
 fn run(page: &mut Page, action: SearchAction, world: World) -> Vec<String> {
-    let (mut actions, mut timers) = (VecDeque::from([Action::Break(action)]), VecDeque::new());
-    let (mut slices, mut messages) = (0, Vec::new());
+    let mut actions = VecDeque::from([Action::Break(action)]);
+    let mut timers = VecDeque::new();
+    let mut slices = 0;
+    let mut messages = Vec::new();
     while let Some(action) = actions.pop_front() {
         for effect in page.model.update(action) {
             match effect {

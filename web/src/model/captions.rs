@@ -16,6 +16,8 @@ const HOLD_MS: f64 = 2_000.0;
 const APPROACH_MS: f64 = 4_000.0;
 /// The rest of the way from the previous caption takes at most this many milliseconds.
 const TRANSIT_MS: f64 = 4_000.0;
+/// The ratio of the timeline's initial window to the duration of the captions.
+const WINDOW_RATIO: f64 = 1.7;
 
 impl PinnedViolation {
     /// The times of the captions, in order.
@@ -38,7 +40,7 @@ impl PinnedViolation {
     /// The duration that the timeline shows at first: the captions fill a little more than half of it.
     pub(super) fn window(&self) -> Micros {
         let last = self.times().next_back().unwrap_or_default();
-        ((last - self.opening().time) * 1.7).max(self.scenario.speed().span(OPENING_MS))
+        ((last - self.opening().time) * WINDOW_RATIO).max(self.scenario.speed().span(OPENING_MS))
     }
 }
 
@@ -58,7 +60,10 @@ impl Laboratory {
     /// Adjusts a frame of `elapsed_ms` that would move the cursor to `time`.
     pub(super) fn paced_by_captions(&mut self, time: Micros, elapsed_ms: f64) -> Micros {
         let now = self.player.run().cursor.time;
-        let (Some(pin), None) = (self.pin(), self.player.pair()) else { return time };
+        let Some(pin) = self.pin() else { return time };
+        if self.player.pair().is_some() {
+            return time;
+        }
         let Some(next) = pin.times().find(|at| *at > now) else { return time };
         let previous = pin.times().rfind(|at| *at <= now).unwrap_or(pin.opening().time);
         if self.breaking.hold_ms > 0.0 {
@@ -69,21 +74,21 @@ impl Laboratory {
         if self.player.playback.speed != self.player.run().scenario.speed() {
             return time.min(next);
         }
-        let approach = next - self.player.playback.speed.span(APPROACH_MS);
-        let in_transit = now + (approach - previous) * elapsed_ms / TRANSIT_MS;
-        time.max(in_transit.min(approach)).min(next)
+        let approach_start = next - self.player.playback.speed.span(APPROACH_MS);
+        let transit_time = now + (approach_start - previous) * elapsed_ms / TRANSIT_MS;
+        time.max(transit_time.min(approach_start)).min(next)
     }
 
     /// Runs after a frame moved the cursor from `before`. Holds at a caption that it has reached, or pauses at the
     /// last.
     pub(super) fn follow_captions(&mut self, before: Micros) -> Vec<Effect> {
         let Some(pin) = self.pin() else { return Vec::new() };
-        let reached = pin.captions_by(self.player.run().cursor.time);
-        if reached == pin.captions_by(before) {
+        let reached_count = pin.captions_by(self.player.run().cursor.time);
+        if reached_count == pin.captions_by(before) {
             return Vec::new();
         }
-        if reached == pin.found.captions.len() {
-            return self.go_to_caption(reached - 1);
+        if reached_count == pin.found.captions.len() {
+            return self.go_to_caption(reached_count - 1);
         }
         self.breaking.hold_ms = HOLD_MS;
         Vec::new()

@@ -159,7 +159,7 @@ impl ChallengeScreen {
             ChallengeAction::Move(next) => return self.make_move(next, solved),
             ChallengeAction::Undo => {
                 return match self.game.own.clone() {
-                    Some(own) => self.show_attempt(own, None, None),
+                    Some(user_attempt) => self.show_attempt(user_attempt, None, None),
                     None => self.rewind(self.game.attempt.moves.len().saturating_sub(1)),
                 };
             }
@@ -232,7 +232,8 @@ impl ChallengeScreen {
             }
         };
         let is_new_solution = attempt.last().status == Status::Solved && !is_solved(solved, &game.challenge);
-        let mut effects = self.show_attempt(Shared::new(attempt), None, if is_instant { None } else { Some(start) });
+        let play_from = if is_instant { None } else { Some(start) };
+        let mut effects = self.show_attempt(Shared::new(attempt), None, play_from);
         if is_instant {
             // The menu that had the focus is gone.
             effects.push(Effect::Focus(".deck .moves button"));
@@ -265,26 +266,27 @@ impl ChallengeScreen {
             return Vec::new();
         };
         let start = solution.turns.first().map(end_of);
-        let own = game.own.as_ref().unwrap_or(&game.attempt).clone();
-        self.show_attempt(Shared::new(solution), Some(own), start)
+        let user_attempt = game.own.as_ref().unwrap_or(&game.attempt).clone();
+        self.show_attempt(Shared::new(solution), Some(user_attempt), start)
     }
 
-    /// Loads the run of `attempt`, and plays it from the time `from` or else shows its end. `own` is the user's
-    /// attempt if `attempt` is the solution.
+    /// Loads the run of `attempt`, and plays it from the time `from` or else shows its end. `user_attempt` is set if
+    /// `attempt` is the solution.
     fn show_attempt(
         &mut self,
         attempt: Shared<Attempt>,
-        own: Option<Shared<Attempt>>,
+        user_attempt: Option<Shared<Attempt>>,
         from: Option<Micros>,
     ) -> Vec<Effect> {
         let Self { player, game } = self;
         player.step_access = StepAccess::Until(attempt.last().end);
         let end = end_of(attempt.last());
         let scenario = attempt.scenario.clone().into();
-        game.link = Shared::new(link::make(&game.challenge, &own.as_ref().unwrap_or(&attempt).moves));
-        game.pause_ms = if own.is_some() { MOVE_PAUSE_MS } else { 0.0 };
+        let linked_attempt = user_attempt.as_ref().unwrap_or(&attempt);
+        game.link = Shared::new(link::make(&game.challenge, &linked_attempt.moves));
+        game.pause_ms = if user_attempt.is_some() { MOVE_PAUSE_MS } else { 0.0 };
         game.attempt = attempt;
-        game.own = own;
+        game.own = user_attempt;
         game.rejection = None;
         game.announced = false;
         player.tool = empty_selection(&game.challenge);

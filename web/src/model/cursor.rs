@@ -36,11 +36,13 @@ pub struct Cursor {
     /// The start and end of the lanes' time window.
     pub window: (Micros, Micros),
     /// The marks when the lanes were last laid out. Marks change whenever the records do, so this is a cache key.
-    laid: Shared<Marks>,
+    lanes_key: Shared<Marks>,
     /// The round at the cursor, if it is shown.
     pub chart: Shared<Chart>,
-    /// The cached rounds near the cursor, and the marks that the cache is valid for.
-    charts: (Charts, Shared<Marks>),
+    /// The cached rounds near the cursor.
+    charts: Charts,
+    /// The marks for which `charts` is valid.
+    charts_key: Shared<Marks>,
     /// Counts the views shown, so that callers can detect a change.
     pub shown: u64,
     /// The marks and terms of all known records.
@@ -53,8 +55,19 @@ pub struct Cursor {
     pub known: Micros,
     /// The time of the first known record. A live cluster starts before the page connects.
     pub began: Micros,
-    /// The cached result of `next_line`: the position found, the number of records, and the search's start.
-    next: (u64, u64, u64),
+    /// The cached result of `next_line`.
+    line_search: LineSearch,
+}
+
+/// A search for the next record that appears in the event list.
+#[derive(Clone, Copy, Default)]
+struct LineSearch {
+    /// The position at which the search started.
+    start: u64,
+    /// The position of the record that it found, or else the end of the timeline.
+    end: u64,
+    /// The length of the timeline at that time.
+    record_count: u64,
 }
 
 /// A moment of a run. Several records may share a time, so the position says how many records have passed.
@@ -118,16 +131,17 @@ impl Default for Cursor {
             latest: LatestEvents::default(),
             lanes: Shared::default(),
             window: (Micros::ZERO, Micros::ZERO),
-            laid: Shared::default(),
+            lanes_key: Shared::default(),
             chart: Shared::default(),
-            charts: Default::default(),
+            charts: Charts::default(),
+            charts_key: Shared::default(),
             shown: 0,
             marks: Shared::default(),
             time: Micros::ZERO,
             position: 0,
             known: Micros::ZERO,
             began: Micros::ZERO,
-            next: (0, 0, 0),
+            line_search: LineSearch::default(),
         }
     }
 }
@@ -137,7 +151,7 @@ impl Cursor {
     pub fn clear(&mut self) {
         self.timeline = Timeline::default();
         self.written = WrittenEntries::default();
-        self.next = (0, 0, 0);
+        self.line_search = LineSearch::default();
         self.known = Micros::ZERO;
         self.began = Micros::ZERO;
         self.marks = Shared::default();
@@ -159,7 +173,7 @@ impl Cursor {
     pub fn drop_oldest(&mut self, count: usize, linger: Micros) {
         self.timeline.drop_oldest(count);
         self.written = WrittenEntries::default();
-        self.next = (0, 0, 0);
+        self.line_search = LineSearch::default();
         self.refresh_marks();
         match self.position.checked_sub(count as u64) {
             Some(position) => self.position = position,
@@ -171,7 +185,7 @@ impl Cursor {
     pub fn truncate_after(&mut self, at: Time) {
         let position = self.timeline.position_at(at);
         self.timeline.truncate_after(position);
-        self.next = (0, 0, 0);
+        self.line_search = LineSearch::default();
         self.known = Micros::from(at);
         self.refresh_marks();
     }
@@ -208,19 +222,21 @@ impl Cursor {
 
     /// Lays out the lanes for a time window, if the window or the records have changed.
     pub fn layout_lanes(&mut self, window: (Micros, Micros)) {
-        if self.window != window || self.laid != self.marks {
-            self.lanes = Shared::new(self.timeline.lanes(instant(window.0), instant(window.1)));
+        if self.window != window || self.lanes_key != self.marks {
+            let (start, end) = window;
+            self.lanes = Shared::new(self.timeline.lanes(instant(start), instant(end)));
             self.window = window;
-            self.laid = self.marks.clone();
+            self.lanes_key = self.marks.clone();
         }
     }
 
     /// Finds the round at the cursor.
     pub fn layout_chart(&mut self) {
-        if self.charts.1 != self.marks {
-            self.charts = (Charts::default(), self.marks.clone());
+        if self.charts_key != self.marks {
+            self.charts = Charts::default();
+            self.charts_key = self.marks.clone();
         }
-        if let Some(chart) = self.charts.0.follow(&self.timeline, instant(self.time)) {
+        if let Some(chart) = self.charts.follow(&self.timeline, instant(self.time)) {
             self.chart = Shared::new(chart);
         }
     }
@@ -240,20 +256,25 @@ impl Cursor {
         self.show(position, linger);
     }
 
-    /// Returns all known records, or roughly the newest `most` if there are more. A truncated result starts with a
+    /// Returns all known records, or roughly the newest `limit` if there are more. A truncated result starts with a
     /// header, a gap and a record of a node's full state.
     #[must_use]
-    pub fn records(&self, most: u64) -> Vec<Record> {
-        let from = |first: u64| (first..self.timeline.len()).filter_map(|position| self.timeline.record(position));
-        // If the header has been dropped, two more records must make way for a new one and a gap.
-        let least_cut = if self.timeline.dropped() > 0 { 2 } else { 0 };
-        let cut = self.timeline.len().saturating_sub(most).max(least_cut);
-        let Some(first) = from(cut).position(|record| matches!(record.body, Body::NodeState(_))).filter(|_| cut > 1)
-        else {
-            return from(0).cloned().collect();
+    pub fn records(&self, limit: u64) -> Vec<Record> {
+        /// The header and the gap replace the last two omitted records.
+        const PREFIX_LEN: u64 = 2;
+        let records_from =
+            |first: u64| (first..self.timeline.len()).filter_map(|position| self.timeline.record(position));
+        // If the header has been dropped, there must be room for a new prefix.
+        let min_cut = if self.timeline.dropped() > 0 { PREFIX_LEN } else { 0 };
+        let cut = self.timeline.len().saturating_sub(limit).max(min_cut);
+        let state_offset = records_from(cut).position(|record| matches!(record.body, Body::NodeState(_)));
+        let first = match state_offset {
+            Some(offset) if cut >= PREFIX_LEN => cut + offset as u64,
+            Some(_) | None => return records_from(0).cloned().collect(),
         };
+
         let View { protocol, name, nodes, voters, clients, .. } = &*self.view;
-        let began = StreamStart {
+        let header = StreamStart {
             protocol: protocol.clone(),
             name: name.clone(),
             nodes: nodes.keys().copied().collect(),
@@ -261,17 +282,15 @@ impl Cursor {
             clients: clients.keys().copied().collect(),
             seed: None,
         };
-        // A header and a gap replace the last two omitted records.
-        let first = cut + first as u64;
-        let bodies = [Body::Began(began), Body::Gap { missing: Some(first) }];
-        let marks = from(first - 2).zip(bodies).map(|(record, body)| Record {
+        let bodies = [Body::Began(header), Body::Gap { missing: Some(first) }];
+        let prefix = records_from(first - PREFIX_LEN).zip(bodies).map(|(record, body)| Record {
             cause: None,
             node: None,
             body,
             evaluations: Vec::new(),
             ..record.clone()
         });
-        marks.chain(from(first).cloned()).collect()
+        prefix.chain(records_from(first).cloned()).collect()
     }
 
     /// The cursor's time and position.
@@ -284,9 +303,10 @@ impl Cursor {
     pub fn go_back_to(&mut self, place: CursorPosition, linger: Micros) {
         self.time = place.time.clamp(self.began, self.known);
         let now = instant(self.time);
-        let over = self.timeline.position_at(now);
-        let before = now.0.checked_sub(1).map_or(0, |before| self.timeline.position_at(Time(before)));
-        self.show(place.position.filter(|position| (before..=over).contains(position)).unwrap_or(over), linger);
+        let last = self.timeline.position_at(now);
+        let first = now.0.checked_sub(1).map_or(0, |earlier| self.timeline.position_at(Time(earlier)));
+        let position = place.position.filter(|position| (first..=last).contains(position));
+        self.show(position.unwrap_or(last), linger);
     }
 
     /// Advances to a later time. The position never moves back.
@@ -300,16 +320,16 @@ impl Cursor {
 
     /// Returns the time of the next record that appears in the event list, or else the end of the known records.
     pub fn next_line(&mut self) -> Micros {
-        let (found, records, from) = self.next;
-        if records != self.timeline.len() || !(from..=found).contains(&self.position) {
+        let LineSearch { start, end, record_count } = self.line_search;
+        if record_count != self.timeline.len() || !(start..=end).contains(&self.position) {
             let has_line = |at: &u64| {
                 let record = self.timeline.record(*at);
                 record.is_some_and(|record| insight::line(&self.timeline, record).is_some())
             };
-            let found = (self.position..self.timeline.len()).find(has_line).unwrap_or(self.timeline.len());
-            self.next = (found, self.timeline.len(), self.position);
+            let end = (self.position..self.timeline.len()).find(has_line).unwrap_or(self.timeline.len());
+            self.line_search = LineSearch { start: self.position, end, record_count: self.timeline.len() };
         }
-        self.timeline.record(self.next.0).map_or(self.known, |record| Micros::from(record.at))
+        self.timeline.record(self.line_search.end).map_or(self.known, |record| Micros::from(record.at))
     }
 
     /// Goes one event forward; false at the end of the known records.
@@ -381,8 +401,8 @@ impl Cursor {
 
     /// The inspector's explanations for a selection at the cursor.
     #[must_use]
-    pub fn about(&self, selection: Option<Selection>, by_hand: &[(Time, NodeId)]) -> Insight {
-        insight::about(&self.timeline, &self.written, &self.view, self.position, selection, by_hand)
+    pub fn about(&self, selection: Option<Selection>, manual_crashes: &[(Time, NodeId)]) -> Insight {
+        insight::about(&self.timeline, &self.written, &self.view, self.position, selection, manual_crashes)
     }
 
     /// The indexes of the client requests that are committed at the cursor, without the copies that retries have added.
@@ -426,8 +446,8 @@ impl Cursor {
     pub(super) fn recent_where(&self, linger: Micros, is_shown: &dyn Fn(LogIndex) -> bool) -> Recent {
         let position = self.position;
         let mut recent = Recent::default();
-        for back in position.saturating_sub(RECENT_LIMIT)..position {
-            let Some(record) = self.timeline.record(back) else { continue };
+        for earlier in position.saturating_sub(RECENT_LIMIT)..position {
+            let Some(record) = self.timeline.record(earlier) else { continue };
             let at = Micros::from(record.at);
             if at + linger < self.time {
                 continue;
@@ -441,7 +461,7 @@ impl Cursor {
         }
         if let Some((index, term, _)) = recent.decided.last() {
             let newest_first = (position.saturating_sub(RECENT_LIMIT)..position).rev();
-            let records = newest_first.filter_map(|back| self.timeline.record(back));
+            let records = newest_first.filter_map(|earlier| self.timeline.record(earlier));
             recent.support = support(records, &self.view, *index, *term);
         }
         recent

@@ -35,7 +35,7 @@ pub(super) struct UndoHistory {
     undo: Vec<UndoState>,
     redo: Vec<UndoState>,
     /// The state before a command that the source has not confirmed yet.
-    pub(super) acting: Option<UndoState>,
+    pub(super) unconfirmed: Option<UndoState>,
 }
 
 impl UndoHistory {
@@ -50,16 +50,16 @@ impl UndoHistory {
 
     /// Records the command in flight as an edit.
     pub(super) fn confirm_command(&mut self) {
-        if let Some(before) = self.acting.take() {
+        if let Some(before) = self.unconfirmed.take() {
             self.push(before);
         }
     }
 
-    /// Returns the state before the last edit or after the last undone one, and records `now` for the way back.
-    fn step(&mut self, is_undo: bool, now: UndoState) -> Option<UndoState> {
+    /// Returns the state before the last edit or after the last undone one, and records `current` for the way back.
+    fn step(&mut self, is_undo: bool, current: UndoState) -> Option<UndoState> {
         let (from, to) = if is_undo { (&mut self.undo, &mut self.redo) } else { (&mut self.redo, &mut self.undo) };
         let state = from.pop()?;
-        to.push(now);
+        to.push(current);
         Some(state)
     }
 }
@@ -68,21 +68,27 @@ impl Player {
     /// Whether there is an edit to undo.
     #[must_use]
     pub fn can_undo(&self) -> bool {
-        self.pair().map_or(!self.history.undo.is_empty(), |pair| !pair.undo.is_empty())
+        match self.pair() {
+            Some(pair) => !pair.undo.is_empty(),
+            None => !self.history.undo.is_empty(),
+        }
     }
 
     /// Whether there is an edit to redo.
     #[must_use]
     pub fn can_redo(&self) -> bool {
-        self.pair().map_or(!self.history.redo.is_empty(), |pair| !pair.redo.is_empty())
+        match self.pair() {
+            Some(pair) => !pair.redo.is_empty(),
+            None => !self.history.redo.is_empty(),
+        }
     }
 
     /// The scenario before the last action, if that action changed the open run and did not replace it.
     #[must_use]
     pub fn before(&self) -> Option<&Document> {
         let before = &self.history.undo.last()?.scenario;
-        let now = &self.run().scenario;
-        if self.pair().is_none() && before.name() == now.name() && before != now { Some(before) } else { None }
+        let current = &self.run().scenario;
+        if self.pair().is_none() && before.name() == current.name() && before != current { Some(before) } else { None }
     }
 
     /// Returns the selected nodes, sorted.
@@ -134,12 +140,12 @@ impl Player {
 
     pub(super) fn split(&mut self) -> Vec<Effect> {
         let Tool::Partition(chosen) = core::mem::take(&mut self.tool) else { return Vec::new() };
-        let (one, other): (Vec<NodeId>, Vec<NodeId>) =
+        let (inside, outside): (Vec<NodeId>, Vec<NodeId>) =
             self.run().cursor.view.nodes.keys().copied().partition(|node| chosen.contains(node));
-        if one.is_empty() || other.is_empty() {
+        if inside.is_empty() || outside.is_empty() {
             return Vec::new();
         }
-        self.act(Command::Partition(vec![one, other]))
+        self.act(Command::Partition(vec![inside, outside]))
     }
 
     pub(super) fn act(&mut self, command: Command) -> Vec<Effect> {
@@ -151,11 +157,12 @@ impl Player {
         if self.pair().is_some() {
             return self.act_on_both(command);
         }
-        self.history.acting = Some(self.now());
+        self.history.unconfirmed = Some(self.undo_state());
         self.run_mut().act(command)
     }
 
-    pub(super) fn now(&self) -> UndoState {
+    /// Captures the open run, so that undo can restore it.
+    pub(super) fn undo_state(&self) -> UndoState {
         let run = self.run();
         UndoState { scenario: run.scenario.clone(), known: run.cursor.known, place: run.cursor.place() }
     }
@@ -165,7 +172,7 @@ impl Player {
         if self.pair().is_some() {
             return self.undo_or_redo_both(is_undo);
         }
-        let Some(state) = self.history.step(is_undo, self.now()) else { return Vec::new() };
+        let Some(state) = self.history.step(is_undo, self.undo_state()) else { return Vec::new() };
         if state.scenario.name() == self.run().scenario.name() {
             self.notice = None;
         } else {
@@ -176,22 +183,22 @@ impl Player {
 
     /// Puts the edits of `earlier` before this player's own, so that undo leads back to its run.
     pub(super) fn inherit_history(&mut self, earlier: &mut Self) {
-        let own = core::mem::replace(&mut self.history, core::mem::take(&mut earlier.history));
-        let first = own.undo.first().map_or(&self.run().scenario, |state| &state.scenario);
+        let later_history = core::mem::replace(&mut self.history, core::mem::take(&mut earlier.history));
+        let first = later_history.undo.first().map_or(&self.run().scenario, |state| &state.scenario);
         let replaced = &earlier.run().scenario;
         if !replaced.is_empty() && replaced != first {
-            self.history.push(earlier.now());
+            self.history.push(earlier.undo_state());
         }
-        for state in own.undo {
+        for state in later_history.undo {
             self.history.push(state);
         }
-        self.history.acting = own.acting;
+        self.history.unconfirmed = later_history.unconfirmed;
     }
 
     /// Shows a run from a file. It is read-only, and undo returns to the previous run.
     pub(super) fn show_trace(&mut self, trace: Trace) {
         if !self.run().scenario.is_empty() {
-            self.history.push(self.now());
+            self.history.push(self.undo_state());
         }
         let scenario = trace.scenario.as_str().into();
         self.prepare_for(&scenario);
@@ -213,7 +220,7 @@ impl Player {
         self.run_mut().crashed.clear();
         self.playback.speed = scenario.speed();
         self.playback.playing = false;
-        self.playback.leg = None;
+        self.playback.segment_start = None;
         self.selection = None;
         self.debugger.filter.clear();
         self.stepper = Stepper::default();
@@ -229,7 +236,7 @@ impl Player {
     pub(super) fn open(&mut self, scenario: Document, at: Option<CursorPosition>) -> Vec<Effect> {
         // Reopening the same scenario leaves nothing to undo.
         if !self.run().scenario.is_empty() && scenario != self.run().scenario {
-            self.history.push(self.now());
+            self.history.push(self.undo_state());
         }
         self.begin(scenario, at)
     }
@@ -275,7 +282,7 @@ impl Player {
             return Vec::new();
         }
         self.end_pair();
-        self.history.push(self.now());
+        self.history.push(self.undo_state());
         self.pause_for_edit();
         let run = self.run_mut();
         // Update the scenario now, so that the switch moves immediately and a second toggle builds on the first.
@@ -294,7 +301,7 @@ impl Player {
 
     pub(super) fn load(&mut self, scenario: Document, until: Micros, goal: SeekTarget) -> Vec<Effect> {
         // The response to a command in flight will be ignored as stale.
-        self.history.acting = None;
+        self.history.unconfirmed = None;
         self.run_mut().load(scenario, until, goal)
     }
 }

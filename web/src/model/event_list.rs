@@ -29,12 +29,18 @@ pub struct EventList {
     pub view: ListView,
     /// The times of the matches, if there is a query.
     pub(super) hits: Option<Shared<Vec<Time>>>,
-    /// The position and the time of each match, ascending.
-    matches: Vec<(u64, Time)>,
+    /// The matches, by ascending position.
+    matches: Vec<Match>,
     /// The position of the next record to examine.
     indexed: u64,
     /// The selected record and its position.
     selected: Option<(RecordId, Option<u64>)>,
+}
+
+/// A record that matches the search.
+struct Match {
+    position: u64,
+    at: Time,
 }
 
 /// The rendered part of the list. Rows count from 0.
@@ -80,12 +86,16 @@ impl EventList {
         let end = dropped + timeline.len();
         if end < self.indexed {
             self.matches.truncate(self.rows_before(end));
-            self.view.is_truncated &= end > 0;
+            if end == 0 {
+                self.view.is_truncated = false;
+            }
             self.selected = None;
         }
         let oldest = if is_live { end.saturating_sub(LIVE_BACKLOG).max(dropped) } else { dropped };
         let from = self.indexed.max(oldest);
-        self.view.is_truncated |= from > self.indexed;
+        if from > self.indexed {
+            self.view.is_truncated = true;
+        }
         self.indexed = end.min(from + CHUNK);
         self.view.unindexed = end - self.indexed;
 
@@ -100,21 +110,23 @@ impl EventList {
                 None => is_message || line(timeline, record).is_some(),
             };
             if is_listed {
-                self.matches.push((position, record.at));
+                self.matches.push(Match { position, at: record.at });
             }
         }
 
         let excess = self.rows_before(dropped).max(self.matches.len().saturating_sub(MAX_ROWS));
         self.matches.drain(..excess);
         if query.is_some() && (excess > 0 || self.matches.len() != self.view.total) {
-            self.hits = Some(Shared::new(self.matches.iter().map(|(_, at)| *at).collect()));
+            self.hits = Some(Shared::new(self.matches.iter().map(|hit| hit.at).collect()));
         }
         let view = &mut self.view;
         for row in [&mut view.first, &mut view.passed, &mut view.current] {
             *row = row.saturating_sub(excess);
         }
         view.removed += excess;
-        view.is_truncated |= excess > 0;
+        if excess > 0 {
+            view.is_truncated = true;
+        }
         view.total = self.matches.len();
     }
 
@@ -127,15 +139,15 @@ impl EventList {
         }
         let is_new_selection = selected != self.selected.map(|(id, _)| id);
         if is_new_selection {
-            self.selected = selected.map(|id| (id, timeline.find(id).map(|found| found + timeline.dropped())));
+            self.selected = selected.map(|id| (id, timeline.find(id).map(|position| position + timeline.dropped())));
         }
         self.view.selected = self.selected.and_then(|(_, position)| self.row_of(position?));
         if is_new_selection && let Some(row) = self.view.selected {
             self.view.current = row;
         }
-        let wanted = self.matches.iter().skip(self.view.first).take(RENDERED_ROWS).map(|(position, _)| *position);
-        if !wanted.clone().eq(self.view.rows.iter().map(|row| row.position)) {
-            self.view.rows = Shared::new(wanted.filter_map(|position| row(timeline, position)).collect());
+        let positions = self.matches.iter().skip(self.view.first).take(RENDERED_ROWS).map(|hit| hit.position);
+        if !positions.clone().eq(self.view.rows.iter().map(|row| row.position)) {
+            self.view.rows = Shared::new(positions.filter_map(|position| row(timeline, position)).collect());
         }
     }
 
@@ -153,16 +165,17 @@ impl EventList {
             // The cursor lies between two rows.
             passed.saturating_add_signed(if rows > 0 { rows - 1 } else { rows })
         };
-        self.matches.get(row.min(total.checked_sub(1)?)).map(|(position, _)| *position)
+        let last_row = total.checked_sub(1)?;
+        self.matches.get(row.min(last_row)).map(|hit| hit.position)
     }
 
     fn rows_before(&self, position: u64) -> usize {
-        self.matches.partition_point(|(other, _)| *other < position)
+        self.matches.partition_point(|hit| hit.position < position)
     }
 
     fn row_of(&self, position: u64) -> Option<usize> {
         let row = self.rows_before(position);
-        (self.matches.get(row)?.0 == position).then_some(row)
+        (self.matches.get(row)?.position == position).then_some(row)
     }
 }
 

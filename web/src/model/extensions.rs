@@ -1,5 +1,6 @@
 //! The switches for Pre-Vote and CheckQuorum, which Ongaro's thesis adds to the Raft of the paper.
 
+use quorumscope_core::types::NodeId;
 use quorumscope_lab::protocols::{ProtocolName, Settings};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::sim::NodeSetup;
@@ -23,15 +24,15 @@ impl Extension {
         if scenario.protocol != ProtocolName::Raft {
             return None;
         }
-        let using = scenario.nodes.iter().filter(|node| {
-            let own = scenario.own.iter().find(|own| own.node == **node).and_then(|own| own.settings.as_ref());
-            let config = &own.unwrap_or(&scenario.settings).raft.config;
-            match self {
-                Self::PreVote => config.pre_vote,
-                Self::CheckQuorum => config.check_quorum,
-            }
-        });
-        Some(using.count())
+        let uses_extension = |node: &&NodeId| self.is_on(settings_of(scenario, **node));
+        Some(scenario.nodes.iter().filter(uses_extension).count())
+    }
+
+    fn is_on(self, settings: &Settings) -> bool {
+        match self {
+            Self::PreVote => settings.raft.config.pre_vote,
+            Self::CheckQuorum => settings.raft.config.check_quorum,
+        }
     }
 
     fn set(self, settings: &mut Settings, is_on: bool) {
@@ -40,6 +41,12 @@ impl Extension {
             Self::CheckQuorum => settings.raft.config.check_quorum = is_on,
         }
     }
+}
+
+/// The node's own settings, or else the cluster's.
+fn settings_of(scenario: &Scenario, node: NodeId) -> &Settings {
+    let setup = scenario.own.iter().find(|setup| setup.node == node);
+    setup.and_then(|setup| setup.settings.as_ref()).unwrap_or(&scenario.settings)
 }
 
 impl Laboratory {
@@ -67,7 +74,6 @@ impl Laboratory {
 #[cfg(test)]
 mod tests {
     use quorumscope_core::record::{Command, Role};
-    use quorumscope_core::types::NodeId;
 
     use super::*;
     use crate::link;

@@ -20,7 +20,7 @@ use crate::words::failures as words;
 /// More callouts would hide the cluster.
 const MAX_FAILURES: usize = 2;
 /// The maximum number of records to search.
-const SEARCHED: u64 = 4_096;
+const SEARCH_LIMIT: u64 = 4_096;
 /// How long a rejection stays outside a challenge, in microseconds: about one election timeout.
 const LIFETIME_US: u64 = 150_000;
 
@@ -33,7 +33,7 @@ pub(super) fn recent(timeline: &Timeline, position: u64, view: &View) -> Vec<Fai
 pub(super) fn rejections(start: Time, timeline: &Timeline, position: u64, view: &View) -> Vec<Failure> {
     let mut failures = Vec::new();
     for record in records_after(start, timeline, position) {
-        add(&mut failures, record.node, rejection(record, view));
+        add_failure(&mut failures, record.node, rejection(record, view));
     }
     failures
 }
@@ -46,11 +46,15 @@ pub(super) fn of_turn(start: Time, timeline: &Timeline, position: u64, view: &Vi
         return failures;
     }
     for record in records_after(start, timeline, position) {
-        add(&mut failures, record.node, redirection(record).or_else(|| stalled_election(record, view, weakened)));
+        add_failure(
+            &mut failures,
+            record.node,
+            redirection(record).or_else(|| stalled_election(record, view, weakened)),
+        );
     }
     for operation in view.clients.values().filter_map(|client| client.operations.last()) {
         if operation.invoked_at >= start && operation.completion.is_none() {
-            add(&mut failures, Some(operation.to), stalled_request(operation, view, weakened));
+            add_failure(&mut failures, Some(operation.to), stalled_request(operation, view, weakened));
         }
     }
     failures
@@ -58,19 +62,20 @@ pub(super) fn of_turn(start: Time, timeline: &Timeline, position: u64, view: &Vi
 
 /// The records after `start` and before `position`, newest first.
 fn records_after(start: Time, timeline: &Timeline, position: u64) -> impl Iterator<Item = &Record> {
-    let first = timeline.position_at(start).max(position.saturating_sub(SEARCHED));
+    let first = timeline.position_at(start).max(position.saturating_sub(SEARCH_LIMIT));
     (first..position).rev().filter_map(|at| timeline.record(at))
 }
 
 /// Adds the failure of `node`, unless it already has one. Nodes with the same reason share a failure.
-fn add(failures: &mut Vec<Failure>, node: Option<NodeId>, failure: Option<Failure>) {
+fn add_failure(failures: &mut Vec<Failure>, node: Option<NodeId>, failure: Option<Failure>) {
     let Some((node, failure)) = node.zip(failure) else { return };
-    if failures.iter().any(|known| known.nodes.contains(&node)) {
+    if failures.iter().any(|existing| existing.nodes.contains(&node)) {
         return;
     }
-    if let Some(known) = failures.iter_mut().find(|known| Failure { nodes: Vec::new(), ..(*known).clone() } == failure)
-    {
-        known.nodes.insert(known.nodes.partition_point(|other| *other < node), node);
+    let has_same_reason = |other: &Failure| Failure { nodes: Vec::new(), ..other.clone() } == failure;
+    if let Some(existing) = failures.iter_mut().find(|other| has_same_reason(other)) {
+        let index = existing.nodes.partition_point(|other| *other < node);
+        existing.nodes.insert(index, node);
     } else if failures.len() < MAX_FAILURES {
         failures.push(Failure { nodes: vec![node], ..failure });
     }
@@ -125,7 +130,8 @@ fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Fail
     };
     let node = view.nodes.get(&candidate)?;
     let is_over = node.status.role == Role::Leader || node.status.leader.is_some() || node.liveness != Liveness::Up;
-    if is_over || (node.status.term > term && node.status.role == Role::Candidate) {
+    let has_new_election = node.status.term > term && node.status.role == Role::Candidate;
+    if is_over || has_new_election {
         return None;
     }
     let last_entry = view.nodes.get(&voter)?.entry(index).filter(|entry| entry.term == last_term);
@@ -157,8 +163,11 @@ fn stalled_election(record: &Record, view: &View, weakened: bool) -> Option<Fail
     };
     let voters = view.members().voters;
     // A view change can also have its quorum, and wait for a primary that is down.
-    let is_short = !view.is_bft() || votes < ByzantineQuorum::of(&voters, weakened).needed() as usize;
-    (votes > 0 && is_short).then(|| failure(words::NO_QUORUM, &words::votes(votes, voters.len())))
+    let lacks_quorum = !view.is_bft() || votes < ByzantineQuorum::of(&voters, weakened).needed() as usize;
+    if votes == 0 || !lacks_quorum {
+        return None;
+    }
+    Some(failure(words::NO_QUORUM, &words::votes(votes, voters.len())))
 }
 
 fn stalled_request(operation: &OperationView, view: &View, weakened: bool) -> Option<Failure> {
@@ -166,22 +175,26 @@ fn stalled_request(operation: &OperationView, view: &View, weakened: bool) -> Op
         return Some(failure(words::NO_RESPONSE, words::NOT_RUNNING));
     }
     let groups = ring::groups(view);
-    let side = sides::verdict(view, groups.iter().find(|side| side.contains(&operation.to))?, weakened);
-    if !side.has_quorum {
+    let side = groups.iter().find(|side| side.contains(&operation.to))?;
+    if !sides::verdict(view, side, weakened).has_quorum {
         return Some(failure(words::NO_RESPONSE, words::TOO_FEW_NODES));
     }
     if let Some(leader) = view.leader().filter(|leader| ring::is_cut(view, operation.to, *leader)) {
         return Some(failure(words::NO_RESPONSE, &words::unreachable(leader)));
     }
     let is_stuck = view.is_bft() && operation.replies.is_empty() && !has_traffic(view, operation.to);
-    is_stuck.then(|| failure(words::NO_RESPONSE, &words::uncommitted(&view_model::request_status(operation).request)))
+    if !is_stuck {
+        return None;
+    }
+    let request = view_model::request_status(operation).request;
+    Some(failure(words::NO_RESPONSE, &words::uncommitted(&request)))
 }
 
 /// Whether a message other than a heartbeat is in flight to or from `node`, or waits for a disk.
 fn has_traffic(view: &View, node: NodeId) -> bool {
-    let concerns = |message: &MessageView| {
+    let involves_node = |message: &MessageView| {
         [message.from, message.to].contains(&Endpoint::Node(node))
             && !view_model::message(&message.content).letter.is_empty()
     };
-    view.messages.values().any(concerns) || view.nodes.values().any(|node| !node.waiting.is_empty())
+    view.messages.values().any(involves_node) || view.nodes.values().any(|node| !node.waiting.is_empty())
 }

@@ -16,89 +16,103 @@ use crate::words::hints::{self as words, Device, Stopped};
 /// Returns the hint for the current view.
 #[must_use]
 pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) -> String {
-    let up = |node: &&NodeView| node.liveness == Liveness::Up;
     let leader = view.leader();
     let members = view.members();
-    // Only members count: a removed node would learn nothing from a restart.
-    let stopped = |paused: bool| {
-        let is = |node: &NodeView| match node.liveness {
-            Liveness::Crashed | Liveness::Halted => !paused,
-            Liveness::Paused => paused,
-            Liveness::Up | Liveness::Down => false,
-        };
-        let found = view.nodes.iter().find(|(id, node)| is(node) && members.contains(**id));
-        found.map(|(id, _)| Stopped { node: *id, paused })
-    };
-    let down = stopped(false).or_else(|| stopped(true));
+    let down = stopped_member(view);
     // A trace file and a watched cluster take no commands, so no hint suggests one.
-    let only_looks = !offers.crash;
-    // A pre-vote does not count as an election while a leader exists, because its followers reject it.
-    let campaigns = |role| role == Role::Candidate || role == Role::PreCandidate && leader.is_none();
-    let asks = view.nodes.values().filter(up).any(|node| campaigns(node.status.role));
-    let asked_for = view.clients.values().any(|client| !client.operations.is_empty());
+    let is_read_only = !offers.crash;
+    let has_requests = view.clients.values().any(|client| !client.operations.is_empty());
+
     if let Some(violation) = ring::main_violation(view) {
         let conflict = ring::find_conflict(view);
-        if let Some(liars) =
-            view_model::byzantine_voters(view).filter(|it| it.too_many && !offers.past && conflict.is_none())
+        if let Some(byzantine) = view_model::byzantine_voters(view)
+            && byzantine.too_many
+            && !offers.past
+            && conflict.is_none()
         {
-            return liars.text;
+            return byzantine.text;
         }
         return words::violated(&violation.property, conflict.as_ref(), violation.at == view.at, device);
     }
     if view.nodes.is_empty() {
         return words::WAITING.into();
     }
-    if let Some(lacks) = view.explain_stall() {
-        return words::lacks(lacks, down.filter(|down| !only_looks && !view.tabs.contains(down.node)), device);
+    if let Some(stall) = view.explain_stall() {
+        let restartable = down.filter(|down| !is_read_only && !view.tabs.contains(down.node));
+        return words::lacks(stall, restartable, device);
     }
     if offers.network && ring::groups(view).len() > 1 {
         return partition_hint(view);
     }
-    if let Some(liars) = view_model::byzantine_voters(view).filter(|liars| liars.too_many) {
-        return liars.text;
+    if let Some(byzantine) = view_model::byzantine_voters(view)
+        && byzantine.too_many
+    {
+        return byzantine.text;
     }
-    if let Some(leader) = leader.filter(|_| only_looks) {
+    if is_read_only && let Some(leader) = leader {
         return words::leader_watched(leader);
     }
     if let Some(hint) = leader.and_then(|leader| tab_hint(view, leader, down)) {
         return hint;
     }
     if view.is_bft() {
-        return byzantine_hint(view, down, asked_for, offers, device);
+        return byzantine_hint(view, down, has_requests, offers, device);
     }
     if members.is_joint() {
         return words::joint(&members);
     }
+
+    // A pre-vote does not count as an election while a leader exists, because its followers reject it.
+    let is_campaigning = |role| role == Role::Candidate || (role == Role::PreCandidate && leader.is_none());
+    let has_election =
+        view.nodes.values().any(|node| node.liveness == Liveness::Up && is_campaigning(node.status.role));
     let has_ballots = view.protocol_name() == ProtocolName::Paxos;
     match (leader, down) {
-        _ if asks && has_ballots => words::BALLOT.into(),
+        _ if has_election && has_ballots => words::BALLOT.into(),
         (None, _) if has_ballots && down.is_none_or(|down| !down.paused) => words::BALLOT_SOON.into(),
-        _ if asks && !playing => words::election_paused(device),
-        _ if asks => words::ELECTION.into(),
-        (None, None) => before_an_election(view, playing, device),
+        _ if has_election && !playing => words::election_paused(device),
+        _ if has_election => words::ELECTION.into(),
+        (None, None) => pre_election_hint(view, playing, device),
         (None, Some(Stopped { node, paused: true })) if view.nodes.get(&node).is_some_and(|node| view.leads(node)) => {
             words::leader_paused(node)
         }
         (None, Some(_)) => words::NO_LEADER.into(),
         (Some(leader), None) if members.voters == [leader] => words::only_voter(leader, device),
-        (Some(winner), _)
-            if view
-                .nodes
-                .get(&winner)
-                .is_some_and(|node| view.role_display(node).ring != view_model::RingStyle::Crowned) =>
-        {
-            words::proposer(winner, device)
-        }
+        (Some(winner), _) if is_uncrowned(view, winner) => words::proposer(winner, device),
         (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
-        (Some(leader), None) if !asked_for => words::leader(leader, device),
+        (Some(leader), None) if !has_requests => words::leader(leader, device),
         (Some(leader), None) => words::leader_and_clients(leader, device),
     }
 }
 
+/// The first crashed member, or else the first paused one. A removed node would learn nothing from a restart.
+fn stopped_member(view: &View) -> Option<Stopped> {
+    let members = view.members();
+    let mut first_paused = None;
+    for (id, node) in view.nodes.iter().filter(|(id, _)| members.contains(**id)) {
+        match node.liveness {
+            Liveness::Crashed | Liveness::Halted => return Some(Stopped { node: *id, paused: false }),
+            Liveness::Paused if first_paused.is_none() => first_paused = Some(Stopped { node: *id, paused: true }),
+            Liveness::Paused | Liveness::Up | Liveness::Down => {}
+        }
+    }
+    first_paused
+}
+
+/// Whether the winner of a ballot is not shown as a leader, as in single-decree Paxos.
+fn is_uncrowned(view: &View, winner: NodeId) -> bool {
+    view.nodes.get(&winner).is_some_and(|node| view.role_display(node).ring != view_model::RingStyle::Crowned)
+}
+
 fn partition_hint(view: &View) -> String {
-    let new = view.leader().filter(|_| view.protocol_name() == ProtocolName::Raft && !view.tabs.roster.tabs.is_empty());
-    let old = view.nodes.iter().find(|(id, node)| Some(**id) != new && view.leads(node));
-    old.zip(new).map_or_else(|| words::PARTITIONED.into(), |((old, _), new)| words::two_leaders(*old, new))
+    let is_raft_with_tabs = view.protocol_name() == ProtocolName::Raft && !view.tabs.roster.tabs.is_empty();
+    if is_raft_with_tabs
+        && let Some(new_leader) = view.leader()
+        && let Some((old_leader, _)) = view.nodes.iter().find(|(id, node)| **id != new_leader && view.leads(node))
+    {
+        return words::two_leaders(*old_leader, new_leader);
+    }
+    words::PARTITIONED.into()
 }
 
 /// The hint if the next step concerns a browser tab, which the page can neither crash nor restart.
@@ -113,7 +127,13 @@ fn tab_hint(view: &View, leader: NodeId, down: Option<Stopped>) -> Option<String
 }
 
 /// The hint for Byzantine protocols, which have view changes instead of elections.
-fn byzantine_hint(view: &View, down: Option<Stopped>, asked_for: bool, offers: Capabilities, device: Device) -> String {
+fn byzantine_hint(
+    view: &View,
+    down: Option<Stopped>,
+    has_requests: bool,
+    offers: Capabilities,
+    device: Device,
+) -> String {
     let spare = view.nodes.iter().find(|(id, node)| {
         node.liveness == Liveness::Up
             && matches!(view.member_status(**id), MemberStatus::Standby | MemberStatus::Retired)
@@ -122,12 +142,15 @@ fn byzantine_hint(view: &View, down: Option<Stopped>, asked_for: bool, offers: C
     let is_idle = clients.flat_map(|client| &client.operations).all(|operation| operation.completion.is_some());
     match (view.leader(), down) {
         (None, Some(_)) if !offers.past && offers.propose && is_idle => words::idle_without_leader(device),
-        (None, _) => without_a_leader(view),
-        (Some(_), Some(Stopped { node, paused: false })) if let Some((spare, _)) = spare.filter(|_| offers.members) => {
+        (None, _) => leaderless_hint(view),
+        (Some(_), Some(Stopped { node, paused: false }))
+            if offers.members
+                && let Some((spare, _)) = spare =>
+        {
             words::down_and_spare(node, *spare, device)
         }
         (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
-        (Some(leader), None) if !asked_for => words::leader(leader, device),
+        (Some(leader), None) if !has_requests => words::leader(leader, device),
         (Some(leader), None) if view.nodes.get(&leader).is_some_and(|node| node.is_byzantine) => {
             words::byzantine_leader(leader)
         }
@@ -139,24 +162,24 @@ fn byzantine_hint(view: &View, down: Option<Stopped>, asked_for: bool, offers: C
 
 /// The hint while a Byzantine protocol has no leader. That need not be a fault: HotStuff rotates leaders, an epoch
 /// ends, or the hybrid switches to PBFT.
-fn without_a_leader(view: &View) -> String {
+fn leaderless_hint(view: &View) -> String {
     let voters = || view.voters.iter().filter_map(|voter| view.nodes.get(voter));
-    let behind = |node: &NodeView| node.liveness == Liveness::Up && node.epoch() < view.epoch;
+    let is_behind = |node: &NodeView| node.liveness == Liveness::Up && node.epoch() < view.epoch;
     let protocol = view.presentation();
     match (protocol.leaderless)(view) {
         Some(reason) => reason.into(),
-        None if voters().any(behind) => words::epoch_begins(view.epoch),
+        None if voters().any(is_behind) => words::epoch_begins(view.epoch),
         None if protocol.rotates => words::IN_TURN.into(),
         None => words::VIEW_CHANGE.into(),
     }
 }
 
-fn before_an_election(view: &View, playing: bool, device: Device) -> String {
-    let ends = |node: &NodeView| node.status.timer.map(|timer| timer.deadline.0.saturating_sub(node.clock.mono.0));
-    let up = view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
-    let first: Option<NodeId> = up.filter_map(|(id, node)| Some((ends(node)?, *id))).min().map(|(_, id)| id);
-    match first {
-        Some(first) if !playing => words::first(first, device),
+fn pre_election_hint(view: &View, playing: bool, device: Device) -> String {
+    let time_left = |node: &NodeView| node.status.timer.map(|timer| timer.deadline.0.saturating_sub(node.clock.mono.0));
+    let running = view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
+    let first_timeout = running.filter_map(|(id, node)| Some((time_left(node)?, *id))).min();
+    match first_timeout {
+        Some((_, node)) if !playing => words::first(node, device),
         Some(_) | None => words::ELECTION_SOON.into(),
     }
 }
@@ -173,11 +196,11 @@ mod tests {
         }
         let before = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
         view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
-        let led = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
-        assert_ne!(before, led);
+        let with_leader = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
+        assert_ne!(before, with_leader);
         view.nodes.get_mut(&NodeId(3)).expect("n3 is there").status.role = Role::PreCandidate;
-        assert_eq!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard), led, "no election is on");
-        assert!(led.contains("n2") && led.ends_with("crash it (K)."));
+        assert_eq!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard), with_leader, "no election is on");
+        assert!(with_leader.contains("n2") && with_leader.ends_with("crash it (K)."));
         let touch = next(&view, true, Capabilities::SIMULATION, Device::Touch);
         assert!(touch.ends_with("crash it.") && !touch.contains('('), "{touch}");
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
@@ -190,8 +213,8 @@ mod tests {
         let mut view = View { voters: vec![NodeId(1)], ..View::default() };
         view.nodes.insert(NodeId(1), NodeView { liveness: Liveness::Up, ..NodeView::default() });
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
-        let said = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
-        assert_eq!(said, words::only_voter(NodeId(1), Device::Keyboard));
+        let hint = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
+        assert_eq!(hint, words::only_voter(NodeId(1), Device::Keyboard));
     }
 
     #[test]
@@ -209,8 +232,11 @@ mod tests {
         assert!(follower.contains("n2 leads and n1 is paused. Resume n1 (Z)"), "{follower}");
         let leader = pause(&mut view, 2);
         assert!(leader.contains("n2 is paused") && !leader.contains("leads"), "{leader}");
-        let two = pause(&mut view, 1);
-        assert!(two.contains("needs 2 of 3") && two.contains("Resume") && !two.contains("Restart"), "{two}");
+        let both_paused = pause(&mut view, 1);
+        assert!(
+            both_paused.contains("needs 2 of 3") && both_paused.contains("Resume") && !both_paused.contains("Restart"),
+            "{both_paused}"
+        );
     }
 
     #[test]
@@ -220,14 +246,14 @@ mod tests {
             for id in 1..=4 {
                 view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
             }
-            let said = |view: &View| next(view, true, Capabilities::SIMULATION, Device::Keyboard);
+            let hint_for = |view: &View| next(view, true, Capabilities::SIMULATION, Device::Keyboard);
             let nobody_leads = if protocol == "hotstuff" { words::IN_TURN } else { words::VIEW_CHANGE };
-            assert_eq!(said(&view), nobody_leads);
+            assert_eq!(hint_for(&view), nobody_leads);
             view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
-            assert_eq!(said(&view), nobody_leads, "one of four may be gone");
+            assert_eq!(hint_for(&view), nobody_leads, "one of four may be gone");
             view.nodes.get_mut(&NodeId(2)).expect("n2 is there").liveness = Liveness::Crashed;
-            assert!(said(&view).contains("3"), "a quorum is three: {}", said(&view));
-            assert!(!said(&view).contains("elect") && !said(&view).contains("majority"), "{}", said(&view));
+            assert!(hint_for(&view).contains("3"), "a quorum is three: {}", hint_for(&view));
+            assert!(!hint_for(&view).contains("elect") && !hint_for(&view).contains("majority"), "{}", hint_for(&view));
         }
     }
 
@@ -264,8 +290,8 @@ mod tests {
         let violation =
             quorumscope_lab::view::Violation { at, node: None, property: "Durability".into(), detail: String::new() };
         let mut view = View { at, violations: vec![violation], ..View::default() };
-        let here = next(&view, false, Capabilities::SIMULATION, Device::Keyboard);
-        assert!(here.contains("Durability") && !here.contains("Jump back"), "{here}");
+        let hint = next(&view, false, Capabilities::SIMULATION, Device::Keyboard);
+        assert!(hint.contains("Durability") && !hint.contains("Jump back"), "{hint}");
         view.at = quorumscope_core::types::Time(8);
         assert!(next(&view, false, Capabilities::SIMULATION, Device::Keyboard).contains("Jump back"));
     }
@@ -298,8 +324,8 @@ mod tests {
         with_tab.tabs.roster.tabs.push((NodeId(1), String::new()));
         assert_eq!(next(&with_tab, true, live, Device::Touch), words::leader_in_tab(NodeId(1)));
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").is_byzantine = true;
-        let said = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
-        assert!(said.contains("n1 leads and is Byzantine") && !said.contains("make it"), "{said}");
+        let hint = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
+        assert!(hint.contains("n1 leads and is Byzantine") && !hint.contains("make it"), "{hint}");
     }
 
     #[test]
@@ -310,17 +336,16 @@ mod tests {
         }
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
         view.nodes.get_mut(&NodeId(4)).expect("n4 is there").liveness = Liveness::Crashed;
-        let said = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
-        assert!(said.contains("n4") && said.contains("n5"), "{said}");
+        let hint = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
+        assert!(hint.contains("n4") && hint.contains("n5"), "{hint}");
     }
 
     #[test]
     fn hint_warns_of_too_many_byzantine_nodes() {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=4 {
-            let lies = id > 2;
-            view.nodes
-                .insert(NodeId(id), NodeView { liveness: Liveness::Up, is_byzantine: lies, ..NodeView::default() });
+            let is_byzantine = id > 2;
+            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, is_byzantine, ..NodeView::default() });
         }
         assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("no guarantee holds"));
     }

@@ -94,15 +94,19 @@ pub struct EventRow {
 }
 
 /// The maximum number of records to search backwards. Older records no longer explain the current state.
-const SEARCHED: u64 = 6_000;
+const SEARCH_LIMIT: u64 = 6_000;
+/// The limit for the list of recent events, and for the records around a commit.
+const SHORT_SEARCH_LIMIT: u64 = SEARCH_LIMIT / 10;
+/// The limit for the last record of a silent node.
+const SILENCE_SEARCH_LIMIT: u64 = SEARCH_LIMIT * 10;
 /// A live node records each heartbeat, so its state is considered stale after this many microseconds without a record.
 const SILENT_US: u64 = 2_000_000;
 /// The maximum number of causes listed for an event.
-const LINKS: usize = 12;
+const MAX_CAUSES: usize = 12;
 /// The maximum number of steps listed for a node.
-const STEPS: usize = 5;
+const MAX_STEPS: usize = 5;
 
-/// Explains `selection` at a position.
+/// Explains `selection` at a position. `manual_crashes` lists the crashes that the user requested.
 #[must_use]
 pub fn about(
     timeline: &Timeline,
@@ -110,185 +114,241 @@ pub fn about(
     view: &View,
     position: u64,
     selection: Option<Selection>,
-    by_hand: &[(Time, NodeId)],
+    manual_crashes: &[(Time, NodeId)],
 ) -> Insight {
-    let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
-    let newest_first = || (position.saturating_sub(SEARCHED)..position).rev().filter_map(|at| timeline.record(at));
     let mut insight = Insight::default();
+    explain_leader_change(&mut insight, timeline, view, position, selection);
+
+    // The record whose causes are listed.
     let mut origin = None;
-    let why = |question, answer: explanation::ExplainedRecord| {
-        let at = lookup(answer.record).map(|record| record.at);
-        Explained { question, answer: answer.explanation, at }
-    };
-    if let Some((before, now)) = leader_change(timeline, view, selection)
-        && let Some(change) = leader::explain_leader_change(
-            records_at_election(timeline, position, now),
-            lookup,
-            view.protocol_name(),
-            before,
-            now,
-        )
+    match selection {
+        Some(Selection::Node(node)) => {
+            let decided_entry = |index| written.get(&(index, *view.decided.get(&index)?)).cloned();
+            insight.state = state_of(view, node, decided_entry);
+            origin = explain_node(&mut insight, timeline, view, position, node, manual_crashes);
+        }
+        Some(Selection::Entry(node, index)) => explain_entry(&mut insight, timeline, view, position, node, index),
+        Some(selected @ (Selection::Message(id, _) | Selection::Record(id))) => {
+            if let Selection::Message(id, copy) = selected {
+                insight.unsent = unsent_reason(timeline, view, position, id, copy);
+            }
+            // A future record is not explained yet.
+            if timeline.find(id).is_some_and(|record_position| record_position >= position) {
+                return insight;
+            }
+            origin = Some(id);
+            explain_record(&mut insight, timeline, view, position, id);
+        }
+        Some(Selection::Link(..) | Selection::Client(_)) | None => {}
+    }
+
+    let lookup = |id: RecordId| record_by_id(timeline, id);
+    if insight.chain.is_empty()
+        && let Some(origin) = origin
+        && let Some(chain) = explanation::chain(origin, view.protocol_name(), lookup)
     {
+        insight.chain = chain.links.into_iter().skip(1).take(MAX_CAUSES).collect();
+    }
+    insight
+}
+
+/// Explains the last change of leader, if it concerns the selection.
+fn explain_leader_change(
+    insight: &mut Insight,
+    timeline: &Timeline,
+    view: &View,
+    position: u64,
+    selection: Option<Selection>,
+) {
+    let Some((old_leader, new_leader)) = leader_change(timeline, view, selection) else { return };
+    let records = records_at_election(timeline, position, new_leader);
+    let lookup = |id: RecordId| record_by_id(timeline, id);
+    if let Some(change) = leader::explain_leader_change(records, lookup, view.protocol_name(), old_leader, new_leader) {
         insight.chain = change.causes;
         let question = words::LEADER_CHANGED.into();
         insight.why.push(Explained { question, answer: change.explanation, at: Some(change.at) });
     }
-    match selection {
-        Some(Selection::Node(node)) => {
-            let earlier = |index| written.get(&(index, *view.decided.get(&index)?)).cloned();
-            insight.state = state_of(view, node, earlier);
-            insight.lies = lies(timeline, position, node);
-            insight.silent_since = silent_since(timeline, position, node);
-            insight.rounds = (view.presentation().rounds)(&mut newest_first(), &lookup, view, node);
-            // The reason why a node cannot vote may be older than the search window, so find it through the marks.
-            let epochs: Vec<&Record> = marked(timeline, position, MarkKind::Epoch).collect();
-            let mut crashes: Vec<&Record> = marked(timeline, position, MarkKind::Crash).collect();
-            crashes.reverse();
-            let earlier = crashes.into_iter().chain(epochs.iter().rev().copied()).chain(timeline.record(0));
-            let role = explain_role(newest_first().chain(earlier), lookup, view, node);
-            // A leader that replaced another one is already explained.
-            if let Some(mut answer) = role.filter(|_| insight.why.is_empty() || view.leader() != Some(node)) {
-                let crashed = |(at, of): &(Time, NodeId)| {
-                    lookup(answer.record).is_some_and(|record| crashed_by(record, *of, *at))
-                };
-                if by_hand.iter().any(crashed) {
-                    answer.explanation.sentence = words::by_hand(node);
-                }
-                origin = Some(answer.record);
-                insight.why.push(why(words::role(view, node), answer));
-            }
-            // The start of the epoch may be older than the search window, so find it through its mark.
-            if let Some(record) = epochs.last() {
-                origin.get_or_insert(record.id);
-                let answer = explanation::explain(record, view.protocol_name(), lookup);
-                insight.why.push(Explained { question: words::voters(view), answer, at: Some(record.at) });
-            }
-            for record in find::latest_of_node(timeline, position, node, STEPS) {
-                let text = crate::words::stepper::title(node, &StepInput::of(timeline, record).name);
-                insight.steps.push(EventRow { id: record.id, at: record.at, text, headline: false });
-            }
-        }
-        Some(Selection::Entry(node, index)) => {
-            let records = || newest_first().chain(since_committed(timeline, index));
-            if let Some(answer) = explain_commit(records(), view, node, index) {
-                let term = view.nodes.get(&node).and_then(|node| node.term_at(index));
-                insight.support = term.map(|term| (index, support(records(), view, index, term)));
-                insight.why.push(Explained {
-                    question: words::committed(index, is_committed(view, node, index)),
-                    answer,
-                    at: None,
-                });
-            }
-        }
-        Some(selected @ (Selection::Message(id, _) | Selection::Record(id))) => {
-            if let Selection::Message(id, copy) = selected {
-                insight.unsent = unsent(timeline, view, position, id, copy);
-            }
-            // A future record is not explained yet.
-            if timeline.find(id).is_some_and(|found| found >= position) {
-                return insight;
-            }
-            origin = Some(id);
-            if let Some(record) = lookup(id) {
-                insight.why.push(Explained {
-                    question: words::HAPPENED.into(),
-                    answer: explanation::explain(record, view.protocol_name(), lookup),
-                    at: Some(record.at),
-                });
-                // Explain a commit by the replicas that store the entry, or by its proofs.
-                if let Body::Decided { index, .. } = record.body
-                    && let Some(node) = view.nodes.keys().copied().find(|node| is_committed(view, *node, index))
-                    && let Some(answer) = explain_commit(newest_first(), view, node, index)
-                {
-                    insight.why = vec![Explained { question: words::committed(index, true), answer, at: None }];
-                }
-            }
-        }
-        Some(Selection::Link(..) | Selection::Client(_)) | None => {}
-    }
-    if let Some(chain) =
-        origin.filter(|_| insight.chain.is_empty()).and_then(|id| explanation::chain(id, view.protocol_name(), lookup))
+}
+
+/// Explains a node's role and epoch, and lists its latest steps. Returns the record behind the first of these answers.
+fn explain_node(
+    insight: &mut Insight,
+    timeline: &Timeline,
+    view: &View,
+    position: u64,
+    node: NodeId,
+    manual_crashes: &[(Time, NodeId)],
+) -> Option<RecordId> {
+    let lookup = |id: RecordId| record_by_id(timeline, id);
+    insight.lies = attack_state(timeline, position, node);
+    insight.silent_since = silent_since(timeline, position, node);
+    insight.rounds =
+        (view.presentation().rounds)(&mut newest_first(timeline, position, SEARCH_LIMIT), &lookup, view, node);
+
+    // The reason why a node cannot vote may be older than the search window, so find it through the marks.
+    let epochs: Vec<&Record> = marked_records(timeline, position, MarkKind::Epoch).collect();
+    let mut crashes: Vec<&Record> = marked_records(timeline, position, MarkKind::Crash).collect();
+    crashes.reverse();
+    let older_records = crashes.into_iter().chain(epochs.iter().rev().copied()).chain(timeline.record(0));
+    let role = explain_role(newest_first(timeline, position, SEARCH_LIMIT).chain(older_records), lookup, view, node);
+
+    let mut origin = None;
+    // A leader that replaced another one is already explained.
+    if let Some(mut answer) = role
+        && (insight.why.is_empty() || view.leader() != Some(node))
     {
-        insight.chain = chain.links.into_iter().skip(1).take(LINKS).collect();
+        let record = lookup(answer.record);
+        if let Some(record) = record
+            && manual_crashes.iter().any(|(at, target)| is_requested_crash(record, *target, *at))
+        {
+            answer.explanation.sentence = words::by_hand(node);
+        }
+        origin = Some(answer.record);
+        let at = record.map(|record| record.at);
+        insight.why.push(Explained { question: words::role(view, node), answer: answer.explanation, at });
     }
-    insight
+
+    // The start of the epoch may be older than the search window, so find it through its mark.
+    if let Some(record) = epochs.last() {
+        origin.get_or_insert(record.id);
+        let answer = explanation::explain(record, view.protocol_name(), lookup);
+        insight.why.push(Explained { question: words::voters(view), answer, at: Some(record.at) });
+    }
+
+    for record in find::latest_of_node(timeline, position, node, MAX_STEPS) {
+        let text = crate::words::stepper::title(node, &StepInput::of(timeline, record).name);
+        insight.steps.push(EventRow { id: record.id, at: record.at, text, headline: false });
+    }
+    origin
+}
+
+/// Explains why a node's entry at `index` is committed, or why it is not.
+fn explain_entry(
+    insight: &mut Insight,
+    timeline: &Timeline,
+    view: &View,
+    position: u64,
+    node: NodeId,
+    index: LogIndex,
+) {
+    let records = || newest_first(timeline, position, SEARCH_LIMIT).chain(records_around_commit(timeline, index));
+    let Some(answer) = explain_commit(records(), view, node, index) else { return };
+    let term = view.nodes.get(&node).and_then(|node| node.term_at(index));
+    insight.support = term.map(|term| (index, support(records(), view, index, term)));
+    let question = words::committed(index, is_committed(view, node, index));
+    insight.why.push(Explained { question, answer, at: None });
+}
+
+/// Explains what happened in the record `id`.
+fn explain_record(insight: &mut Insight, timeline: &Timeline, view: &View, position: u64, id: RecordId) {
+    let lookup = |id: RecordId| record_by_id(timeline, id);
+    let Some(record) = lookup(id) else { return };
+    insight.why.push(Explained {
+        question: words::HAPPENED.into(),
+        answer: explanation::explain(record, view.protocol_name(), lookup),
+        at: Some(record.at),
+    });
+
+    // Explain a commit by the replicas that store the entry, or by its proofs.
+    if let Body::Decided { index, .. } = record.body
+        && let Some(node) = view.nodes.keys().copied().find(|node| is_committed(view, *node, index))
+        && let Some(answer) = explain_commit(newest_first(timeline, position, SEARCH_LIMIT), view, node, index)
+    {
+        insight.why = vec![Explained { question: words::committed(index, true), answer, at: None }];
+    }
+}
+
+/// The record with this ID, if the timeline has it.
+pub(super) fn record_by_id(timeline: &Timeline, id: RecordId) -> Option<&Record> {
+    timeline.record(timeline.find(id)?)
+}
+
+/// At most `limit` records before the position `end`, newest first.
+fn newest_first(timeline: &Timeline, end: u64, limit: u64) -> impl Iterator<Item = &Record> {
+    (end.saturating_sub(limit)..end).rev().filter_map(|position| timeline.record(position))
 }
 
 /// The previous and the current leader, if the change needs explaining: one of them is selected, or nothing is selected
 /// and leaders do not rotate.
 fn leader_change(timeline: &Timeline, view: &View, selection: Option<Selection>) -> Option<(NodeId, NodeId)> {
-    let mut bands = timeline.terms().iter().rev().filter(|band| band.from <= view.at).map(|band| band.leader);
-    let now = bands.next().filter(|now| view.leader() == Some(*now))?;
-    let before = bands.next().filter(|before| *before != now)?;
-    let asked = match selection {
-        Some(Selection::Node(node)) => node == now || node == before && !view.presentation().rotates,
+    let mut leaders = timeline.terms().iter().rev().filter(|band| band.from <= view.at).map(|band| band.leader);
+    let new_leader = leaders.next().filter(|leader| view.leader() == Some(*leader))?;
+    let old_leader = leaders.next().filter(|leader| *leader != new_leader)?;
+    let is_relevant = match selection {
+        Some(Selection::Node(node)) => node == new_leader || (node == old_leader && !view.presentation().rotates),
         Some(_) => false,
         None => !view.presentation().rotates,
     };
-    asked.then_some((before, now))
+    is_relevant.then_some((old_leader, new_leader))
 }
 
 /// The time of a node's last record before a position, if that was long before the newest record there.
 fn silent_since(timeline: &Timeline, position: u64, node: NodeId) -> Option<Time> {
     let now = timeline.record(position.checked_sub(1)?)?.at;
-    let mut newest_first =
-        (position.saturating_sub(SEARCHED * 10)..position).rev().filter_map(|at| timeline.record(at));
     // Skip `Dropped` records: the sender emits them, but with the receiver's node ID.
-    let last = newest_first.find(|record| record.node == Some(node) && !matches!(record.body, Body::Dropped { .. }))?;
-    ((now - last.at).0 > SILENT_US).then_some(last.at)
+    let is_from_node = |record: &&Record| record.node == Some(node) && !matches!(record.body, Body::Dropped { .. });
+    let last_record = newest_first(timeline, position, SILENCE_SEARCH_LIMIT).find(is_from_node)?;
+    let silence = now - last_record.at;
+    (silence.0 > SILENT_US).then_some(last_record.at)
 }
 
 /// The records up to the moment at which a node last became leader before a position, newest first.
 fn records_at_election(timeline: &Timeline, position: u64, leader: NodeId) -> impl Iterator<Item = &Record> {
     let now = position.checked_sub(1).and_then(|last| timeline.record(last)).map_or(Time(0), |record| record.at);
     let band = timeline.terms().iter().rfind(|band| band.leader == leader && band.from <= now);
-    let position = band.map_or(0, |band| timeline.position_at(band.from).min(position));
-    (position.saturating_sub(SEARCHED)..position).rev().filter_map(|at| timeline.record(at))
+    let election = band.map_or(0, |band| timeline.position_at(band.from).min(position));
+    newest_first(timeline, election, SEARCH_LIMIT)
 }
 
 /// Returns the records around the commit of an entry, newest first, including entries committed with it.
-fn since_committed(timeline: &Timeline, index: LogIndex) -> impl Iterator<Item = &Record> {
-    let is_it = |record: &&Record| matches!(record.body, Body::Decided { index: of, .. } if of == index);
-    let decided = marked(timeline, timeline.len(), MarkKind::Commit).find(is_it).and_then(|it| timeline.find(it.id));
-    let end = decided.map_or(0, |decided| decided + SEARCHED / 100);
-    (end.saturating_sub(SEARCHED / 10)..end).rev().filter_map(|at| timeline.record(at))
+fn records_around_commit(timeline: &Timeline, index: LogIndex) -> impl Iterator<Item = &Record> {
+    /// The number of records after the decision that may belong to the same commit.
+    const RECORDS_AFTER: u64 = 60;
+    let decides_entry =
+        |record: &&Record| matches!(record.body, Body::Decided { index: decided, .. } if decided == index);
+    let decision = marked_records(timeline, timeline.len(), MarkKind::Commit).find(decides_entry);
+    let position = decision.and_then(|record| timeline.find(record.id));
+    let end = position.map_or(0, |position| position + RECORDS_AFTER);
+    newest_first(timeline, end, SHORT_SEARCH_LIMIT)
 }
 
 fn is_committed(view: &View, node: NodeId, index: LogIndex) -> bool {
-    let Some(here) = view.nodes.get(&node) else { return false };
-    let decided = view.decided.get(&index).is_some_and(|term| here.term_at(index) == Some(*term));
-    decided || here.status.commit >= index && here.last_index() >= index
+    let Some(node) = view.nodes.get(&node) else { return false };
+    let has_decided_entry = view.decided.get(&index).is_some_and(|term| node.term_at(index) == Some(*term));
+    has_decided_entry || (node.status.commit >= index && node.last_index() >= index)
 }
 
 /// Whether a record is the crash that the user requested at a time. A live cluster reacts with a delay.
-fn crashed_by(record: &Record, node: NodeId, at: Time) -> bool {
-    /// In microseconds.
-    const MOMENT: u64 = 2_000_000;
-    let soon = at <= record.at && record.at.0 <= at.0.saturating_add(MOMENT);
-    record.node == Some(node) && matches!(record.body, Body::Crashed { .. }) && soon
+fn is_requested_crash(record: &Record, node: NodeId, at: Time) -> bool {
+    const MAX_DELAY_US: u64 = 2_000_000;
+    let is_soon_after = at <= record.at && record.at.0 <= at.0.saturating_add(MAX_DELAY_US);
+    record.node == Some(node) && matches!(record.body, Body::Crashed { .. }) && is_soon_after
 }
 
 /// Returns the reason why a copy of a message has not been sent at `position`, or `None` if it has.
-fn unsent(timeline: &Timeline, view: &View, position: u64, id: RecordId, copy: u32) -> Option<UnsentReason> {
+fn unsent_reason(timeline: &Timeline, view: &View, position: u64, id: RecordId, copy: u32) -> Option<UnsentReason> {
     // A message that the network drops at once has no departure.
-    let sent = || timeline.find(id).map(|record| record + 1);
-    let left = timeline.departure(id, copy).or_else(sent).filter(|left| *left > position)?;
+    let after_send = || timeline.find(id).map(|record| record + 1);
+    let departure = timeline.departure(id, copy).or_else(after_send)?;
+    if departure <= position {
+        return None;
+    }
     if view.nodes.values().any(|node| node.waiting.contains_key(&id)) {
         return Some(UnsentReason::Disk);
     }
-    Some(UnsentReason::Until(timeline.record(left.checked_sub(1)?)?.at))
+    Some(UnsentReason::Until(timeline.record(departure.checked_sub(1)?)?.at))
 }
 
 /// Returns the records of the marks of one kind before `position`, oldest first.
-fn marked(timeline: &Timeline, position: u64, kind: MarkKind) -> impl Iterator<Item = &Record> {
+fn marked_records(timeline: &Timeline, position: u64, kind: MarkKind) -> impl Iterator<Item = &Record> {
     let marks = timeline.marks().iter().filter(move |mark| mark.kind == kind && mark.position <= position);
     marks.filter_map(|mark| timeline.record(mark.position.checked_sub(1)?))
 }
 
 /// Returns a node's current Byzantine behaviour. The latest command wins, and a node never becomes honest again.
-fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<AttackState> {
+fn attack_state(timeline: &Timeline, position: u64, node: NodeId) -> Option<AttackState> {
     let mut state: Option<AttackState> = None;
-    for record in marked(timeline, position, MarkKind::Lie).filter(|record| record.node == Some(node)) {
+    for record in marked_records(timeline, position, MarkKind::Lie).filter(|record| record.node == Some(node)) {
         if let Body::BecameByzantine { attacks, against } = &record.body {
             let since = state.as_ref().map_or(record.at, |before| before.since);
             state = Some(AttackState { since, at: record.at, attacks: attacks.clone(), against: against.clone() });
@@ -316,28 +376,28 @@ pub fn latest_events(timeline: &Timeline, position: u64) -> LatestEvents {
 
 /// The recent events before `position`, newest first, followed by those that have a mark on the timeline.
 pub(super) fn events_before(timeline: &Timeline, position: u64) -> impl Iterator<Item = EventRow> {
-    let recent = (position.saturating_sub(SEARCHED / 10)..position).rev();
+    let recent = (position.saturating_sub(SHORT_SEARCH_LIMIT)..position).rev();
     let recent = recent.filter_map(|at| line(timeline, timeline.record(at)?));
-    let passed = timeline.marks().partition_point(|mark| mark.position <= position);
-    let marks = timeline.marks().get(..passed).unwrap_or_default().iter().rev();
+    let passed_count = timeline.marks().partition_point(|mark| mark.position <= position);
+    let marks = timeline.marks().get(..passed_count).unwrap_or_default().iter().rev();
     let marks = marks.filter(|mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap | MarkKind::SnapshotTaken));
-    recent.chain(marks.filter_map(|mark| turn(timeline, mark)))
+    recent.chain(marks.filter_map(|mark| mark_line(timeline, mark)))
 }
 
 /// The line that describes a mark: that of its own record, or of a note by its node in the same event.
-fn turn(timeline: &Timeline, mark: &Mark) -> Option<EventRow> {
+fn mark_line(timeline: &Timeline, mark: &Mark) -> Option<EventRow> {
     /// An upper bound on the notes that a node emits in one event before its status record.
-    const NOTES: u64 = 64;
-    let own = timeline.record(mark.position.checked_sub(1)?)?;
-    let event = (mark.position.saturating_sub(NOTES)..mark.position).rev();
-    let event = event.filter_map(|at| timeline.record(at)).take_while(|record| record.at == own.at);
-    let related = event.filter(|record| record.id == own.id || record.node == own.node && record.cause == own.cause);
+    const MAX_NOTES: u64 = 64;
+    let marked = timeline.record(mark.position.checked_sub(1)?)?;
+    let event = newest_first(timeline, mark.position, MAX_NOTES).take_while(|record| record.at == marked.at);
+    let related =
+        event.filter(|record| record.id == marked.id || (record.node == marked.node && record.cause == marked.cause));
     related.filter_map(|record| line(timeline, record)).find(|line| line.headline)
 }
 
 /// Returns the event list line for a record, if it has one.
 pub(super) fn line(timeline: &Timeline, record: &Record) -> Option<EventRow> {
-    let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
+    let lookup = |id: RecordId| record_by_id(timeline, id);
     let line = narrate::line(record, timeline.protocol(), lookup)?;
     Some(EventRow { id: record.id, at: record.at, text: line.text, headline: line.importance == Importance::Headline })
 }
@@ -357,14 +417,14 @@ mod tests {
 
     #[test]
     fn headline_outlasts_thousands_of_heartbeats() {
-        let timeline = of_five("20s", &[("1s", "crash = \"leader\"")]);
+        let timeline = run_five_nodes("20s", &[("1s", "crash = \"leader\"")]);
         let headline = |at| latest_events(&timeline, timeline.position_at(Time(at))).headline.unwrap_or_default();
         assert!(!headline(900_000).contains(" crashed"));
         assert!(headline(1_001_000).contains(" crashed"));
         assert!(headline(20_000_000).contains(" became leader in term"));
     }
 
-    fn of_five(until: &str, steps: &[(&str, &str)]) -> Timeline {
+    fn run_five_nodes(until: &str, steps: &[(&str, &str)]) -> Timeline {
         let steps: Vec<_> = steps.iter().map(|(at, step)| format!("[[step]]\nat = \"{at}\"\n{step}\n")).collect();
         run(&format!("protocol = \"raft\"\nnodes = 5\nseed = 4\nuntil = \"{until}\"\n{}", steps.concat()))
     }
@@ -373,7 +433,7 @@ mod tests {
     fn leader_change_explanation_ignores_later_elections() {
         let transfers = [("1s", "n1"), ("1500ms", "n2"), ("2s", "n1"), ("2500ms", "n2")];
         let steps = transfers.map(|(at, to)| (at, format!("transfer = {{ to = \"{to}\" }}")));
-        let mut timeline = of_five("3s", &steps.each_ref().map(|(at, step)| (*at, step.as_str())));
+        let mut timeline = run_five_nodes("3s", &steps.each_ref().map(|(at, step)| (*at, step.as_str())));
         let position = timeline.position_at(Time(1_900_000));
         let view = timeline.view_at(position).clone();
         let insight = about(&timeline, &WrittenEntries::default(), &view, position, None, &[]);

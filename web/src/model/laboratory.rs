@@ -135,7 +135,7 @@ impl Laboratory {
     /// Offers to undo the user's command at `at` if it replaces events that the timeline shows.
     fn notify_replaced_future(&mut self, at: Time) {
         let has_future = self.player.run().cursor.marks.marks.iter().any(|mark| mark.at > at);
-        if self.player.history.acting.is_some() && has_future {
+        if self.player.history.unconfirmed.is_some() && has_future {
             self.player.notice = Some(Notice { text: notice::FUTURE_REPLACED.into(), bad: false, undo: true });
         }
     }

@@ -23,8 +23,13 @@ use crate::source::{Expectation, Response};
 use crate::words::learn as words;
 use progress::PageResult;
 
-/// A caption's display time in milliseconds: a base time, and an additional time per word.
-const READING_MS: (f64, f64) = (700.0, 230.0);
+/// A caption's base display time, in milliseconds.
+const CAPTION_BASE_MS: f64 = 700.0;
+/// A caption's additional display time per word, in milliseconds.
+const CAPTION_WORD_MS: f64 = 230.0;
+
+/// The ratio of the timeline's window to the duration of a page.
+const WINDOW_RATIO: f64 = 1.8;
 
 /// The minimum duration of a page when sizing the timeline window.
 const MIN_WINDOW: Micros = Micros(40_000.0);
@@ -132,8 +137,13 @@ impl LessonState {
 
     /// The caption at a time. There is none after the page's end, where the lesson does not know the run.
     fn caption(&self, time: Micros) -> Option<&str> {
-        let (_, text) = self.slide().captions.get(self.captions_by(time).checked_sub(1)?)?;
-        (self.phase != Phase::Asked && time <= self.outcome().1).then_some(text)
+        let index = self.captions_by(time).checked_sub(1)?;
+        let (_, text) = self.slide().captions.get(index)?;
+        if self.phase == Phase::Asked {
+            return None;
+        }
+        let (_, end) = self.outcome();
+        (time <= end).then_some(text)
     }
 }
 
@@ -151,7 +161,7 @@ pub fn resume_page(progress: &str, lesson: &Lesson) -> usize {
 /// Returns the most recent lesson if it is unfinished, or else the next unfinished one.
 pub(super) fn next_unfinished(progress: &str) -> Option<Arc<Lesson>> {
     let last = progress.rsplit(' ').next().and_then(|word| word.split('=').next());
-    let from = lessons::BUILT_IN.iter().position(|built| Some(built.id) == last).unwrap_or(0);
+    let from = lessons::BUILT_IN.iter().position(|lesson| Some(lesson.id) == last).unwrap_or(0);
     (from..).map_while(lessons::nth).find(|lesson| first_unseen(progress, lesson).is_some())
 }
 
@@ -292,20 +302,24 @@ impl LessonScreen {
         let awaits_answer = self.state.phase == Phase::Running;
         let mut time = self.player.time_after(frame_ms, awaits_answer);
         if awaits_answer {
-            time = self.paced(time, frame_ms);
+            time = self.limit_by_captions(time, frame_ms);
         }
         self.player.end_frame(time)
     }
 
     /// Limits a frame's step to `time`: the run stops at the page's end, and leaves time to read each caption.
-    fn paced(&self, time: Micros, elapsed_ms: f64) -> Micros {
+    fn limit_by_captions(&self, time: Micros, elapsed_ms: f64) -> Micros {
         let now = self.player.run().cursor.time;
         let captions = &self.state.slide().captions;
-        let passed = self.state.captions_by(now);
-        let limit = match (passed.checked_sub(1).and_then(|shown| captions.get(shown)), captions.get(passed)) {
+        let next_index = self.state.captions_by(now);
+        let current_caption = next_index.checked_sub(1).and_then(|index| captions.get(index));
+        let limit = match (current_caption, captions.get(next_index)) {
             (Some((from, text)), Some((to, _))) => {
-                let reading_ms = READING_MS.0 + READING_MS.1 * text.split(' ').count() as f64;
-                (now + (Micros::from(*to) - Micros::from(*from)) * elapsed_ms / reading_ms).min(Micros::from(*to))
+                let word_count = text.split(' ').count();
+                let reading_ms = CAPTION_BASE_MS + CAPTION_WORD_MS * word_count as f64;
+                let caption_end = Micros::from(*to);
+                let duration = caption_end - Micros::from(*from);
+                (now + duration * elapsed_ms / reading_ms).min(caption_end)
             }
             (None, Some((to, _))) => Micros::from(*to),
             (_, None) => time,
@@ -341,7 +355,7 @@ impl LessonScreen {
         }
         // The timeline shows this page, and a little of what follows.
         let start = Micros::from(state.slide().start);
-        player.zoom.reset(Some((end - start).max(MIN_WINDOW) * 1.8));
+        player.zoom.reset(Some((end - start).max(MIN_WINDOW) * WINDOW_RATIO));
         player.halt();
         if now > end {
             player.seek_known(end);

@@ -163,7 +163,9 @@ fn skip_takes_effect_although_the_run_is_still_opening() {
                 page.engine.handle(request, &mut |response| responses.push(response));
             }
         }
-        responses.into_iter().for_each(|response| page.run(Action::Response(response)));
+        for response in responses {
+            page.run(Action::Response(response));
+        }
 
         let mut watched = open("pbft-normal-case", number);
         learn(&mut watched, LessonAction::Forward);
@@ -223,7 +225,8 @@ fn playback_fast_forwards_only_idle_periods() {
     let mut page = Page::open();
     page.run(Action::Open { scenario: scenarios::by_id("leader-lost").expect("it is there").toml.into(), at: None });
     page.run(Action::TogglePlay);
-    let (mut quick, mut watched) = (0.0, 0.0);
+    let mut quick = 0.0;
+    let mut watched = 0.0;
     let leaders = |page: &Page| {
         let marks = page.model.run().cursor.marks.marks.iter().filter(|mark| mark.kind == MarkKind::Leader);
         marks.filter(|mark| Micros::from(mark.at) <= page.model.run().cursor.time).count()

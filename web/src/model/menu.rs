@@ -9,7 +9,7 @@ use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 use quorumscope_figure::challenges::Move;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::sim::HUNG_LATENCY;
-use quorumscope_lab::view::{Liveness, MessageView, NodeView};
+use quorumscope_lab::view::{Liveness, MessageView, NodeView, View};
 
 use super::challenge::{ChallengeAction, Game};
 use super::selection::{Selection, Tool};
@@ -72,6 +72,24 @@ fn command(id: &'static str, label: &str, command: Command) -> MenuItem {
     item(id, label, Action::Act(command))
 }
 
+/// The partition that adds a side with only `node`. `None` if the node is already isolated, or if a link within a side
+/// is cut: a partition replaces all cuts, so it would heal that link.
+fn sides_isolating(view: &View, node: NodeId) -> Option<Vec<Vec<NodeId>>> {
+    let mut sides = groups(view);
+    if sides.contains(&vec![node]) {
+        return None;
+    }
+    for side in &mut sides {
+        side.retain(|other| *other != node);
+        let has_cut_link = side.iter().any(|from| side.iter().any(|to| is_cut(view, *from, *to)));
+        if has_cut_link {
+            return None;
+        }
+    }
+    sides.push(vec![node]);
+    Some(sides)
+}
+
 impl Model {
     /// Returns the menu of the selection, if it has any action. `has_details` adds an item that opens the inspector.
     #[must_use]
@@ -121,9 +139,10 @@ impl Model {
                 }
             }
             MenuPage::Messages => {
-                let end = Endpoint::Node(id);
-                let own = view.messages.iter().filter(|(_, message)| message.from == end || message.to == end);
-                for ((record, copy), message) in own.take(MAX_LISTED_MESSAGES) {
+                let endpoint = Endpoint::Node(id);
+                let messages =
+                    view.messages.iter().filter(|(_, message)| message.from == endpoint || message.to == endpoint);
+                for ((record, copy), message) in messages.take(MAX_LISTED_MESSAGES) {
                     let select = Action::Select(Some(Selection::Message(*record, *copy)));
                     items.push(item("menu-message", &act::message(message), select));
                 }
@@ -172,17 +191,7 @@ impl Model {
         let mut items = vec![item("menu-messages", act::MESSAGES, Action::Menu(MenuPage::Messages))];
         if offers.network && view.nodes.len() > 1 {
             items.push(item("menu-links", act::LINKS, Action::Menu(MenuPage::Links)));
-            let mut sides = groups(view);
-            // A partition replaces all cuts, so it would heal a cut link within a side.
-            let heals_link = sides.iter().any(|side| {
-                let others = || side.iter().copied().filter(|other| *other != id);
-                others().any(|from| others().any(|to| is_cut(view, from, to)))
-            });
-            if !sides.contains(&vec![id]) && !heals_link {
-                for side in &mut sides {
-                    side.retain(|other| *other != id);
-                }
-                sides.push(vec![id]);
+            if let Some(sides) = sides_isolating(view, id) {
                 items.push(command("menu-isolate", act::ISOLATE, Command::Partition(sides)));
             }
             if !view.cut.is_empty() {
@@ -233,8 +242,8 @@ impl Model {
         if !self.run().offers().messages {
             return Vec::new();
         }
-        if let Some((_, first)) =
-            self.run().cursor.view.resolve_copy(id, super::cursor::instant(self.run().cursor.time))
+        let cursor = &self.run().cursor;
+        if let Some((_, first)) = cursor.view.resolve_copy(id, super::cursor::instant(cursor.time))
             && first != copy
         {
             return vec![item("menu-first-copy", act::FIRST_COPY, Action::Select(Some(Selection::Message(id, first))))];
@@ -244,9 +253,7 @@ impl Model {
             items.push(command("menu-hold", act::HOLD, Command::Hold(id)));
         }
         let can_receive = match message.to {
-            Endpoint::Node(to) => {
-                self.run().cursor.view.nodes.get(&to).is_some_and(|node| node.liveness == Liveness::Up)
-            }
+            Endpoint::Node(to) => cursor.view.nodes.get(&to).is_some_and(|node| node.liveness == Liveness::Up),
             Endpoint::Client(_) => true,
         };
         if can_receive {

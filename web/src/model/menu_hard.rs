@@ -24,13 +24,13 @@ impl Model {
         let page = self.player().menu_page;
         let items = match subject {
             Selection::Node(node) => self.hard_node_items(game, node, page),
-            Selection::Link(from, to) => self.offered_moves(game, &|next, kind| {
+            Selection::Link(from, to) => self.offered_moves(game, &|offer, kind| {
                 matches!(kind.control, Some(Control::Cut | Control::HealLink))
-                    && next.nodes == [from.min(to), from.max(to)]
+                    && offer.nodes == [from.min(to), from.max(to)]
             }),
             Selection::Message(id, copy) => {
                 let name = MessageName::of(&self.run().cursor.view, (id, copy))?;
-                self.offered_moves(game, &|next, _| next.message == Some(name))
+                self.offered_moves(game, &|offer, _| offer.message == Some(name))
             }
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
         };
@@ -41,13 +41,13 @@ impl Model {
         if page == MenuPage::Messages {
             return self.node_items(node, page);
         }
-        let mut items = self.offered_moves(game, &|next, kind| page_of(next, kind, node) == Some(page));
+        let mut items = self.offered_moves(game, &|offer, kind| page_of(offer, kind, node) == Some(page));
         if page != MenuPage::Main {
             items.insert(0, item("menu-back", act::BACK, Action::Menu(MenuPage::Main)));
             return items;
         }
         for (other, id, label) in PAGES {
-            // Each page begins with the way back.
+            // Each page begins with a Back item.
             if self.hard_node_items(game, node, other).len() > 1 {
                 items.push(item(id, label, Action::Menu(other)));
             }
@@ -57,21 +57,24 @@ impl Model {
 
     fn offered_moves(&self, game: &Game, is_wanted: &dyn Fn(&Move, &MoveKind) -> bool) -> Vec<MenuItem> {
         let mut items = Vec::new();
-        for next in &game.attempt.offers {
-            if is_wanted(next, &game.challenge.file.moves[next.kind]) {
-                let action = Action::Challenge(ChallengeAction::Move(next.clone()));
-                items.push(item("menu-move", &game.challenge.label_in(next, &self.run().cursor.view), action));
+        for offer in &game.attempt.offers {
+            if is_wanted(offer, &game.challenge.file.moves[offer.kind]) {
+                let action = Action::Challenge(ChallengeAction::Move(offer.clone()));
+                items.push(item("menu-move", &game.challenge.label_in(offer, &self.run().cursor.view), action));
             }
         }
         items
     }
 }
 
-/// Returns the page of the menu of `node` that has the move `next`, if any.
-fn page_of(next: &Move, kind: &MoveKind, node: NodeId) -> Option<MenuPage> {
+/// Returns the page of the menu of `node` that has the move `offer`, if any.
+fn page_of(offer: &Move, kind: &MoveKind, node: NodeId) -> Option<MenuPage> {
     if let Some(attacker) = &kind.by {
         return (attacker.text.parse().ok() == Some(node)).then_some(MenuPage::More);
     }
+    if !offer.nodes.contains(&node) {
+        return None;
+    }
     let is_link = matches!(kind.control, Some(Control::Partition | Control::Cut | Control::HealLink));
-    next.nodes.contains(&node).then_some(if is_link { MenuPage::Links } else { MenuPage::Main })
+    Some(if is_link { MenuPage::Links } else { MenuPage::Main })
 }

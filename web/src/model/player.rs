@@ -132,7 +132,7 @@ impl Player {
         match action {
             Action::TogglePlay => {
                 self.playback.playing = !self.playback.playing;
-                self.playback.leg = None;
+                self.playback.segment_start = None;
             }
             Action::StepForward => return self.step_forward(),
             Action::StepBack => self.step_back(),
@@ -263,7 +263,7 @@ impl Player {
     /// Pauses, and drops the records that [`Self::resume`] can compute again.
     pub(super) fn suspend(&mut self) {
         self.playback.playing = false;
-        self.playback.leg = None;
+        self.playback.segment_start = None;
         self.notice = None;
         self.debugger.list = None;
         for side in Side::BOTH {

@@ -16,8 +16,10 @@ pub(super) const AHEAD: Micros = Micros(1_500_000.0);
 pub(super) const BEFORE_MS: f64 = 900.0;
 /// How long to play before a mark, in milliseconds of real time. An election takes about this long to watch.
 pub(super) const LEAD_MS: f64 = 4_000.0;
+/// How much playback to request ahead of the cursor, in milliseconds of real time.
+const PREFETCH_MS: f64 = 4_000.0;
 /// The minimum lead of the simulation over the cursor, so that the end of an idle period is known in advance.
-const FORESIGHT: Micros = Micros(600_000.0);
+const MIN_LOOKAHEAD: Micros = Micros(600_000.0);
 /// The cap on a frame's duration. A longer gap means that the tab slept, and time must not jump.
 pub(super) const LONGEST_FRAME_MS: f64 = 100.0;
 /// How long a past event stays visible, in milliseconds of real time.
@@ -51,7 +53,7 @@ pub struct Playback {
     /// Whether the cursor follows a live stream.
     pub following: bool,
     /// The position at which a play-to-next-mark segment started.
-    pub(super) leg: Option<u64>,
+    pub(super) segment_start: Option<u64>,
     /// The name of a requested run that is not shown yet, and the time at which it will open.
     pub(super) opening: Option<(String, Micros)>,
     /// The key moment at which the run opened. `None` if a link or an action specified the time.
@@ -68,7 +70,7 @@ impl Default for Playback {
             playing: false,
             speed: Speed::NORMAL,
             following: false,
-            leg: None,
+            segment_start: None,
             opening: None,
             key: None,
             fast_forwarding: false,
@@ -128,7 +130,7 @@ impl Player {
     /// Advances the cursor to `time`, and pauses at the end of a segment or of the run.
     pub(super) fn end_frame(&mut self, time: Micros) -> Vec<Effect> {
         self.advance(self.within_pair(time));
-        self.end_leg();
+        self.end_segment();
         let run = self.run();
         if run.finished && run.cursor.time >= run.cursor.known {
             self.playback.playing = false;
@@ -154,7 +156,7 @@ impl Player {
 
     /// Requests more of the run if the cursor nears the end of the known records.
     pub(super) fn prefetch(&mut self) -> Vec<Effect> {
-        let ahead = AHEAD.min(self.playback.speed.span(4_000.0)).max(FORESIGHT);
+        let ahead = AHEAD.min(self.playback.speed.span(PREFETCH_MS)).max(MIN_LOOKAHEAD);
         let run = self.run_mut();
         if run.is_live() || run.cursor.time + ahead <= run.requested_until || run.finished {
             return Vec::new();
@@ -171,7 +173,7 @@ impl Player {
         self.playback.playing = false;
         self.playback.following = false;
         self.playback.opening = None;
-        self.playback.leg = None;
+        self.playback.segment_start = None;
         self.run_mut().goal = None;
     }
 
@@ -196,7 +198,7 @@ impl Player {
     /// Seeks to a time, and requests more of the run if necessary.
     pub(super) fn seek(&mut self, time: Micros) -> Vec<Effect> {
         self.playback.following = false;
-        self.playback.leg = None;
+        self.playback.segment_start = None;
         self.seek_known(time);
         if time <= self.run().cursor.known || !self.can_extend() {
             return self.prefetch();
@@ -228,7 +230,8 @@ impl Player {
         let run = self.run_mut();
         let time = run.requested_until.floor();
         let known = run.cursor.known;
-        if run.file().is_none() && (run.awaited > 0 || (!run.finished && known < time)) {
+        let expects_records = run.awaited > 0 || (!run.finished && known < time);
+        if run.file().is_none() && expects_records {
             run.goal = Some(SeekTarget::Place(CursorPosition::at(time)));
         }
         self.seek_known(known);
@@ -237,7 +240,7 @@ impl Player {
     /// Plays to the next mark and pauses, or jumps there if already doing so. Skips all but the end of a long idle
     /// period. This is the presenter's "next" action.
     pub(super) fn play_to_mark(&mut self) -> Vec<Effect> {
-        if self.run().is_live() || (self.playback.playing && self.playback.leg.is_some()) {
+        if self.run().is_live() || (self.playback.playing && self.playback.segment_start.is_some()) {
             return self.jump(true);
         }
         let lead = self.playback.speed.span(LEAD_MS);
@@ -247,14 +250,14 @@ impl Player {
         {
             self.seek_known(Micros::from(next.at) - lead);
         }
-        self.playback.leg = Some(self.run().cursor.position);
+        self.playback.segment_start = Some(self.run().cursor.position);
         self.playback.playing = true;
         self.prefetch()
     }
 
     /// Pauses if play-to-next-mark has reached its mark.
-    fn end_leg(&mut self) {
-        if let Some(start) = self.playback.leg
+    fn end_segment(&mut self) {
+        if let Some(start) = self.playback.segment_start
             && let Some(target) = self.mark_after(start)
             && self.run().cursor.position >= target
         {
@@ -302,8 +305,8 @@ impl Player {
     /// The position right after the last mark's event that ends before the cursor.
     fn mark_before(&self) -> Option<u64> {
         let cursor = &self.run().cursor;
-        let before = cursor.marks.marks.iter().rev().filter(|mark| mark.position < cursor.position);
-        before.map(|mark| cursor.after_event(mark.position)).find(|target| *target < cursor.position)
+        let earlier_marks = cursor.marks.marks.iter().rev().filter(|mark| mark.position < cursor.position);
+        earlier_marks.map(|mark| cursor.after_event(mark.position)).find(|target| *target < cursor.position)
     }
 
     /// Moves the cursor to its goal once the records have arrived.

@@ -24,7 +24,7 @@ impl Player {
         match &response {
             Response::Acted { .. } => self.history.confirm_command(),
             Response::Rejected { reason } => {
-                self.history.acting = None;
+                self.history.unconfirmed = None;
                 self.report_error(reason.clone());
             }
             Response::Failed { reason } => {

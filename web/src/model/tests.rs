@@ -106,7 +106,8 @@ fn first_visit_pauses_before_first_timeout() {
 fn step_back_reverses_step_forward() {
     let mut page = Page::open();
     page.run(Action::StepForward);
-    let (position, view) = (page.model.run().cursor.position, page.model.run().cursor.view.clone());
+    let position = page.model.run().cursor.position;
+    let view = page.model.run().cursor.view.clone();
     page.run(Action::StepForward);
     assert!(page.model.run().cursor.position > position);
     page.run(Action::StepBack);
@@ -424,7 +425,8 @@ fn hybrid_board_matches_event_at_marks() {
         }
     }
     assert_eq!(seen.len(), 3, "{seen:?}");
-    let (position, time) = (page.model.run().cursor.position, page.model.run().cursor.time);
+    let position = page.model.run().cursor.position;
+    let time = page.model.run().cursor.time;
     page.run(Action::PreviousMark);
     assert!(page.model.run().cursor.position < position && page.model.run().cursor.time <= time, "it goes on back");
     let switch = marks.iter().find(|mark| mark.kind == MarkKind::Switch).expect("there is one");

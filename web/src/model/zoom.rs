@@ -18,6 +18,8 @@ const MIN_SPAN: Micros = Micros(3_750.0);
 const MAX_SPAN: Micros = Micros(3_840_000.0);
 /// The ratio of a fitted timeline to the activity, which leaves space for the consequences of the last event.
 const FIT_MARGIN: f64 = 1.25;
+/// The share of a zoomed timeline that lies before the cursor.
+const CURSOR_SHARE: f64 = 0.6;
 /// The shortest fitted timeline: a few round trips in the default network.
 const MIN_FIT: Micros = Micros(200_000.0);
 
@@ -52,8 +54,8 @@ impl Gesture {
 
     /// The new start of a window whose duration changes to `duration`.
     fn start(self, (from, to): (Micros, Micros), duration: Micros, cursor: Micros) -> Micros {
-        let at_cursor = if (from..=to).contains(&cursor) { (cursor - from) / (to - from) } else { 0.5 };
-        from + (to - from - duration) * self.anchor.unwrap_or(at_cursor) + duration * self.shift
+        let cursor_share = if (from..=to).contains(&cursor) { (cursor - from) / (to - from) } else { 0.5 };
+        from + (to - from - duration) * self.anchor.unwrap_or(cursor_share) + duration * self.shift
     }
 }
 
@@ -111,11 +113,12 @@ impl Player {
     pub fn shown(&self) -> (Micros, Micros) {
         let (began, end) = self.known_range();
         let Some(window) = self.zoom.window else {
-            let last_hit =
-                self.debugger.hits().and_then(|hits| hits.last().copied()).map_or(Micros::ZERO, Micros::from);
-            return (began, self.zoom.fitted.map_or(end, |fitted| (began + fitted).max(last_hit).min(end)));
+            let Some(fitted) = self.zoom.fitted else { return (began, end) };
+            let last_hit = self.debugger.hits().and_then(|hits| hits.last().copied());
+            let fitted_end = (began + fitted).max(last_hit.map_or(Micros::ZERO, Micros::from));
+            return (began, fitted_end.min(end));
         };
-        let from = self.zoom.timeline_start.unwrap_or(self.run().cursor.time - window * 0.6);
+        let from = self.zoom.timeline_start.unwrap_or(self.run().cursor.time - window * CURSOR_SHARE);
         if from + window >= end {
             return ((end - window).max(began), end);
         }
@@ -152,17 +155,16 @@ impl Player {
             }
             ZoomAction::Lanes(gesture) => {
                 let span = (self.zoom.span * gesture.factor).clamp(MIN_SPAN, MAX_SPAN);
-                let start = gesture
-                    .start(self.zoom.lanes_window(&self.run().cursor), span, self.run().cursor.time)
-                    .min(end - span / 2.0)
-                    .max(began);
-                self.zoom.lanes_start = gesture.anchor.is_some().then_some(start);
+                let cursor = &self.run().cursor;
+                let start = gesture.start(self.zoom.lanes_window(cursor), span, cursor.time);
+                let start = start.min(end - span / 2.0).max(began);
+                self.zoom.lanes_start = if gesture.anchor.is_some() { Some(start) } else { None };
                 self.zoom.span = span;
             }
             ZoomAction::Fit | ZoomAction::WholeRun => {
                 self.zoom.window = None;
                 self.zoom.timeline_start = None;
-                self.zoom.fitted = (action == ZoomAction::WholeRun).then_some(Micros::INFINITY);
+                self.zoom.fitted = if action == ZoomAction::WholeRun { Some(Micros::INFINITY) } else { None };
             }
         }
     }
@@ -191,12 +193,13 @@ impl Player {
         let run = self.run();
         let elapsed = run.cursor.time - run.cursor.began;
         let last_mark = |run: &Run| run.cursor.marks.marks.last().map(|mark| mark.at);
-        let Some(marked) = last_mark(run).max(self.pair().and_then(|pair| last_mark(&pair.other))) else {
+        let other_last_mark = self.pair().and_then(|pair| last_mark(&pair.other));
+        let Some(latest_mark) = last_mark(run).max(other_last_mark) else {
             self.zoom.fitted.take_if(|fitted| *fitted < elapsed);
             return;
         };
-        let last = run.steps.iter().filter_map(|step| step.at).fold(marked, Ord::max);
-        let activity = (Micros::from(last) - run.cursor.began) * FIT_MARGIN;
+        let last_activity = run.steps.iter().filter_map(|step| step.at).fold(latest_mark, Ord::max);
+        let activity = (Micros::from(last_activity) - run.cursor.began) * FIT_MARGIN;
         let fitted = self.zoom.fitted.unwrap_or(MIN_FIT).max(activity.ceil());
         self.zoom.fitted = Some(if elapsed > fitted { (elapsed * 2.0).ceil() } else { fitted });
     }

@@ -78,7 +78,7 @@ impl LogRow {
     }
 
     /// Gives each term its own field.
-    fn tidy(&mut self) {
+    fn split_entries(&mut self) {
         self.entries = self.terms().map(String::from).collect();
     }
 
@@ -93,18 +93,18 @@ impl LogRow {
         }
     }
 
-    fn write_to(&self, own: &mut NodeSetup) -> Result<(), String> {
+    fn write_to(&self, setup: &mut NodeSetup) -> Result<(), String> {
         let parse = |text: &str| text.parse().map(Term).map_err(|_| words::not_a_term(self.node, text));
-        own.log.clear();
+        setup.log.clear();
         for term in self.terms() {
-            own.log.push(parse(term)?);
+            setup.log.push(parse(term)?);
         }
-        if own.log.len() > MAX_ENTRIES {
+        if setup.log.len() > MAX_ENTRIES {
             return Err(words::too_long(self.node, MAX_ENTRIES));
         }
-        own.term = if self.term.is_empty() { None } else { Some(parse(&self.term)?) };
-        own.voted_for = self.vote.trim_start_matches('n').parse().ok().map(NodeId);
-        if own.voted_for.is_none() && !self.vote.is_empty() {
+        setup.term = if self.term.is_empty() { None } else { Some(parse(&self.term)?) };
+        setup.voted_for = self.vote.trim_start_matches('n').parse().ok().map(NodeId);
+        if setup.voted_for.is_none() && !self.vote.is_empty() {
             return Err(words::not_a_node(self.node, &self.vote));
         }
         Ok(())
@@ -130,10 +130,10 @@ impl LogDraft {
         scenario.machine.open_sessions = base.clients.iter().map(|client| client.id).max();
         scenario.own.clear();
         for row in &self.rows {
-            let known = base.own.iter().find(|own| own.node == row.node);
-            let mut own = known.cloned().unwrap_or_else(|| NodeSetup::of(row.node));
-            row.write_to(&mut own)?;
-            scenario.own.push(own);
+            let existing = base.own.iter().find(|setup| setup.node == row.node);
+            let mut setup = existing.cloned().unwrap_or_else(|| NodeSetup::of(row.node));
+            row.write_to(&mut setup)?;
+            scenario.own.push(setup);
         }
         Scenario::from_toml(&scenario.to_toml()).map_err(|error| error.message)
     }
@@ -179,15 +179,15 @@ impl Laboratory {
             LogEdit::Type(node, field, text) => self.edit_row(node, &|row| row.set(field, &text)),
             LogEdit::Leave(node) => {
                 if let Some(row) = self.log_row(node) {
-                    row.tidy();
+                    row.split_entries();
                 }
             }
             LogEdit::Append(node) => self.edit_row(node, &|row| {
-                row.tidy();
+                row.split_entries();
                 row.entries.push(row.entries.last().map_or("1", String::as_str).into());
             }),
             LogEdit::Remove(node) => self.edit_row(node, &|row| {
-                row.tidy();
+                row.split_entries();
                 row.entries.pop();
             }),
         }

@@ -7,6 +7,8 @@
 
 /// Matching tables takes quadratic time, so a text with more tables than this is not merged.
 const MAX_TABLES: usize = 1_000;
+/// The delimiter of a multi-line string in TOML.
+const MULTILINE_QUOTES: &str = "\"\"\"";
 
 /// The side that wins if the user's text and the change both alter one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +23,7 @@ pub(super) enum Prefer {
 #[derive(Clone, Default)]
 struct Table<'a> {
     /// The blank lines and comments above the header.
-    lead: Vec<&'a str>,
+    leading_lines: Vec<&'a str>,
     /// The header line. The root table has none.
     header: Option<&'a str>,
     body: Vec<String>,
@@ -29,79 +31,87 @@ struct Table<'a> {
 
 /// Applies the difference between the canonical texts `before` and `after` to `text`.
 pub(super) fn merge(text: &str, before: &str, after: &str, prefer: Prefer) -> String {
-    let (mut own, old, new) = (split(text), split(before), split(after));
-    if own.len().max(old.len()).max(new.len()) > MAX_TABLES {
+    let mut user_tables = split(text);
+    let old = split(before);
+    let new = split(after);
+    if user_tables.len().max(old.len()).max(new.len()) > MAX_TABLES {
         return text.into();
     }
-    merge_settings(&mut own, &old, &new, prefer);
-    merge_arrays(&mut own, &old, &new, prefer);
+    merge_settings(&mut user_tables, &old, &new, prefer);
+    merge_arrays(&mut user_tables, &old, &new, prefer);
     let mut merged = String::new();
-    for table in &own {
-        for line in table.lead.iter().copied().chain(table.header).chain(table.body.iter().map(String::as_str)) {
-            merged.extend([line, "\n"]);
+    for table in &user_tables {
+        for line in table.leading_lines.iter().copied().chain(table.header).chain(table.body.iter().map(String::as_str))
+        {
+            merged.push_str(line);
+            merged.push('\n');
         }
     }
     merged
 }
 
 /// Merges the tables that occur once, such as `[network]`.
-fn merge_settings<'a>(own: &mut Vec<Table<'a>>, old: &[Table<'a>], new: &[Table<'a>], prefer: Prefer) {
+fn merge_settings<'a>(user_tables: &mut Vec<Table<'a>>, old: &[Table<'a>], new: &[Table<'a>], prefer: Prefer) {
     let body = |tables: &[Table], name: &str| {
         tables.iter().find(|table| table.name() == name).map(|table| table.body.clone()).unwrap_or_default()
     };
-    let gone = old.iter().filter(|table| new.iter().all(|other| other.name() != table.name()));
-    for table in new.iter().chain(gone).filter(|table| !table.is_array_item()) {
+    let removed = old.iter().filter(|table| new.iter().all(|other| other.name() != table.name()));
+    for table in new.iter().chain(removed).filter(|table| !table.is_array_item()) {
         let name = table.name();
-        let (before, after) = (body(old, &name), body(new, &name));
-        if let Some(found) = own.iter_mut().find(|table| table.name() == name) {
-            found.change(&before, &after, prefer);
+        let before = body(old, &name);
+        let after = body(new, &name);
+        if let Some(user_table) = user_tables.iter_mut().find(|table| table.name() == name) {
+            user_table.apply_change(&before, &after, prefer);
             continue;
         }
-        let mut added = Table { lead: vec![""], header: table.header, body: Vec::new() };
-        added.change(&before, &after, prefer);
+        let mut added = Table { leading_lines: vec![""], header: table.header, body: Vec::new() };
+        added.apply_change(&before, &after, prefer);
         if !added.body.is_empty() {
-            own.insert(own.iter().position(Table::is_array_item).unwrap_or(own.len()), added);
+            let first_array_item = user_tables.iter().position(Table::is_array_item).unwrap_or(user_tables.len());
+            user_tables.insert(first_array_item, added);
         }
     }
 }
 
 /// Merges the arrays of tables, such as `[[step]]`.
-fn merge_arrays<'a>(own: &mut Vec<Table<'a>>, old: &[Table<'a>], new: &[Table<'a>], prefer: Prefer) {
-    let (removed, added) = (only_in(old, new), only_in(new, old));
+fn merge_arrays<'a>(user_tables: &mut Vec<Table<'a>>, old: &[Table<'a>], new: &[Table<'a>], prefer: Prefer) {
+    let removed = only_in(old, new);
+    let added = only_in(new, old);
+
     // One table that replaces another is a moved step. Changing it in place keeps its comments.
     if let (&[from], &[to]) = (&removed[..], &added[..])
         && old[from].header == new[to].header
-        && let Some(index) = find(own, &old[from]).or_else(|| find_by_order(own, old, from))
+        && let Some(index) = find(user_tables, &old[from]).or_else(|| find_by_order(user_tables, old, from))
     {
-        own[index].change(&old[from].body, &new[to].body, prefer);
+        user_tables[index].apply_change(&old[from].body, &new[to].body, prefer);
         return;
     }
     for table in removed.into_iter().map(|index| &old[index]) {
-        if let Some(index) = find(own, table) {
-            let mut deleted = own.remove(index);
+        if let Some(index) = find(user_tables, table) {
+            let mut deleted = user_tables.remove(index);
             // Keep the comments above the table, which may describe the tables after it too.
-            deleted.lead.retain(|line| !line.trim().is_empty());
-            own[index - 1].body.extend(deleted.lead.into_iter().map(String::from));
+            deleted.leading_lines.retain(|line| !line.trim().is_empty());
+            user_tables[index - 1].body.extend(deleted.leading_lines.into_iter().map(String::from));
         }
     }
     for index in added {
-        let neighbour = |at: usize| find(own, new.get(at).filter(|table| table.header == new[index].header)?);
+        let neighbour = |at: usize| find(user_tables, new.get(at).filter(|table| table.header == new[index].header)?);
         let place = neighbour(index - 1).map(|before| before + 1).or_else(|| neighbour(index + 1));
-        own.insert(place.unwrap_or(own.len()), new[index].clone());
+        user_tables.insert(place.unwrap_or(user_tables.len()), new[index].clone());
     }
 }
 
 /// The indexes of the array items that `tables` has and `others` lacks. Each is above 0, the index of the root table.
 fn only_in(tables: &[Table], others: &[Table]) -> Vec<usize> {
     let mut unmatched: Vec<&Table> = others.iter().collect();
-    let mut only = Vec::new();
+    let mut indexes = Vec::new();
     for (index, table) in tables.iter().enumerate().filter(|(_, table)| table.is_array_item()) {
         match unmatched.iter().position(|other| other.header == table.header && other.body == table.body) {
-            Some(found) => _ = unmatched.remove(found),
-            None => only.push(index),
+            Some(position) => _ = unmatched.remove(position),
+            None => indexes.push(index),
         }
     }
-    only
+    indexes
 }
 
 /// Finds the table with the same header and keys as `wanted`, ignoring comments and spaces.
@@ -111,16 +121,21 @@ fn find(tables: &[Table], wanted: &Table) -> Option<usize> {
 }
 
 /// Finds the counterpart of `old[index]` by counting, if the user has neither added nor removed such a table.
-fn find_by_order(own: &[Table], old: &[Table], index: usize) -> Option<usize> {
+fn find_by_order(user_tables: &[Table], old: &[Table], index: usize) -> Option<usize> {
     let name = old[index].name();
-    let alike = |tables: &[Table]| (0..tables.len()).filter(|at| tables[*at].name() == name).collect::<Vec<_>>();
-    let (own, old) = (alike(own), alike(old));
-    own.get(old.iter().position(|at| *at == index)?).copied().filter(|_| own.len() == old.len())
+    let indexes_in = |tables: &[Table]| (0..tables.len()).filter(|at| tables[*at].name() == name).collect::<Vec<_>>();
+    let own_indexes = indexes_in(user_tables);
+    let old_indexes = indexes_in(old);
+    if own_indexes.len() != old_indexes.len() {
+        return None;
+    }
+    let rank = old_indexes.iter().position(|old_index| *old_index == index)?;
+    own_indexes.get(rank).copied()
 }
 
 impl Table<'_> {
     fn name(&self) -> String {
-        self.header.map(bare).unwrap_or_default()
+        self.header.map(normalize).unwrap_or_default()
     }
 
     fn is_array_item(&self) -> bool {
@@ -128,23 +143,27 @@ impl Table<'_> {
     }
 
     fn content(&self) -> String {
-        self.name() + &self.body.iter().map(|line| bare(line)).collect::<String>()
+        self.name() + &self.body.iter().map(|line| normalize(line)).collect::<String>()
     }
 
     /// Sets, adds and removes the keys that differ between two canonical bodies.
-    fn change(&mut self, before: &[String], after: &[String], prefer: Prefer) {
+    fn apply_change(&mut self, before: &[String], after: &[String], prefer: Prefer) {
         let position = |lines: &[String], name: &str| lines.iter().position(|line| key(line) == name);
-        let gone = before.iter().filter(|line| position(after, key(line)).is_none());
-        for name in after.iter().chain(gone).map(|line| key(line)) {
+        let removed = before.iter().filter(|line| position(after, key(line)).is_none());
+        for name in after.iter().chain(removed).map(|line| key(line)) {
             let old = position(before, name).map(|index| &before[index]);
             let new = position(after, name).map(|index| &after[index]);
-            let own = position(&self.body, name);
-            let is_untouched = own.map(|index| bare(&self.body[index])) == old.map(|line| bare(line));
-            if old == new || !is_untouched && prefer == Prefer::Text {
+            let user_index = position(&self.body, name);
+            let is_untouched = user_index.map(|index| normalize(&self.body[index])) == old.map(|line| normalize(line));
+            let keeps_user_line = !is_untouched && prefer == Prefer::Text;
+            if old == new || keeps_user_line {
                 continue;
             }
-            match (own, new) {
-                (Some(index), Some(new)) => self.body[index] = format!("{new}{}", split_comment(&self.body[index]).1),
+            match (user_index, new) {
+                (Some(index), Some(new)) => {
+                    let (_, comment) = split_comment(&self.body[index]);
+                    self.body[index] = format!("{new}{comment}");
+                }
                 (Some(index), None) => _ = self.body.remove(index),
                 (None, Some(new)) => self.body.push(new.clone()),
                 (None, None) => {}
@@ -155,45 +174,64 @@ impl Table<'_> {
 
 /// Splits a text at its table headers. The first table is the root.
 fn split(text: &str) -> Vec<Table<'_>> {
-    let (mut tables, mut table) = (Vec::new(), Table::default());
-    let (mut spare, mut in_string) = (Vec::new(), false);
+    let mut tables = Vec::new();
+    let mut table = Table::default();
+    // Blank lines and comments, which belong to the next table if a header follows them.
+    let mut pending_lines = Vec::new();
+    let mut in_string = false;
     for line in text.lines() {
-        let code = split_comment(line).0.trim();
-        let name = code.trim_start_matches('[');
-        if in_string || !code.is_empty() {
-            if !in_string && code.starts_with('[') && name.starts_with(|first: char| first.is_ascii_alphabetic()) {
-                let next = Table { lead: core::mem::take(&mut spare), header: Some(line), body: Vec::new() };
-                tables.push(core::mem::replace(&mut table, next));
-            } else {
-                table.body.extend(spare.drain(..).chain([line]).map(String::from));
-            }
-            in_string ^= line.matches("\"\"\"").count() % 2 == 1;
+        let code = without_comment(line).trim();
+        if !in_string && code.is_empty() {
+            pending_lines.push(line);
+            continue;
+        }
+
+        if !in_string && is_header(code) {
+            let next =
+                Table { leading_lines: core::mem::take(&mut pending_lines), header: Some(line), body: Vec::new() };
+            tables.push(core::mem::replace(&mut table, next));
         } else {
-            spare.push(line);
+            table.body.extend(pending_lines.drain(..).chain([line]).map(String::from));
+        }
+        if line.matches(MULTILINE_QUOTES).count() % 2 == 1 {
+            in_string = !in_string;
         }
     }
-    table.body.extend(spare.into_iter().map(String::from));
+    table.body.extend(pending_lines.into_iter().map(String::from));
     tables.push(table);
     tables
+}
+
+fn is_header(code: &str) -> bool {
+    let name = code.trim_start_matches('[');
+    code.starts_with('[') && name.starts_with(|first: char| first.is_ascii_alphabetic())
 }
 
 /// Splits a line before its comment. The spaces in front of the comment go with it.
 fn split_comment(line: &str) -> (&str, &str) {
     let mut in_string = false;
-    let start = line.bytes().position(|byte| {
-        in_string ^= byte == b'"';
-        byte == b'#' && !in_string
-    });
-    line.split_at(line[..start.unwrap_or(line.len())].trim_end().len())
+    for (index, byte) in line.bytes().enumerate() {
+        if byte == b'"' {
+            in_string = !in_string;
+        } else if byte == b'#' && !in_string {
+            return line.split_at(line[..index].trim_end().len());
+        }
+    }
+    line.split_at(line.trim_end().len())
+}
+
+fn without_comment(line: &str) -> &str {
+    let (code, _) = split_comment(line);
+    code
 }
 
 /// A line without its comment and spaces.
-fn bare(line: &str) -> String {
-    split_comment(line).0.split_whitespace().collect()
+fn normalize(line: &str) -> String {
+    without_comment(line).split_whitespace().collect()
 }
 
 fn key(line: &str) -> &str {
-    split_comment(line).0.split('=').next().unwrap_or_default().trim().trim_matches('"')
+    without_comment(line).split('=').next().unwrap_or_default().trim().trim_matches('"')
 }
 
 #[cfg(test)]
@@ -229,14 +267,16 @@ mod tests {
 
     #[test]
     fn moved_step_keeps_half_typed_line() {
-        let (before, text) = ([HEAD, CRASH].concat(), [HEAD, &CRASH.replace("\"n1\"", "\"n")].concat());
+        let before = [HEAD, CRASH].concat();
+        let text = [HEAD, &CRASH.replace("\"n1\"", "\"n")].concat();
         let merged = merge(&text, &before, &before.replace("1s", "5s"), Prefer::Text);
         assert_eq!(merged, text.replace("1s", "5s"));
     }
 
     #[test]
     fn deleted_step_stays_if_user_changed_it() {
-        let (before, after) = ([HEAD, CRASH, HEAL].concat(), [HEAD, HEAL].concat());
+        let before = [HEAD, CRASH, HEAL].concat();
+        let after = [HEAD, HEAL].concat();
         assert_eq!(merge(&before, &before, &after, Prefer::Text), after);
         let text = before.replace("crash", "crush");
         assert_eq!(merge(&text, &before, &after, Prefer::Text), text);

@@ -82,11 +82,17 @@ pub struct Editor {
     draft: Option<Draft>,
     /// The name and the unapplied text of a scenario that another one has replaced.
     set_aside: Option<(String, Rc<str>)>,
-    /// The slider that is being dragged, and the scenario from before the drag.
-    drag: Option<(Setting, Document)>,
+    /// The slider that is being dragged.
+    drag: Option<Drag>,
     /// An edit that waits until the source has computed the previous one. A dragged slider would otherwise queue a run
     /// for every stop.
     unsent: Option<Document>,
+}
+
+struct Drag {
+    setting: Setting,
+    /// The scenario from before the drag.
+    origin: Document,
 }
 
 struct Draft {
@@ -134,10 +140,10 @@ impl Laboratory {
     /// The text in the editor.
     #[must_use]
     pub fn editor_text(&self) -> Rc<str> {
-        self.editor
-            .draft
-            .as_ref()
-            .map_or_else(|| self.player.run().scenario.shared_text(), |draft| Rc::clone(&draft.text))
+        match &self.editor.draft {
+            Some(draft) => Rc::clone(&draft.text),
+            None => self.player.run().scenario.shared_text(),
+        }
     }
 
     pub(super) fn edit(&mut self, action: EditAction, preferences: &Preferences) {
@@ -161,15 +167,16 @@ impl Laboratory {
             EditAction::SelectStep(index) => self.editor.step = Some(index),
             EditAction::MoveStep(index, to) => {
                 self.editor.step = Some(index);
-                if let Some((changed, place)) =
-                    self.player.run().scenario.parsed().and_then(|it| steps::moved(it, index, to))
+                if let Some(scenario) = self.player.run().scenario.parsed()
+                    && let Some((changed, new_index)) = steps::moved(scenario, index, to)
                     && self.try_change(&changed, words::NOT_MOVED, true)
                 {
-                    self.editor.step = Some(place);
+                    self.editor.step = Some(new_index);
                 }
             }
             EditAction::DeleteStep(index) => {
-                if let Some(changed) = self.player.run().scenario.parsed().and_then(|it| steps::deleted(it, index))
+                if let Some(scenario) = self.player.run().scenario.parsed()
+                    && let Some(changed) = steps::deleted(scenario, index)
                     && self.try_change(&changed, words::NOT_DELETED, true)
                 {
                     self.player.notice = Some(Notice { text: words::DELETED.into(), bad: false, undo: true });
@@ -210,8 +217,8 @@ impl Laboratory {
     /// Keeps the source and the text in step with the scenario.
     pub(super) fn after_action(&mut self, preferences: &Preferences) -> Vec<Effect> {
         // The source has just confirmed an older edit.
-        if let Some(newer) = self.editor.unsent.clone().filter(|newer| *newer != self.player.run().scenario) {
-            self.player.run_mut().store_scenario(newer);
+        if let Some(unsent) = self.editor.unsent.clone().filter(|unsent| *unsent != self.player.run().scenario) {
+            self.player.run_mut().store_scenario(unsent);
         }
         self.follow_scenario();
         self.follow_logs(preferences);
@@ -232,13 +239,8 @@ impl Laboratory {
     }
 
     fn last_step_horizon(&self) -> Micros {
-        self.player
-            .run()
-            .scenario
-            .steps()
-            .last()
-            .map_or(Micros::ZERO, |step| Micros::from(step.at) + BEYOND_LAST_STEP)
-            .min(MAX_HORIZON)
+        let Some(last_step) = self.player.run().scenario.steps().last() else { return Micros::ZERO };
+        (Micros::from(last_step.at) + BEYOND_LAST_STEP).min(MAX_HORIZON)
     }
 
     fn set_text(&mut self, text: Rc<str>) {
@@ -266,14 +268,17 @@ impl Laboratory {
     }
 
     fn slide(&mut self, setting: Setting, value: u64) {
-        let drag = self.editor.drag.take().filter(|(dragged, _)| *dragged == setting);
+        let drag = self.editor.drag.take().filter(|drag| drag.setting == setting);
         // Starting from the same scenario for a whole drag keeps rounding errors from adding up.
-        let origin = drag.as_ref().map_or(&self.player.run().scenario, |(_, origin)| origin).clone();
+        let origin = match &drag {
+            Some(drag) => drag.origin.clone(),
+            None => self.player.run().scenario.clone(),
+        };
         if let Some(changed) = origin.parsed().map(|scenario| setting.applied(scenario, value)) {
             self.try_change(&changed, words::NOT_SET, drag.is_none());
         }
         if drag.is_some() || origin != self.player.run().scenario {
-            self.editor.drag = Some((setting, origin));
+            self.editor.drag = Some(Drag { setting, origin });
         }
     }
 
@@ -295,7 +300,7 @@ impl Laboratory {
         }
         if scenario != self.player.run().scenario {
             if is_undo_step {
-                self.player.history.push(self.player.now());
+                self.player.history.push(self.player.undo_state());
             }
             self.player.pause_for_edit();
             // Messages and records have other ids in the new run.
@@ -324,7 +329,7 @@ impl Laboratory {
         }
         let was_applied = draft.status == TextStatus::Applied && !draft.is_dirty;
         let prefer = if was_applied { Prefer::Change } else { Prefer::Text };
-        let typed = Rc::clone(&draft.text);
+        let typed_text = Rc::clone(&draft.text);
         draft.text = merge(&draft.text, draft.base.text(), self.player.run().scenario.text(), prefer).into();
         draft.base = self.player.run().scenario.clone();
         draft.status = match Scenario::from_toml(&draft.text) {
@@ -334,7 +339,7 @@ impl Laboratory {
         };
         // The merge could not follow the text's layout. The canonical text has everything but that layout and comments.
         if was_applied && draft.status != TextStatus::Applied {
-            self.editor.set_aside = Some((draft.base.name().into(), typed));
+            self.editor.set_aside = Some((draft.base.name().into(), typed_text));
             self.editor.draft = None;
         }
     }

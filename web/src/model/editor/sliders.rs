@@ -10,6 +10,8 @@ use quorumscope_lab::sim::NodeSetup;
 
 /// A value of more than this many times the last stop gets no slider. Scenarios use such values to disable a timer.
 const REACH: u64 = 10;
+const MICROS_PER_MS: u64 = 1_000;
+const PPM_PER_PERCENT: u64 = 10_000;
 
 /// A setting with a slider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,26 +54,29 @@ impl Slider {
 impl Setting {
     fn stops(self) -> impl Iterator<Item = u64> {
         let (stops, unit): (&[u16], u64) = match self {
-            Self::Latency => (&[1, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 40, 50, 75, 100, 150, 200], 1_000),
-            Self::Loss => (&[0, 1, 2, 3, 5, 7, 10, 15, 20, 25, 30, 40, 50, 60, 75, 90], 10_000),
-            Self::Timeout => (&[20, 30, 40, 60, 80, 100, 125, 150, 200, 250, 300, 400, 500, 750, 1_000, 2_000], 1_000),
-            Self::Spread => (&[0, 1, 2, 5, 10, 20, 30, 50, 75, 100, 150, 200, 300, 500, 1_000], 1_000),
-            Self::Heartbeat => (&[10, 15, 20, 25, 30, 40, 50, 75, 100, 125, 150, 200, 300, 500], 1_000),
+            Self::Latency => (&[1, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 40, 50, 75, 100, 150, 200], MICROS_PER_MS),
+            Self::Loss => (&[0, 1, 2, 3, 5, 7, 10, 15, 20, 25, 30, 40, 50, 60, 75, 90], PPM_PER_PERCENT),
+            Self::Timeout => {
+                (&[20, 30, 40, 60, 80, 100, 125, 150, 200, 250, 300, 400, 500, 750, 1_000, 2_000], MICROS_PER_MS)
+            }
+            Self::Spread => (&[0, 1, 2, 5, 10, 20, 30, 50, 75, 100, 150, 200, 300, 500, 1_000], MICROS_PER_MS),
+            Self::Heartbeat => (&[10, 15, 20, 25, 30, 40, 50, 75, 100, 125, 150, 200, 300, 500], MICROS_PER_MS),
         };
         stops.iter().map(move |stop| u64::from(*stop) * unit)
     }
 
     /// Returns a copy of `scenario` in which this setting has `value`. Nodes that override the setting keep theirs.
     pub(super) fn applied(self, scenario: &Scenario, value: u64) -> Scenario {
-        let (mut changed, protocol) = (scenario.clone(), scenario.protocol);
+        let mut changed = scenario.clone();
+        let protocol = scenario.protocol;
         match self {
             Self::Latency => changed.network.latency = scaled(scenario.network.latency, value),
             Self::Loss => changed.network.drop_ppm = u32::try_from(value).unwrap_or(u32::MAX),
             Self::Timeout | Self::Spread | Self::Heartbeat => {
-                let common = self.timer(&mut changed.settings, protocol);
-                for own in changed.own.iter_mut().flat_map(NodeSetup::all_settings_mut) {
-                    if self.timer(own, protocol) == common {
-                        self.set_timer(own, protocol, value);
+                let cluster_value = self.timer(&mut changed.settings, protocol);
+                for node_settings in changed.own.iter_mut().flat_map(NodeSetup::all_settings_mut) {
+                    if self.timer(node_settings, protocol) == cluster_value {
+                        self.set_timer(node_settings, protocol, value);
                     }
                 }
                 self.set_timer(&mut changed.settings, protocol, value);
@@ -83,11 +88,11 @@ impl Setting {
     /// The value and the upper bound of a timer setting. `None` if the protocol lacks it.
     fn timer(self, settings: &mut Settings, protocol: ProtocolName) -> Option<(u64, Option<u64>)> {
         let timers = settings.timers(protocol)?;
-        let (low, high) = (timers.timeout.0.0, timers.timeout.1.0);
-        let drawn_up_to = (!protocol.signs()).then_some(high);
+        let (low, high) = timers.timeout;
+        let upper_bound = if protocol.signs() { None } else { Some(high.0) };
         match self {
-            Self::Timeout => Some((low, drawn_up_to)),
-            Self::Spread => Some((drawn_up_to?.saturating_sub(low), None)),
+            Self::Timeout => Some((low.0, upper_bound)),
+            Self::Spread => Some((upper_bound?.saturating_sub(low.0), None)),
             Self::Heartbeat => Some((timers.heartbeat?.0, None)),
             Self::Latency | Self::Loss => None,
         }
@@ -116,29 +121,39 @@ impl Setting {
 /// The sliders for a scenario's protocol.
 #[must_use]
 pub fn sliders(scenario: &Scenario) -> Vec<Slider> {
-    let (protocol, mut settings) = (scenario.protocol, scenario.settings.clone());
-    let timeout_key = settings.timers(protocol).map_or("", |timers| timers.key);
-    let slider = |setting: Setting| {
-        let (value, upper) = match setting {
-            Setting::Latency => (scenario.network.latency.0.0, Some(scenario.network.latency.1.0)),
-            Setting::Loss => (scenario.network.drop_ppm.into(), None),
-            Setting::Timeout | Setting::Spread | Setting::Heartbeat => setting.timer(&mut settings, protocol)?,
-        };
-        let is_valid = |stop: &u64| {
-            let mut tried = scenario.settings.clone();
-            setting.set_timer(&mut tried, protocol, *stop);
-            tried.is_valid(protocol)
-        };
-        let stops: Vec<u64> = setting.stops().filter(is_valid).collect();
-        let is_in_reach = stops.len() > 1 && value <= stops.last()? * REACH;
-        is_in_reach.then_some(Slider { setting, timeout_key, value, upper, stops })
-    };
     let all = [Setting::Latency, Setting::Loss, Setting::Timeout, Setting::Spread, Setting::Heartbeat];
-    all.into_iter().filter_map(slider).collect()
+    all.into_iter().filter_map(|setting| slider(scenario, setting)).collect()
+}
+
+/// The slider for `setting`. `None` if the protocol lacks the setting, or if its value is far beyond the stops.
+fn slider(scenario: &Scenario, setting: Setting) -> Option<Slider> {
+    let protocol = scenario.protocol;
+    let mut settings = scenario.settings.clone();
+    let timeout_key = settings.timers(protocol).map_or("", |timers| timers.key);
+    let (value, upper) = match setting {
+        Setting::Latency => {
+            let (TimeDelta(low), TimeDelta(high)) = scenario.network.latency;
+            (low, Some(high))
+        }
+        Setting::Loss => (scenario.network.drop_ppm.into(), None),
+        Setting::Timeout | Setting::Spread | Setting::Heartbeat => setting.timer(&mut settings, protocol)?,
+    };
+
+    let is_valid = |stop: &u64| {
+        let mut candidate = scenario.settings.clone();
+        setting.set_timer(&mut candidate, protocol, *stop);
+        candidate.is_valid(protocol)
+    };
+    let stops: Vec<u64> = setting.stops().filter(is_valid).collect();
+    if stops.len() < 2 || value > stops.last()? * REACH {
+        return None;
+    }
+    Some(Slider { setting, timeout_key, value, upper, stops })
 }
 
 /// Scales a range so that it starts at `low`. The upper bound is rounded to whole milliseconds.
 fn scaled((from, to): (TimeDelta, TimeDelta), low: u64) -> (TimeDelta, TimeDelta) {
     let high = to.0.saturating_mul(low).checked_div(from.0).unwrap_or(to.0);
-    (TimeDelta(low), TimeDelta((high.saturating_add(500) / 1_000 * 1_000).max(low)))
+    let rounded_high = high.saturating_add(MICROS_PER_MS / 2) / MICROS_PER_MS * MICROS_PER_MS;
+    (TimeDelta(low), TimeDelta(rounded_high.max(low)))
 }

@@ -76,7 +76,8 @@ fn valid_text_reruns_at_cursor_and_is_undoable() {
 #[test]
 fn invalid_text_keeps_run_and_all_edits() {
     let mut page = Page::editing();
-    let (before, records) = (page.model.run().scenario.clone(), page.model.run().cursor.marks.clone());
+    let before = page.model.run().scenario.clone();
+    let records = page.model.run().cursor.marks.clone();
     page.replace_text("nodes = 3", "nodes = four");
     page.run(Action::Sheet(None));
     assert!(matches!(page.model.laboratory.editor.status(), TextStatus::Invalid(ScenarioError { line: Some(3), .. })));
@@ -109,7 +110,8 @@ fn opening_other_scenario_sets_invalid_text_aside() {
 
 #[test]
 fn text_that_slider_cannot_merge_into_can_be_restored() {
-    let (mut page, typed) = (Page::editing(), "# keep me\nprotocol = 'raft'\nnodes = 3\nnetwork.latency = '10ms'\n");
+    let mut page = Page::editing();
+    let typed = "# keep me\nprotocol = 'raft'\nnodes = 3\nnetwork.latency = '10ms'\n";
     page.edit(EditAction::Type(typed.into()));
     page.edit(EditAction::Slide(Setting::Loss, 100_000));
     page.edit(EditAction::Restore);
@@ -140,7 +142,8 @@ fn fast_drag_skips_intermediate_runs() {
     let [first, second, third] = [10_000, 20_000, 30_000].map(slide);
     assert_eq!((first.len(), second.len(), third.len()), (1, 0, 0));
     let Some(Effect::Send(request)) = first.into_iter().next() else { panic!("the first stop starts a run") };
-    let (mut responses, mut opened) = (Vec::new(), Vec::new());
+    let mut responses = Vec::new();
+    let mut opened = Vec::new();
     page.engine.handle(request, &mut |response| responses.push(response));
     for response in responses {
         opened.extend(page.model.update(Action::Response(response)));

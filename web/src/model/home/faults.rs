@@ -30,9 +30,9 @@ impl Fault {
     pub fn commands(self, view: &View) -> Vec<Command> {
         match self {
             Self::CrashLeader => view.leader().map(Command::Crash).into_iter().collect(),
-            Self::Toggle(node) if crashed(view).any(|crashed| crashed == node) => vec![Command::Restart(node)],
+            Self::Toggle(node) if crashed_nodes(view).any(|crashed| crashed == node) => vec![Command::Restart(node)],
             Self::Toggle(node) => vec![Command::Crash(node)],
-            Self::RestartAll => crashed(view).map(Command::Restart).collect(),
+            Self::RestartAll => crashed_nodes(view).map(Command::Restart).collect(),
             Self::TogglePartition if view.cut.is_empty() => vec![Command::Partition(sides(view))],
             Self::TogglePartition => vec![Command::Heal],
             Self::Lie => add_byzantine(view).into_iter().collect(),
@@ -42,30 +42,33 @@ impl Fault {
 
 /// The commands that give a healthy cluster the faults of the one in `view`.
 pub fn reproduce(view: &View) -> Vec<Command> {
-    let mut commands: Vec<Command> = crashed(view).map(Command::Crash).collect();
+    let mut commands: Vec<Command> = crashed_nodes(view).map(Command::Crash).collect();
     if !view.cut.is_empty() {
         commands.push(Command::Partition(ring::groups(view)));
     }
-    commands.extend(attack(view, byzantine(view)));
+    if let Some(command) = attack(view, byzantine_nodes(view)) {
+        commands.push(command);
+    }
     commands
 }
 
-fn crashed(view: &View) -> impl Iterator<Item = NodeId> {
+fn crashed_nodes(view: &View) -> impl Iterator<Item = NodeId> {
     view.nodes.iter().filter(|(_, node)| node.liveness != Liveness::Up).map(|(id, _)| *id)
 }
 
-fn byzantine(view: &View) -> Vec<NodeId> {
+fn byzantine_nodes(view: &View) -> Vec<NodeId> {
     view.nodes.iter().filter(|(_, node)| node.is_byzantine).map(|(id, _)| *id).collect()
 }
 
 fn add_byzantine(view: &View) -> Option<Command> {
-    let mut nodes = byzantine(view);
+    let mut nodes = byzantine_nodes(view);
     if !view.is_bft() || nodes.len() >= MAX_BYZANTINE {
         return None;
     }
-    let can_lie =
+    let is_honest_and_up =
         |id: &NodeId| view.nodes.get(id).is_some_and(|node| node.liveness == Liveness::Up && !node.is_byzantine);
-    nodes.push(view.leader().into_iter().chain(view.nodes.keys().copied()).find(can_lie)?);
+    let mut candidates = view.leader().into_iter().chain(view.nodes.keys().copied());
+    nodes.push(candidates.find(is_honest_and_up)?);
     attack(view, nodes)
 }
 
@@ -86,13 +89,16 @@ fn attack(view: &View, nodes: Vec<NodeId>) -> Option<Command> {
 
 /// Splits off the leader with as many nodes as the others can do without. Crashed nodes join the leader first.
 fn sides(view: &View) -> Vec<Vec<NodeId>> {
-    let tolerated = view.nodes.len().saturating_sub(1) / if view.is_bft() { 3 } else { 2 };
+    // Tolerating f faults takes 3f + 1 nodes in a Byzantine protocol, and 2f + 1 otherwise.
+    let nodes_per_fault = if view.is_bft() { 3 } else { 2 };
+    let max_faults = view.nodes.len().saturating_sub(1) / nodes_per_fault;
     let mut minority: Vec<NodeId> = Vec::new();
     // A client that times out tries the next node, which must not redirect it to the leader that is cut off.
     let leader = view.leader();
-    let (before, after): (Vec<NodeId>, Vec<NodeId>) = view.nodes.keys().rev().partition(|node| Some(**node) < leader);
-    for node in leader.into_iter().chain(crashed(view)).chain(before).chain(after) {
-        if minority.len() < tolerated && !minority.contains(&node) {
+    let (lower_ids, higher_ids): (Vec<NodeId>, Vec<NodeId>) =
+        view.nodes.keys().rev().partition(|node| Some(**node) < leader);
+    for node in leader.into_iter().chain(crashed_nodes(view)).chain(lower_ids).chain(higher_ids) {
+        if minority.len() < max_faults && !minority.contains(&node) {
             minority.push(node);
         }
     }

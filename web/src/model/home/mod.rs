@@ -77,7 +77,7 @@ pub struct Home {
     /// Whether a message that is worth following is in flight or waits for a disk.
     is_busy: bool,
     /// The faults of the replaced run, until the new one has opened.
-    inherited: Vec<Command>,
+    inherited_faults: Vec<Command>,
 }
 
 impl Home {
@@ -99,7 +99,7 @@ impl Home {
             time: Micros::ZERO,
             announcements: Announcements::default(),
             is_busy: false,
-            inherited: Vec::new(),
+            inherited_faults: Vec::new(),
         }
     }
 
@@ -110,7 +110,8 @@ impl Home {
 
     /// The start and end of the timeline.
     pub fn span(&self) -> (Micros, Micros) {
-        (Micros::ZERO, TIMELINE_STEP * ((self.reached / TIMELINE_STEP).floor() + 1.0))
+        let steps = (self.reached / TIMELINE_STEP).floor() + 1.0;
+        (Micros::ZERO, TIMELINE_STEP * steps)
     }
 
     /// Whether the run has more steps than it began with.
@@ -119,13 +120,14 @@ impl Home {
         scenario.is_some_and(|run| run.steps.len() > scenario_of(run.protocol).steps().len())
     }
 
-    /// Whether the Laboratory continues this screen's run instead of its `own`. A run that the visitor has only watched
-    /// must not replace one that they have worked on.
-    pub(super) fn replaces(&self, own: &Run) -> bool {
-        if own.is_empty() {
+    /// Whether the Laboratory continues this screen's run instead of `laboratory_run`. A run that the visitor has only
+    /// watched must not replace one that they have worked on.
+    pub(super) fn replaces(&self, laboratory_run: &Run) -> bool {
+        if laboratory_run.is_empty() {
             return true;
         }
-        !self.player.is_computing() && (self.has_visitor_faults() || self.player.run().scenario == own.scenario)
+        !self.player.is_computing()
+            && (self.has_visitor_faults() || self.player.run().scenario == laboratory_run.scenario)
     }
 
     /// Plays a copy of the run that the suspended `laboratory` holds, if that came from here and fits `protocol`.
@@ -164,8 +166,8 @@ impl Home {
         }
     }
 
-    /// Starts a new run, which receives the faults in `inherited` once it has opened.
-    fn start(&mut self, protocol: ProtocolName, inherited: Vec<Command>) -> Vec<Effect> {
+    /// Starts a new run, which receives the faults in `inherited_faults` once it has opened.
+    fn start(&mut self, protocol: ProtocolName, inherited_faults: Vec<Command>) -> Vec<Effect> {
         let speed = self.player.playback.speed;
         let scenario = self.template.clone().unwrap_or_else(|| scenario_of(protocol));
         let effects = self.load(scenario, None);
@@ -179,7 +181,7 @@ impl Home {
         self.reached = Micros::ZERO;
         self.time = Micros::ZERO;
         self.announcements = Announcements::default();
-        self.inherited = inherited;
+        self.inherited_faults = inherited_faults;
         effects
     }
 
@@ -210,7 +212,7 @@ impl Home {
         let Some(frame_ms) = self.player.begin_frame(elapsed_ms) else { return Vec::new() };
         let run = self.player.run();
         // The records after a command's time are about to be replaced.
-        if self.player.history.acting.is_some() || !run.has_arrived() {
+        if self.player.history.unconfirmed.is_some() || !run.has_arrived() {
             return Vec::new();
         }
         if run.cursor.time >= MAX_AGE {
@@ -218,9 +220,11 @@ impl Home {
             self.player.notice = Some(Notice { text: words::RENEWED.into(), bad: false, undo: false });
             return effects;
         }
-        let slow = self.player.playback.speed.span(frame_ms);
-        let fast = (slow * IDLE_SPEEDUP).min(Speed::REAL.span(frame_ms)).max(slow);
-        self.player.advance(run.cursor.time + if self.is_busy { slow } else { fast });
+        let slow_step = self.player.playback.speed.span(frame_ms);
+        let fast_step = (slow_step * IDLE_SPEEDUP).min(Speed::REAL.span(frame_ms)).max(slow_step);
+        let step = if self.is_busy { slow_step } else { fast_step };
+        self.player.advance(run.cursor.time + step);
+
         let cursor = &self.player.run().cursor;
         self.time = cursor.time;
         self.announcements.advance(frame_ms);
@@ -247,13 +251,13 @@ impl Home {
         if self.view != cursor.view {
             let writes = cursor.committed_requests();
             self.view = cursor.view.clone();
-            self.is_busy = has_news(&self.view);
+            self.is_busy = has_activity(&self.view);
             self.committed = writes.len() as u64;
             self.recent =
                 Shared::new(cursor.recent_where(self.player.linger(), &|index| writes.last() == Some(&index)));
         }
-        let inherited = core::mem::take(&mut self.inherited);
-        self.inject(inherited)
+        let inherited_faults = core::mem::take(&mut self.inherited_faults);
+        self.inject(inherited_faults)
     }
 }
 
@@ -281,18 +285,21 @@ fn scenario_of(protocol: ProtocolName) -> Document {
     PROTOCOLS.iter().find(|(name, _)| *name == protocol).map(|(_, toml)| Document::from(*toml)).unwrap_or_default()
 }
 
-fn has_news(view: &View) -> bool {
+/// Whether the picture shows a response, or a message that is worth following.
+fn has_activity(view: &View) -> bool {
     let has_leader = view.leader().is_some();
-    let is_news = |message: &MessageView| {
+    let is_worth_following = |message: &MessageView| {
         let MessageView { from, to, content, .. } = message;
         let is_up = |node: &NodeId| view.nodes.get(node).is_some_and(|node| node.liveness == Liveness::Up);
         // Without a leader, a client's retries lead nowhere and must not delay the election.
-        let matters = match (from, to) {
+        let has_effect = match (from, to) {
             (Endpoint::Node(_), Endpoint::Node(to)) => is_up(to),
             (Endpoint::Client(_), _) | (_, Endpoint::Client(_)) => has_leader,
         };
-        matters && !view_model::message_label(view, message, &view_model::message(content)).name.is_empty()
+        has_effect && !view_model::message_label(view, message, &view_model::message(content)).name.is_empty()
     };
     let shows_response = narration::latest_write(view).is_some_and(|(_, write)| write.completion.is_some());
-    shows_response || view.messages.values().any(is_news) || view.nodes.values().any(|node| !node.waiting.is_empty())
+    shows_response
+        || view.messages.values().any(is_worth_following)
+        || view.nodes.values().any(|node| !node.waiting.is_empty())
 }

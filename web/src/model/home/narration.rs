@@ -1,7 +1,7 @@
 //! The sentence below the first screen's picture. It is chosen from the cluster's state.
 
 use quorumscope_core::record::{Command, Endpoint, Role};
-use quorumscope_core::types::{ClientId, LogIndex};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId};
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::view::{Liveness, NodeView, OperationView, View};
@@ -50,13 +50,8 @@ impl Announcements {
         // The other protocols propose the same value again in a later term.
         if after.protocol_name() == ProtocolName::Raft {
             for (id, old, new) in nodes() {
-                for (index, entry) in (old.base.index.0 + 1..).map(LogIndex).zip(&old.log) {
-                    // A snapshot can replace an entry too.
-                    let term = new.entry(index).map(|entry| entry.term).or_else(|| after.decided.get(&index).copied());
-                    if term.is_some_and(|term| term != entry.term) {
-                        self.queue.push(words::replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
-                        break;
-                    }
+                if let Some(sentence) = replaced_entry(id, old, new, after) {
+                    self.queue.push(sentence);
                 }
             }
         }
@@ -74,6 +69,18 @@ impl Announcements {
             self.shown_ms = 0.0;
         }
     }
+}
+
+/// Describes the first entry of node `id` that has another term in `new` than in `old`. `view` is the newer view.
+fn replaced_entry(id: NodeId, old: &NodeView, new: &NodeView, view: &View) -> Option<String> {
+    for (index, entry) in (old.base.index.0 + 1..).map(LogIndex).zip(&old.log) {
+        // A snapshot can replace an entry too.
+        let term = new.entry(index).map(|entry| entry.term).or_else(|| view.decided.get(&index).copied());
+        if term.is_some_and(|term| term != entry.term) {
+            return Some(words::replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
+        }
+    }
+    None
 }
 
 fn is_leader(node: &NodeView) -> bool {
@@ -104,20 +111,21 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     if !groups.iter().any(has_quorum) {
         return words::no_quorum(view);
     }
-    let newest = view.nodes.values().map(|node| node.status.term).max();
-    let campaigns = |node: &NodeView| {
-        node.liveness == Liveness::Up && node.status.role == Role::Candidate && Some(node.status.term) == newest
+    let highest_term = view.nodes.values().map(|node| node.status.term).max();
+    let is_campaigning = |node: &NodeView| {
+        node.liveness == Liveness::Up && node.status.role == Role::Candidate && Some(node.status.term) == highest_term
     };
-    let with_quorum = || groups.iter().filter(|side| has_quorum(side)).flatten();
-    if let Some(candidate) = with_quorum().find(|id| view.nodes.get(*id).is_some_and(campaigns)) {
+    let nodes_with_quorum = || groups.iter().filter(|side| has_quorum(side)).flatten();
+    if let Some(candidate) = nodes_with_quorum().find(|id| view.nodes.get(*id).is_some_and(is_campaigning)) {
         return words::campaigns(view, *candidate);
     }
     let Some(leader) = view.leader() else { return words::no_leader(view).into() };
-    if !with_quorum().any(|node| *node == leader) {
+    if !nodes_with_quorum().any(|node| *node == leader) {
         return words::cut_off(view, leader);
     }
     let deposed = view.nodes.iter().find(|(id, node)| **id != leader && is_leader(node));
-    if let Some(((old, _), new)) = deposed.zip(view.nodes.get(&leader))
+    if let Some((old, _)) = deposed
+        && let Some(new) = view.nodes.get(&leader)
         && !view.presentation().rotates
     {
         return words::two_leaders(view, *old, leader, new.status.term);

@@ -18,7 +18,7 @@ use quorumscope_lab::protocols::ProtocolName;
 const MAX_TRACKED: usize = 1_024;
 
 /// A third node's timeout belongs to a leader change if it precedes the participants' timeouts by at most this long.
-const SAME_CHANGE: TimeDelta = TimeDelta(100_000);
+const LEADER_CHANGE_WINDOW: TimeDelta = TimeDelta(100_000);
 
 /// A client is assumed to be gone if it has neither retried nor received a result for this long.
 const CLIENT_TIMEOUT: TimeDelta = TimeDelta::from_secs(20);
@@ -52,6 +52,20 @@ struct PendingRequest {
     operation: Option<Arc<ClientOperation>>,
 }
 
+/// A snapshot chunk in flight.
+struct Chunk {
+    message: RecordId,
+    snapshot_index: LogIndex,
+    sent_at: Time,
+}
+
+/// A snapshot transfer in progress.
+struct Transfer {
+    /// `None` until the first chunk arrives.
+    snapshot_index: Option<LogIndex>,
+    start: Time,
+}
+
 /// The episodes that have started and not ended.
 #[derive(Default)]
 pub(super) struct Detector {
@@ -60,9 +74,9 @@ pub(super) struct Detector {
     /// The time since which each node has wanted a new leader.
     suspicions: LiteMap<NodeId, Time>,
     /// The snapshot chunks that were sent and not delivered.
-    chunks: VecDeque<(RecordId, LogIndex, Time)>,
-    /// For each receiver, the snapshot's index if it is known, and the start of the transfer.
-    transfers: LiteMap<NodeId, (Option<LogIndex>, Time)>,
+    chunks: VecDeque<Chunk>,
+    /// The snapshot transfer to each receiver.
+    transfers: LiteMap<NodeId, Transfer>,
     requests: VecDeque<PendingRequest>,
     /// The time of a client's latest attempt, until a client receives a result.
     last_attempt: Option<Time>,
@@ -119,11 +133,17 @@ impl Detector {
             Body::RequestCompleted { client, number, verdict, .. } => {
                 self.last_attempt = None;
                 let request = self.take_request((*client, *number), true)?;
-                (*verdict == Verdict::Ok).then_some(request)?
+                if *verdict != Verdict::Ok {
+                    return None;
+                }
+                request
             }
             Body::ResponseSent { client, number, outcome } => {
                 let request = self.take_request((*client, *number), false)?;
-                matches!(outcome, Outcome::Applied { .. } | Outcome::Replied(_)).then_some(request)?
+                if !matches!(outcome, Outcome::Applied { .. } | Outcome::Replied(_)) {
+                    return None;
+                }
+                request
             }
             _ => return None,
         };
@@ -150,21 +170,27 @@ impl Detector {
                 self.suspicions.remove(&node);
                 self.transfers.remove(&node);
             }
-            Body::Dropped { message, .. } => self.chunks.retain(|(id, ..)| id != message),
+            Body::Dropped { message, .. } => self.chunks.retain(|chunk| chunk.message != *message),
             Body::Delivered { message } => {
-                let found = self.chunks.iter().position(|(id, ..)| id == message)?;
-                let (_, index, sent) = self.chunks.remove(found)?;
-                if self.transfers.get(&node).is_none_or(|(current, _)| *current != Some(index)) {
-                    self.transfers.insert(node, (Some(index), sent));
+                let position = self.chunks.iter().position(|chunk| chunk.message == *message)?;
+                let chunk = self.chunks.remove(position)?;
+                let snapshot_index = Some(chunk.snapshot_index);
+                if self.transfers.get(&node).is_none_or(|transfer| transfer.snapshot_index != snapshot_index) {
+                    self.transfers.insert(node, Transfer { snapshot_index, start: chunk.sent_at });
                 }
             }
             _ => match Milestone::of(record)? {
                 Milestone::LeaderSuspected => _ = self.suspicions.entry(node).or_insert(record.at),
-                Milestone::ChunkSent(index) => push_bounded(&mut self.chunks, (record.id, index, record.at)),
-                Milestone::FetchBegan => _ = self.transfers.insert(node, (None, record.at)),
+                Milestone::ChunkSent(snapshot_index) => {
+                    let chunk = Chunk { message: record.id, snapshot_index, sent_at: record.at };
+                    push_bounded(&mut self.chunks, chunk);
+                }
+                Milestone::FetchBegan => {
+                    self.transfers.insert(node, Transfer { snapshot_index: None, start: record.at });
+                }
                 Milestone::SnapshotInstalled => {
-                    let (_, start) = self.transfers.remove(&node)?;
-                    return Some((EpisodeKind::Snapshot(node), start));
+                    let transfer = self.transfers.remove(&node)?;
+                    return Some((EpisodeKind::Snapshot(node), transfer.start));
                 }
             },
         }
@@ -183,12 +209,12 @@ impl Detector {
         self.term = Some(status.term);
         let suspicions = core::mem::take(&mut self.suspicions);
         // With rotating leaders, a new view is routine unless this node has timed out.
-        let winner = (!protocol.presentation().rotates).then_some(leader);
+        let winner = if protocol.presentation().rotates { None } else { Some(leader) };
         let participants = winner.into_iter().chain([node]);
         let times = participants.filter_map(|node| suspicions.get(&node));
         // One replica's request for a view change can stay unanswered for any length of time.
-        let first = *if protocol.signs() { times.max() } else { times.min() }?;
-        let start = *suspicions.values().filter(|at| **at + SAME_CHANGE >= first).min()?;
+        let trigger = if protocol.signs() { *times.max()? } else { *times.min()? };
+        let start = *suspicions.values().filter(|at| **at + LEADER_CHANGE_WINDOW >= trigger).min()?;
         Some((EpisodeKind::LeaderChange(winner), start))
     }
 }

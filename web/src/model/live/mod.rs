@@ -1,4 +1,4 @@
-//! The parts of the Laboratory that concern a live cluster: pacing, suggestions, the projector of a class, and lost records.
+//! The parts of the Laboratory that concern a live cluster: pacing, suggestions, a class's view, and lost records.
 //!
 //! Real nodes elect a leader within one frame. `episodes` finds such periods in the stream, `pacer` decides which of
 //! them to replay, and `time_map` spreads a replay over its messages. Only the cursor is slowed, never a node.
@@ -27,13 +27,16 @@ pub use episodes::{Episode, EpisodeKind};
 pub use pacer::Pacing;
 
 /// The maximum number of records to scan for the end of a gap. The relay retains no more history than this.
-const SEARCHED: u64 = 32_768;
+const GAP_SEARCH_LIMIT: u64 = 32_768;
 
 /// How far the cursor may run ahead of the last record: just over the slowest heartbeat interval.
 const MAX_EXTRAPOLATION: Micros = Micros(3_000_000.0);
 
 /// The lag behind the newest record of a class, so that a message's arrival is known when it is drawn.
 const CLASS_DELAY: Micros = Micros(120_000.0);
+
+/// The lowest speed of a class's view, relative to real time.
+const MIN_CLASS_SPEED: f64 = 0.25;
 
 /// The state of the live view.
 #[derive(Default)]
@@ -63,17 +66,16 @@ impl Laboratory {
     /// The status of the view, if it paces a live cluster.
     #[must_use]
     pub fn live_status(&self, preferences: &Preferences) -> Option<LiveStatus> {
-        if !self.player.run().is_live()
-            || self.player.run().is_disconnected()
-            || self.is_paced_by_presenter(preferences)
-        {
+        let run = self.player.run();
+        if !run.is_live() || run.is_disconnected() || self.is_paced_by_presenter(preferences) {
             return None;
         }
+        let is_following = self.player.follows_stream();
         Some(LiveStatus {
-            playback: self.player.follows_stream().then(|| self.live.pacer.playback()),
-            is_sampling: self.player.follows_stream() && self.live.pacer.is_sampling(),
-            demo_client: self.has_demo_client(preferences).then_some(!self.live.demo_client.is_stopped),
-            protocol: self.player.run().cursor.view.protocol_name(),
+            playback: if is_following { Some(self.live.pacer.playback()) } else { None },
+            is_sampling: is_following && self.live.pacer.is_sampling(),
+            demo_client: if self.has_demo_client(preferences) { Some(!self.live.demo_client.is_stopped) } else { None },
+            protocol: run.cursor.view.protocol_name(),
         })
     }
 
@@ -114,8 +116,9 @@ impl Laboratory {
         let time = if self.is_paced_by_presenter(preferences) {
             self.cancel_replays();
             self.extrapolate(frame_ms);
-            (self.player.run().cursor.known - CLASS_DELAY)
-                .max(self.player.run().cursor.time + Micros::from_millis(frame_ms) * 0.25)
+            let cursor = &self.player.run().cursor;
+            let min_time = cursor.time + Micros::from_millis(frame_ms) * MIN_CLASS_SPEED;
+            (cursor.known - CLASS_DELAY).max(min_time)
         } else {
             let cursor = &self.player.run().cursor;
             self.live.pacer.advance(&cursor.timeline, cursor.time.max(cursor.began), cursor.known, elapsed_ms)
@@ -158,7 +161,7 @@ impl Laboratory {
 
     /// Confirms the user's command with a notice, unless the view is about to show it.
     pub(super) fn on_live_command_applied(&mut self, at: Time) {
-        self.player.history.acting = None;
+        self.player.history.unconfirmed = None;
         let Some((_, command)) = self.player.run_mut().last_command.take() else { return };
         if !self.player.playback.following {
             self.player.notice = Some(Notice {
@@ -202,14 +205,22 @@ impl Laboratory {
     /// What to try on this live cluster, given its protocol and the commands that it accepts.
     #[must_use]
     pub fn live_suggestions(&self) -> Vec<&'static str> {
-        let view = &self.player.run().cursor.view;
-        let all = [
-            (self.player.run().offers().propose, words::TRY_WRITE),
-            (self.player.run().offers().crash && self.has_native_node(), words::try_crash(view.protocol_name())),
-            (self.player.run().offers().network, words::TRY_PARTITION),
-            (!self.player.run().offers().propose && !self.player.run().is_disconnected(), words::TRY_OUTSIDE),
-        ];
-        all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+        let run = self.player.run();
+        let offers = run.offers();
+        let mut suggestions = Vec::new();
+        if offers.propose {
+            suggestions.push(words::TRY_WRITE);
+        }
+        if offers.crash && self.has_native_node() {
+            suggestions.push(words::try_crash(run.cursor.view.protocol_name()));
+        }
+        if offers.network {
+            suggestions.push(words::TRY_PARTITION);
+        }
+        if !offers.propose && !run.is_disconnected() {
+            suggestions.push(words::TRY_OUTSIDE);
+        }
+        suggestions
     }
 
     /// Lets time pass between the records of a class in slow motion. Otherwise its messages would stop in mid-flight.
@@ -224,11 +235,15 @@ impl Laboratory {
     /// Returns a staleness warning if the cursor is in a gap or the connection has closed.
     #[must_use]
     pub fn age(&self) -> Option<String> {
-        let now = instant(self.player.run().cursor.time);
-        let gap = self.player.run().cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now));
-        gap.copied().map(words::gap).or_else(|| {
-            self.player.run().is_disconnected().then(|| words::disconnected(instant(self.player.run().cursor.known)))
-        })
+        let run = self.player.run();
+        let now = instant(run.cursor.time);
+        if let Some(gap) = run.cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now)) {
+            return Some(words::gap(*gap));
+        }
+        if !run.is_disconnected() {
+            return None;
+        }
+        Some(words::disconnected(instant(run.cursor.known)))
     }
 }
 
@@ -236,8 +251,8 @@ impl Laboratory {
 pub(super) fn gaps(timeline: &Timeline) -> Vec<(Time, Time)> {
     let is_routine = |record: &&Record| matches!(record.body, Body::Delivered { .. } | Body::DeadlineReached);
     let span = |mark: &Mark| {
-        let mut after = (mark.position..mark.position + SEARCHED).map_while(|at| timeline.record(at));
-        Some((mark.at, after.find(is_routine)?.at))
+        let mut later_records = (mark.position..mark.position + GAP_SEARCH_LIMIT).map_while(|at| timeline.record(at));
+        Some((mark.at, later_records.find(is_routine)?.at))
     };
     timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Gap).filter_map(span).collect()
 }

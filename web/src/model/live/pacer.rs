@@ -15,7 +15,7 @@ use crate::model::cursor::instant;
 use crate::scene::motion::Micros;
 
 /// The usual lag behind the stream. A shorter episode has ended before the view reaches its start.
-const DELAY: Micros = Micros(300_000.0);
+const USUAL_LAG: Micros = Micros(300_000.0);
 /// The maximum lag behind the stream. The view skips episodes to stay within it.
 pub(super) const MAX_LAG: Micros = Micros(7_000_000.0);
 /// Only this much of the end of a longer episode is replayed, so that a replay is always slower than the cluster.
@@ -35,7 +35,7 @@ const COMMAND_MS: f64 = 2_000.0;
 /// How long the view reports sampling after it has skipped a request, in milliseconds.
 const SAMPLING_MS: f64 = 4_000.0;
 /// Records that arrive later than this show that the page cannot keep up with the stream.
-const LATE: Micros = Micros(2_000_000.0);
+const LATE_RECORD_AGE: Micros = Micros(2_000_000.0);
 /// How long late records keep the view from adding to its lag, in milliseconds.
 const OVERLOAD_MS: f64 = 2_000.0;
 /// The cluster's clock advances by at least this much per millisecond of the page's clock, whatever their drift.
@@ -120,7 +120,7 @@ impl Pacer {
             return;
         }
         let is_accepted = if is_background(&episode) {
-            self.is_idle() && known - Micros::from(episode.end) < LATE
+            self.is_idle() && known - Micros::from(episode.end) < LATE_RECORD_AGE
         } else {
             self.cancel_background();
             if !self.is_busy() {
@@ -129,7 +129,7 @@ impl Pacer {
             }
             // Endless episodes of one kind must not crowd out the others.
             let is_similar =
-                |queued: &Episode| queued.kind == episode.kind || is_request(queued) && is_request(&episode);
+                |queued: &Episode| queued.kind == episode.kind || (is_request(queued) && is_request(&episode));
             self.queue.len() < MAX_QUEUED && !self.queue.iter().any(is_similar)
         };
         if is_accepted {
@@ -144,7 +144,7 @@ impl Pacer {
         self.cluster_time = known.max(self.cluster_time + MIN_CLOCK_RATE * elapsed_ms);
         let elapsed_ms = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
         self.overload_ms -= elapsed_ms;
-        if known > self.known && self.cluster_time - known > LATE {
+        if known > self.known && self.cluster_time - known > LATE_RECORD_AGE {
             self.overload_ms = OVERLOAD_MS;
             self.cancel_background();
         }
@@ -158,11 +158,13 @@ impl Pacer {
         }
 
         self.drop_expired(time, known);
-        let target = (self.stream_time - DELAY).min(known).max(time);
+        let target = (self.stream_time - USUAL_LAG).min(known).max(time);
         let step = Micros::from_millis(elapsed_ms) + (target - time) * elapsed_ms / CATCH_UP_MS;
         let next = (time + step).min(target);
         // After a silence the view also moves fast, but it has missed nothing.
-        self.is_catching_up &= next < target;
+        if next >= target {
+            self.is_catching_up = false;
+        }
         let Some(episode) = self.queue.pop_front_if(|queued| replay_start(queued, time) <= next) else { return next };
         let start = replay_start(&episode, time);
         let map = TimeMap::new(timeline, &episode.kind, instant(start), episode.end);

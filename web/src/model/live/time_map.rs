@@ -21,22 +21,29 @@ const MAX_FLIGHTS: usize = 128;
 
 /// An increasing, piecewise linear function from hops to time.
 pub(super) struct TimeMap {
-    /// The corners, as hops since the start and time. The first is at zero hops.
-    points: Vec<(f64, Micros)>,
+    /// The corners of the function. The first is at zero hops.
+    points: Vec<Point>,
+}
+
+#[derive(Clone, Copy)]
+struct Point {
+    /// The number of hops since the start.
+    hops: f64,
+    time: Micros,
 }
 
 impl TimeMap {
     pub(super) fn new(timeline: &Timeline, kind: &EpisodeKind, from: Time, to: Time) -> Self {
         let flights = flights(timeline, kind, from, to);
         let times = small_sort::set(flights.iter().flatten().copied().chain([to]));
-        let mut points = vec![(0.0, Micros::from(from))];
+        let mut points = vec![Point { hops: 0.0, time: Micros::from(from) }];
         let mut hops = 0.0;
         let mut previous = from;
         for time in times.into_iter().filter(|time| *time > from) {
             let in_flight = flights.iter().filter(|[departed, arrived]| *departed <= previous && time <= *arrived);
             let shortest = in_flight.map(|[departed, arrived]| *arrived - *departed).min().unwrap_or(to - from);
             hops += (time - previous).0 as f64 / shortest.0 as f64;
-            points.push((hops, Micros::from(time)));
+            points.push(Point { hops, time: Micros::from(time) });
             previous = time;
         }
         Self { points }
@@ -44,20 +51,20 @@ impl TimeMap {
 
     /// The length of the replay in hops.
     pub(super) fn hops(&self) -> f64 {
-        self.points.last().map_or(0.0, |(hops, _)| *hops)
+        self.points.last().map_or(0.0, |point| point.hops)
     }
 
     /// The time at `progress`, which starts at 0. From 1 on, the result is the end.
     pub(super) fn time(&self, progress: f64) -> Micros {
         let hops = progress * self.hops();
         for pair in self.points.windows(2) {
-            if let [(first, from), (last, to)] = *pair
-                && hops < last
+            if let [start, end] = *pair
+                && hops < end.hops
             {
-                return from + (to - from) * (hops - first) / (last - first);
+                return start.time + (end.time - start.time) * (hops - start.hops) / (end.hops - start.hops);
             }
         }
-        self.points.last().map_or(Micros::ZERO, |(_, time)| *time)
+        self.points.last().map_or(Micros::ZERO, |point| point.time)
     }
 }
 

@@ -8,9 +8,10 @@ use quorumscope_core::types::{RecordId, Time};
 use quorumscope_lab::presentation::explanation;
 use quorumscope_lab::presentation::timeline::Timeline;
 
-use super::ledger::{Ledger, Reply};
+use super::ledger::{Ledger, Reply, Request};
 use super::moving::after_event;
 use crate::model::cursor::{Cursor, instant};
+use crate::model::insight::record_by_id;
 use crate::words::pair as words;
 
 /// The first moment at which two runs differ.
@@ -29,57 +30,64 @@ pub(super) fn known(cursors: [&Cursor; 2]) -> Time {
     instant(cursors[0].known.min(cursors[1].known))
 }
 
-/// Finds the first event that occurs in only one run, or that differs in content or time. `same` counts the records
-/// known to match, so that a later call resumes there.
-pub(super) fn of_events(cursors: [&Cursor; 2], same: &mut u64) -> Option<Difference> {
+/// Finds the first event that occurs in only one run, or that differs in content or time. `matching_count` counts
+/// the records known to match, so that a later call resumes there.
+pub(super) fn of_events(cursors: [&Cursor; 2], matching_count: &mut u64) -> Option<Difference> {
     // The first record only names the run.
-    *same = (*same).max(1);
+    *matching_count = (*matching_count).max(1);
     loop {
-        let records = cursors.map(|cursor| cursor.timeline.record(same.checked_sub(cursor.timeline.dropped())?));
-        let at = records.iter().flatten().map(|record| record.at).min().filter(|at| *at <= known(cursors))?;
+        let records =
+            cursors.map(|cursor| cursor.timeline.record(matching_count.checked_sub(cursor.timeline.dropped())?));
+        let at = records.iter().flatten().map(|record| record.at).min()?;
+        if at > known(cursors) {
+            return None;
+        }
         let records = records.map(|record| record.filter(|record| record.at == at));
-        let agree = match records {
-            [Some(one), Some(other)] => {
-                (one.node, &one.body) == (other.node, &other.body)
-                    || sentence(&cursors[0].timeline, one) == sentence(&cursors[1].timeline, other)
-            }
-            _ => false,
-        };
-        if agree {
-            *same += 1;
+        if let [Some(left), Some(right)] = records
+            && records_agree(cursors, left, right)
+        {
+            *matching_count += 1;
             continue;
         }
-        let from = cursors.map(|cursor| same.saturating_sub(cursor.timeline.dropped()));
-        let positions = [0, 1].map(|side| match records[side] {
-            Some(_) => after_event(cursors[side], from[side] + 1),
-            None => from[side],
+
+        // Each run's differing event spans the positions from its start to its end.
+        let starts = cursors.map(|cursor| matching_count.saturating_sub(cursor.timeline.dropped()));
+        let ends = [0, 1].map(|side| match records[side] {
+            Some(_) => after_event(cursors[side], starts[side] + 1),
+            None => starts[side],
         });
-        let rest = [0, 1].map(|side| {
+        let events = [0, 1].map(|side| {
             let timeline = &cursors[side].timeline;
-            (from[side]..positions[side]).filter_map(|position| timeline.record(position)).collect::<Vec<_>>()
+            (starts[side]..ends[side]).filter_map(|position| timeline.record(position)).collect::<Vec<_>>()
         });
         let sentences =
-            [0, 1].map(|side| describe(&cursors[side].timeline, from[side], at, &rest[side], &rest[1 - side]));
-        return Some(Difference { at, sentences, positions });
+            [0, 1].map(|side| describe(&cursors[side].timeline, starts[side], at, &events[side], &events[1 - side]));
+        return Some(Difference { at, sentences, positions: ends });
     }
+}
+
+/// Whether a record of each run has the same content, or at least the same description.
+fn records_agree(cursors: [&Cursor; 2], left: &Record, right: &Record) -> bool {
+    let is_identical = left.node == right.node && left.body == right.body;
+    is_identical || sentence(&cursors[0].timeline, left) == sentence(&cursors[1].timeline, right)
 }
 
 /// Describes the rest of an event, starting at position `from`. A node's note is more informative than the message or
 /// write that it causes, so prefer a note that the other run lacks.
-fn describe(timeline: &Timeline, from: u64, at: Time, own: &[&Record], other: &[&Record]) -> String {
-    let is_new = |record: &&&Record| {
+fn describe(timeline: &Timeline, from: u64, at: Time, event: &[&Record], other: &[&Record]) -> String {
+    let is_new_note = |record: &&&Record| {
         matches!(record.body, Body::Event(_)) && !other.iter().any(|other| other.body == record.body)
     };
-    let before = from.checked_sub(1).and_then(|before| timeline.record(before));
-    match own.iter().find(is_new).or(own.first()) {
+    let previous = from.checked_sub(1).and_then(|previous| timeline.record(previous));
+    match event.iter().find(is_new_note).or(event.first()) {
         Some(record) => sentence(timeline, record),
-        None if before.is_some_and(|before| before.at == at) => words::NOTHING_MORE.into(),
+        None if previous.is_some_and(|previous| previous.at == at) => words::NOTHING_MORE.into(),
         None => words::NOTHING.into(),
     }
 }
 
 fn sentence(timeline: &Timeline, record: &Record) -> String {
-    let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
+    let lookup = |id: RecordId| record_by_id(timeline, id);
     let sentence = explanation::explain(record, timeline.protocol(), lookup).sentence;
     match record.body {
         Body::Departed { arrives: Some(arrives), .. } => words::arriving(&sentence, arrives),
@@ -93,24 +101,39 @@ pub(super) fn of_responses(cursors: [&Cursor; 2], ledgers: &[Ledger; 2]) -> Opti
         let request = ledger.request_of(reply);
         (reply.at, request.client, request.plain(), reply.verdict, &reply.result)
     }
-    let both = ledgers[0].replies.iter().zip(&ledgers[1].replies);
-    let same =
-        both.take_while(|(one, other)| comparison_key(&ledgers[0], one) == comparison_key(&ledgers[1], other)).count();
-    let next = [0, 1].map(|side| ledgers[side].replies.get(same));
-    let (first, reply) = [0, 1].into_iter().filter_map(|side| Some((side, next[side]?))).min_by_key(|(_, it)| it.at)?;
-    let (at, request) = (Some(reply.at).filter(|at| *at <= known(cursors))?, ledgers[first].request_of(reply));
-    let sentences = [0, 1].map(|side| match next[side].filter(|reply| reply.at == at) {
-        Some(reply) => {
-            let request = ledgers[side].request_of(reply);
-            words::accepted(request.client, &request.operation, reply.verdict, at - request.sent_at)
-        }
-        None => {
-            let mut open = ledgers[side].open_at(at);
-            match open.find(|open| open.client == request.client && open.plain() == request.plain()) {
-                Some(open) => words::waits(open.client, &open.operation),
-                None => words::not_sent(request.client, &request.plain()),
-            }
-        }
-    });
+
+    let reply_pairs = ledgers[0].replies.iter().zip(&ledgers[1].replies);
+    let matching_count = reply_pairs
+        .take_while(|(left, right)| comparison_key(&ledgers[0], left) == comparison_key(&ledgers[1], right))
+        .count();
+    let next_replies = [0, 1].map(|side| ledgers[side].replies.get(matching_count));
+    let (earlier_side, earlier_reply) = match next_replies {
+        [Some(left), Some(right)] if right.at < left.at => (1, right),
+        [Some(left), _] => (0, left),
+        [None, Some(right)] => (1, right),
+        [None, None] => return None,
+    };
+    let at = earlier_reply.at;
+    if at > known(cursors) {
+        return None;
+    }
+
+    let request = ledgers[earlier_side].request_of(earlier_reply);
+    let sentences = [0, 1].map(|side| describe_response(&ledgers[side], next_replies[side], request, at));
     Some(Difference { at, sentences, positions: cursors.map(|cursor| cursor.timeline.position_at(at)) })
+}
+
+/// Describes the reply that a run's client accepts at time `at`, or else how far `request` has got in that run.
+fn describe_response(ledger: &Ledger, next_reply: Option<&Reply>, request: &Request, at: Time) -> String {
+    if let Some(reply) = next_reply
+        && reply.at == at
+    {
+        let answered = ledger.request_of(reply);
+        return words::accepted(answered.client, &answered.operation, reply.verdict, at - answered.sent_at);
+    }
+    let mut outstanding = ledger.open_at(at);
+    match outstanding.find(|other| other.client == request.client && other.plain() == request.plain()) {
+        Some(pending) => words::waits(pending.client, &pending.operation),
+        None => words::not_sent(request.client, &request.plain()),
+    }
 }

@@ -5,7 +5,7 @@
 use std::collections::{BinaryHeap, VecDeque};
 use std::sync::Arc;
 
-use quorumscope_core::record::{Body, ClientOperation, OperationResult, Verdict};
+use quorumscope_core::record::{Body, ClientOperation, OperationResult, Record, Verdict};
 use quorumscope_core::types::{ClientId, RequestNumber, Time, TimeDelta};
 use quorumscope_core::wire::encode_message;
 use quorumscope_lab::presentation::timeline::Timeline;
@@ -74,15 +74,30 @@ pub(super) struct Reply {
     pub(super) result: OperationResult,
 }
 
+/// The cumulative counts right after a message was sent.
+#[derive(Clone, Copy, Debug, Default)]
+struct SentTotals {
+    position: u64,
+    messages: [u64; Traffic::COUNT],
+    bytes: u64,
+}
+
+/// A request that opens a session.
+#[derive(Debug)]
+struct SessionRequest {
+    position: u64,
+    client: ClientId,
+    number: RequestNumber,
+}
+
 /// The running totals of one run.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     /// The number of records read.
-    read: u64,
-    /// For each sent message in the timeline: its position, and the cumulative message and byte counts.
-    sent: VecDeque<(u64, [u64; Traffic::COUNT], u64)>,
-    /// For each request that opens a session: its position, its client and its number.
-    sessions: Vec<(u64, ClientId, RequestNumber)>,
+    records_read: u64,
+    /// The totals after each sent message in the timeline.
+    sent: VecDeque<SentTotals>,
+    sessions: Vec<SessionRequest>,
     pub(super) requests: Vec<Request>,
     pub(super) replies: Vec<Reply>,
 }
@@ -101,52 +116,76 @@ impl Request {
 impl Ledger {
     /// Reads the timeline's new records, and discards data from records that were truncated.
     pub(super) fn follow(&mut self, timeline: &Timeline) {
-        let (dropped, end) = (timeline.dropped(), timeline.dropped() + timeline.len());
-        if end < self.read {
-            self.sent.retain(|(position, ..)| *position <= end);
-            self.sessions.retain(|(position, ..)| *position <= end);
+        let dropped = timeline.dropped();
+        let end = dropped + timeline.len();
+        if end < self.records_read {
+            self.sent.retain(|totals| totals.position <= end);
+            self.sessions.retain(|session| session.position <= end);
             self.requests.retain(|request| request.position <= end);
             self.replies.retain(|reply| reply.position <= end);
         }
-        for position in self.read.max(dropped) + 1..=end {
-            let Some(record) = timeline.record(position - 1 - dropped) else { continue };
-            match &record.body {
-                Body::Sent { message, .. } => {
-                    let (_, mut messages, bytes) = self.sent.back().copied().unwrap_or_default();
-                    messages[Traffic::of(message, record, timeline) as usize] += 1;
-                    self.sent.push_back((position, messages, bytes + encode_message(message).len() as u64));
-                }
-                // A client may send the same attempt to several nodes.
-                Body::RequestSent { client, number, operation, attempt: 1, .. }
-                    if operation.opens_session()
-                        && self.sessions.last().is_none_or(|last| (last.1, last.2) != (*client, *number)) =>
-                {
-                    self.sessions.push((position, *client, *number));
-                }
-                Body::RequestSent { client, number, operation, attempt: 1, .. }
-                    if !operation.opens_session() && self.find(*client, *number).is_none() =>
-                {
-                    let (client, number, operation) = (*client, *number, Arc::clone(operation));
-                    self.requests.push(Request { client, number, operation, sent_at: record.at, position });
-                }
-                Body::RequestCompleted { client, number, verdict, result } => {
-                    let (at, verdict, result) = (record.at, *verdict, result.clone());
-                    let request = self.find(*client, *number);
-                    self.replies.extend(request.map(|request| Reply { request, at, position, verdict, result }));
-                }
-                _ => {}
+
+        for position in self.records_read.max(dropped) + 1..=end {
+            if let Some(record) = timeline.record(position - 1 - dropped) {
+                self.count_record(record, position, timeline);
             }
         }
-        self.read = end;
-        while self.sent.get(1).is_some_and(|(position, ..)| *position <= dropped) {
+        self.records_read = end;
+
+        // Of the dropped messages, only the last one's totals are still needed.
+        while self.sent.get(1).is_some_and(|totals| totals.position <= dropped) {
             self.sent.pop_front();
         }
     }
 
-    fn find(&self, client: ClientId, number: RequestNumber) -> Option<usize> {
+    fn count_record(&mut self, record: &Record, position: u64, timeline: &Timeline) {
+        match &record.body {
+            Body::Sent { message, .. } => {
+                let mut totals = self.sent.back().copied().unwrap_or_default();
+                totals.position = position;
+                totals.messages[Traffic::of(message, record, timeline) as usize] += 1;
+                totals.bytes += encode_message(message).len() as u64;
+                self.sent.push_back(totals);
+            }
+            // A client may send the same attempt to several nodes.
+            Body::RequestSent { client, number, operation, attempt: 1, .. }
+                if operation.opens_session() && !self.is_last_session(*client, *number) =>
+            {
+                self.sessions.push(SessionRequest { position, client: *client, number: *number });
+            }
+            Body::RequestSent { client, number, operation, attempt: 1, .. }
+                if !operation.opens_session() && self.request_index(*client, *number).is_none() =>
+            {
+                self.requests.push(Request {
+                    client: *client,
+                    number: *number,
+                    operation: Arc::clone(operation),
+                    sent_at: record.at,
+                    position,
+                });
+            }
+            Body::RequestCompleted { client, number, verdict, result } => {
+                let Some(request) = self.request_index(*client, *number) else { return };
+                self.replies.push(Reply {
+                    request,
+                    at: record.at,
+                    position,
+                    verdict: *verdict,
+                    result: result.clone(),
+                });
+            }
+            _ => {}
+        }
+    }
+
+    fn is_last_session(&self, client: ClientId, number: RequestNumber) -> bool {
+        self.sessions.last().is_some_and(|session| session.client == client && session.number == number)
+    }
+
+    fn request_index(&self, client: ClientId, number: RequestNumber) -> Option<usize> {
         // A client numbers its requests in ascending order.
-        let found = self.requests.iter().rposition(|request| request.client == client && request.number <= number);
-        found.filter(|found| self.requests[*found].number == number)
+        let index = self.requests.iter().rposition(|request| request.client == client && request.number <= number)?;
+        (self.requests[index].number == number).then_some(index)
     }
 
     /// The request that a reply answers.
@@ -156,27 +195,30 @@ impl Ledger {
 
     /// Returns the requests that are outstanding at `time`.
     pub(super) fn open_at(&self, time: Time) -> impl Iterator<Item = &Request> {
-        let answered = move |index: usize| self.replies.iter().any(|reply| reply.request == index && reply.at <= time);
+        let is_answered =
+            move |index: usize| self.replies.iter().any(|reply| reply.request == index && reply.at <= time);
         let sent = self.requests.iter().enumerate().take_while(move |(_, request)| request.sent_at <= time);
-        sent.filter(move |(index, _)| !answered(*index)).map(|(_, request)| request)
+        sent.filter(move |(index, _)| !is_answered(*index)).map(|(_, request)| request)
     }
 
     /// The totals of the records before a position.
     pub(super) fn at(&self, position: u64) -> Tally {
-        let last = self.sent.partition_point(|(sent, ..)| *sent <= position).checked_sub(1);
-        let (_, messages, bytes) = last.map(|last| self.sent[last]).unwrap_or_default();
+        let last = self.sent.partition_point(|totals| totals.position <= position).checked_sub(1);
+        let SentTotals { messages, bytes, .. } = last.map(|last| self.sent[last]).unwrap_or_default();
+
         let replies = self.replies.iter().take_while(|reply| reply.position <= position);
-        let times: BinaryHeap<u64> = replies
+        let latencies: BinaryHeap<u64> = replies
             .map(|reply| (reply, self.request_of(reply)))
             .filter(|(reply, request)| reply.verdict == Verdict::Ok && request.goes_through_log())
             .map(|(reply, request)| (reply.at - request.sent_at).0)
             .collect();
         // A heap sort adds less to the download than the slice's methods.
-        let times = times.into_sorted_vec();
-        let latency = times.len().checked_sub(1).map(|last| TimeDelta(times[last / 2]));
+        let latencies = latencies.into_sorted_vec();
+        let latency = latencies.len().checked_sub(1).map(|last| TimeDelta(latencies[last / 2]));
+
         let requests = self.requests.iter().take_while(|request| request.position <= position);
-        let sessions = self.sessions.partition_point(|(sent, ..)| *sent <= position);
+        let sessions = self.sessions.partition_point(|session| session.position <= position);
         let commands = (sessions + requests.filter(|request| request.goes_through_log()).count()) as u64;
-        Tally { messages, commands, bytes, committed: times.len() as u64, latency }
+        Tally { messages, commands, bytes, committed: latencies.len() as u64, latency }
     }
 }

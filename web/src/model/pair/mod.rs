@@ -40,9 +40,9 @@ pub use setup::{ScenarioChange, ScenarioDiff};
 pub use traffic::Traffic;
 
 /// How far the search for a divergence simulates beyond the last step.
-const SEARCHED_AFTER_STEPS: Micros = Micros(5_000_000.0);
+const SEARCH_AFTER_STEPS: Micros = Micros(5_000_000.0);
 /// The latest time to which that search simulates.
-const MAX_SEARCHED: Micros = Micros(60_000_000.0);
+const MAX_SEARCH_TIME: Micros = Micros(60_000_000.0);
 
 /// One run of a pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,10 @@ pub enum PairAction {
 }
 
 /// The scenarios of both runs and the cursor's time, enough to restore them.
-type PairUndoState = ([Document; 2], Micros);
+pub(super) struct PairUndoState {
+    scenarios: [Document; 2],
+    time: Micros,
+}
 
 /// The runs of a player.
 pub(super) enum Runs {
@@ -119,17 +122,17 @@ pub struct Pair {
     scenarios: [Document; 2],
     ledgers: [Ledger; 2],
     /// The number of records that are known to agree.
-    same: u64,
+    matching_count: u64,
     /// The inspected cursor's `time` and `shown` values when the other run was last synchronized.
     followed: Option<(Micros, u64)>,
     /// The `shown` counters of both cursors when `tallies` was last computed.
     counted: (u64, u64),
     /// The moment at which play-to-next-mark stops.
-    leg: Option<moving::Moment>,
+    segment_end: Option<moving::Moment>,
     /// The run from which the pair was opened.
     origin: UndoState,
     /// The scenarios before a command that neither run has acknowledged yet.
-    acting: Option<PairUndoState>,
+    unconfirmed: Option<PairUndoState>,
     /// Whether either run has rejected the last command.
     rejected: bool,
     /// The scenarios before each action.
@@ -182,7 +185,10 @@ impl Side {
     /// The opposite side.
     #[must_use]
     pub fn other(self) -> Self {
-        Self::BOTH[1 - self.index()]
+        match self {
+            Self::A => Self::B,
+            Self::B => Self::A,
+        }
     }
 
     /// Arranges this side's value and the other side's value in display order.
@@ -276,7 +282,7 @@ impl Player {
         pair.inspected = side;
         pair.followed = Some((run.cursor.time, run.cursor.shown));
         self.selection = None;
-        self.playback.leg = None;
+        self.playback.segment_start = None;
         if let Tool::Partition(chosen) = &mut self.tool {
             chosen.retain(|node| run.cursor.view.nodes.contains_key(node));
         }
@@ -286,13 +292,14 @@ impl Player {
     pub(super) fn act_on_both(&mut self, command: Command) -> Vec<Effect> {
         let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
         // The pair has its own undo history.
-        pair.acting = Some((pair.scenarios.clone(), run.cursor.time));
+        pair.unconfirmed = Some(PairUndoState { scenarios: pair.scenarios.clone(), time: run.cursor.time });
         pair.rejected = false;
-        let is_alone =
+        let targets_message =
             matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
-        self.notice = Some(Notice { text: words::acted(is_alone.then_some(pair.inspected)), bad: false, undo: true });
+        let only_side = if targets_message { Some(pair.inspected) } else { None };
+        self.notice = Some(Notice { text: words::acted(only_side), bad: false, undo: true });
         let mut effects = run.act(command.clone());
-        if !is_alone {
+        if !targets_message {
             pair.other.cursor.time = run.cursor.time;
             effects.extend(pair.other.act(command));
         }
@@ -302,8 +309,8 @@ impl Player {
     pub(super) fn undo_or_redo_both(&mut self, is_undo: bool) -> Vec<Effect> {
         let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
         let (from, to) = if is_undo { (&mut pair.undo, &mut pair.redo) } else { (&mut pair.redo, &mut pair.undo) };
-        let Some((scenarios, time)) = from.pop() else { return Vec::new() };
-        to.push((pair.scenarios.clone(), run.cursor.time));
+        let Some(PairUndoState { scenarios, time }) = from.pop() else { return Vec::new() };
+        to.push(PairUndoState { scenarios: pair.scenarios.clone(), time: run.cursor.time });
         self.notice = None;
         self.load_both(scenarios, CursorPosition::at(time))
     }
@@ -315,7 +322,7 @@ impl Player {
         let has_records = matches!(response, Response::Records { .. });
         if matches!(response, Response::Opened { .. } | Response::Acted { .. }) {
             pair.difference = None;
-            pair.same = 0;
+            pair.matching_count = 0;
             pair.followed = None;
         } else if known <= run.cursor.time && has_records {
             pair.followed = None;
@@ -328,11 +335,12 @@ impl Player {
         } else if let Response::Failed { reason } | Response::Finished { problem: Some(reason) } = &response {
             problem = Some(words::in_run(side, reason));
         } else if matches!(response, Response::Acted { .. })
-            && let Some(before) = pair.acting.take()
+            && let Some(before) = pair.unconfirmed.take()
         {
             pair.redo.clear();
             pair.undo.push(before);
-            pair.undo.drain(..pair.undo.len().saturating_sub(UNDO_LIMIT));
+            let excess = pair.undo.len().saturating_sub(UNDO_LIMIT);
+            pair.undo.drain(..excess);
         }
 
         let mut effects = Vec::new();
@@ -355,16 +363,16 @@ impl Player {
 
     /// Moves the other run to the cursor, updates the metrics, and requests the records that either run lacks.
     fn sync_other(&mut self) -> Vec<Effect> {
-        if let Some(leg) = self.pair().and_then(|pair| pair.leg)
+        if let Some(stop) = self.pair().and_then(|pair| pair.segment_end)
             && self.playback.playing
-            && self.run().cursor.time >= Micros(leg.0 as f64)
+            && self.run().cursor.time >= stop.time()
         {
-            self.pause_at(leg);
+            self.pause_at(stop);
         }
         let linger = self.linger();
         let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
         if !self.playback.playing {
-            pair.leg = None;
+            pair.segment_end = None;
         }
         pair.follow(&run.cursor, linger);
         pair.other.explain(None);
@@ -390,7 +398,7 @@ impl Pair {
         for (ledger, cursor) in self.ledgers.iter_mut().zip(cursors) {
             ledger.follow(&cursor.timeline);
         }
-        if run.awaited + self.other.awaited > 0 {
+        if self.awaits_response(run) {
             return;
         }
         let scenarios = self.inspected.order(run.scenario.clone(), self.other.scenario.clone());
@@ -400,15 +408,21 @@ impl Pair {
             self.setup = Shared::new(ScenarioDiff::of([a, b]));
             self.scenarios = scenarios;
         }
-        self.too_long = !self.by_responses() && cursors.iter().any(|cursor| cursor.timeline.dropped() > self.same);
+        self.too_long =
+            !self.by_responses() && cursors.iter().any(|cursor| cursor.timeline.dropped() > self.matching_count);
         if self.difference.is_none() && !self.too_long && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
-            let found = if self.by_responses() {
+            let first_difference = if self.by_responses() {
                 difference::of_responses(cursors, &self.ledgers)
             } else {
-                difference::of_events(cursors, &mut self.same)
+                difference::of_events(cursors, &mut self.matching_count)
             };
-            self.difference = found.map(Shared::new);
+            self.difference = first_difference.map(Shared::new);
         }
+    }
+
+    /// Whether either run is waiting for its source. `run` is the inspected run.
+    fn awaits_response(&self, run: &Run) -> bool {
+        run.awaited > 0 || self.other.awaited > 0
     }
 
     /// Computes the totals again if either cursor has moved.
@@ -426,11 +440,12 @@ impl Pair {
     fn horizon(&self, run: &Run) -> Micros {
         let until = run.requested_until.max(self.other.requested_until);
         let known = difference::known([&run.cursor, &self.other.cursor]);
-        if self.difference.is_some() || run.awaited + self.other.awaited > 0 || known < instant(until) {
+        if self.difference.is_some() || self.awaits_response(run) || known < instant(until) {
             return until;
         }
         let steps = self.scenarios.iter().filter_map(|scenario| scenario.steps().last());
         let last_step = steps.map(|step| Micros::from(step.at)).fold(Micros::ZERO, Micros::max);
-        until.max((until + AHEAD).min(last_step + SEARCHED_AFTER_STEPS).min(MAX_SEARCHED))
+        let search_end = (last_step + SEARCH_AFTER_STEPS).min(MAX_SEARCH_TIME);
+        until.max((until + AHEAD).min(search_end))
     }
 }

@@ -11,34 +11,55 @@ use crate::model::playing::LEAD_MS;
 use crate::model::{Action, Effect, Player};
 use crate::scene::motion::Micros;
 
-/// A moment in both runs: a time in microseconds, and the number of events at that time that have passed.
-pub(super) type Moment = (u64, usize);
+/// A moment in both runs. Moments are ordered by time, and then by the number of events.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Moment {
+    /// The time in microseconds.
+    time_us: u64,
+    /// The number of events at that time that have passed.
+    events: usize,
+}
+
+impl Moment {
+    /// The time, in the cursor's unit.
+    pub(super) fn time(self) -> Micros {
+        Micros(self.time_us as f64)
+    }
+}
 
 /// Whether the record at `position` starts an event. A later message loss counts as a separate event here, because the
 /// other run may have events before it.
-fn begins(cursor: &Cursor, position: u64) -> bool {
-    let before = position.checked_sub(1).and_then(|before| cursor.timeline.record(before));
-    let record = cursor.timeline.record(position);
-    record.is_none_or(|record| record.body.begins_an_event() || before.is_none_or(|before| before.at < record.at))
+fn begins_event(cursor: &Cursor, position: u64) -> bool {
+    let Some(record) = cursor.timeline.record(position) else { return true };
+    let previous = position.checked_sub(1).and_then(|previous| cursor.timeline.record(previous));
+    record.body.begins_an_event() || previous.is_none_or(|previous| previous.at < record.at)
 }
 
 /// The end of the event that contains the record before `position`.
 pub(super) fn after_event(cursor: &Cursor, position: u64) -> u64 {
-    (position..cursor.timeline.len()).find(|end| begins(cursor, *end)).unwrap_or(cursor.timeline.len())
+    (position..cursor.timeline.len()).find(|end| begins_event(cursor, *end)).unwrap_or(cursor.timeline.len())
 }
 
 /// The moment right after the record at `position - 1`.
-fn moment(cursor: &Cursor, position: u64) -> Moment {
-    let time = |position: u64| cursor.timeline.record(position).map_or(0, |record| record.at.0);
-    let at = time(position.saturating_sub(1));
-    (at, (0..position).rev().take_while(|back| time(*back) == at).filter(|back| begins(cursor, *back)).count())
+fn moment_at(cursor: &Cursor, position: u64) -> Moment {
+    let time_of = |position: u64| cursor.timeline.record(position).map_or(0, |record| record.at.0);
+    let time_us = time_of(position.saturating_sub(1));
+    let simultaneous = (0..position).rev().take_while(|earlier| time_of(*earlier) == time_us);
+    let events = simultaneous.filter(|earlier| begins_event(cursor, *earlier)).count();
+    Moment { time_us, events }
+}
+
+/// The moment right after the event that contains the record before `position`.
+fn moment_after_event(cursor: &Cursor, position: u64) -> Moment {
+    moment_at(cursor, after_event(cursor, position))
 }
 
 /// The position of a run at a moment.
-fn position(cursor: &Cursor, (at, events): Moment) -> u64 {
-    let time = |at: u64| cursor.timeline.position_at(Time(at));
-    let (mut position, end) = (at.checked_sub(1).map_or(0, time), time(at));
-    for _ in 0..events {
+fn position_of(cursor: &Cursor, moment: Moment) -> u64 {
+    let position_after = |time_us: u64| cursor.timeline.position_at(Time(time_us));
+    let mut position = moment.time_us.checked_sub(1).map_or(0, position_after);
+    let end = position_after(moment.time_us);
+    for _ in 0..moment.events {
         if position >= end {
             break;
         }
@@ -49,13 +70,32 @@ fn position(cursor: &Cursor, (at, events): Moment) -> u64 {
 
 /// Returns a cursor's moment. A cursor past the last event at its time is also past all of the other run's events at
 /// that time.
-fn now(cursor: &Cursor) -> Moment {
-    let at = instant(cursor.time).0;
-    match moment(cursor, cursor.position) {
-        _ if cursor.timeline.record(cursor.position).is_none_or(|next| next.at.0 > at) => (at, usize::MAX),
-        (last, events) if last == at => (at, events),
-        _ => (at, 0),
+fn current_moment(cursor: &Cursor) -> Moment {
+    let time_us = instant(cursor.time).0;
+    let next_record = cursor.timeline.record(cursor.position);
+    if next_record.is_none_or(|record| record.at.0 > time_us) {
+        return Moment { time_us, events: usize::MAX };
     }
+    let last_event = moment_at(cursor, cursor.position);
+    if last_event.time_us == time_us { last_event } else { Moment { time_us, events: 0 } }
+}
+
+/// The moment after the next event of a run.
+fn next_event(cursor: &Cursor) -> Option<Moment> {
+    cursor.timeline.record(cursor.position)?;
+    Some(moment_after_event(cursor, cursor.position + 1))
+}
+
+/// The moment of the next mark of a run.
+fn next_mark(cursor: &Cursor) -> Option<Moment> {
+    let mark = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)?;
+    Some(moment_after_event(cursor, mark.position))
+}
+
+/// The moment of a run's last mark before `current`.
+fn previous_mark(cursor: &Cursor, current: Moment) -> Option<Moment> {
+    let passed_marks = cursor.marks.marks.iter().rev().filter(|mark| mark.position <= cursor.position);
+    passed_marks.map(|mark| moment_after_event(cursor, mark.position)).find(|moment| *moment < current)
 }
 
 impl Pair {
@@ -66,7 +106,7 @@ impl Pair {
             return;
         }
         let other = &mut self.other.cursor;
-        let position = position(other, now(cursor));
+        let position = position_of(other, current_moment(cursor));
         if self.followed.is_none() || position != other.position {
             other.go_back_to(CursorPosition { time: cursor.time, position: Some(position) }, linger);
         } else {
@@ -83,45 +123,39 @@ impl Player {
     pub(in crate::model) fn move_both(&mut self, action: &Action) -> Option<Vec<Effect>> {
         let Runs::Two(run, pair) = &mut self.runs else { return None };
         let cursors = [&run.cursor, &pair.other.cursor];
-        let passed = cursors.map(|cursor| moment(cursor, cursor.position)).into_iter().max()?;
-        let known = instant(cursors[0].known.min(cursors[1].known)).0;
+        let current = cursors.map(|cursor| moment_at(cursor, cursor.position)).into_iter().max()?;
+        let known_us = instant(cursors[0].known.min(cursors[1].known)).0;
         let target = match action {
-            Action::StepForward => {
-                let open = cursors.into_iter().filter(|cursor| cursor.timeline.record(cursor.position).is_some());
-                open.map(|cursor| moment(cursor, after_event(cursor, cursor.position + 1))).min()
-            }
+            Action::StepForward => cursors.into_iter().filter_map(next_event).min()?,
             Action::StepBack => {
-                let before = (passed.0, passed.1.saturating_sub(1));
-                let moments = cursors.map(|cursor| moment(cursor, position(cursor, before)));
-                moments.into_iter().max().filter(|moment| *moment > (0, 0)).or(Some(passed))
+                let one_event_back = Moment { events: current.events.saturating_sub(1), ..current };
+                let moments = cursors.map(|cursor| moment_at(cursor, position_of(cursor, one_event_back)));
+                let previous = moments.into_iter().max()?;
+                if previous == Moment::default() { current } else { previous }
             }
             Action::NextMark | Action::PlayToMark => {
-                let own = |cursor: &Cursor| {
-                    let mark = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)?;
-                    Some(moment(cursor, after_event(cursor, mark.position)))
-                };
-                let parting = pair.divergence(&run.cursor).filter(|parting| *parting > passed);
-                cursors.into_iter().filter_map(own).chain(parting).min()
+                let divergence = pair.divergence(&run.cursor).filter(|moment| *moment > current);
+                cursors.into_iter().filter_map(next_mark).chain(divergence).min()?
             }
             Action::PreviousMark => {
-                let own = |cursor: &Cursor| {
-                    let before = cursor.marks.marks.iter().rev().filter(|mark| mark.position <= cursor.position);
-                    before.map(|mark| moment(cursor, after_event(cursor, mark.position))).find(|mark| *mark < passed)
-                };
-                let parting = pair.divergence(&run.cursor).filter(|parting| *parting < passed);
-                cursors.into_iter().filter_map(own).chain(parting).max()
+                let divergence = pair.divergence(&run.cursor).filter(|moment| *moment < current);
+                cursors.into_iter().filter_map(|cursor| previous_mark(cursor, current)).chain(divergence).max()?
             }
-            _ => None,
+            _ => return None,
         };
-        let target = target.filter(|target| target.0 <= known)?;
-        if matches!(action, Action::PlayToMark) && !(self.playback.playing && pair.leg.is_some()) {
-            pair.leg = Some(target);
-            let from = Micros(target.0 as f64) - self.playback.speed.span(LEAD_MS);
+        if target.time_us > known_us {
+            return None;
+        }
+
+        let is_playing_to_mark = self.playback.playing && pair.segment_end.is_some();
+        if matches!(action, Action::PlayToMark) && !is_playing_to_mark {
+            pair.segment_end = Some(target);
+            let from = target.time() - self.playback.speed.span(LEAD_MS);
             if from > run.cursor.time {
                 self.seek_known(from);
             }
             self.playback.playing = true;
-            self.playback.leg = None;
+            self.playback.segment_start = None;
         } else {
             self.pause_at(target);
         }
@@ -134,17 +168,18 @@ impl Player {
         let linger = self.linger();
         let Runs::Two(run, pair) = &mut self.runs else { return };
         for cursor in [&mut run.cursor, &mut pair.other.cursor] {
-            let position = Some(position(cursor, moment));
-            cursor.go_back_to(CursorPosition { time: Micros(moment.0 as f64), position }, linger);
+            let position = Some(position_of(cursor, moment));
+            cursor.go_back_to(CursorPosition { time: moment.time(), position }, linger);
         }
-        pair.leg = None;
+        pair.segment_end = None;
         pair.followed = Some((run.cursor.time, run.cursor.shown));
     }
 
     /// Limits playback to the slower run's known records and to the end of a play-to-next-mark segment.
     pub(in crate::model) fn within_pair(&self, time: Micros) -> Micros {
         let Some(pair) = self.pair() else { return time };
-        time.min(pair.other.cursor.known).min(pair.leg.map_or(time, |leg| Micros(leg.0 as f64)))
+        let segment_end = pair.segment_end.map_or(time, Moment::time);
+        time.min(pair.other.cursor.known).min(segment_end)
     }
 
     /// The times of the last listed event before the cursor and of the next one, in either run.
@@ -166,7 +201,7 @@ impl Pair {
     pub(super) fn divergence(&self, cursor: &Cursor) -> Option<Moment> {
         let difference = self.difference.as_ref()?;
         let cursors = self.inspected.order(cursor, &self.other.cursor);
-        let moments = Side::BOTH.map(|side| moment(cursors[side.index()], difference.positions[side.index()]));
+        let moments = Side::BOTH.map(|side| moment_at(cursors[side.index()], difference.positions[side.index()]));
         moments.into_iter().max()
     }
 }

@@ -15,18 +15,19 @@ impl Player {
     /// The scenarios of a new pair, and the side of the open run.
     pub(super) fn scenarios_for(&self, with: &CompareWith) -> Result<([Document; 2], Side), String> {
         // A live cluster has no scenario.
-        let open = self.run().scenario.parsed().ok_or(words::NO_SCENARIO)?;
-        let own = self.run().scenario.clone();
+        let parsed = self.run().scenario.parsed().ok_or(words::NO_SCENARIO)?;
+        let current = self.run().scenario.clone();
         match *with {
-            CompareWith::Before => Ok(([self.before().ok_or(words::NO_ACTION)?.clone(), own], Side::B)),
+            CompareWith::Before => Ok(([self.before().ok_or(words::NO_ACTION)?.clone(), current], Side::B)),
             CompareWith::Rule(rule) => {
-                let is_off = open.rules_off.contains(&rule);
-                let other = own.with_rule(rule, is_off).ok_or_else(|| words::no_such_rule(open.protocol, rule))?;
+                let is_off = parsed.rules_off.contains(&rule);
+                let other =
+                    current.with_rule(rule, is_off).ok_or_else(|| words::no_such_rule(parsed.protocol, rule))?;
                 let side = if is_off { Side::B } else { Side::A };
-                Ok((side.order(own, other), side))
+                Ok((side.order(current, other), side))
             }
-            CompareWith::Protocol(protocol) if protocol == open.protocol => Err(words::same_protocol(protocol)),
-            CompareWith::Protocol(protocol) => Ok(([own, translate::translate(open, protocol)?.into()], Side::A)),
+            CompareWith::Protocol(protocol) if protocol == parsed.protocol => Err(words::same_protocol(protocol)),
+            CompareWith::Protocol(protocol) => Ok(([current, translate::translate(parsed, protocol)?.into()], Side::A)),
         }
     }
 
@@ -37,8 +38,12 @@ impl Player {
             return Vec::new();
         };
         // The cursor needs both runs to the end of the longer one.
-        let scenarios = [a, b].map(|one| Scenario { until: a.until.max(b.until), ..one.clone() }.into());
-        let origin = self.pair().map_or_else(|| self.now(), |pair| pair.origin.clone());
+        let until = a.until.max(b.until);
+        let scenarios = [a, b].map(|scenario| Scenario { until, ..scenario.clone() }.into());
+        let origin = match self.pair() {
+            Some(pair) => pair.origin.clone(),
+            None => self.undo_state(),
+        };
         self.end_pair();
         let mut other = Run::default();
         // Run A gets the first engine, with the runs that it has yet to open.
@@ -47,7 +52,7 @@ impl Player {
         }
         self.notice = None;
         self.selection = None;
-        self.history.acting = None;
+        self.history.unconfirmed = None;
         self.runs.set_pair(Some(Box::new(Pair {
             other,
             inspected: side,
@@ -57,12 +62,12 @@ impl Player {
             tallies: Default::default(),
             scenarios: Default::default(),
             ledgers: Default::default(),
-            same: 0,
+            matching_count: 0,
             followed: None,
             counted: (0, 0),
-            leg: None,
+            segment_end: None,
             origin,
-            acting: None,
+            unconfirmed: None,
             rejected: false,
             undo: Vec::new(),
             redo: Vec::new(),

@@ -32,10 +32,11 @@ impl ScenarioDiff {
     /// Compares two scenarios.
     pub(super) fn of(both: [&Scenario; 2]) -> Self {
         let sides = [(both[0], both[1]), (both[1], both[0])];
-        let steps = sides.map(|(own, other)| only(&own.steps, &other.steps, is_same_step));
+        let steps = sides.map(|(own, other)| multiset_difference(&own.steps, &other.steps, is_same_step));
         let titles = [0, 1].map(|side| title(sides[side], &steps[side], &steps[1 - side]));
         let only = [0, 1].map(|side| changes(sides[side], &steps[side]));
-        Self { titles, only, tolerance: (both[0].protocol != both[1].protocol).then(|| both.map(tolerance)) }
+        let tolerance = if both[0].protocol == both[1].protocol { None } else { Some(both.map(fault_tolerance)) };
+        Self { titles, only, tolerance }
     }
 
     /// The number of differences.
@@ -46,32 +47,32 @@ impl ScenarioDiff {
 }
 
 /// Returns the multiset difference of `own` and `other`.
-fn only<'a, T>(own: &'a [T], other: &[T], is_same: fn(&T, &T) -> bool) -> Vec<&'a T> {
-    let mut left: Vec<&T> = own.iter().collect();
+fn multiset_difference<'a, T>(own: &'a [T], other: &[T], is_same: fn(&T, &T) -> bool) -> Vec<&'a T> {
+    let mut remaining: Vec<&T> = own.iter().collect();
     for item in other {
-        if let Some(found) = left.iter().position(|own| is_same(own, item)) {
-            left.remove(found);
+        if let Some(index) = remaining.iter().position(|own| is_same(own, item)) {
+            remaining.remove(index);
         }
     }
-    left
+    remaining
 }
 
 /// Compares steps, ignoring `after`: that event count orders a step within its microsecond and is specific to one run.
-fn is_same_step(one: &Step, other: &Step) -> bool {
-    (one.at, &one.wait, &one.bind, &one.command, &one.expect)
+fn is_same_step(step: &Step, other: &Step) -> bool {
+    (step.at, &step.wait, &step.bind, &step.command, &step.expect)
         == (other.at, &other.wait, &other.bind, &other.command, &other.expect)
 }
 
 /// Builds a run's title from its most significant difference.
 fn title((own, other): (&Scenario, &Scenario), steps: &[&Step], other_steps: &[&Step]) -> String {
-    let off = only(&own.rules_off, &other.rules_off, PartialEq::eq);
-    let on = only(&other.rules_off, &own.rules_off, PartialEq::eq);
+    let disabled = multiset_difference(&own.rules_off, &other.rules_off, PartialEq::eq);
+    let enabled = multiset_difference(&other.rules_off, &own.rules_off, PartialEq::eq);
     if own.protocol != other.protocol {
         words::protocol_title(own.protocol, own.nodes.len())
     } else if own.name != other.name {
         own.name.clone()
-    } else if !off.is_empty() || !on.is_empty() {
-        words::rules_title(if off.is_empty() { &on } else { &off }, off.is_empty())
+    } else if !disabled.is_empty() || !enabled.is_empty() {
+        words::rules_title(if disabled.is_empty() { &enabled } else { &disabled }, disabled.is_empty())
     } else if own.seed != other.seed {
         words::seed_title(own.seed)
     } else if let Some(first) = steps.first().or(other_steps.first()) {
@@ -85,7 +86,7 @@ fn title((own, other): (&Scenario, &Scenario), steps: &[&Step], other_steps: &[&
 fn changes((own, other): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<ScenarioChange> {
     let plain = |text: String| ScenarioChange { text, reason: None };
     let lines = [own, other].map(settings);
-    let settings = only(&lines[0], &lines[1], PartialEq::eq).into_iter().map(|line| {
+    let settings = multiset_difference(&lines[0], &lines[1], PartialEq::eq).into_iter().map(|line| {
         let rule = own.rules_off.iter().find(|rule| line.contains(&format!(" {} =", rule.name())));
         ScenarioChange { text: line.clone(), reason: rule.map(|rule| words::rule_text(*rule)) }
     });
@@ -97,15 +98,22 @@ fn changes((own, other): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<Scenari
         };
         ScenarioChange { text: words::step(step), reason }
     });
-    let expected = only(&own.expect, &other.expect, PartialEq::eq).into_iter().map(Expect::text);
+    let expected = multiset_difference(&own.expect, &other.expect, PartialEq::eq).into_iter().map(Expect::text);
     settings.chain(steps).chain(expected.map(|text| plain(words::expectation(&text)))).collect()
 }
 
 /// The settings of a scenario that are not defaults, each with its table.
 fn settings(scenario: &Scenario) -> Vec<String> {
-    let (name, about, steps, expect) = (String::new(), String::new(), Vec::new(), Vec::new());
-    let text = Scenario { name, about, steps, expect, ..scenario.clone() }.to_toml();
-    let (mut table, mut lines) = ("", Vec::new());
+    let without_script = Scenario {
+        name: String::new(),
+        about: String::new(),
+        steps: Vec::new(),
+        expect: Vec::new(),
+        ..scenario.clone()
+    };
+    let text = without_script.to_toml();
+    let mut table = "";
+    let mut lines = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with("protocol =")) {
         match (line.strip_prefix('['), line.strip_prefix("id = ")) {
             (Some(name), _) | (_, Some(name)) => table = name.trim_matches(['[', ']', '"']),
@@ -115,9 +123,9 @@ fn settings(scenario: &Scenario) -> Vec<String> {
     lines
 }
 
-fn tolerance(scenario: &Scenario) -> String {
+fn fault_tolerance(scenario: &Scenario) -> String {
     let voters = u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX);
-    let signs = scenario.protocol.signs();
-    let faults = if signs { quorum::max_faulty(voters) } else { voters.saturating_sub(quorum::majority(voters)) };
-    words::tolerance(voters, faults, signs)
+    let is_bft = scenario.protocol.signs();
+    let faults = if is_bft { quorum::max_faulty(voters) } else { voters.saturating_sub(quorum::majority(voters)) };
+    words::tolerance(voters, faults, is_bft)
 }

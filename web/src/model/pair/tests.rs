@@ -102,7 +102,8 @@ fn stepping_visits_both_runs_and_is_reversible() {
     let mut way = vec![of_both(&page, |run| run.cursor.position)];
     while page.model.run().cursor.time < Micros(760_000.0) {
         page.run(Action::StepForward);
-        let (before, now) = (way[way.len() - 1], of_both(&page, |run| run.cursor.position));
+        let before = way[way.len() - 1];
+        let now = of_both(&page, |run| run.cursor.position);
         let next = page.model.player().both().expect("a pair").map(|run| &run.cursor);
         assert!(now != before && next[0].time == next[1].time);
         assert!(
@@ -132,14 +133,18 @@ fn marks_and_playback_cover_both_runs() {
     assert!(marks.concat().iter().all(|mark| stops.contains(mark)), "{marks:?} {stops:?}");
     page.run(Action::Seek(Micros(649_000.0)));
     page.run(Action::PlayToMark);
-    (0..40).for_each(|_| page.run(Action::Frame(16.0)));
+    for _ in 0..40 {
+        page.run(Action::Frame(16.0));
+    }
     assert_eq!(
         of_both(&page, |run| run.cursor.time),
         [Micros(650_000.0); 2],
         "a presenter's leg ends at the next mark"
     );
     page.run(Action::TogglePlay);
-    (0..200).for_each(|_| page.run(Action::Frame(100.0)));
+    for _ in 0..200 {
+        page.run(Action::Frame(100.0));
+    }
     let time = page.model.run().cursor.time;
     assert!(time > Micros(800_000.0));
     for run in page.model.player().both().expect("a pair") {
@@ -216,10 +221,12 @@ fn metrics_match_independent_runs() {
                 .collect();
             // The view tracks clients independently of the ledger. Only PBFT reads through the log.
             let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
-            let logged = operations.filter(|it| it.operation.as_kv().is_some() && it.operation.consistency().is_none());
+            let logged = operations
+                .filter(|request| request.operation.as_kv().is_some() && request.operation.consistency().is_none());
             let mut times: Vec<TimeDelta> = logged
-                .filter_map(|it| {
-                    it.completion.as_ref().filter(|told| told.1 == Verdict::Ok).map(|told| told.0 - it.invoked_at)
+                .filter_map(|request| {
+                    let Some((completed_at, Verdict::Ok, ..)) = request.completion else { return None };
+                    Some(completed_at - request.invoked_at)
                 })
                 .collect();
             times.sort();
@@ -227,7 +234,7 @@ fn metrics_match_independent_runs() {
             let tally = pair(&page).tallies[side];
             let expected = Tally {
                 messages: tally.messages,
-                commands: operations.filter(|it| it.operation.consistency().is_none()).count() as u64,
+                commands: operations.filter(|request| request.operation.consistency().is_none()).count() as u64,
                 bytes: sizes.iter().sum::<usize>() as u64,
                 committed: times.len() as u64,
                 latency: times.get(times.len().saturating_sub(1) / 2).copied(),
@@ -316,7 +323,7 @@ fn translation_lists_its_changes() {
     assert!(matches!(to.steps.last().and_then(|step| step.command.as_ref()), Some(StepCommand::Propose { .. })));
     let setup = ScenarioDiff::of([&from, &to]);
     let listed =
-        setup.only.each_ref().map(|only| only.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join("; "));
+        setup.only.each_ref().map(|only| only.iter().map(|change| change.text.as_str()).collect::<Vec<_>>().join("; "));
     for part in ["nodes = 3", "pre_vote = false", "read", "snapshot n1", "expects at 1s: leader n2"] {
         assert!(listed[0].contains(part), "{part}: {listed:?}");
     }

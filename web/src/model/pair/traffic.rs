@@ -71,12 +71,15 @@ impl Traffic {
 
     /// The purpose of an AppendEntries with entries of these kinds.
     fn of_entries(kinds: impl Iterator<Item = EntryKind>) -> Self {
-        kinds.fold(Self::Heartbeat, |purpose, kind| match kind {
-            _ if purpose == Self::Proposal => purpose,
-            EntryKind::Command | EntryKind::Elided => Self::Proposal,
-            EntryKind::NoOp => Self::Election,
-            EntryKind::Configuration | EntryKind::Tick => Self::Other,
-        })
+        let mut purpose = Self::Heartbeat;
+        for kind in kinds {
+            purpose = match kind {
+                EntryKind::Command | EntryKind::Elided => return Self::Proposal,
+                EntryKind::NoOp => Self::Election,
+                EntryKind::Configuration | EntryKind::Tick => Self::Other,
+            };
+        }
+        purpose
     }
 
     fn of_paxos(body: &paxos::Body) -> Self {

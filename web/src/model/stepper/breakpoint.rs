@@ -15,9 +15,9 @@ use crate::scene::motion::Micros;
 use crate::words::stepper as words;
 
 /// How far a search extends a simulation beyond its known records.
-const SIMULATED: Micros = Micros(10_000_000.0);
+const SIMULATED_SEARCH_SPAN: Micros = Micros(10_000_000.0);
 /// How long a search waits for a live cluster. The user needs time to inject a fault.
-const AWAITED: Micros = Micros(60_000_000.0);
+const LIVE_SEARCH_SPAN: Micros = Micros(60_000_000.0);
 
 /// The hit at which a search stops.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,16 +36,22 @@ pub(in crate::model) struct Breakpoint {
     /// The step's node. `None` stops at any node.
     node: Option<NodeId>,
     /// The position of the next record to examine, counting dropped records.
-    next: u64,
+    next_position: u64,
     /// The time at which the search gives up.
-    until: Micros,
+    deadline: Micros,
 }
 
 /// Whether a breakpoint stops at this record. `None` matches any rule or node.
 pub(in crate::model) fn is_hit(record: &Record, rule: Option<&PaperRule>, node: Option<NodeId>) -> bool {
-    let mut evaluations = record.evaluations.iter();
-    (node.is_none() || record.node == node)
-        && evaluations.any(|it| rule.is_none_or(|rule| rule.describes(it) && rule.stops_at(it.outcome)))
+    if node.is_some() && record.node != node {
+        return false;
+    }
+    match rule {
+        Some(rule) => {
+            record.evaluations.iter().any(|evaluation| rule.describes(evaluation) && rule.stops_at(evaluation.outcome))
+        }
+        None => !record.evaluations.is_empty(),
+    }
 }
 
 impl Player {
@@ -60,7 +66,8 @@ impl Player {
     }
 
     fn last_hit_before(&self, end: u64, rule: Option<&PaperRule>, node: Option<NodeId>) -> Option<u64> {
-        (0..end).rfind(|position| self.run().cursor.timeline.record(*position).is_some_and(|it| is_hit(it, rule, node)))
+        let timeline = &self.run().cursor.timeline;
+        (0..end).rfind(|position| timeline.record(*position).is_some_and(|record| is_hit(record, rule, node)))
     }
 
     /// The position of the step from which stepping continues. `None` once playback or the timeline has left it.
@@ -73,7 +80,7 @@ impl Player {
 
     pub(super) fn previous_step(&mut self) {
         let end = self.current_step().unwrap_or(self.run().cursor.position);
-        self.stepper.preferred.clear();
+        self.stepper.preferred_rule.clear();
         self.stepper.clear_status();
         match self.last_hit_before(end, None, self.stepped_node()) {
             Some(position) => self.go_to_step(position, Moment::Before),
@@ -92,13 +99,14 @@ impl Player {
         if !self.run().is_live() {
             self.halt();
         }
-        self.stepper.preferred = rule.unwrap_or_default().into();
+        self.stepper.preferred_rule = rule.unwrap_or_default().into();
         self.stepper.clear_status();
+        let search_span = if self.run().is_live() { LIVE_SEARCH_SPAN } else { SIMULATED_SEARCH_SPAN };
         self.run_mut().goal = Some(SeekTarget::Breakpoint(Breakpoint {
             rule,
             node: if rule.is_none() { self.stepped_node() } else { None },
-            next: self.run().cursor.timeline.dropped() + start,
-            until: self.run().cursor.known + if self.run().is_live() { AWAITED } else { SIMULATED },
+            next_position: self.run().cursor.timeline.dropped() + start,
+            deadline: self.run().cursor.known + search_span,
         }));
     }
 
@@ -108,7 +116,7 @@ impl Player {
         let rule = breakpoint.rule.and_then(|name| self.paper()?.rule(name));
         let dropped = self.run().cursor.timeline.dropped();
         let end = self.visible_records();
-        for position in breakpoint.next.saturating_sub(dropped)..end {
+        for position in breakpoint.next_position.saturating_sub(dropped)..end {
             if self.run().cursor.timeline.record(position).is_some_and(|record| is_hit(record, rule, breakpoint.node)) {
                 self.go_to_step(position, Moment::Before);
                 return Vec::new();
@@ -116,41 +124,41 @@ impl Player {
         }
 
         let known = self.run().cursor.known;
-        if self.run().finished
-            || self.run().is_disconnected()
-            || self.step_limit().is_some()
-            || known >= breakpoint.until
-        {
+        let has_all_records = self.run().finished || self.run().is_disconnected() || self.step_limit().is_some();
+        if has_all_records || known >= breakpoint.deadline {
             self.give_up(rule);
             return Vec::new();
         }
-        self.run_mut().goal = Some(SeekTarget::Breakpoint(Breakpoint { next: dropped + end, ..breakpoint }));
+        self.run_mut().goal = Some(SeekTarget::Breakpoint(Breakpoint { next_position: dropped + end, ..breakpoint }));
         if self.run().is_live() || known < self.run().requested_until.floor() {
             return Vec::new();
         }
         self.run_mut().request_until(known + AHEAD)
     }
 
-    /// Ends a search without a hit, and leads to the closest thing that the run has.
+    /// Ends a search without a hit, and offers an earlier hit or a step that only evaluated the rule.
     fn give_up(&mut self, rule: Option<&'static PaperRule>) {
         let end = self.step_limit().unwrap_or(instant(self.run().cursor.known));
         self.run_mut().goal = None;
         self.stepper.status = words::no_hit(rule, end);
         let Some(rule) = rule else { return };
         let timeline = &self.run().cursor.timeline;
-        let shown = self.current_step();
-        if let Some(position) = self.last_hit_before(shown.unwrap_or(self.run().cursor.position), Some(rule), None) {
+        let shown_step = self.current_step();
+        if let Some(position) = self.last_hit_before(shown_step.unwrap_or(self.run().cursor.position), Some(rule), None)
+        {
             self.stepper.earlier_hit = timeline.record(position).map(|record| record.id);
             return;
         }
-        let evaluates = |position: &u64| {
-            timeline.record(*position).is_some_and(|record| record.evaluations.iter().any(|it| rule.describes(it)))
+        let evaluates_rule = |position: &u64| {
+            timeline
+                .record(*position)
+                .is_some_and(|record| record.evaluations.iter().any(|evaluation| rule.describes(evaluation)))
         };
         // A live view keeps following its cluster.
-        if self.run().is_live() || shown.as_ref().is_some_and(evaluates) {
+        if self.run().is_live() || shown_step.as_ref().is_some_and(evaluates_rule) {
             return;
         }
-        if let Some(position) = (0..self.visible_records()).find(evaluates) {
+        if let Some(position) = (0..self.visible_records()).find(evaluates_rule) {
             self.go_to_step(position, Moment::Before);
             self.stepper.status = words::only_evaluated(rule, end);
         } else {

@@ -104,8 +104,8 @@ pub struct Stepper {
     /// The rule of the last search, if no step has evaluated it.
     pub absent_rule: Option<&'static str>,
     /// The name of the rule to select if the step has it.
-    preferred: String,
-    /// The hit of `preferred` to search for once the run has opened.
+    preferred_rule: String,
+    /// The hit of `preferred_rule` to search for once the run has opened.
     pending_search: Option<Occurrence>,
     /// The selection and the records from which `step` was computed.
     source: Option<(Option<Selection>, Shared<Marks>)>,
@@ -139,7 +139,7 @@ impl Player {
             StepAction::AllRules(rule) => {
                 self.sheet = Some(Sheet::Debugger);
                 self.selection = None;
-                self.stepper = Stepper { preferred: rule.into(), ..Stepper::default() };
+                self.stepper = Stepper { preferred_rule: rule.into(), ..Stepper::default() };
             }
             StepAction::RunUntil(rule) => self.request_search(rule, Occurrence::Next),
             // The cursor still belongs to the previous run.
@@ -163,7 +163,7 @@ impl Player {
             Some(step) => step.rules.get(row).map(|row| row.rule),
             None => self.paper().and_then(|paper| paper.rules().nth(row)),
         };
-        self.stepper.preferred = rule.map(|rule| rule.name.clone()).unwrap_or_default();
+        self.stepper.preferred_rule = rule.map(|rule| rule.name.clone()).unwrap_or_default();
     }
 
     fn is_loading(&self) -> bool {
@@ -177,7 +177,7 @@ impl Player {
 
     fn request_search(&mut self, rule: &str, occurrence: Occurrence) {
         self.sheet = Some(Sheet::Debugger);
-        self.stepper.preferred = rule.into();
+        self.stepper.preferred_rule = rule.into();
         self.stepper.pending_search = Some(occurrence);
     }
 
@@ -196,7 +196,7 @@ impl Player {
         self.finish_replay();
         self.refresh_step();
         if let Some(occurrence) = self.stepper.pending_search.take() {
-            match paper.rule(&self.stepper.preferred) {
+            match paper.rule(&self.stepper.preferred_rule) {
                 Some(rule) => self.run_until(Some(&rule.name), occurrence),
                 None => self.stepper.status = words::UNKNOWN_RULE.into(),
             }
@@ -249,11 +249,12 @@ impl Player {
         let position = self.selection.and_then(|selection| self.position_of(selection));
         let step = position.and_then(|position| Step::at(&mut self.run_mut().cursor.timeline, position));
         let identity = |step: &Step| (step.id, step.rules.len());
-        if step.as_ref().map(identity) != self.stepper.step.as_deref().map(identity) || self.stepper.row.is_none() {
-            let preferred = &self.stepper.preferred;
+        let is_new_step = step.as_ref().map(identity) != self.stepper.step.as_deref().map(identity);
+        if is_new_step || self.stepper.row.is_none() {
+            let preferred_rule = &self.stepper.preferred_rule;
             self.stepper.row = match &step {
-                Some(step) => step.decisive_row(preferred),
-                None => self.paper().and_then(|paper| paper.rules().position(|rule| rule.name == *preferred)),
+                Some(step) => step.decisive_row(preferred_rule),
+                None => self.paper().and_then(|paper| paper.rules().position(|rule| rule.name == *preferred_rule)),
             };
         }
         self.stepper.step = step.map(Shared::new);
@@ -261,7 +262,7 @@ impl Player {
 
     /// Pauses before the step at `position`, and selects `rule` in it.
     pub(super) fn go_to_rule(&mut self, position: u64, rule: &str) {
-        self.stepper.preferred = rule.into();
+        self.stepper.preferred_rule = rule.into();
         self.go_to_step(position, Moment::Before);
     }
 
@@ -286,24 +287,26 @@ impl Player {
         }
         // A command takes effect after all events of its microsecond, so stop earlier to let the user drop the input.
         let time_of = |position| self.run().cursor.timeline.record(position).map_or(0, |record| record.at.0);
-        let time = time_of(step.before).saturating_sub(1).max(time_of(step.before.saturating_sub(1)));
+        let arrival_us = time_of(step.before);
+        let previous_record_us = time_of(step.before.saturating_sub(1));
+        let time_us = arrival_us.saturating_sub(1).max(previous_record_us);
+        let place = CursorPosition { time: Micros(time_us as f64), position: Some(step.before) };
         let linger = self.linger();
-        self.run_mut()
-            .cursor
-            .go_back_to(CursorPosition { time: Micros(time as f64), position: Some(step.before) }, linger);
+        self.run_mut().cursor.go_back_to(place, linger);
     }
 
     /// The cursor's position at the shown step; `None` if it is elsewhere.
     #[must_use]
     pub fn step_moment(&self) -> Option<Moment> {
         let step = self.stepper.step.as_ref()?;
-        if self.run().cursor.position == step.before {
-            let arrival = self.run().cursor.timeline.record(step.before)?.at;
-            return (self.run().cursor.time + Micros(1.0) >= Micros::from(arrival)).then_some(Moment::Before);
+        let cursor = &self.run().cursor;
+        if cursor.position == step.before {
+            let arrival = cursor.timeline.record(step.before)?.at;
+            let is_about_to_arrive = cursor.time + Micros(1.0) >= Micros::from(arrival);
+            return is_about_to_arrive.then_some(Moment::Before);
         }
-        (step.after..=self.run().cursor.after_event(step.after))
-            .contains(&self.run().cursor.position)
-            .then_some(Moment::After)
+        let rest_of_event = step.after..=cursor.after_event(step.after);
+        rest_of_event.contains(&cursor.position).then_some(Moment::After)
     }
 
     /// The entries and votes to highlight. There are none while the picture shows other values than the rule read.
@@ -319,7 +322,10 @@ impl Player {
             view.nodes.get(&entries.node).is_some_and(|node| node.term_at(entries.first) == entries.term)
         };
         let is_current = view.messages.contains_key(&(id, copy)) && compared.entries.iter().all(is_unchanged);
-        is_current.then(|| Compared { voters: Vec::new(), ..compared.clone() })
+        if !is_current {
+            return None;
+        }
+        Some(Compared { voters: Vec::new(), ..compared.clone() })
     }
 
     /// The selection as the pictures draw it. A selected step marks its message.
@@ -332,8 +338,8 @@ impl Player {
             // The network may have duplicated the message.
             let timeline = &self.run().cursor.timeline;
             let mut copies = (0..u32::MAX).take_while(|copy| timeline.departure(message, *copy).is_some());
-            let handled = copies.find(|copy| timeline.arrival(message, *copy) == Some(step.at));
-            return Some(Selection::Message(message, handled.unwrap_or(0)));
+            let handled_copy = copies.find(|copy| timeline.arrival(message, *copy) == Some(step.at));
+            return Some(Selection::Message(message, handled_copy.unwrap_or(0)));
         }
         self.selection
     }
@@ -351,7 +357,10 @@ impl Player {
     /// Says why the selected message has no step.
     #[must_use]
     pub fn unhandled_message(&self) -> Option<&'static str> {
-        let (Some(Selection::Message(id, copy)), None) = (self.selection, &self.stepper.step) else { return None };
+        let Selection::Message(id, copy) = self.selection? else { return None };
+        if self.stepper.step.is_some() {
+            return None;
+        }
         let timeline = &self.run().cursor.timeline;
         let end = find::end_of_flight(timeline, id, copy).filter(|end| *end < self.visible_records());
         Some(match end.and_then(|end| timeline.record(end)) {
@@ -372,19 +381,22 @@ impl Player {
             Some(Selection::Message(id, copy)) => format!("{};{copy}", id.sequence),
             Some(_) | None => String::new(),
         };
-        format!("{};{};{selection}", <&str>::from(self.stepper.tab), self.stepper.preferred)
+        format!("{};{};{selection}", <&str>::from(self.stepper.tab), self.stepper.preferred_rule)
     }
 
     /// Restores the debugger from the result of [`Self::stepper_link`]. Invalid parts are ignored.
     pub(super) fn open_stepper_link(&mut self, link: &str) {
         let mut parts = link.split(';');
-        let mut next = || parts.next().unwrap_or_default();
-        let Ok(tab) = next().parse() else { return };
+        let mut next_part = || parts.next().unwrap_or_default();
+        let Ok(tab) = next_part().parse() else { return };
         self.sheet = Some(Sheet::Debugger);
         self.stepper.tab = tab;
-        self.stepper.preferred = next().into();
-        let Ok(sequence) = next().parse() else { return };
+        self.stepper.preferred_rule = next_part().into();
+        let Ok(sequence) = next_part().parse() else { return };
         let id = RecordId { origin: NodeId(0), sequence };
-        self.selection = Some(next().parse().map_or(Selection::Record(id), |copy| Selection::Message(id, copy)));
+        self.selection = match next_part().parse() {
+            Ok(copy) => Some(Selection::Message(id, copy)),
+            Err(_) => Some(Selection::Record(id)),
+        };
     }
 }

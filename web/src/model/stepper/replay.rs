@@ -38,8 +38,12 @@ impl Laboratory {
     #[must_use]
     pub fn step_switch(&self) -> Option<(Rule, bool)> {
         let switch = self.player.stepper.selected()?.rule.switch?;
-        let is_movable = self.player.run().has_switches() && self.player.run().scenario.parsed()?.protocol.has(switch);
-        is_movable.then(|| (switch, !self.player.run().scenario.off().contains(&switch)))
+        let run = self.player.run();
+        if !run.has_switches() || !run.scenario.parsed()?.protocol.has(switch) {
+            return None;
+        }
+        let is_on = !run.scenario.off().contains(&switch);
+        Some((switch, is_on))
     }
 
     pub(in crate::model) fn start_replay(&mut self) -> Option<Vec<Effect>> {
@@ -51,12 +55,12 @@ impl Laboratory {
         let scenario = self.player.run().scenario.with_rule(switch, !is_on)?;
         let step = self.player.stepper.step.as_ref()?;
         let rule = self.player.stepper.selected()?.rule;
-        let here = Anchor { at: step.at, node: step.node, sender: step.input.sender, rule };
+        let current = Anchor { at: step.at, node: step.node, sender: step.input.sender, rule };
         let target = match self.player.stepper.replay.origin {
             Some(origin) if !is_on && origin.rule.name == rule.name => origin,
-            Some(_) | None => here,
+            Some(_) | None => current,
         };
-        self.player.stepper.replay = Replay { target: Some(target), origin: is_on.then_some(here) };
+        self.player.stepper.replay = Replay { target: Some(target), origin: is_on.then_some(current) };
         // `rerun` returns to the cursor's time.
         self.player.run_mut().cursor.time = Micros::from(target.at);
         Some(self.player.rerun(scenario))
@@ -81,20 +85,20 @@ impl Player {
         let mut first_waived = None;
         for position in (0..timeline.position_at(anchor.at)).rev() {
             let Some(record) = timeline.record(position) else { break };
-            let reports = || record.evaluations.iter().filter(|evaluation| anchor.rule.describes(evaluation));
-            if reports().any(|evaluation| evaluation.outcome == RuleOutcome::Waived) {
+            let evaluations = || record.evaluations.iter().filter(|evaluation| anchor.rule.describes(evaluation));
+            if evaluations().any(|evaluation| evaluation.outcome == RuleOutcome::Waived) {
                 first_waived = Some(position);
             }
             if record.at == anchor.at
                 && record.node == Some(anchor.node)
-                && reports().next().is_some()
+                && evaluations().next().is_some()
                 && StepInput::of(timeline, record).sender == anchor.sender
             {
                 same_step = Some(position);
             }
         }
 
-        self.stepper.preferred.clone_from(&anchor.rule.name);
+        self.stepper.preferred_rule.clone_from(&anchor.rule.name);
         if let Some(position) = same_step {
             let is_off = self.stepper.replay.origin.is_some();
             self.go_to_step(position, if is_off { Moment::After } else { Moment::Before });
