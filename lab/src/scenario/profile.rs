@@ -319,7 +319,7 @@ impl Default for FaultPlan {
             drop_ppm: 0,
             duplicate_ppm: 0,
             latency: Network::default().latency,
-            disk: super::DEFAULT_DISK,
+            disk: super::DEFAULT_DISK_LATENCY,
             slow_disk: (TimeDelta::from_millis(20), TimeDelta::from_millis(200)),
             crashes: 0,
             downtime: (TimeDelta::from_millis(50), TimeDelta::from_millis(1_500)),
