@@ -60,8 +60,8 @@ impl Keys {
     #[must_use]
     pub fn signer(&self, identity: Identity) -> Arc<dyn Signer> {
         match self.scheme {
-            Scheme::Real => Arc::new(self.real(identity)),
-            Scheme::Cheap => Arc::new(CheapSigner { identity, secret: self.cheap(identity) }),
+            Scheme::Real => Arc::new(self.ed25519_signer(identity)),
+            Scheme::Cheap => Arc::new(CheapSigner { identity, secret: self.siphash_key(identity) }),
         }
     }
 
@@ -80,23 +80,23 @@ impl Keys {
                 for identity in identities {
                     // The secret is a hash of the identity, and a clamped scalar is a multiple of 8 below 8 times the
                     // group order. So the key is unique to this identity, canonical and of large order.
-                    ring.register(identity, self.real(identity).public_key())
+                    ring.register(identity, self.ed25519_signer(identity).public_key())
                         .expect("a key derived from a hash is valid");
                 }
                 Arc::new(ring)
             }
             Scheme::Cheap => {
-                let secrets = identities.map(|identity| (identity, self.cheap(identity)));
+                let secrets = identities.map(|identity| (identity, self.siphash_key(identity)));
                 Arc::new(CheapVerifier { secrets: quorumscope_core::internal::small_sort::map(secrets) })
             }
         }
     }
 
-    fn real(&self, identity: Identity) -> Ed25519Signer {
+    fn ed25519_signer(&self, identity: Identity) -> Ed25519Signer {
         Ed25519Signer::new(identity, self.secret(identity))
     }
 
-    fn cheap(&self, identity: Identity) -> Secret {
+    fn siphash_key(&self, identity: Identity) -> Secret {
         let secret = self.secret(identity);
         let (half, _) = secret.split_first_chunk().expect("the array has at least 16 bytes");
         Secret(*half)
@@ -162,14 +162,14 @@ pub struct CheapVerifier {
 
 impl Verifier for CheapVerifier {
     fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
-        let holds = |claim: &&SignatureCheck| {
+        for claim in claims {
             let secret = self.secrets.get(&claim.by);
-            secret.is_some_and(|secret| secret.sign(claim.by, &claim.statement) == claim.signature)
-        };
-        match claims.iter().find(|claim| !holds(claim)) {
-            Some(claim) => Err(InvalidSignature { by: claim.by }),
-            None => Ok(()),
+            let is_valid = secret.is_some_and(|secret| secret.sign(claim.by, &claim.statement) == claim.signature);
+            if !is_valid {
+                return Err(InvalidSignature { by: claim.by });
+            }
         }
+        Ok(())
     }
 }
 
@@ -184,12 +184,12 @@ mod tests {
     const NODE: Identity = Identity::Node(NodeId(1));
     const CLIENT: Identity = Identity::Client(ClientId(1));
 
-    fn said(number: u64) -> Statement {
+    fn statement(number: u64) -> Statement {
         Statement::new(&DOMAIN, 1).number(number)
     }
 
     fn claim(keys: Keys, by: Identity, number: u64) -> SignatureCheck {
-        SignatureCheck::new(&*keys.signer(by), said(number))
+        SignatureCheck::new(&*keys.signer(by), statement(number))
     }
 
     fn verifier(keys: Keys) -> Arc<dyn Verifier> {
@@ -217,7 +217,7 @@ mod tests {
                 let stolen = SignatureCheck { by, ..honest.clone() };
                 assert_eq!(verifier.verify(&[honest.clone(), stolen]), Err(InvalidSignature { by }), "{scheme:?}");
             }
-            let moved = SignatureCheck { statement: said(6), ..honest.clone() };
+            let moved = SignatureCheck { statement: statement(6), ..honest.clone() };
             assert_eq!(verifier.verify(&[honest.clone(), moved]), Err(InvalidSignature { by: NODE }), "{scheme:?}");
             for bit in 0..512 {
                 let mut flipped = honest.clone();
@@ -237,17 +237,17 @@ mod tests {
     #[test]
     fn debug_output_does_not_leak_seed() {
         for scheme in SCHEMES {
-            let shown = |seed| {
+            let debug_output = |seed| {
                 let keys = Keys::new(seed, scheme);
                 format!("{keys:?}")
             };
-            assert_eq!(shown(1), shown(2));
+            assert_eq!(debug_output(1), debug_output(2));
         }
-        let shown = |seed| {
+        let debug_output = |seed| {
             let keys = Keys::new(seed, Scheme::Cheap);
             format!("{:?} {:?}", keys.signer(NODE), verifier(keys))
         };
-        assert_eq!(shown(1), shown(2));
+        assert_eq!(debug_output(1), debug_output(2));
     }
 
     /// `wasm/tests/node/keys.rs` checks the same golden file in wasm.
@@ -257,7 +257,7 @@ mod tests {
             let signature = claim(Keys::new(7, scheme), NODE, 5).signature;
             format!("{scheme:?} {}", serde_json::to_value(signature).expect("text").as_str().expect("text"))
         });
-        let written: Vec<_> = include_str!("../../tests/golden/signatures.txt").lines().skip(1).collect();
-        assert_eq!(signed[..], written[..]);
+        let golden: Vec<_> = include_str!("../../tests/golden/signatures.txt").lines().skip(1).collect();
+        assert_eq!(signed[..], golden[..]);
     }
 }

@@ -12,18 +12,20 @@ const MAX_LISTED_KEYS: usize = 8;
 #[must_use]
 pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase();
-    known
-        .into_iter()
-        .map(|name| {
-            let lower = name.to_lowercase();
-            // A matching prefix ranks above a short edit distance.
-            let distance = strsim::damerau_levenshtein(&word, &lower);
-            // Break ties in favour of the longer name: typos omit a letter more often than they add one.
-            (!lower.starts_with(&word), distance, Reverse(name.len()), name)
-        })
-        .filter(|(differs, distance, _, name)| !differs || *distance <= name.len().max(word.len()) / 2)
-        .min()
-        .map(|(.., name)| name)
+    let candidates = known.into_iter().filter_map(|name| {
+        let lowercase_name = name.to_lowercase();
+        let is_prefix = lowercase_name.starts_with(&word);
+        let distance = strsim::damerau_levenshtein(&word, &lowercase_name);
+        let max_distance = name.len().max(word.len()) / 2;
+        if !is_prefix && distance > max_distance {
+            return None;
+        }
+        // A matching prefix ranks above a short edit distance.
+        // Break ties in favour of the longer name: typos omit a letter more often than they add one.
+        let rank = (!is_prefix, distance, Reverse(name.len()));
+        Some((rank, name))
+    });
+    candidates.min().map(|(_, name)| name)
 }
 
 /// Builds an "unknown …; did you mean …?" message. Lists all known names if none is close to `word`.

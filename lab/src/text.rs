@@ -95,7 +95,9 @@ impl Value for Sequence {
 
 impl Value for TimeDelta {
     fn text(&self) -> String {
-        match (self.0 / 1_000, self.0 % 1_000 / 100) {
+        let millis = self.0 / 1_000;
+        let tenths = self.0 % 1_000 / 100;
+        match (millis, tenths) {
             (0, _) => format!("{} µs", self.0),
             (millis, 0) => format!("{millis} ms"),
             (millis, tenths) => format!("{millis}.{tenths} ms"),
@@ -130,9 +132,14 @@ pub(crate) fn substitute(template: &str, value: &dyn Fn(&str) -> Option<String>)
     let mut parts = template.split('{');
     let mut text = String::from(parts.next().unwrap_or_default());
     for part in parts {
-        match part.split_once('}').and_then(|(name, rest)| Some((value(name)?, rest))) {
-            Some((value, rest)) => text.extend([value.as_str(), rest]),
-            None => text.extend(["{", part]),
+        if let Some((name, rest)) = part.split_once('}')
+            && let Some(replacement) = value(name)
+        {
+            text.push_str(&replacement);
+            text.push_str(rest);
+        } else {
+            text.push('{');
+            text.push_str(part);
         }
     }
     text
@@ -150,7 +157,7 @@ pub(crate) enum Count {
 
 impl Value for Count {
     fn text(&self) -> String {
-        let (count, one, many) = match *self {
+        let (count, singular, plural) = match *self {
             Self::Blocks(count) => (count, "1 block", "{count} blocks"),
             Self::Bytes(count) => (count, "1 byte", "{count} bytes"),
             Self::Entries(count) => (count, "1 entry", "{count} entries"),
@@ -158,7 +165,7 @@ impl Value for Count {
             Self::Requests(count) => (count, "1 request", "{count} requests"),
             Self::Votes(count) => (count as u64, "1 vote", "{count} votes"),
         };
-        text!(if count == 1 { one } else { many }, count)
+        text!(if count == 1 { singular } else { plural }, count)
     }
 }
 
@@ -185,29 +192,49 @@ pub(crate) fn list(nodes: &[NodeId]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Formats a membership: `voters n1, n2; together with voters n3; learners n4; observers n5`.
+/// Formats a membership: `voters n1, n2; outgoing voters n3; learners n4; observers n5`.
 pub(crate) fn members(members: &Membership) -> String {
     let Membership { voters, outgoing, learners, observers, edges } = members;
-    let part = |name: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{name} {}", list(nodes)));
-    let outgoing = part("outgoing voters", outgoing);
     let edges: Vec<NodeId> = edges.iter().map(|edge| edge.node).collect();
-    let observers = part("observers", observers);
-    let edges = part("edges", &edges);
-    let parts = [part("voters", voters), outgoing, part("learners", learners), observers, edges];
-    parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+    labelled_lists(
+        &[
+            ("voters", voters),
+            ("outgoing voters", outgoing),
+            ("learners", learners),
+            ("observers", observers),
+            ("edges", &edges),
+        ],
+        "; ",
+    )
 }
 
-/// Formats a membership change request: `n1 is asked to change the members: add n4, remove n2`.
+/// Formats a membership change request: `n1 is asked to change the membership: add n4, remove n2`.
 pub(crate) fn membership_change(node: NodeId, change: &MembershipChange) -> String {
     let MembershipChange { add, promote, remove, observe, edge, demote } = change;
-    let part = |verb: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{verb} {}", list(nodes)));
-    let observe = part("add observers", observe);
     let edges: Vec<NodeId> = edge.iter().map(|edge| edge.node).collect();
-    let demote = part("demote", demote);
-    let edges = part("subscribe", &edges);
-    let parts = [part("add", add), part("promote", promote), demote, part("remove", remove), observe, edges];
-    let parts = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    let parts = labelled_lists(
+        &[
+            ("add", add),
+            ("promote", promote),
+            ("demote", demote),
+            ("remove", remove),
+            ("add observers", observe),
+            ("subscribe", &edges),
+        ],
+        ", ",
+    );
     format!("{node} is asked to change the membership: {parts}")
+}
+
+/// Formats each non-empty list of nodes after its label, and joins the results with `separator`.
+fn labelled_lists(lists: &[(&str, &[NodeId])], separator: &str) -> String {
+    let mut parts = Vec::new();
+    for (label, nodes) in lists {
+        if !nodes.is_empty() {
+            parts.push(format!("{label} {}", list(nodes)));
+        }
+    }
+    parts.join(separator)
 }
 
 /// An absent value, in a sentence.
@@ -249,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn span_formats_as_millis_or_micros() {
+    fn time_delta_formats_as_millis_or_micros() {
         assert_eq!(TimeDelta(212_000).text(), "212 ms");
         assert_eq!(TimeDelta(1_560).text(), "1.5 ms");
         assert_eq!(TimeDelta(300).text(), "300 µs");

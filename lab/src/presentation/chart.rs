@@ -139,7 +139,9 @@ impl MessageRole {
     pub(crate) fn within(mut self, epoch: u64, instance: u64) -> Self {
         if let Self::Of(key, ..) = &mut self {
             key.epoch = key.epoch.max(epoch);
-            key.term = if instance > 0 { key.term.in_instance(instance) } else { key.term };
+            if instance > 0 {
+                key.term = key.term.in_instance(instance);
+            }
         }
         self
     }
@@ -177,46 +179,66 @@ impl Charts {
         let middle = timeline.position_at(time) / STRIDE * STRIDE;
         let first = middle.saturating_sub(WINDOW_RECORDS);
         let last = (middle + STRIDE + WINDOW_RECORDS).min(timeline.len());
-        let is_new = self.searched.replace((first, last)) != Some((first, last));
-        if is_new {
+        let window_moved = self.searched != Some((first, last));
+        if window_moved {
+            self.searched = Some((first, last));
             self.rounds = sort::rounds(timeline, first..last);
             self.drafts = sort::drafts(&self.rounds);
         }
-        let shown = sort::current(&self.drafts, time);
-        let changed = core::mem::replace(&mut self.shown, shown) != shown || is_new;
-        changed.then(|| shown.map(|shown| self.chart(&self.drafts[shown], timeline)).unwrap_or_default())
+
+        let current = sort::current(&self.drafts, time);
+        if current == self.shown && !window_moved {
+            return None;
+        }
+        self.shown = current;
+        match current {
+            Some(index) => Some(self.chart(&self.drafts[index], timeline)),
+            None => Some(Chart::default()),
+        }
     }
 
     fn chart(&self, draft: &ChartDraft, timeline: &Timeline) -> Chart {
         let keys = || draft.columns.iter().filter_map(|(round, _)| self.rounds[*round].key);
-        let has_rivals = keys().zip(keys().skip(1)).any(|(one, next)| (one.term, one.owner) != (next.term, next.owner));
-        let mut began = Time(0);
-        let mut column = |&(round, step): &(usize, ColumnKind)| {
-            let round = &self.rounds[round];
-            let flights: Vec<Flight> = round.of(step).filter_map(|trip| flight(trip, timeline)).collect();
+        let has_rivals = keys()
+            .zip(keys().skip(1))
+            .any(|(previous, next)| (previous.term, previous.owner) != (next.term, next.owner));
+
+        let mut columns = Vec::new();
+        let mut start_time = Time(0);
+        for &(round_index, kind) in &draft.columns {
+            let is_phase = matches!(kind, ColumnKind::Phase(_));
+            // With competing leaders, omit client requests and replies, which would obscure the pattern.
+            if has_rivals && !is_phase {
+                continue;
+            }
+            let round = &self.rounds[round_index];
+            let flights: Vec<Flight> = round.of(kind).filter_map(|trip| flight(trip, timeline)).collect();
             // An empty phase inherits the start time of the previous one.
-            began = flights.first().map_or(began, |flight| flight.departed);
-            let chained = round.key.filter(|key| key.route.chained && matches!(step, ColumnKind::Phase(_)));
-            PhaseColumn {
-                phase: step.name(round.key),
-                round: chained.map(|key| key.named(key.route.label)).unwrap_or_default(),
+            if let Some(first) = flights.first() {
+                start_time = first.departed;
+            }
+            let phase_key = if is_phase { round.key } else { None };
+            let round_label = match phase_key {
+                Some(key) if key.route.chained => key.named(key.route.label),
+                Some(_) | None => String::new(),
+            };
+            columns.push(PhaseColumn {
+                phase: kind.name(round.key),
+                round: round_label,
                 title: title(round, timeline),
                 short_title: short_title(round),
-                term: round.key.filter(|_| matches!(step, ColumnKind::Phase(_))).map(RoundKey::global_term),
+                term: phase_key.map(RoundKey::global_term),
                 flights,
-                down: down(timeline, began),
-            }
-        };
-        // With competing leaders, omit client requests and replies, which would obscure the pattern.
-        let shown = draft.columns.iter().filter(|(_, step)| !has_rivals || matches!(step, ColumnKind::Phase(_)));
-        let columns = shown.map(&mut column).collect();
+                down: crashed_nodes(timeline, start_time),
+            });
+        }
         Chart { columns, votes: draft.columns.first().and_then(|(round, _)| votes(&self.rounds[*round])) }
     }
 }
 
 fn votes(round: &Round) -> Option<VoteLocation> {
     let key = round.key.filter(|key| !key.route.counted.is_empty())?;
-    let phase = |&(phase, word)| (ColumnKind::Phase(phase).name(Some(key)), word);
+    let phase = |&(phase, quorum_label)| (ColumnKind::Phase(phase).name(Some(key)), quorum_label);
     let phases = key.route.counted.iter().map(phase).collect();
     Some(VoteLocation {
         label: key.named(key.route.label),
@@ -232,11 +254,11 @@ fn short_title(round: &Round) -> String {
 
 fn title(round: &Round, timeline: &Timeline) -> String {
     let name = short_title(round);
-    let asked = round.of(ColumnKind::Request).find_map(|trip| match &timeline.record(trip.position)?.body {
+    let operation = round.of(ColumnKind::Request).find_map(|trip| match &timeline.record(trip.position)?.body {
         Body::RequestSent { operation, .. } => Some(operation),
         _ => None,
     });
-    match (asked, round.requests.len()) {
+    match (operation, round.requests.len()) {
         (Some(operation), 1) => text!("{name}: {operation}", name, operation),
         (_, 0 | 1) => name,
         (_, count) => format!("{name}: {count} requests"),
@@ -260,15 +282,18 @@ fn flight(trip: &Trip, timeline: &Timeline) -> Option<Flight> {
 }
 
 /// The nodes that are down at `time`.
-fn down(timeline: &Timeline, time: Time) -> Vec<NodeId> {
-    let mut down = Vec::new();
+fn crashed_nodes(timeline: &Timeline, time: Time) -> Vec<NodeId> {
+    let mut crashed = Vec::new();
     for mark in timeline.marks().iter().take_while(|mark| mark.at <= time) {
+        let Some(node) = mark.node else { continue };
         if matches!(mark.kind, MarkKind::Crash | MarkKind::Restart) {
-            down.retain(|node| Some(*node) != mark.node);
-            down.extend(mark.node.filter(|_| mark.kind == MarkKind::Crash));
+            crashed.retain(|other| *other != node);
+        }
+        if mark.kind == MarkKind::Crash {
+            crashed.push(node);
         }
     }
-    down
+    crashed
 }
 
 impl Chart {
@@ -280,8 +305,8 @@ impl Chart {
     /// Whether a peer message in this chart has reached `node` by `time`.
     #[must_use]
     pub fn has_reached(&self, node: NodeId, time: Time) -> bool {
-        let mut of_peers = self.flights().filter(|flight| matches!(flight.from, Endpoint::Node(_)));
-        of_peers.any(|flight| {
+        let mut peer_flights = self.flights().filter(|flight| matches!(flight.from, Endpoint::Node(_)));
+        peer_flights.any(|flight| {
             flight.to == Endpoint::Node(node) && matches!(flight.end, FlightEnd::Arrived(at) if at <= time)
         })
     }

@@ -117,10 +117,10 @@ impl Description {
         self
     }
 
-    /// Defines the placeholder `index` by expanding `template` with the values set so far.
-    pub(crate) fn clause(&mut self, index: &'static str, template: &str) -> &mut Self {
+    /// Defines the placeholder `name` by expanding `template` with the values set so far.
+    pub(crate) fn clause(&mut self, name: &'static str, template: &str) -> &mut Self {
         if self.wants_text {
-            self.values.push((index, self.fill(template)));
+            self.values.push((name, self.fill(template)));
         }
         self
     }
@@ -197,11 +197,12 @@ impl Description {
 
     /// Marks the event as the recovery of this protocol's persistent state.
     pub(crate) fn recovers(&mut self, protocol: &Presentation) -> &mut Self {
-        self.because(protocol.durable.0).by(protocol.durable.1).role(RoleCause::Recovery)
+        let (rationale, rules) = protocol.durable;
+        self.because(rationale).by(rules).role(RoleCause::Recovery)
     }
 
-    pub(crate) fn succession(&mut self, part: Succession) -> &mut Self {
-        self.succession = Some(part);
+    pub(crate) fn succession(&mut self, succession: Succession) -> &mut Self {
+        self.succession = Some(succession);
         self
     }
 
@@ -237,10 +238,13 @@ impl Description {
     /// Wraps the event of an inner protocol. Its texts become the placeholders `{sentence}` and `{line}` of the new
     /// templates, and its role and phase facts are cleared, because they do not apply to the outer protocol.
     pub(crate) fn nest(&mut self, sentence: &'static str, line: &'static str) -> &mut Self {
-        if let Some((weight, inner)) = self.line {
-            self.clause("line", inner).line = Some((weight, line));
+        if let Some((importance, inner)) = self.line {
+            self.clause("line", inner).line = Some((importance, line));
         }
-        (self.step, self.role, self.succession, self.proof) = (None, None, None, None);
+        self.step = None;
+        self.role = None;
+        self.succession = None;
+        self.proof = None;
         self.clause("sentence", self.sentence).set_sentence(sentence)
     }
 
@@ -249,7 +253,7 @@ impl Description {
     }
 
     pub(crate) fn to_line(&self) -> Option<EventLine> {
-        self.line.map(|(weight, template)| EventLine { text: self.fill(template), importance: weight })
+        self.line.map(|(importance, template)| EventLine { text: self.fill(template), importance })
     }
 
     pub(crate) fn to_explanation(&self) -> Explanation {

@@ -23,10 +23,10 @@ use crate::view::{
 };
 
 /// The maximum number of nodes, clients or messages in a view. No valid stream exceeds it.
-const MAX_NAMED: usize = 65_536;
+const MAX_ITEMS: usize = 65_536;
 
 /// The maximum number of cut links in a view, enough for all directed links between 256 nodes.
-const MAX_CUT: usize = 65_536;
+const MAX_CUT_LINKS: usize = 65_536;
 
 impl View {
     /// Applies one record.
@@ -40,18 +40,19 @@ impl View {
                 self.name.clone_from(&began.name);
                 // A live stream repeats this record, with the initial voters, whenever a browser tab joins or leaves.
                 if self.epoch == 0 {
-                    self.voters = began.voters.iter().take(MAX_NAMED).copied().collect();
+                    self.voters = began.voters.iter().take(MAX_ITEMS).copied().collect();
                 }
-                let mut known = core::mem::take(&mut self.nodes);
-                let kept = |node: &NodeId| (*node, known.remove(node).unwrap_or_default());
-                self.nodes.extend(began.nodes.iter().take(MAX_NAMED).map(kept));
-                for client in began.clients.iter().take(MAX_NAMED) {
+                let mut previous_nodes = core::mem::take(&mut self.nodes);
+                for node in began.nodes.iter().take(MAX_ITEMS) {
+                    self.nodes.insert(*node, previous_nodes.remove(node).unwrap_or_default());
+                }
+                for client in began.clients.iter().take(MAX_ITEMS) {
                     self.clients.entry(*client).or_default();
                 }
             }
             Body::RequestSent { client, number, to, operation, attempt } => {
                 if let Some(view) = self.client_mut(*client) {
-                    let seen = OperationView {
+                    let request = OperationView {
                         number: *number,
                         operation: Arc::clone(operation),
                         invoked_at: at,
@@ -61,7 +62,7 @@ impl View {
                         completion: None,
                         early: None,
                     };
-                    record_request(view, seen);
+                    record_request(view, request);
                 }
                 let content = Content::Request { number: *number, operation: Arc::clone(operation) };
                 // A tab reports its own client's requests, but not their delivery.
@@ -70,21 +71,24 @@ impl View {
                 }
             }
             Body::RequestCompleted { client, number, verdict, result } => {
-                if let Some(seen) = self.operation(*client, *number) {
-                    seen.completion = Some((at, *verdict, result.clone()));
+                if let Some(operation) = self.operation(*client, *number) {
+                    operation.completion = Some((at, *verdict, result.clone()));
                     if *verdict == Verdict::Early {
-                        seen.early = Some(EarlyAckOutcome::Open);
+                        operation.early = Some(EarlyAckOutcome::Open);
                     }
                 }
             }
             Body::ReplyReceived { client, number, by, result, equal, needed } => {
-                if let Some(seen) = self.operation(*client, *number) {
-                    record_reply(seen, ReplyView { by: *by, result: result.clone(), equal: *equal, needed: *needed });
+                if let Some(operation) = self.operation(*client, *number) {
+                    record_reply(
+                        operation,
+                        ReplyView { by: *by, result: result.clone(), equal: *equal, needed: *needed },
+                    );
                 }
             }
             Body::EarlyAckResolved { client, number, fate, .. } => {
-                if let Some(seen) = self.operation(*client, *number) {
-                    seen.early = Some(*fate);
+                if let Some(operation) = self.operation(*client, *number) {
+                    operation.early = Some(*fate);
                 }
             }
             Body::ResponseSent { client, number, outcome } => {
@@ -94,14 +98,14 @@ impl View {
                 }
             }
             Body::Departed { message, arrives, duplicate } => self.depart(record, *message, *arrives, *duplicate),
-            Body::Delivered { message } => self.land(*message, at),
+            Body::Delivered { message } => self.deliver(*message, at),
             Body::Dropped { message, .. } => self.drop_message(*message, at),
             Body::Held { message } => {
                 if let Some(held) = self.resolve_copy(*message, at).and_then(|key| self.messages.get_mut(&key)) {
                     held.held = true;
                 }
             }
-            Body::LinksCut { cut } => self.cut = small_sort::set(cut.iter().take(MAX_CUT).copied()),
+            Body::LinksCut { cut } => self.cut = small_sort::set(cut.iter().take(MAX_CUT_LINKS).copied()),
             Body::Decided { index, term } => {
                 self.decided.insert(*index, *term);
             }
@@ -129,28 +133,7 @@ impl View {
             | Body::NodeState(_)
             | Body::Crashed { .. }
             | Body::Paused
-            | Body::Resumed => {
-                if let (Some(node), Body::WriteBegan(Write { snapshot: Some(snapshot), .. })) =
-                    (record.node, &record.body)
-                {
-                    self.cache_snapshot(node, &snapshot.meta);
-                }
-                if let Some(node) = record.node.and_then(|node| self.nodes.get_mut(&node)) {
-                    node.fold(record);
-                }
-                if let (Some(node), Body::NodeState(state)) = (record.node, &record.body)
-                    && let Some(meta) = &state.snapshot
-                {
-                    self.cache_snapshot(node, meta);
-                }
-                self.convict(record);
-                // An observer that joins late has missed the event that began the epoch.
-                if let Body::NodeState(state) = &record.body
-                    && let Some(proof) = state.hard.epoch().and_then(|epoch| epoch.proofs.last())
-                {
-                    self.begin_epoch(record.node, proof.epoch, &proof.members.voters);
-                }
-            }
+            | Body::Resumed => self.fold_node_record(record),
             Body::Event(Event::Epoch(epoch::Event::Begun { epoch, voters, .. })) => {
                 self.begin_epoch(record.node, *epoch, voters);
             }
@@ -162,12 +145,38 @@ impl View {
         }
     }
 
+    /// Applies a record that changes the state of its own node.
+    fn fold_node_record(&mut self, record: &Record) {
+        if let Some(id) = record.node {
+            // The snapshot is rebuilt from the log, so cache it before the write compacts the log.
+            if let Body::WriteBegan(Write { snapshot: Some(snapshot), .. }) = &record.body {
+                self.cache_snapshot(id, &snapshot.meta);
+            }
+            if let Some(node) = self.nodes.get_mut(&id) {
+                node.fold(record);
+            }
+            if let Body::NodeState(state) = &record.body
+                && let Some(meta) = &state.snapshot
+            {
+                self.cache_snapshot(id, meta);
+            }
+        }
+        self.convict(record);
+
+        // An observer that joins late has missed the event that began the epoch.
+        if let Body::NodeState(state) = &record.body
+            && let Some(proof) = state.hard.epoch().and_then(|epoch| epoch.proofs.last())
+        {
+            self.begin_epoch(record.node, proof.epoch, &proof.members.voters);
+        }
+    }
+
     /// Adopts a newer epoch, unless a Byzantine node reports it.
     fn begin_epoch(&mut self, by: Option<NodeId>, epoch: u64, voters: &[NodeId]) {
-        let lies = by.and_then(|node| self.nodes.get(&node)).is_some_and(|node| node.is_byzantine);
-        if epoch > self.epoch && !lies {
+        let is_byzantine = by.and_then(|node| self.nodes.get(&node)).is_some_and(|node| node.is_byzantine);
+        if epoch > self.epoch && !is_byzantine {
             self.epoch = epoch;
-            self.voters = voters.iter().take(MAX_NAMED).copied().collect();
+            self.voters = voters.iter().take(MAX_ITEMS).copied().collect();
         }
     }
 
@@ -186,22 +195,25 @@ impl View {
         };
         let (Some(by), Some(detail)) = (record.node, status.detail.as_deref()) else { return };
         let is_honest = self.nodes.get(&by).is_some_and(|node| !node.is_byzantine);
-        for conviction in detail.convictions().iter().filter(|_| is_honest) {
+        if !is_honest {
+            return;
+        }
+        for conviction in detail.convictions() {
             if self.nodes.contains_key(&conviction.culprit) {
-                let seen = ConvictedView { conviction: *conviction, at: record.at, by };
-                self.convicted.entry(conviction.culprit).or_insert(seen);
+                let convicted = ConvictedView { conviction: *conviction, at: record.at, by };
+                self.convicted.entry(conviction.culprit).or_insert(convicted);
             }
         }
     }
 
     /// A client's operation, if the view still holds it.
     pub(super) fn operation(&mut self, client: ClientId, number: RequestNumber) -> Option<&mut OperationView> {
-        self.client_mut(client)?.operations.iter_mut().rfind(|seen| seen.number == number)
+        self.client_mut(client)?.operations.iter_mut().rfind(|operation| operation.number == number)
     }
 
     /// Adds a client request or response to the messages in flight, keyed by its record's ID.
     fn send(&mut self, record: &Record, from: Endpoint, to: Endpoint, content: Content) {
-        if self.messages.len() < MAX_NAMED {
+        if self.messages.len() < MAX_ITEMS {
             let departed = record.at;
             let view = MessageView { from, to, content, departed, arrives: None, held: false };
             self.messages.insert((record.id, 0), view);
@@ -213,7 +225,7 @@ impl View {
         let (Ok(first) | Err(first)) = self.messages.find_index(&(message, 0));
         (first..)
             .map_while(|at| self.messages.get_indexed(at))
-            .take_while(move |((named, _), _)| *named == message)
+            .take_while(move |((id, _), _)| *id == message)
             .map(|((_, copy), view)| (*copy, view))
     }
 
@@ -227,7 +239,9 @@ impl View {
         if duplicate {
             let Some((last, view)) = self.copies(message).last() else { return };
             let copy = MessageView { departed: record.at, arrives, held: false, ..view.clone() };
-            if let Some(number) = last.checked_add(1).filter(|_| self.messages.len() < MAX_NAMED) {
+            if let Some(number) = last.checked_add(1)
+                && self.messages.len() < MAX_ITEMS
+            {
                 self.messages.insert((message, number), copy);
             }
             return;
@@ -238,7 +252,7 @@ impl View {
             return;
         }
         let Some((from, waiting)) = self.take_waiting(message) else { return };
-        if self.messages.len() < MAX_NAMED {
+        if self.messages.len() < MAX_ITEMS {
             let from = Endpoint::Node(from);
             let to = Endpoint::Node(waiting.to);
             let content = Content::Peer(waiting.message);
@@ -251,7 +265,7 @@ impl View {
         self.nodes.iter_mut().find_map(|(id, node)| Some((*id, node.waiting.remove(&message)?)))
     }
 
-    fn land(&mut self, message: RecordId, now: Time) {
+    fn deliver(&mut self, message: RecordId, now: Time) {
         if let Some(key) = self.resolve_copy(message, now) {
             self.messages.remove(&key);
         }
@@ -281,18 +295,20 @@ impl NodeView {
             Body::ClockChanged { mono, rate_ppm } => {
                 self.clock = ClockView { at: record.at, mono: *mono, rate_ppm: *rate_ppm };
             }
-            Body::Sent { to, message, after } if self.waiting.len() < MAX_NAMED => {
+            Body::Sent { to, message, after } if self.waiting.len() < MAX_ITEMS => {
                 let waiting = WaitingMessage { to: *to, message: message.clone(), after: *after };
                 self.waiting.insert(record.id, waiting);
             }
             Body::BecameByzantine { .. } => self.is_byzantine = true,
             Body::WriteBegan(write) => {
                 self.begin_write(write);
-                self.writing_since = self.writing_since.or((!self.writing.is_empty()).then_some(record.at));
+                if self.writing_since.is_none() && !self.writing.is_empty() {
+                    self.writing_since = Some(record.at);
+                }
             }
             Body::Written { write_id } => {
                 self.complete_writes(*write_id);
-                self.writing_since = (!self.writing.is_empty()).then_some(record.at);
+                self.writing_since = if self.writing.is_empty() { None } else { Some(record.at) };
             }
             Body::AppliedThrough { through, state } => self.state = Some((*through, *state)),
             Body::Status(change) => change.apply_to(&mut self.status),
@@ -307,7 +323,7 @@ impl NodeView {
     }
 
     fn begin_write(&mut self, write: &Write<AnyHard>) {
-        if self.writing.len() >= MAX_NAMED {
+        if self.writing.len() >= MAX_ITEMS {
             return;
         }
         if change_log(&mut self.base, &mut self.log, write).is_err() {
@@ -316,7 +332,7 @@ impl NodeView {
         if let Some(snapshot) = &write.snapshot {
             self.snapshot = Some(snapshot.meta.clone());
         }
-        absorb(&mut self.hard, write.hard.clone());
+        merge_hard_state(&mut self.hard, write.hard.clone());
         self.writing.push_back(write.clone());
         self.count_durable();
     }
@@ -328,16 +344,16 @@ impl NodeView {
             if let Some(snapshot) = &write.snapshot {
                 self.stored_snapshot = Some(snapshot.meta.clone());
             }
-            absorb(&mut self.durable_hard, write.hard);
+            merge_hard_state(&mut self.durable_hard, write.hard);
         }
         self.count_durable();
     }
 
     /// Computes the durable prefix: the part of the stored log that no pending write touches.
     fn count_durable(&mut self) {
-        let untouched = self.writing.iter().filter_map(lowest_changed).min().map(LogIndex::previous);
+        let last_untouched = self.writing.iter().filter_map(lowest_changed).min().map(LogIndex::previous);
         let stored = LogIndex(self.stored_base.index.0 + self.stored.len() as u64).min(self.last_index());
-        self.durable = untouched.map_or(stored, |untouched| untouched.min(stored));
+        self.durable = last_untouched.map_or(stored, |last_untouched| last_untouched.min(stored));
     }
 
     fn crash(&mut self, survived: Option<WriteId>) {
@@ -363,13 +379,17 @@ impl NodeView {
         self.status = state.status.clone();
         self.hard = Some(state.hard.clone());
         self.durable_hard = Some(state.hard.clone());
-        let follows = |(before, entry): &(u64, &Arc<Entry>)| entry.index == LogIndex(before + 1);
         self.base = if state.base.index < LogIndex::MAX { state.base } else { LogBase::NONE };
         self.stored_base = self.base;
         self.snapshot.clone_from(&state.snapshot);
         self.stored_snapshot.clone_from(&state.snapshot);
-        self.log =
-            (self.base.index.0..).zip(&state.log).take_while(follows).map(|(_, entry)| Arc::clone(entry)).collect();
+        self.log.clear();
+        for (previous_index, entry) in (self.base.index.0..).zip(&state.log) {
+            if entry.index != LogIndex(previous_index + 1) {
+                break;
+            }
+            self.log.push(Arc::clone(entry));
+        }
         self.stored.clone_from(&self.log);
         self.writing.clear();
         self.writing_since = None;
@@ -382,7 +402,7 @@ impl NodeView {
 }
 
 /// Merges a write's hard state, if any, into the existing one.
-fn absorb(hard: &mut Option<AnyHard>, later: Option<AnyHard>) {
+fn merge_hard_state(hard: &mut Option<AnyHard>, later: Option<AnyHard>) {
     let Some(later) = later else { return };
     match hard {
         Some(hard) => hard.merge(later),

@@ -74,16 +74,19 @@ impl View {
     #[must_use]
     pub fn role_display(&self, node: &NodeView) -> RoleDisplay {
         let role = node.status.role;
-        let look = view_model::role(self.protocol_name(), node.liveness, role);
+        let display = view_model::role(self.protocol_name(), node.liveness, role);
         if node.liveness == Liveness::Up && self.abstains(node) {
-            return look.with_new_disk();
+            return display.with_new_disk();
         }
         if role != Role::Leader || node.liveness != Liveness::Up {
-            return look;
+            return display;
         }
-        let shown = self.presentation();
-        let words = if self.leads(node) { (shown.uncrowned)(node) } else { Some(shown.old_leader) };
-        words.map_or(look, |words| look.left_behind(words))
+        let presentation = self.presentation();
+        let label = if self.leads(node) { (presentation.uncrowned)(node) } else { Some(presentation.old_leader) };
+        match label {
+            Some(label) => display.left_behind(label),
+            None => display,
+        }
     }
 
     /// Whether a node abstains from voting because it lost its disk. In Raft this depends on a rule that can be
@@ -128,14 +131,14 @@ impl View {
     /// Like `member_status`, with a given configuration.
     #[must_use]
     pub fn member_status_in(&self, id: NodeId, members: &Membership) -> MemberStatus {
-        let part = MemberStatus::of(id, members);
+        let status = MemberStatus::of(id, members);
         match self.change_mechanism() {
-            ChangeMechanism::ByEpochs if part == MemberStatus::Spare => {
+            ChangeMechanism::ByEpochs if status == MemberStatus::Spare => {
                 // A node that never voted stores nothing.
-                let has = |node: &NodeView| node.last_index() > LogIndex::ZERO || node.snapshot.is_some();
-                if self.nodes.get(&id).is_some_and(has) { MemberStatus::Retired } else { MemberStatus::Standby }
+                let has_data = |node: &NodeView| node.last_index() > LogIndex::ZERO || node.snapshot.is_some();
+                if self.nodes.get(&id).is_some_and(has_data) { MemberStatus::Retired } else { MemberStatus::Standby }
             }
-            ChangeMechanism::ByLog | ChangeMechanism::ByEpochs => part,
+            ChangeMechanism::ByLog | ChangeMechanism::ByEpochs => status,
         }
     }
 
@@ -152,8 +155,8 @@ impl View {
     /// sees a higher term.
     #[must_use]
     pub fn leads(&self, node: &NodeView) -> bool {
-        let runs = matches!(node.liveness, Liveness::Up | Liveness::Paused);
-        runs && node.status.role == Role::Leader && !self.is_over(node.status.term)
+        let is_running = matches!(node.liveness, Liveness::Up | Liveness::Paused);
+        is_running && node.status.role == Role::Leader && !self.is_over(node.status.term)
     }
 
     /// Whether so many voters have left a view that no quorum remains in it.
@@ -162,9 +165,9 @@ impl View {
             return false;
         }
         let quorum = ByzantineQuorum::of(&self.voters, false);
-        let gone = |voter: &&NodeId| self.nodes.get(*voter).is_some_and(|node| node.status.term > term);
-        let stay = quorum.voters().len() - quorum.voters().iter().filter(gone).count();
-        stay < quorum.needed() as usize
+        let has_left = |voter: &&NodeId| self.nodes.get(*voter).is_some_and(|node| node.status.term > term);
+        let remaining = quorum.voters().len() - quorum.voters().iter().filter(has_left).count();
+        remaining < quorum.needed() as usize
     }
 
     /// The live leader of the highest term.
@@ -184,15 +187,17 @@ impl View {
     /// The latest configuration in a node's log, or else the one in its snapshot, or else the initial one.
     pub(crate) fn members_in_log(&self, node: &NodeView) -> Membership {
         let configurations = node.log.iter().rev().filter(|entry| entry.kind == EntryKind::Configuration);
-        configurations
-            .filter_map(|entry| Membership::decode(&entry.payload))
-            .next()
-            .or_else(|| node.snapshot.as_ref().map(|snapshot| snapshot.membership.clone()))
-            .unwrap_or_else(|| match self.voters.as_slice() {
-                // If the stream names no voters, all nodes vote.
-                [] => Membership { voters: self.nodes.keys().copied().collect(), ..Membership::default() },
-                voters => Membership { voters: voters.to_vec(), ..Membership::default() },
-            })
+        for entry in configurations {
+            if let Some(members) = Membership::decode(&entry.payload) {
+                return members;
+            }
+        }
+        if let Some(snapshot) = &node.snapshot {
+            return snapshot.membership.clone();
+        }
+        // If the stream names no voters, all nodes vote.
+        let voters = if self.voters.is_empty() { self.nodes.keys().copied().collect() } else { self.voters.clone() };
+        Membership { voters, ..Membership::default() }
     }
 
     /// The leader's active configuration; without a leader, that of the node with the most up-to-date log.
@@ -219,7 +224,7 @@ mod tests {
         run.simulation().view()
     }
 
-    fn parts(view: &View) -> Vec<MemberStatus> {
+    fn statuses(view: &View) -> Vec<MemberStatus> {
         let members = view.members();
         view.nodes.keys().map(|node| MemberStatus::of(*node, &members)).collect()
     }
@@ -227,18 +232,18 @@ mod tests {
     #[test]
     fn spare_nodes_become_learners_and_then_voters() {
         use MemberStatus::{Learner, Spare, Voter};
-        assert_eq!(parts(&view_at(900)), [Voter, Voter, Voter, Spare, Spare]);
-        assert_eq!(parts(&view_at(1_400)), [Voter, Voter, Voter, Learner, Learner]);
-        let after = parts(&view_at(2_400));
+        assert_eq!(statuses(&view_at(900)), [Voter, Voter, Voter, Spare, Spare]);
+        assert_eq!(statuses(&view_at(1_400)), [Voter, Voter, Voter, Learner, Learner]);
+        let after = statuses(&view_at(2_400));
         assert_eq!(after[3..], [Voter, Voter]);
-        assert_eq!(after.iter().filter(|part| **part == Spare).count(), 2);
+        assert_eq!(after.iter().filter(|status| **status == Spare).count(), 2);
     }
 
     #[test]
     fn joint_configuration_distinguishes_joining_and_leaving() {
         let joint = (1_500..1_600).map(view_at).find(|view| view.members().is_joint()).expect("it is joint once");
-        let parts = parts(&joint);
-        let count = |part| parts.iter().filter(|other| **other == part).count();
+        let statuses = statuses(&joint);
+        let count = |status| statuses.iter().filter(|other| **other == status).count();
         assert_eq!((count(MemberStatus::Voter), count(MemberStatus::Joining), count(MemberStatus::Leaving)), (1, 2, 2));
     }
 

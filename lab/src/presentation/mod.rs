@@ -27,6 +27,6 @@ pub mod timeline;
 #[cfg(test)]
 mod timeline_tests;
 #[cfg(test)]
-mod told_tests;
+mod unconfirmed_tests;
 pub mod view_model;
 pub mod voters;

@@ -52,7 +52,7 @@ mod tests {
     use quorumscope_core::record::{Body, Endpoint};
     use quorumscope_core::types::{Incarnation, MonoTime, NodeId, Term, Time};
 
-    fn spoken(body: Body) -> Option<(String, Importance)> {
+    fn line_of(body: Body) -> Option<(String, Importance)> {
         let record = Record {
             id: RecordId { origin: NodeId(0), sequence: 1 },
             cause: None,
@@ -68,10 +68,10 @@ mod tests {
     #[test]
     fn election_lines_are_headlines() {
         let candidate = Body::Event(Event::BecameCandidate { term: Term(2) }.into());
-        assert_eq!(spoken(candidate), Some(("n1 became candidate in term 2".into(), Importance::Headline)));
+        assert_eq!(line_of(candidate), Some(("n1 became candidate in term 2".into(), Importance::Headline)));
         let votes = vec![NodeId(1), NodeId(2), NodeId(4)];
         let leader = Body::Event(Event::BecameLeader { term: Term(2), votes }.into());
-        assert_eq!(spoken(leader), Some(("n1 became leader in term 2 with 3 votes".into(), Importance::Headline)));
+        assert_eq!(line_of(leader), Some(("n1 became leader in term 2 with 3 votes".into(), Importance::Headline)));
     }
 
     #[test]
@@ -80,17 +80,17 @@ mod tests {
             let incarnation = Incarnation(count);
             Body::Started { incarnation, mono: MonoTime(0), rate_ppm: 1_000_000, new_disk }
         };
-        assert_eq!(spoken(started(1, false)), Some(("n1 started".into(), Importance::Detail)));
-        assert_eq!(spoken(started(2, false)), Some(("n1 restarted from its store".into(), Importance::Headline)));
+        assert_eq!(line_of(started(1, false)), Some(("n1 started".into(), Importance::Detail)));
+        assert_eq!(line_of(started(2, false)), Some(("n1 restarted from its store".into(), Importance::Headline)));
         let wiped = "n1 started with a new disk, and may not vote";
-        assert_eq!(spoken(started(2, true)), Some((wiped.into(), Importance::Headline)));
+        assert_eq!(line_of(started(2, true)), Some((wiped.into(), Importance::Headline)));
     }
 
     #[test]
     fn link_cuts_and_heals_are_headlines() {
         let ends = (Endpoint::Node(NodeId(1)), Endpoint::Node(NodeId(2)));
-        assert_eq!(spoken(Body::LinksCut { cut: vec![ends] }), Some(("Link cut: n1→n2".into(), Importance::Headline)));
-        assert_eq!(spoken(Body::LinksCut { cut: vec![] }), Some(("Network healed".into(), Importance::Headline)));
+        assert_eq!(line_of(Body::LinksCut { cut: vec![ends] }), Some(("Link cut: n1→n2".into(), Importance::Headline)));
+        assert_eq!(line_of(Body::LinksCut { cut: vec![] }), Some(("Network healed".into(), Importance::Headline)));
     }
 
     #[test]
@@ -98,7 +98,7 @@ mod tests {
         let id = |sequence| RecordId { origin: NodeId(0), sequence };
         let clock = Body::ClockChanged { mono: MonoTime(0), rate_ppm: 1_000_000 };
         for body in [Body::LinksCut { cut: vec![] }, Body::Paused, clock] {
-            let again = Record {
+            let restated = Record {
                 id: id(2),
                 cause: Some(id(1)),
                 at: Time(0),
@@ -107,15 +107,15 @@ mod tests {
                 body,
                 evaluations: Vec::new(),
             };
-            assert_eq!(line(&again, ProtocolName::Raft, |_| None), None);
+            assert_eq!(line(&restated, ProtocolName::Raft, |_| None), None);
             let mut timeline = crate::presentation::timeline::Timeline::new();
-            timeline.push(vec![again]);
+            timeline.push(vec![restated]);
             assert_eq!(timeline.marks(), []);
         }
     }
 
     #[test]
     fn timer_expiry_has_no_line() {
-        assert_eq!(spoken(Body::DeadlineReached), None);
+        assert_eq!(line_of(Body::DeadlineReached), None);
     }
 }

@@ -128,9 +128,10 @@ impl PaperRule {
     /// Whether `evaluation` is a report of this rule with the right number of operands. A file may hold others.
     #[must_use]
     pub fn describes(&self, evaluation: &Evaluation) -> bool {
-        let found = evaluation.operands.len();
+        let operand_count = evaluation.operands.len();
         let expected = self.operands.len();
-        evaluation.rule == self.name && (found == expected || found > expected && !self.nodes.is_empty())
+        let has_node_list = operand_count > expected && !self.nodes.is_empty();
+        evaluation.rule == self.name && (operand_count == expected || has_node_list)
     }
 
     /// Whether a breakpoint on this rule stops at `outcome`: a check does not hold, or another rule applies.
@@ -149,7 +150,8 @@ impl PaperRule {
     #[must_use]
     pub fn values(&self, evaluation: &Evaluation) -> String {
         let uses_failed = evaluation.outcome != RuleOutcome::Passed && !self.failed.is_empty();
-        substitute(if uses_failed { &self.failed } else { &self.passed }, &|name| {
+        let template = if uses_failed { &self.failed } else { &self.passed };
+        substitute(template, &|name| {
             let values: Vec<String> = self.operand(name, evaluation)?.iter().map(ToString::to_string).collect();
             Some(if values.is_empty() { "none".into() } else { values.join(", ") })
         })

@@ -153,8 +153,9 @@ impl View {
     /// The caption for a commit, for example `entry 3 is committed`.
     #[must_use]
     pub fn decided_caption(&self, index: LogIndex) -> String {
-        let shown = self.presentation();
-        (shown.flash)(self, index).unwrap_or_else(|| crate::text::text!(shown.decided_line, index = index.0))
+        let presentation = self.presentation();
+        (presentation.flash)(self, index)
+            .unwrap_or_else(|| crate::text::text!(presentation.decided_line, index = index.0))
     }
 
     /// The lines of state to show next to a node.

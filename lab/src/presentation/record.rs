@@ -366,10 +366,16 @@ pub(super) fn describe_result(
 
 /// The operation that `record` completes, if its causal chain leads back to the request.
 fn operation_of<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a ClientOperation> {
-    let Body::RequestCompleted { client: of, number: end, .. } = &record.body else { return None };
+    let Body::RequestCompleted { client: completed_client, number: completed_number, .. } = &record.body else {
+        return None;
+    };
     let causes = core::iter::successors(lookup(record.cause?), |record| lookup(record.cause?));
     causes.take(MAX_LINKS).find_map(|record| match &record.body {
-        Body::RequestSent { client, number, operation, .. } if (client, number) == (of, end) => Some(&**operation),
+        Body::RequestSent { client, number, operation, .. }
+            if (client, number) == (completed_client, completed_number) =>
+        {
+            Some(&**operation)
+        }
         _ => None,
     })
 }
@@ -385,18 +391,18 @@ fn all_nodes(record: &Record, lookup: Lookup<'_, '_>) -> Vec<NodeId> {
 /// Describes the cut links: a partition by its sides, any other cut link by link.
 fn links_cut(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
     /// The maximum number of links to list.
-    const LISTED: usize = 6;
+    const MAX_LISTED: usize = 6;
     if cut.is_empty() {
         return "Network healed".into();
     }
     if let Some(sides) = sides(cut) {
-        let all = sides.iter().map(Vec::len).sum::<usize>() == nodes.len();
+        let covers_all_nodes = sides.iter().map(Vec::len).sum::<usize>() == nodes.len();
         let sides = sides.iter().map(|side| list(side)).collect::<Vec<_>>().join(" / ");
-        return text!(if all { "Network partition: {sides}" } else { "Cut both ways: {sides}" }, sides);
+        return text!(if covers_all_nodes { "Network partition: {sides}" } else { "Cut both ways: {sides}" }, sides);
     }
-    let mut listed: Vec<String> = cut.iter().take(LISTED).map(|(from, to)| format!("{from}→{to}")).collect();
-    if cut.len() > LISTED {
-        listed.push(format!("+{}", cut.len() - LISTED));
+    let mut listed: Vec<String> = cut.iter().take(MAX_LISTED).map(|(from, to)| format!("{from}→{to}")).collect();
+    if cut.len() > MAX_LISTED {
+        listed.push(format!("+{}", cut.len() - MAX_LISTED));
     }
     let template = if cut.len() == 1 { "Link cut: {links}" } else { "{count} links cut: {links}" };
     text!(template, count = cut.len(), links = listed.join(", "))
@@ -411,16 +417,17 @@ fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
     let cut = small_sort::set(cut.iter().filter_map(between));
     let mut sides: Vec<Vec<NodeId>> = Vec::new();
     for node in small_sort::distinct(cut.iter().map(|(from, _)| *from)) {
-        let hears = |other: &NodeId| !cut.contains(&(node, *other)) && !cut.contains(&(*other, node));
-        match sides.iter_mut().find(|side| side.iter().all(hears)) {
+        let is_connected = |other: &NodeId| !cut.contains(&(node, *other)) && !cut.contains(&(*other, node));
+        match sides.iter_mut().find(|side| side.iter().all(is_connected)) {
             Some(side) => side.push(node),
             None => sides.push(vec![node]),
         }
     }
-    let all: usize = sides.iter().map(Vec::len).sum();
-    let apart: usize = sides.iter().map(|side| side.len() * (all - side.len())).sum();
+    let node_count: usize = sides.iter().map(Vec::len).sum();
+    let links_between_sides: usize = sides.iter().map(|side| side.len() * (node_count - side.len())).sum();
     small_sort::sort(&mut sides, |a, b| a.len() < b.len());
-    (sides.len() > 1 && apart == cut.len()).then_some(sides)
+    let is_partition = sides.len() > 1 && links_between_sides == cut.len();
+    is_partition.then_some(sides)
 }
 
 #[cfg(test)]

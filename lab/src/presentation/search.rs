@@ -23,12 +23,13 @@ impl Query {
     pub fn parse(text: &str) -> Option<Self> {
         let mut query = Self { endpoints: Vec::new(), words: Vec::new() };
         for word in text.split_whitespace().map(str::to_lowercase) {
-            match end(&word) {
-                Some(end) => query.endpoints.push(end),
+            match parse_endpoint(&word) {
+                Some(endpoint) => query.endpoints.push(endpoint),
                 None => query.words.push(word),
             }
         }
-        (!query.endpoints.is_empty() || !query.words.is_empty()).then_some(query)
+        let is_blank = query.endpoints.is_empty() && query.words.is_empty();
+        if is_blank { None } else { Some(query) }
     }
 
     /// Whether `record` is a message or an event that matches the whole query.
@@ -39,8 +40,8 @@ impl Query {
         protocol: ProtocolName,
         lookup: impl Fn(RecordId) -> Option<&'a Record>,
     ) -> bool {
-        let ends = ends(record);
-        if !self.endpoints.iter().all(|end| ends.contains(&Some(*end))) {
+        let endpoints = endpoints(record);
+        if !self.endpoints.iter().all(|endpoint| endpoints.contains(&Some(*endpoint))) {
             return false;
         }
         let text = match &record.body {
@@ -50,31 +51,30 @@ impl Query {
             }
             _ => narrate::line(record, protocol, lookup).map(|line| line.text),
         };
-        text.is_some_and(|text| {
-            let text = text.to_lowercase();
-            self.words.iter().all(|word| text.contains(word))
-        })
+        let Some(text) = text else { return false };
+        let text = text.to_lowercase();
+        self.words.iter().all(|word| text.contains(word))
     }
 }
 
 /// Parses `n3` or `c1`.
-fn end(word: &str) -> Option<Endpoint> {
+fn parse_endpoint(word: &str) -> Option<Endpoint> {
     let number = |prefix: char| word.strip_prefix(prefix)?.parse::<u32>().ok();
     let node = number('n').map(|number| Endpoint::Node(NodeId(number)));
     node.or_else(|| number('c').map(|number| Endpoint::Client(ClientId(number.into()))))
 }
 
 /// The endpoints of a record: its own, and the other end if there is one.
-fn ends(record: &Record) -> [Option<Endpoint>; 2] {
-    let here = record.node.map(Endpoint::Node);
+fn endpoints(record: &Record) -> [Option<Endpoint>; 2] {
+    let own_endpoint = record.node.map(Endpoint::Node);
     match &record.body {
-        Body::Sent { to, .. } => [here, Some(Endpoint::Node(*to))],
+        Body::Sent { to, .. } => [own_endpoint, Some(Endpoint::Node(*to))],
         Body::RequestSent { client, to, .. } => [Some(Endpoint::Client(*client)), Some(Endpoint::Node(*to))],
         Body::ResponseSent { client, .. } | Body::RequestCompleted { client, .. } => {
-            [here, Some(Endpoint::Client(*client))]
+            [own_endpoint, Some(Endpoint::Client(*client))]
         }
         Body::ReplyReceived { client, by, .. } => [Some(Endpoint::Node(*by)), Some(Endpoint::Client(*client))],
-        _ => [here, None],
+        _ => [own_endpoint, None],
     }
 }
 
@@ -90,17 +90,17 @@ mod tests {
         run.run_to_end();
         let records = run.take_records();
         let lookup = |id| records.iter().find(|record| record.id == id);
-        let found = |query: &str| {
+        let search = |query: &str| {
             let query = Query::parse(query).expect("something is looked for");
             records.iter().filter(|record| query.matches(record, ProtocolName::Raft, lookup)).collect::<Vec<_>>()
         };
-        assert_eq!(found("n3 CRASHED").len(), 1);
-        assert!(found("n2 crashed").is_empty(), "it did not");
-        let all = found("vote request");
-        let of_one = found("vote request n3");
-        assert!(!of_one.is_empty() && of_one.len() < all.len());
-        assert!(of_one.iter().all(|record| matches!(record.body, Body::Sent { .. })));
-        assert_eq!(found("requestvote t").len(), all.len(), "the paper's name finds the same");
+        assert_eq!(search("n3 CRASHED").len(), 1);
+        assert!(search("n2 crashed").is_empty(), "it did not");
+        let all = search("vote request");
+        let of_n3 = search("vote request n3");
+        assert!(!of_n3.is_empty() && of_n3.len() < all.len());
+        assert!(of_n3.iter().all(|record| matches!(record.body, Body::Sent { .. })));
+        assert_eq!(search("requestvote t").len(), all.len(), "the paper's name finds the same");
         assert_eq!(Query::parse("  "), None);
     }
 }

@@ -71,7 +71,7 @@ impl SnapshotCache {
     /// The contents of the snapshot with this digest, if they are known.
     #[must_use]
     pub fn contents(&self, digest: Digest) -> Option<&SnapshotContents> {
-        self.0.iter().find(|known| known.digest == digest).map(|known| &known.contents)
+        self.0.iter().find(|cached| cached.digest == digest).map(|cached| &cached.contents)
     }
 
     /// The contents of the node's newest snapshot, if they are known.
@@ -84,8 +84,8 @@ impl SnapshotCache {
     #[must_use]
     pub fn has_value_of(&self, node: &NodeView, entry: &Entry) -> Option<bool> {
         let digest = node.snapshot.as_ref()?.digest;
-        let known = self.0.iter().find(|known| known.digest == digest)?;
-        let AnyMachine::Kv(store) = known.state.machine() else { return Some(false) };
+        let cached = self.0.iter().find(|cached| cached.digest == digest)?;
+        let AnyMachine::Kv(store) = cached.state.machine() else { return Some(false) };
         let Some(Payload::Command { command, .. }) = Payload::decode(&entry.payload) else { return Some(false) };
         let Some(operation) = Operation::decode(&command) else { return Some(false) };
         let stored = store.get(operation.key()).map(str::as_bytes);
@@ -96,7 +96,7 @@ impl SnapshotCache {
 impl View {
     /// Caches the contents of a snapshot of node `id`. Must be called before the node's log is compacted.
     pub(super) fn cache_snapshot(&mut self, id: NodeId, meta: &SnapshotMeta) {
-        if self.snapshots.0.iter().any(|known| known.matches(meta)) {
+        if self.snapshots.0.iter().any(|cached| cached.matches(meta)) {
             return;
         }
         let Some(rebuilt) = self.rebuild_snapshot(id, meta) else { return };
@@ -104,14 +104,15 @@ impl View {
         cache.push(Arc::new(rebuilt));
         let stored = || self.nodes.values().flat_map(|node| node.snapshot.iter().chain(&node.stored_snapshot));
         let mut older = cache.iter().take(cache.len().saturating_sub(RECENT));
-        if let Some(unused) = older.position(|known| !stored().any(|meta| known.matches(meta))) {
+        if let Some(unused) = older.position(|cached| !stored().any(|meta| cached.matches(meta))) {
             cache.remove(unused);
         }
     }
 
     fn rebuild_snapshot(&self, id: NodeId, meta: &SnapshotMeta) -> Option<RebuiltSnapshot> {
         let node = self.nodes.get(&id)?;
-        let earlier = self.snapshots.0.iter().filter(|known| known.index <= meta.index).max_by_key(|known| known.index);
+        let earlier =
+            self.snapshots.0.iter().filter(|cached| cached.index <= meta.index).max_by_key(|cached| cached.index);
         let start = earlier.map_or(0, |earlier| earlier.index.0);
         if meta.index.0 - start > MAX_REPLAYED.0 {
             return None;
@@ -127,13 +128,18 @@ impl View {
         let edge = meta.membership.edge(id).or(members.edge(id));
         let verify = |mut state: Sessions<AnyMachine>| {
             replay(&mut state, &entries);
-            let mut held = edge.map_or_else(|| state.clone(), |edge| state.project(&edge.ranges));
-            let is_same =
-                held.digest() == meta.digest || held.checkpoint().is_some_and(|tree| tree.digest() == meta.digest);
-            if !is_same || state.snapshot().len() > MAX_STATE_BYTES {
+            let mut visible_state = edge.map_or_else(|| state.clone(), |edge| state.project(&edge.ranges));
+            let digest_matches = visible_state.digest() == meta.digest
+                || visible_state.checkpoint().is_some_and(|tree| tree.digest() == meta.digest);
+            if !digest_matches || state.snapshot().len() > MAX_STATE_BYTES {
                 return None;
             }
-            Some(RebuiltSnapshot { index: meta.index, digest: meta.digest, contents: list(held.machine()), state })
+            Some(RebuiltSnapshot {
+                index: meta.index,
+                digest: meta.digest,
+                contents: list_contents(visible_state.machine()),
+                state,
+            })
         };
         if let Some(earlier) = earlier {
             return verify(earlier.state.clone());
@@ -164,7 +170,7 @@ impl View {
     }
 }
 
-fn list(machine: &AnyMachine) -> SnapshotContents {
+fn list_contents(machine: &AnyMachine) -> SnapshotContents {
     let rows = machine.rows();
     // The rows omit values that are not text.
     let count = if let AnyMachine::Kv(store) = machine { key_count(store) } else { rows.len() };

@@ -29,8 +29,8 @@ pub fn state_of(
     let (through, digest) = node.state.filter(|(through, _)| *through <= MAX_REPLAYED)?;
     let mut entries = Vec::new();
     for index in (1..=through.0).map(LogIndex) {
-        let own = node.entry(index).filter(|entry| entry.kind != EntryKind::Elided).cloned();
-        entries.push(own.or_else(|| earlier(index))?);
+        let logged_entry = node.entry(index).filter(|entry| entry.kind != EntryKind::Elided).cloned();
+        entries.push(logged_entry.or_else(|| earlier(index))?);
     }
     let (machine, was_open) = first_command(&entries)?;
     // A session without an opening entry has been open since the start of the run. A signed read has no session.
@@ -40,14 +40,19 @@ pub fn state_of(
     if let Some(edge) = view.members_at(node).edge(id) {
         sessions = sessions.project(&edge.ranges);
     }
-    (sessions.digest() == digest).then(|| (through, sessions.machine().rows()))
+    if sessions.digest() != digest {
+        return None;
+    }
+    Some((through, sessions.machine().rows()))
 }
 
 /// The first command among `entries`, and whether its session has been open since the start of the run.
 pub(super) fn first_command(entries: &[Arc<Entry>]) -> Option<(AnyCommand, bool)> {
     entries.iter().find_map(|entry| match Payload::decode(&entry.payload)? {
         Payload::Command { command, session, .. } if entry.kind == EntryKind::Command => {
-            Some((AnyCommand::decode(&command)?, session == LogIndex::ZERO && signed_as(&entry.payload).is_none()))
+            let command = AnyCommand::decode(&command)?;
+            let was_open = session == LogIndex::ZERO && signed_as(&entry.payload).is_none();
+            Some((command, was_open))
         }
         Payload::Command { .. }
         | Payload::Open

@@ -110,7 +110,7 @@ impl Summary {
         {
             self.add_response(record.at, response(*client, &operation, *verdict, result));
         } else if let Some(headline_kind) = narrate::headline_kind(record, protocol)
-            && !is_left_out(record)
+            && !is_omitted(record)
         {
             let lookup = |id| self.began.as_ref().filter(|began| began.id == id);
             if let Some(line) = narrate::line(record, protocol, lookup) {
@@ -234,7 +234,7 @@ fn kind_of(record: &Record, headline_kind: &'static str) -> EventKind {
     }
 }
 
-fn is_left_out(record: &Record) -> bool {
+fn is_omitted(record: &Record) -> bool {
     let is_routine = matches!(record.body, Body::Ended | Body::Decided { .. });
     let is_reported_elsewhere = matches!(record.body, Body::Violated { .. } | Body::Event(Event::Epoch(_)));
     is_routine || is_reported_elsewhere || OperatorOutcome::of(record).is_some()

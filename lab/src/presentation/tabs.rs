@@ -27,8 +27,8 @@ impl TabsView {
 
     /// The name that the user of a tab has chosen, if any.
     #[must_use]
-    pub fn name(&self, of: Endpoint) -> Option<&str> {
-        let name = match of {
+    pub fn name(&self, endpoint: Endpoint) -> Option<&str> {
+        let name = match endpoint {
             Endpoint::Node(node) => &self.roster.tabs.iter().find(|(tab, _)| *tab == node)?.1,
             Endpoint::Client(client) => &self.roster.clients.iter().find(|(id, _)| *id == client)?.1,
         };
@@ -38,7 +38,7 @@ impl TabsView {
     /// Replaces each ID in `text`, such as `n5`, with its user's name. `quote` escapes a name.
     #[must_use]
     pub fn with_names(&self, text: &str, quote: fn(&str) -> String) -> String {
-        let is_separator = |letter: char| !letter.is_alphanumeric();
+        let is_separator = |character: char| !character.is_alphanumeric();
         let name_of = |word: &str| match word.split_at_checked(1)? {
             ("n", number) => self.name(Endpoint::Node(NodeId(number.parse().ok()?))),
             ("c", number) => self.name(Endpoint::Client(ClientId(number.parse().ok()?))),
@@ -47,7 +47,10 @@ impl TabsView {
         let mut named = String::new();
         for piece in text.split_inclusive(is_separator) {
             let word = piece.trim_end_matches(is_separator);
-            named.push_str(name_of(word).map(quote).as_deref().unwrap_or(word));
+            match name_of(word) {
+                Some(name) => named.push_str(&quote(name)),
+                None => named.push_str(word),
+            }
             named.push_str(&piece[word.len()..]);
         }
         named
@@ -57,16 +60,19 @@ impl TabsView {
         self.roster.clone_from(roster);
         self.roster.tabs.truncate(MAX_MEMBERS);
         self.roster.clients.truncate(MAX_MEMBERS);
-        let mut known = core::mem::take(&mut self.clients);
+        let mut previous_clients = core::mem::take(&mut self.clients);
         for (client, _) in &self.roster.clients {
-            self.clients.insert(*client, known.remove(client).unwrap_or_default());
+            self.clients.insert(*client, previous_clients.remove(client).unwrap_or_default());
         }
     }
 
     fn reject(&mut self, at: Time, rejecter: Endpoint, from: NodeId, reason: RejectionReason) {
-        let earlier = self.rejections.iter().position(|known| known.from == from && known.reason == reason);
+        let earlier = self.rejections.iter().position(|other| other.from == from && other.reason == reason);
         let earlier = earlier.map(|position| self.rejections.remove(position));
-        let mut by = earlier.filter(|it| at - it.at < SAME_INCIDENT).map(|it| it.by).unwrap_or_default();
+        let mut by = match earlier {
+            Some(rejection) if at - rejection.at < SAME_INCIDENT => rejection.by,
+            Some(_) | None => Vec::new(),
+        };
         if let Err(position) = by.binary_search(&rejecter) {
             by.insert(position, rejecter);
             by.truncate(MAX_MEMBERS);
@@ -88,7 +94,9 @@ impl Rejection {
             RejectionReason::ConflictingPrePrepare => {
                 ("A pre-prepare of", "another batch already has that sequence number".into())
             }
-            RejectionReason::Offence(proven) => ("Messages of", format!("{from} {}", offence(*proven).0)),
+            RejectionReason::Offence(proven_offence) => {
+                ("Messages of", format!("{from} {}", offence(*proven_offence).0))
+            }
             RejectionReason::RequestTimeout => ("The primary", "a request was not executed in time".into()),
             RejectionReason::OutvotedReply(result) => {
                 ("A reply from", format!("it says “{result}”, but f+1 others signed another result"))
@@ -107,7 +115,9 @@ impl View {
             (Body::BecameByzantine { attacks, .. }, Some((_, node))) => node.is_byzantine = !attacks.is_empty(),
             (_, Some((_, node))) if node.is_byzantine => {}
             (Body::Event(event), Some((id, node))) => {
-                if let Some((from, reason)) = rejection(event, node).filter(|(from, _)| *from != id) {
+                if let Some((from, reason)) = rejection(event, node)
+                    && from != id
+                {
                     self.tabs.reject(record.at, Endpoint::Node(id), from, reason);
                 }
             }
@@ -131,7 +141,7 @@ impl View {
 
 /// Returns whose message `node` has rejected in `event`. The node's status is still the one before the event.
 fn rejection(event: &Event, node: &NodeView) -> Option<(NodeId, RejectionReason)> {
-    let primary_of = |view| node.status.leader.filter(|_| node.status.term.within_instance() == view);
+    let primary_of = |view| if node.status.term.within_instance() == view { node.status.leader } else { None };
     match *event {
         Event::Pbft(pbft::Event::Forged { from }) => Some((from, RejectionReason::InvalidSignature)),
         Event::Pbft(pbft::Event::PrePrepareRejected {

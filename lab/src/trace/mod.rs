@@ -19,7 +19,7 @@ pub const VERSION: u32 = 13;
 pub const MAX_LINE_BYTES: usize = 64 << 20;
 
 /// The maximum length of a parser error in characters, so that a corrupt line cannot fill the screen.
-const MAX_REASON: usize = 160;
+const MAX_REASON_CHARS: usize = 160;
 
 /// The first line of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -273,15 +273,15 @@ impl Reader {
     /// Fails if the line is invalid. In that case only the reader's line count changes.
     pub fn line(&mut self, line: &str) -> Result<Option<Record>, FileError> {
         self.line += 1;
-        self.take(line.trim_end_matches(['\n', '\r'])).map_err(|problem| FileError { line: self.line, problem })
+        self.parse_line(line.trim_end_matches(['\n', '\r'])).map_err(|problem| FileError { line: self.line, problem })
     }
 
-    fn take(&mut self, line: &str) -> Result<Option<Record>, Problem> {
+    fn parse_line(&mut self, line: &str) -> Result<Option<Record>, Problem> {
         if line.len() > MAX_LINE_BYTES {
             return Err(Problem::TooLong(line.len()));
         }
         if self.header.is_none() {
-            self.header = Some(header(line)?);
+            self.header = Some(parse_header(line)?);
             return Ok(None);
         }
         if line.trim().is_empty() {
@@ -289,36 +289,47 @@ impl Reader {
         }
         let record: Record = serde_json::from_str(line).map_err(|error| Problem::NotARecord(reason(&error)))?;
         self.check(&record)?;
-        let seen = self.origins.entry(record.id.origin).or_default();
-        seen.sequences.push(record.id.sequence);
-        seen.at = record.at;
+        let origin = self.origins.entry(record.id.origin).or_default();
+        origin.sequences.push(record.id.sequence);
+        origin.at = record.at;
         self.records += 1;
-        self.gaps += u64::from(matches!(record.body, Body::Gap { .. }));
+        if matches!(record.body, Body::Gap { .. }) {
+            self.gaps += 1;
+        }
         chain_line(&mut self.digest, line);
         Ok(Some(record))
     }
 
-    fn knows(&self, id: RecordId) -> bool {
-        self.origins.get(&id.origin).is_some_and(|seen| seen.sequences.binary_search(&id.sequence).is_ok())
+    fn has_record(&self, id: RecordId) -> bool {
+        self.origins.get(&id.origin).is_some_and(|origin| origin.sequences.binary_search(&id.sequence).is_ok())
     }
 
     fn check(&self, record: &Record) -> Result<(), Problem> {
         let id = record.id;
-        if let Some(seen) = self.origins.get(&id.origin) {
-            if let Some(last) = seen.sequences.last().filter(|last| **last >= id.sequence) {
+        if let Some(origin) = self.origins.get(&id.origin) {
+            if let Some(last) = origin.sequences.last()
+                && *last >= id.sequence
+            {
                 let after = RecordId { origin: id.origin, sequence: *last };
                 return Err(Problem::IdDoesNotRise { id, after });
             }
-            if record.at < seen.at {
-                return Err(Problem::TimeRunsBackward { id, at: record.at, before: seen.at });
+            if record.at < origin.at {
+                return Err(Problem::TimeRunsBackward { id, at: record.at, before: origin.at });
             }
         }
-        let has_gaps = self.gaps > 0 || matches!(record.body, Body::Gap { .. });
-        let missing = |named: &RecordId| !has_gaps && !self.knows(*named);
-        if let Some(cause) = record.cause.filter(missing) {
+
+        // A gap may hide the record that this one refers to.
+        if self.gaps > 0 || matches!(record.body, Body::Gap { .. }) {
+            return Ok(());
+        }
+        if let Some(cause) = record.cause
+            && !self.has_record(cause)
+        {
             return Err(Problem::NoSuchCause { id, cause });
         }
-        if let Some(message) = message_of(&record.body).filter(missing) {
+        if let Some(message) = message_of(&record.body)
+            && !self.has_record(message)
+        {
             return Err(Problem::NoSuchMessage { id, message });
         }
         Ok(())
@@ -332,10 +343,14 @@ impl Reader {
         let at_end = |problem| FileError { line: self.line.max(1), problem };
         let Some(header) = self.header else { return Err(at_end(Problem::NoHeader)) };
         let found = Digest(self.digest.finish());
-        if let Some(promised) = header.records.filter(|promised| *promised != self.records) {
+        if let Some(promised) = header.records
+            && promised != self.records
+        {
             return Err(at_end(Problem::Count { promised, found: self.records }));
         }
-        if let Some(promised) = header.records_digest.filter(|promised| *promised != found) {
+        if let Some(promised) = header.records_digest
+            && promised != found
+        {
             return Err(at_end(Problem::Changed { promised, found }));
         }
         let sealed = header.records.is_some() && header.records_digest.is_some();
@@ -351,12 +366,14 @@ pub fn read(text: &str) -> Result<(Summary, Vec<Record>), FileError> {
     let mut reader = Reader::new();
     let mut records = Vec::new();
     for line in text.lines() {
-        records.extend(reader.line(line)?);
+        if let Some(record) = reader.line(line)? {
+            records.push(record);
+        }
     }
     Ok((reader.finish()?, records))
 }
 
-fn header(line: &str) -> Result<Header, Problem> {
+fn parse_header(line: &str) -> Result<Header, Problem> {
     if line.trim().is_empty() {
         return Err(Problem::NoHeader);
     }
@@ -391,7 +408,7 @@ fn reason(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let location = format!(" at line {} column {}", error.line(), error.column());
     let text = text.strip_suffix(&location).unwrap_or(&text);
-    let mut short: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(MAX_REASON).collect();
+    let mut short: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(MAX_REASON_CHARS).collect();
     if short.len() < text.len() {
         short.push('…');
     }

@@ -20,22 +20,21 @@ pub fn explain_role<'a>(
     view: &View,
     node: NodeId,
 ) -> Option<ExplainedRecord> {
-    let shown = view.nodes.get(&node)?;
-    let part = view.member_status(node);
-    let has_vote = matches!(part, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving)
-        && !matches!(shown.status.role, Role::Learner | Role::Observer | Role::Edge);
-    let own = |record: &&Record| record.node == Some(node);
-    let record = match shown.liveness {
+    let state = view.nodes.get(&node)?;
+    let status = view.member_status(node);
+    let has_vote = matches!(status, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving)
+        && !matches!(state.status.role, Role::Learner | Role::Observer | Role::Edge);
+    let is_own = |record: &&Record| record.node == Some(node);
+    let record = match state.liveness {
         Liveness::Down => None,
-        Liveness::Crashed | Liveness::Halted => {
-            newest_first.find(|record| own(record) && matches!(record.body, Body::Crashed { .. } | Body::Halted { .. }))
-        }
-        Liveness::Paused => newest_first.find(|record| own(record) && matches!(record.body, Body::Paused)),
-        Liveness::Up if view.abstains(shown) => {
-            newest_first.find(|record| own(record) && matches!(record.body, Body::Started { .. }))
+        Liveness::Crashed | Liveness::Halted => newest_first
+            .find(|record| is_own(record) && matches!(record.body, Body::Crashed { .. } | Body::Halted { .. })),
+        Liveness::Paused => newest_first.find(|record| is_own(record) && matches!(record.body, Body::Paused)),
+        Liveness::Up if view.abstains(state) => {
+            newest_first.find(|record| is_own(record) && matches!(record.body, Body::Started { .. }))
         }
         Liveness::Up if !has_vote => membership_cause(newest_first, view, node),
-        Liveness::Up => (view.presentation().role_cause)(&mut newest_first.filter(own), shown),
+        Liveness::Up => (view.presentation().role_cause)(&mut newest_first.filter(is_own), state),
     }?;
     let explanation = match &record.body {
         Body::Began(began) => with!(Description::new(node, true), voters = began.voters)
@@ -54,10 +53,10 @@ fn membership_cause<'a>(
     view: &View,
     node: NodeId,
 ) -> Option<&'a Record> {
-    let part = view.member_status(node);
-    let mut by_itself = Streak::default();
-    let mut by_others = Streak::default();
-    let mut latest = None;
+    let status = view.member_status(node);
+    let mut own_streak = Streak::default();
+    let mut others_streak = Streak::default();
+    let mut latest_start = None;
     for record in newest_first {
         let has_status = match &record.body {
             _ if let Some(members) = Description::facts(record).and_then(|facts| facts.members) => {
@@ -65,29 +64,29 @@ fn membership_cause<'a>(
                     // A Byzantine protocol only distinguishes voters from non-voters.
                     !members.is_voter(node)
                 } else {
-                    MemberStatus::of(node, &members) == part
+                    MemberStatus::of(node, &members) == status
                 }
             }
             Body::Began(began) if view.is_bft() => !began.voters.contains(&node),
             _ => {
                 let is_start = record.node == Some(node) && matches!(record.body, Body::Started { .. });
-                if is_start && latest.is_none() {
-                    latest = Some(record);
+                if is_start && latest_start.is_none() {
+                    latest_start = Some(record);
                 }
                 continue;
             }
         };
         if record.node.is_none_or(|by| by == node) {
-            by_itself.take(record, has_status);
+            own_streak.push(record, has_status);
         }
         if record.node != Some(node) {
-            by_others.take(record, has_status);
+            others_streak.push(record, has_status);
         }
-        if by_itself.is_over && by_others.is_over {
+        if own_streak.is_over && others_streak.is_over {
             break;
         }
     }
-    by_itself.first.or(by_others.first).or(latest)
+    own_streak.first.or(others_streak.first).or(latest_start)
 }
 
 /// The earliest record of the latest unbroken run of matching records.
@@ -98,8 +97,10 @@ struct Streak<'a> {
 }
 
 impl<'a> Streak<'a> {
-    fn take(&mut self, record: &'a Record, says: bool) {
-        self.is_over |= !says;
+    fn push(&mut self, record: &'a Record, is_match: bool) {
+        if !is_match {
+            self.is_over = true;
+        }
         if !self.is_over {
             self.first = Some(record);
         }

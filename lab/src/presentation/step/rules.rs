@@ -114,11 +114,11 @@ impl Step {
         for evaluation in evaluations.iter().filter(|evaluation| rule.describes(evaluation)) {
             let outcome = Some(evaluation.outcome);
             let values = rule.values(evaluation);
-            let alike = || self.rules.iter().skip(start).filter(|row| row.outcome == outcome);
-            if alike().any(|row| row.values == values) {
+            let same_outcome_rows = || self.rules.iter().skip(start).filter(|row| row.outcome == outcome);
+            if same_outcome_rows().any(|row| row.values == values) {
                 continue;
             }
-            if alike().count() == MAX_REPEATS {
+            if same_outcome_rows().count() == MAX_REPEATS {
                 self.repeated += 1;
                 continue;
             }

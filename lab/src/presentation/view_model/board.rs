@@ -190,7 +190,7 @@ pub enum VoteMark {
     Counts,
 }
 
-/// Marks the voters in `by` as heard.
+/// Marks the voters in `by` as `Received`, and all others as `Awaited`.
 pub(crate) fn received_from(by: &[NodeId]) -> impl Fn(&NodeId) -> VoteMark {
     |voter| if by.contains(voter) { VoteMark::Received } else { VoteMark::Awaited }
 }
@@ -244,10 +244,10 @@ pub fn board_kind(view: &View) -> Option<&'static str> {
     view.presentation().board.map(|(name, _)| name)
 }
 
-/// The board with the newest `most` positions or views; `None` if the protocol has none.
+/// The board with the newest `max_columns` positions or views; `None` if the protocol has none.
 #[must_use]
-pub fn board(view: &View, most: usize) -> Option<Board> {
-    view.presentation().board.map(|(_, draw)| draw(view, most))
+pub fn board(view: &View, max_columns: usize) -> Option<Board> {
+    view.presentation().board.map(|(_, draw)| draw(view, max_columns))
 }
 
 /// Whether a node is up or paused, so that its last reported status is still valid.

@@ -18,7 +18,7 @@ use crate::view::{Content, MessageView, NodeView, OperationView, View};
 const MAX_VALUES: usize = 3;
 
 /// The number of indexes to search for a write. A class of 100 phones adds about 200 entries while it joins.
-const SEARCHED: u64 = 256;
+const SEARCH_DEPTH: u64 = 256;
 
 /// The names of the first simulated clients, in the order of their ids.
 const CLIENT_NAMES: [&str; 6] = ["Ann", "Bob", "Cat", "Dan", "Eli", "Fay"];
@@ -75,7 +75,11 @@ impl MessageLabel {
     ) -> Self {
         for entry in entries {
             if self.values.len() < MAX_VALUES {
-                self.values.push(sender.map_or_else(|| ShownValue::of(entry), |log| log.value(entry)));
+                let value = match sender {
+                    Some(log) => log.value(entry),
+                    None => ShownValue::of(entry),
+                };
+                self.values.push(value);
             } else {
                 self.more += 1;
             }
@@ -222,14 +226,17 @@ impl<'a> NodeLog<'a> {
     #[must_use]
     pub fn is_committed(&self, index: LogIndex) -> bool {
         let Some(entry) = self.node.entry(index) else { return false };
-        index <= self.node.status.commit || !is_running(self.node) && self.view.decided.get(&index) == Some(&entry.term)
+        if index <= self.node.status.commit {
+            return true;
+        }
+        !is_running(self.node) && self.view.decided.get(&index) == Some(&entry.term)
     }
 
     fn entry(&self, index: LogIndex) -> Option<&Entry> {
-        self.node
-            .entry(index)
-            .map(|entry| &**entry)
-            .or_else(|| self.accepted.iter().rfind(|entry| entry.index == index))
+        match self.node.entry(index) {
+            Some(entry) => Some(&**entry),
+            None => self.accepted.iter().rfind(|entry| entry.index == index),
+        }
     }
 
     fn last_index(&self) -> u64 {
@@ -237,7 +244,7 @@ impl<'a> NodeLog<'a> {
     }
 
     fn is_retry(&self, entry: EntryRef<'_>) -> bool {
-        let indexes = entry.index.0.saturating_sub(SEARCHED)..entry.index.0;
+        let indexes = entry.index.0.saturating_sub(SEARCH_DEPTH)..entry.index.0;
         let mut earlier = indexes.rev().filter_map(|index| self.entry(LogIndex(index)));
         entry.kind == EntryKind::Command
             && earlier.any(|other| {
@@ -295,8 +302,8 @@ pub fn log_tails(view: &View, count: usize) -> Vec<(NodeId, Vec<LogSlot>)> {
             return writes.iter().map(|index| log.slot(*index)).collect();
         }
         let missing = longest.iter().filter(|(first, _)| *first > last).count();
-        let own = log.newest_slots((count - missing).max(1));
-        let mut slots: Vec<LogSlot> = own.into_iter().rev().map(|(_, slot)| slot).collect();
+        let own_slots = log.newest_slots((count - missing).max(1));
+        let mut slots: Vec<LogSlot> = own_slots.into_iter().rev().map(|(_, slot)| slot).collect();
         slots.resize(count, LogSlot::Empty);
         slots
     };
@@ -326,7 +333,7 @@ fn indexes_of_writes(view: &View, logs: &[NodeLog<'_>], count: u64, last: u64) -
     let is_accepted = |index: &LogIndex| {
         logs.iter().flat_map(|log| &log.accepted).any(|entry| entry.index == *index && is_write(entry))
     };
-    let searched = || (last.saturating_sub(SEARCHED)..=last).map(LogIndex);
+    let searched = || (last.saturating_sub(SEARCH_DEPTH)..=last).map(LogIndex);
     let entries = |index: LogIndex| view.nodes.values().filter_map(move |node| node.entry(index));
     let holds_command = |index: &LogIndex| {
         let mut commands = entries(*index).filter(|entry| entry.kind == EntryKind::Command);
@@ -334,16 +341,24 @@ fn indexes_of_writes(view: &View, logs: &[NodeLog<'_>], count: u64, last: u64) -
     };
     let is_disputed = |index: &LogIndex| {
         let mut pairs = entries(*index).zip(entries(*index).skip(1));
-        pairs.any(|(one, next)| one.payload != next.payload) && holds_command(index)
+        pairs.any(|(previous, next)| previous.payload != next.payload) && holds_command(index)
     };
+
     let disputed = searched().find(is_disputed);
     let commands =
         searched().rev().filter(|index| Some(*index) != disputed && (is_accepted(index) || holds_command(index)));
     let mut indexes: Vec<LogIndex> = disputed.into_iter().chain(commands).take(count as usize).collect();
+
     let first = indexes.iter().copied().min().unwrap_or(LogIndex::MAX);
     let is_no_op = |index: &LogIndex| entries(*index).any(|entry| entry.kind == EntryKind::NoOp);
-    let no_op = searched().rfind(is_no_op).filter(|index| *index > first && !indexes.contains(index));
-    indexes.extend(no_op.into_iter().chain((last + 1..=last + count).map(LogIndex)));
+    if let Some(no_op) = searched().rfind(is_no_op)
+        && no_op > first
+        && !indexes.contains(&no_op)
+    {
+        indexes.push(no_op);
+    }
+    let unused = (last + 1..=last + count).map(LogIndex);
+    indexes.extend(unused);
     indexes.truncate(count as usize);
     small_sort::distinct(indexes)
 }

@@ -50,7 +50,7 @@ macro_rules! kinds {
                     $(Self::$kind => {
                         &MessageStyle { shape: Shape::$shape, letter: $letter, style: FillStyle::$style, label: $words, help: $help }
                     })+
-                    Self::Own(look) => look,
+                    Self::Own(style) => style,
                 }
             }
         }
@@ -173,8 +173,8 @@ pub struct MessageDisplay {
 impl MessageKind {
     /// The kinds of all protocols.
     pub fn all() -> impl Iterator<Item = Self> {
-        let own = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.presentation().kinds);
-        Self::SHARED.iter().copied().chain(own.copied().map(Self::Own))
+        let protocol_kinds = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.presentation().kinds);
+        Self::SHARED.iter().copied().chain(protocol_kinds.copied().map(Self::Own))
     }
 
     /// The name in the legend.
@@ -192,8 +192,8 @@ impl MessageKind {
     /// The shape, the letter, and whether the shape is filled.
     #[must_use]
     pub fn appearance(self) -> (Shape, &'static str, bool) {
-        let look = self.row();
-        (look.shape, look.letter, look.style == FillStyle::Filled)
+        let row = self.row();
+        (row.shape, row.letter, row.style == FillStyle::Filled)
     }
 
     /// Whether this kind is a response. A response shows its outcome symbol in place of its letter.
@@ -242,8 +242,8 @@ impl MessageDisplay {
     }
 
     /// Marks a reply as granted or rejected.
-    pub(crate) fn granted(self, yes: bool) -> Self {
-        Self { glyph: Some(if yes { Glyph::Plus } else { Glyph::Minus }), ..self }
+    pub(crate) fn granted(self, is_granted: bool) -> Self {
+        Self { glyph: Some(if is_granted { Glyph::Plus } else { Glyph::Minus }), ..self }
     }
 
     pub(crate) fn carrying(self, snapshot: Digest, offset: u64, data: &[u8], total: u64) -> Self {
@@ -253,7 +253,7 @@ impl MessageDisplay {
         Self { snapshot: Some(snapshot), chunk: Some(ChunkRange { offset, bytes: data.len() as u64, total }), ..self }
     }
 
-    pub(crate) fn about(self, subject: VoteTag) -> Self {
-        Self { vote_tag: Some(subject), ..self }
+    pub(crate) fn about(self, vote_tag: VoteTag) -> Self {
+        Self { vote_tag: Some(vote_tag), ..self }
     }
 }

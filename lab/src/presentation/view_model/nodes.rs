@@ -48,8 +48,8 @@ impl RoleDisplay {
     }
 
     /// The style of a leader without followers, such as the leader of a past view.
-    pub(crate) fn left_behind(self, words: &'static str) -> Self {
-        Self { ring: RingStyle::Plain, text: words, ..self }
+    pub(crate) fn left_behind(self, label: &'static str) -> Self {
+        Self { ring: RingStyle::Plain, text: label, ..self }
     }
 }
 
@@ -74,46 +74,55 @@ pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleDispl
 
 /// A node's label: its role, and a remark if its membership is changing or it has none.
 #[must_use]
-pub fn status_label(look: RoleDisplay, part: MemberStatus) -> String {
-    match (look.ring, part) {
+pub fn status_label(display: RoleDisplay, status: MemberStatus) -> String {
+    match (display.ring, status) {
         (RingStyle::Small, MemberStatus::Standby) => "standby, no vote".into(),
         (RingStyle::Small, MemberStatus::Retired) => "retired, no vote".into(),
         // A node that is down or lagging may not know yet that it is retired.
-        (_, MemberStatus::Retired) => text!("{role}, retired", role = look.text),
-        (_, MemberStatus::Standby) => text!("{role}, no vote", role = look.text),
+        (_, MemberStatus::Retired) => text!("{role}, retired", role = display.text),
+        (_, MemberStatus::Standby) => text!("{role}, no vote", role = display.text),
         (RingStyle::Crossed | RingStyle::Paused, _)
         | (_, MemberStatus::Voter | MemberStatus::Learner | MemberStatus::Observer | MemberStatus::Edge) => {
-            look.text.into()
+            display.text.into()
         }
-        (_, MemberStatus::Joining) => text!("{role}, joining", role = look.text),
-        (_, MemberStatus::Leaving) => text!("{role}, leaving", role = look.text),
+        (_, MemberStatus::Joining) => text!("{role}, joining", role = display.text),
+        (_, MemberStatus::Leaving) => text!("{role}, leaving", role = display.text),
         (RingStyle::Small, MemberStatus::Spare) => "not a member".into(),
         // A leader that has removed itself stays leader until the change is committed.
-        (RingStyle::Crowned, MemberStatus::Spare) => text!("{role}, leaving", role = look.text),
+        (RingStyle::Crowned, MemberStatus::Spare) => text!("{role}, leaving", role = display.text),
         // A removed node may not know it yet.
-        (RingStyle::Plain | RingStyle::Dashed, MemberStatus::Spare) => text!("{role}, not a member", role = look.text),
+        (RingStyle::Plain | RingStyle::Dashed, MemberStatus::Spare) => {
+            text!("{role}, not a member", role = display.text)
+        }
     }
 }
 
 /// A node's role for narrow layouts: [`status_label`] without the remark that it has no vote.
 #[must_use]
 pub fn short_role(view: &View, id: NodeId, node: &NodeView) -> String {
-    let look = view.role_display(node);
-    match (look.ring, view.member_status(id)) {
+    let display = view.role_display(node);
+    match (display.ring, view.member_status(id)) {
         (RingStyle::Small, MemberStatus::Standby) => "standby".into(),
         (RingStyle::Small, MemberStatus::Retired) => "retired".into(),
-        (_, MemberStatus::Standby) => look.text.into(),
-        (RingStyle::Small, part) if view.abstains(node) => status_label(RoleDisplay { text: "new disk", ..look }, part),
-        (_, part) => status_label(look, part),
+        (_, MemberStatus::Standby) => display.text.into(),
+        (RingStyle::Small, status) if view.abstains(node) => {
+            status_label(RoleDisplay { text: "new disk", ..display }, status)
+        }
+        (_, status) => status_label(display, status),
     }
 }
 
 /// Extends a node's label if the node is Byzantine or the cluster has convicted it.
 #[must_use]
-pub fn marked(standing: &str, lies: bool, convicted: bool) -> String {
-    let marks = [(lies, "{role}, lies"), (convicted, "{role}, convicted")];
-    let told = marks.into_iter().filter(|(is_so, _)| *is_so).map(|(_, mark)| mark);
-    told.fold(standing.to_owned(), |standing, mark| text!(mark, role = standing))
+pub fn marked(role_label: &str, is_byzantine: bool, is_convicted: bool) -> String {
+    let mut label = role_label.to_owned();
+    if is_byzantine {
+        label = text!("{role}, lies", role = label);
+    }
+    if is_convicted {
+        label = text!("{role}, convicted", role = label);
+    }
+    label
 }
 
 /// The Byzantine attacks available in this run, as pairs of command name and description. Empty for crash-tolerant
@@ -162,23 +171,30 @@ fn attack_label(attack: Attack) -> &'static str {
 #[must_use]
 pub fn victims(view: &View, attack: &str, byzantine: &[NodeId]) -> Vec<Endpoint> {
     let attack = Attack::of(view.protocol_name()).find(|known| known.name() == attack);
-    let (of_nodes, of_clients) =
-        attack.map_or((false, false), |attack| (attack.targets_nodes(), attack.targets_clients()));
-    let honest = |(id, node): &(&NodeId, &NodeView)| of_nodes && !node.is_byzantine && !byzantine.contains(id);
-    let nodes = view.nodes.iter().filter(honest).map(|(id, _)| Endpoint::Node(*id));
-    let clients = view.clients.keys().filter(|_| of_clients).map(|client| Endpoint::Client(*client));
-    nodes.chain(clients).collect()
+    let Some(attack) = attack else { return Vec::new() };
+    let mut victims = Vec::new();
+    if attack.targets_nodes() {
+        for (id, node) in view.nodes.iter() {
+            if !node.is_byzantine && !byzantine.contains(id) {
+                victims.push(Endpoint::Node(*id));
+            }
+        }
+    }
+    if attack.targets_clients() {
+        victims.extend(view.clients.keys().copied().map(Endpoint::Client));
+    }
+    victims
 }
 
 /// The endpoints in `against` that at least one of these attacks can target.
 #[must_use]
 pub fn targeted(view: &View, attacks: &[String], against: &[Endpoint]) -> Vec<Endpoint> {
     let attacks = || Attack::of(view.protocol_name()).filter(|attack| attacks.iter().any(|name| name == attack.name()));
-    let is_meant = |victim: &&Endpoint| match victim {
+    let is_targeted = |victim: &&Endpoint| match victim {
         Endpoint::Node(_) => attacks().any(Attack::targets_nodes),
         Endpoint::Client(_) => attacks().any(Attack::targets_clients),
     };
-    against.iter().filter(is_meant).copied().collect()
+    against.iter().filter(is_targeted).copied().collect()
 }
 
 /// Formats a term for display. In the hybrid, each instance numbers its own terms, and the label names the inner
@@ -186,8 +202,8 @@ pub fn targeted(view: &View, attacks: &[String], against: &[Endpoint]) -> Vec<En
 #[must_use]
 pub fn term(protocol: ProtocolName, epoch: u64, term: Term) -> String {
     let number = term.within_instance().0;
-    let shown = protocol.presentation();
-    let name = (shown.inner_era)(term).unwrap_or(shown.era);
+    let presentation = protocol.presentation();
+    let name = (presentation.inner_era)(term).unwrap_or(presentation.era);
     match epoch {
         0 => format!("{name} {number}"),
         _ => text!("epoch {epoch}, {name} {number}", epoch, name, number),
@@ -215,22 +231,22 @@ pub fn byzantine_voters(view: &View) -> Option<ByzantineVoters> {
         return None;
     }
     let too_many = nodes.len() > quorum.max_faulty() as usize;
-    let lie = if nodes.len() == 1 { "{nodes} is Byzantine" } else { "{nodes} are Byzantine" };
-    let subject = text!(lie, nodes);
+    let subject_template = if nodes.len() == 1 { "{nodes} is Byzantine" } else { "{nodes} are Byzantine" };
+    let subject = text!(subject_template, nodes);
     let bound = if too_many {
         "{they}, but only {most} of {voters} can be tolerated: no guarantee holds, and honest nodes may disagree."
     } else {
         "{they}. Up to {most} of {voters} can be tolerated, so all guarantees still hold."
     };
     let voters = quorum.voters().len();
-    let words = text!(bound, they = subject, most = quorum.max_faulty(), voters);
-    Some(ByzantineVoters { nodes, too_many, text: words })
+    let text = text!(bound, they = subject, most = quorum.max_faulty(), voters);
+    Some(ByzantineVoters { nodes, too_many, text })
 }
 
 /// The label for a membership status.
 #[must_use]
-pub fn member_status_label(part: MemberStatus) -> &'static str {
-    match part {
+pub fn member_status_label(status: MemberStatus) -> &'static str {
+    match status {
         MemberStatus::Voter => "voter",
         MemberStatus::Joining => "incoming voter",
         MemberStatus::Leaving => "outgoing voter",
@@ -243,7 +259,7 @@ pub fn member_status_label(part: MemberStatus) -> &'static str {
     }
 }
 
-/// Formats a configuration, for example `voters n1, n2; together with voters n3; learners n4`.
+/// Formats a configuration, for example `voters n1, n2; outgoing voters n3; learners n4`.
 #[must_use]
 pub fn members(members: &Membership) -> String {
     crate::text::members(members)
@@ -265,7 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn standing_labels_removed_nodes_by_role() {
+    fn status_label_describes_removed_nodes() {
         let of = |of| status_label(role(ProtocolName::Raft, Liveness::Up, of), MemberStatus::Spare);
         assert_eq!(of(Role::Leader), "leader, leaving");
         assert_eq!([Role::Follower, Role::Candidate].map(of), ["follower, not a member", "candidate, not a member"]);
@@ -282,9 +298,9 @@ mod tests {
 
     #[test]
     fn byzantine_and_convicted_marks_are_independent() {
-        let told = [(false, false), (true, false), (false, true), (true, true)];
-        let words = told.map(|(lies, convicted)| marked("backup", lies, convicted));
-        assert_eq!(words, ["backup", "backup, lies", "backup, convicted", "backup, lies, convicted"]);
+        let cases = [(false, false), (true, false), (false, true), (true, true)];
+        let labels = cases.map(|(is_byzantine, is_convicted)| marked("backup", is_byzantine, is_convicted));
+        assert_eq!(labels, ["backup", "backup, lies", "backup, convicted", "backup, lies, convicted"]);
     }
 
     #[test]
@@ -307,14 +323,14 @@ mod tests {
         for id in 1..=5 {
             view.nodes.insert(NodeId(id), NodeView::default());
         }
-        let mut told = Vec::new();
-        for liar in [5, 2, 4] {
-            view.nodes.get_mut(&NodeId(liar)).expect("it is there").is_byzantine = true;
-            told.push(byzantine_voters(&view).map(|byzantine| (byzantine.too_many, byzantine.text)));
+        let mut summaries = Vec::new();
+        for id in [5, 2, 4] {
+            view.nodes.get_mut(&NodeId(id)).expect("it is there").is_byzantine = true;
+            summaries.push(byzantine_voters(&view).map(|byzantine| (byzantine.too_many, byzantine.text)));
         }
-        assert_eq!(told[0], None, "who has no vote breaks nothing");
-        let some = told[1].clone().expect("one lies");
-        let many = told[2].clone().expect("two lie");
+        assert_eq!(summaries[0], None, "a Byzantine non-voter does not count");
+        let some = summaries[1].clone().expect("one lies");
+        let many = summaries[2].clone().expect("two lie");
         assert_eq!((some.0, many.0), (false, true));
         assert_eq!(some.1, "n2 is Byzantine. Up to 1 of 4 can be tolerated, so all guarantees still hold.");
         assert!(

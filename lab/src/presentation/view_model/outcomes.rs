@@ -55,8 +55,8 @@ fn display(outcome: &Outcome, absent: &str) -> OutcomeDisplay {
             applied(result, absent)
         }
         Outcome::Read { consistency: ReadConsistency::Stale, result, .. } => {
-            let OutcomeDisplay { glyph: sign, text: value } = applied(result, absent);
-            OutcomeDisplay { glyph: sign, text: text!("{value} (stale)", value) }
+            let OutcomeDisplay { glyph, text: value } = applied(result, absent);
+            OutcomeDisplay { glyph, text: text!("{value} (stale)", value) }
         }
     }
 }
@@ -69,7 +69,7 @@ fn not_leader(leader: Option<NodeId>) -> String {
 }
 
 fn applied(result: &[u8], absent: &str) -> OutcomeDisplay {
-    let (sign, words) = match SessionResponse::decode(result) {
+    let (glyph, text) = match SessionResponse::decode(result) {
         Some(SessionResponse::Opened(_)) => (Glyph::Plus, "session opened".into()),
         Some(SessionResponse::Closed) => (Glyph::Plus, "session closed".into()),
         Some(SessionResponse::Result(bytes) | SessionResponse::Bound { result: bytes, .. }) => {
@@ -95,7 +95,7 @@ fn applied(result: &[u8], absent: &str) -> OutcomeDisplay {
         Some(SessionResponse::NotHere) => (Glyph::Minus, "not stored on this node".into()),
         None => (Glyph::Plus, "done".into()),
     };
-    OutcomeDisplay { glyph: sign, text: words }
+    OutcomeDisplay { glyph, text }
 }
 
 /// An operation's outcome symbol and status text. The symbol is `None` before the first reply.

@@ -19,5 +19,8 @@ pub struct ThreatDisplay {
 /// A node's threat level; `None` if its protocol has none or the node does not run.
 #[must_use]
 pub fn threat(view: &View, node: &NodeView) -> Option<ThreatDisplay> {
-    (view.presentation().threat)(node).filter(|_| super::is_running(node))
+    if !super::is_running(node) {
+        return None;
+    }
+    (view.presentation().threat)(node)
 }

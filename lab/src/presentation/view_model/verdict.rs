@@ -22,23 +22,23 @@ pub struct VerdictDisplay {
 /// The conviction of `culprit`; `None` if it has not been convicted.
 #[must_use]
 pub fn verdict(view: &View, culprit: NodeId) -> Option<VerdictDisplay> {
-    let seen = view.convicted.get(&culprit)?;
-    let (what, paper) = offence(seen.conviction.offence);
-    let knows = |node: &NodeView| {
-        let told = node.status.detail.as_deref().map_or(&[][..], Detail::convictions);
-        told.iter().any(|conviction| conviction.culprit == culprit)
+    let convicted = view.convicted.get(&culprit)?;
+    let (description, paper) = offence(convicted.conviction.offence);
+    let has_conviction = |node: &NodeView| {
+        let convictions = node.status.detail.as_deref().map(Detail::convictions).unwrap_or_default();
+        convictions.iter().any(|conviction| conviction.culprit == culprit)
     };
-    let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| knows(node)).map(|(id, _)| *id).collect();
-    let words = text!(
+    let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| has_conviction(node)).map(|(id, _)| *id).collect();
+    let sentence = text!(
         "The cluster has convicted {culprit}: it {offence} ({paper}). {first} applied the conviction first; known to \
          {nodes}.",
         culprit,
-        offence = what,
+        offence = description,
         paper,
-        first = seen.by,
+        first = convicted.by,
         nodes
     );
-    Some(VerdictDisplay { at: seen.at, text: words })
+    Some(VerdictDisplay { at: convicted.at, text: sentence })
 }
 
 #[cfg(test)]
@@ -51,7 +51,7 @@ mod tests {
 
     use super::*;
 
-    fn told(by: NodeId, at: u64, culprit: NodeId) -> Record {
+    fn conviction_report(by: NodeId, at: u64, culprit: NodeId) -> Record {
         let evidence = Hash256::of(b"two words");
         let conviction = Conviction { culprit, offence: Offence::TwoValues, evidence, instance: 0 };
         let detail =
@@ -74,17 +74,17 @@ mod tests {
     fn verdict_uses_first_honest_report() {
         let mut view = View::default();
         view.nodes.extend((1..=4).map(|id| (NodeId(id), NodeView { is_byzantine: id == 1, ..NodeView::default() })));
-        view.fold(&told(NodeId(1), 1, NodeId(4)));
-        assert_eq!(verdict(&view, NodeId(4)), None, "what a liar tells is no verdict");
-        view.fold(&told(NodeId(3), 2, NodeId(1)));
-        view.fold(&told(NodeId(2), 3, NodeId(1)));
-        view.fold(&told(NodeId(2), 4, NodeId(9)));
+        view.fold(&conviction_report(NodeId(1), 1, NodeId(4)));
+        assert_eq!(verdict(&view, NodeId(4)), None, "a Byzantine node's report is ignored");
+        view.fold(&conviction_report(NodeId(3), 2, NodeId(1)));
+        view.fold(&conviction_report(NodeId(2), 3, NodeId(1)));
+        view.fold(&conviction_report(NodeId(2), 4, NodeId(9)));
         assert_eq!(view.convicted.len(), 1, "nodes that are not there are not convicted");
-        let told = verdict(&view, NodeId(1)).expect("it is convicted");
-        assert_eq!(told.at, Time(2));
+        let display = verdict(&view, NodeId(1)).expect("n1 is convicted");
+        assert_eq!(display.at, Time(2));
         let sentence = "The cluster has convicted n1: it signed two batches for one sequence number of one view (PBFT \
             §4.2). n3 applied the conviction first; known to n3.";
-        assert_eq!(told.text, sentence, "n2 tells of another one by now");
+        assert_eq!(display.text, sentence, "n2's latest status lists another conviction");
         assert_eq!(verdict(&view, NodeId(2)), None);
     }
 }

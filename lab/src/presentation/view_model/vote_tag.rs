@@ -35,49 +35,55 @@ impl VoteTags {
     /// Collects the proposals that replicas have accepted and the vote targets of messages in flight.
     #[must_use]
     pub fn at(view: &View) -> Self {
-        let mut all = Vec::new();
+        let mut targets = Vec::new();
         // Only a Byzantine node proposes two values for one position.
         if !view.is_bft() {
             return Self::default();
         }
         for node in view.nodes.values().filter(|node| is_running(node)) {
             let accepted = (view.presentation().vote_tags)(node);
-            all.extend(accepted.into_iter().map(|subject| (node.status.term.instance(), subject)));
+            targets.extend(accepted.into_iter().map(|target| (node.status.term.instance(), target)));
         }
         for message in view.messages.values() {
             if let Content::Peer(message) = &message.content {
                 let display = super::peer(message);
-                all.extend(display.vote_tag.map(|subject| (instance(display.term), subject)));
+                if let Some(target) = display.vote_tag {
+                    targets.push((instance(display.term), target));
+                }
             }
         }
-        Self::sorted(all)
+        Self::sorted(targets)
     }
 
-    fn sorted(mut all: Vec<(u64, VoteTag)>) -> Self {
-        all.sort_unstable();
-        all.dedup();
-        Self(all)
+    fn sorted(mut targets: Vec<(u64, VoteTag)>) -> Self {
+        targets.sort_unstable();
+        targets.dedup();
+        Self(targets)
     }
 
     /// A vote's label: its sequence number, and a letter if there are conflicting batches.
     #[must_use]
     pub fn tag(&self, display: &MessageDisplay) -> Option<String> {
-        let subject = display.vote_tag?;
-        let mut tag = format!("{}{}", subject.prefix, subject.number);
-        tag.extend(self.letter(display));
+        let target = display.vote_tag?;
+        let mut tag = format!("{}{}", target.prefix, target.number);
+        if let Some(letter) = self.letter(display) {
+            tag.push(letter);
+        }
         Some(tag)
     }
 
     /// The letter of the batch that a vote is for, from `A`. `None` unless there are conflicting batches.
     #[must_use]
     pub fn letter(&self, display: &MessageDisplay) -> Option<char> {
-        let subject = display.vote_tag?;
-        let same = |(of, other): &&(u64, VoteTag)| *of == instance(display.term) && other.number == subject.number;
-        let rivals: Vec<&VoteTag> = self.0.iter().filter(same).map(|(_, other)| other).collect();
+        let target = display.vote_tag?;
+        let has_same_position = |(other_instance, other): &&(u64, VoteTag)| {
+            *other_instance == instance(display.term) && other.number == target.number
+        };
+        let rivals: Vec<&VoteTag> = self.0.iter().filter(has_same_position).map(|(_, other)| other).collect();
         if rivals.len() < 2 {
             return None;
         }
-        let position = rivals.iter().position(|other| **other == subject)?;
+        let position = rivals.iter().position(|other| **other == target)?;
         ('A'..='Z').nth(position)
     }
 
@@ -105,7 +111,7 @@ mod tests {
             ..MessageKind::Prepare.display("", &[]).in_term(Term(0))
         };
         let votes = [vote(5, 9), vote(6, 1), vote(5, 2), vote(5, 9)];
-        let tags = |subjects: &VoteTags| votes.each_ref().map(|vote| subjects.tag(vote).expect("it votes"));
+        let tags = |targets: &VoteTags| votes.each_ref().map(|vote| targets.tag(vote).expect("it votes"));
         assert_eq!(tags(&VoteTags::of(votes.iter())), ["s5B", "s6", "s5A", "s5B"]);
         assert_eq!(tags(&VoteTags::of(votes.iter().rev())), ["s5B", "s6", "s5A", "s5B"]);
         assert_eq!(VoteTags::default().tag(&votes[1]).as_deref(), Some("s6"));
