@@ -83,10 +83,12 @@ pub(super) fn describe(
             .shows("state", state),
         // These are frequent, costly to format, and have no line.
         Body::Sent { .. } | Body::WriteBegan(_) | Body::ResponseSent { .. } if !wants_text => out,
-        Body::Sent { to, message, after } => sent(*to, message, *after, out),
-        Body::WriteBegan(write) => with!(out, parts = parts(write, protocol), write_id = write.write_id.sequence)
-            .set_sentence("{node} started writing {parts} (write {write_id}).")
-            .cites(durable.1),
+        Body::Sent { to, message, after } => describe_sent(*to, message, *after, out),
+        Body::WriteBegan(write) => {
+            with!(out, parts = describe_write(write, protocol), write_id = write.write_id.sequence)
+                .set_sentence("{node} started writing {parts} (write {write_id}).")
+                .cites(durable.1)
+        }
         Body::ResponseSent { client, number, outcome } => {
             with!(out, client, number = number.0, outcome = view_model::outcome_phrase(outcome))
                 .set_sentence("{node} responded to request {number} of {client}: {outcome}.")
@@ -301,33 +303,47 @@ fn name_message(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> 
     true
 }
 
-fn sent<'a>(to: NodeId, message: &AnyMessage, after: Option<WriteId>, out: &'a mut Description) -> &'a mut Description {
+fn describe_sent<'a>(
+    to: NodeId,
+    message: &AnyMessage,
+    after: Option<WriteId>,
+    out: &'a mut Description,
+) -> &'a mut Description {
     let from = out.node;
     let display = view_model::peer(message);
     with!(out, from, to, name = display.name);
     for (name, value) in &display.fields {
         out.with(&[(name, value)]).shows(name, value);
     }
-    out.clause("said", &display.summary);
+    out.clause("summary", &display.summary);
     match after {
         Some(write_id) => {
-            out.set_sentence("{said}, once its disk write completes.").shows("waits for write", &write_id.sequence)
+            out.set_sentence("{summary}, once its disk write completes.").shows("waits for write", &write_id.sequence)
         }
-        None => out.set_sentence("{said}."),
+        None => out.set_sentence("{summary}."),
     }
 }
 
 /// Lists the contents of a write.
-fn parts(write: &Write<AnyHard>, protocol: &Presentation) -> String {
-    let compact = write.compact.filter(|compact| compact.index > LogIndex::ZERO);
-    let parts = [
-        write.hard.as_ref().map(|_| protocol.hard_state.into()),
-        write.snapshot.as_ref().map(|snapshot| text!("a snapshot through index {index}", index = snapshot.meta.index)),
-        compact.map(|compact| text!("a compaction up to index {index}", index = compact.index)),
-        write.truncate.map(|index| text!("a truncation from index {index}", index)),
-        write.append.first().zip(write.append.last()).map(|(first, last)| entries(first.index, last.index)),
-    ];
-    let parts: Vec<String> = parts.into_iter().flatten().collect();
+fn describe_write(write: &Write<AnyHard>, protocol: &Presentation) -> String {
+    let mut parts: Vec<String> = Vec::new();
+    if write.hard.is_some() {
+        parts.push(protocol.hard_state.into());
+    }
+    if let Some(snapshot) = &write.snapshot {
+        parts.push(text!("a snapshot through index {index}", index = snapshot.meta.index));
+    }
+    if let Some(compact) = write.compact
+        && compact.index > LogIndex::ZERO
+    {
+        parts.push(text!("a compaction up to index {index}", index = compact.index));
+    }
+    if let Some(index) = write.truncate {
+        parts.push(text!("a truncation from index {index}", index));
+    }
+    if let (Some(first), Some(last)) = (write.append.first(), write.append.last()) {
+        parts.push(entries(first.index, last.index));
+    }
     if parts.is_empty() { "nothing new".into() } else { parts.join(", ") }
 }
 

@@ -12,7 +12,7 @@ use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload
 use crate::trace;
 
 /// Five nodes, one client and message loss. n1 crashes, the network splits, and both recover.
-fn a_run() -> Vec<Record> {
+fn faulty_run() -> Vec<Record> {
     let nodes: Vec<NodeId> = (1..=5).map(NodeId).collect();
     let think = (TimeDelta::from_millis(5), TimeDelta::from_millis(50));
     let workload = Some(Workload::of(20, 3, think));
@@ -40,10 +40,10 @@ fn a_run() -> Vec<Record> {
     };
     let mut simulation = Simulation::new(setup).expect("the setup is sound");
     simulation.set_recording(true);
-    let two = |from, to| (from..=to).map(NodeId).collect::<Vec<_>>();
+    let node_range = |from, to| (from..=to).map(NodeId).collect::<Vec<_>>();
     let steps = [
         (600, Command::Crash(NodeId(1))),
-        (900, Command::Partition(vec![two(2, 3), two(4, 5)])),
+        (900, Command::Partition(vec![node_range(2, 3), node_range(4, 5)])),
         (1_500, Command::Restart(NodeId(1))),
         (1_900, Command::Heal),
     ];
@@ -57,11 +57,11 @@ fn a_run() -> Vec<Record> {
 
 #[test]
 fn trace_round_trips_with_complete_causal_chains() {
-    let records = a_run();
+    let records = faulty_run();
     assert!(records.len() > 1_000, "{} records", records.len());
-    let (summary, back) =
+    let (summary, decoded) =
         trace::read(&trace::write(trace::Header::recording("raft", "a run"), &records)).expect("whole");
-    assert!(summary.sealed && back == records);
+    assert!(summary.sealed && decoded == records);
 
     let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
     let lookup = |id| by_id.get(&id).copied();

@@ -34,10 +34,10 @@ fn view_at_any_cursor_equals_node_state() {
         let mut reference = recorded.clone();
         reference.set_recording(false);
         let mut timeline = Timeline::new();
-        let mut moments = Vec::new();
+        let mut expected_views = Vec::new();
         while recorded.step() && reference.step() {
             timeline.push(recorded.take_records());
-            moments.push((timeline.len(), reference.simulation().view()));
+            expected_views.push((timeline.len(), reference.simulation().view()));
         }
         assert_eq!(recorded.error(), None);
         for kind in [MarkKind::Crash, MarkKind::Restart, MarkKind::SnapshotInstalled] {
@@ -45,11 +45,11 @@ fn view_at_any_cursor_equals_node_state() {
         }
         assert!(timeline.terms().iter().any(|band| band.leader != timeline.terms()[0].leader), "{protocol}");
 
-        let backward = moments.iter().rev().step_by(37);
-        let scattered = (0..100).map(|jump| &moments[jump * 7_919 % moments.len()]);
-        for (position, expected) in moments.iter().chain(backward).chain(scattered) {
-            let shown = View { at: expected.at, last: expected.last, ..timeline.view_at(*position).clone() };
-            assert!(shown == *expected, "{protocol} at position {position}");
+        let backward = expected_views.iter().rev().step_by(37);
+        let scattered = (0..100).map(|jump| &expected_views[jump * 7_919 % expected_views.len()]);
+        for (position, expected) in expected_views.iter().chain(backward).chain(scattered) {
+            let actual = View { at: expected.at, last: expected.last, ..timeline.view_at(*position).clone() };
+            assert!(actual == *expected, "{protocol} at position {position}");
         }
     }
 }

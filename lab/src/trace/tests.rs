@@ -83,8 +83,9 @@ fn messages() -> Vec<Message> {
             round: 4,
         })),
     ];
-    let parts = [InstallOutcome::Received { offset: BIG }, InstallOutcome::Installed, InstallOutcome::StaleTerm];
-    messages.extend(parts.map(|outcome| {
+    let install_outcomes =
+        [InstallOutcome::Received { offset: BIG }, InstallOutcome::Installed, InstallOutcome::StaleTerm];
+    messages.extend(install_outcomes.map(|outcome| {
         Message::InstallSnapshotReply(InstallSnapshotReply {
             term: Term(2),
             index: LogIndex(7),
@@ -278,21 +279,21 @@ pub(crate) fn records() -> Vec<Record> {
     (1..).zip(bodies()).map(record).collect()
 }
 
-fn file() -> String {
+fn sealed_file() -> String {
     let mut header = Header::recording("raft", "a test");
     header.scenario = Some("nodes = 5\n".into());
     header.digest = Some(Digest(0xab));
     write(header, &records())
 }
 
-fn rejected(text: &str) -> String {
+fn read_error(text: &str) -> String {
     read(text).expect_err("a broken file").to_string()
 }
 
 #[test]
 fn every_record_kind_round_trips() {
-    let (summary, back) = read(&file()).expect("a whole file");
-    assert_eq!(back, records());
+    let (summary, decoded) = read(&sealed_file()).expect("a whole file");
+    assert_eq!(decoded, records());
     assert!(summary.sealed);
     assert_eq!(summary.records, records().len() as u64);
     assert_eq!(summary.header.digest, Some(Digest(0xab)));
@@ -307,7 +308,7 @@ fn stored_formats_trace_has_every_record() {
     let path = dir.join("records.qs-trace");
     if std::env::var("BLESS").is_ok_and(|scope| scope != "values") {
         std::fs::create_dir_all(dir).unwrap();
-        std::fs::write(&path, file()).unwrap();
+        std::fs::write(&path, sealed_file()).unwrap();
     }
     let advice = "the trace format has changed; see \"Change a stored format\" in CONTRIBUTING.md";
     let (summary, stored) = read(&std::fs::read_to_string(path).expect(advice)).expect(advice);
@@ -319,7 +320,7 @@ fn stored_formats_trace_has_every_record() {
 
 #[test]
 fn payload_bytes_serialize_as_hex() {
-    assert!(file().contains("\"payload\":\"0001feff\""));
+    assert!(sealed_file().contains("\"payload\":\"0001feff\""));
 }
 
 #[test]
@@ -327,43 +328,46 @@ fn recording_without_count_reads_as_unsealed() {
     let mut text = Header::recording("raft", "live").line();
     text.push('\n');
     text.push_str(&record_line(&records()[0]));
-    let (summary, back) = read(&text).expect("a recording");
-    assert_eq!((summary.sealed, summary.records, back.len()), (false, 1, 1));
+    let (summary, decoded) = read(&text).expect("a recording");
+    assert_eq!((summary.sealed, summary.records, decoded.len()), (false, 1, 1));
 }
 
 #[test]
 fn corrupt_line_error_has_line_number() {
-    let text = file().replacen("DeadlineReached", "DeadlineReashed", 1);
-    let message = rejected(&text);
+    let text = sealed_file().replacen("DeadlineReached", "DeadlineReashed", 1);
+    let message = read_error(&text);
     assert!(message.starts_with("line 6: invalid record: unknown variant `DeadlineReashed`"), "{message}");
     assert!(!message.contains('\n') && message.contains("(column "), "{message}");
 }
 
 #[test]
 fn truncated_file_is_detected() {
-    let text = file();
+    let text = sealed_file();
     let lines: Vec<_> = text.lines().collect();
-    let message = rejected(&lines[..7].join("\n"));
+    let message = read_error(&lines[..7].join("\n"));
     let total = records().len();
     assert_eq!(
         message,
         format!("line 7: the header declares {total} records, but the file has 6; it was truncated or modified")
     );
-    let half = &text[..text.len() - 20];
+    let truncated = &text[..text.len() - 20];
     let message = format!("line {}: invalid record: unexpected end of input: the file was truncated here", total + 1);
-    assert_eq!(rejected(half), message);
+    assert_eq!(read_error(truncated), message);
 }
 
 #[test]
 fn modified_record_fails_digest_check() {
-    assert!(rejected(&file().replacen("slow disk", "slow dusk", 1)).contains("a line was modified"));
+    assert!(read_error(&sealed_file().replacen("slow disk", "slow dusk", 1)).contains("a line was modified"));
 }
 
 #[test]
 fn invalid_header_is_rejected_at_line_1() {
-    assert_eq!(rejected(""), "line 1: the file is empty; a trace begins with a header");
-    assert!(rejected("hello\n").starts_with("line 1: invalid trace header: expected value (column 1)"));
-    assert!(rejected(&file().replacen("00000000000000ab", "ab", 1)).contains("a digest must be 16 hexadecimal digits"));
+    assert_eq!(read_error(""), "line 1: the file is empty; a trace begins with a header");
+    assert!(read_error("hello\n").starts_with("line 1: invalid trace header: expected value (column 1)"));
+    assert!(
+        read_error(&sealed_file().replacen("00000000000000ab", "ab", 1))
+            .contains("a digest must be 16 hexadecimal digits")
+    );
 }
 
 #[test]
@@ -371,18 +375,18 @@ fn other_versions_are_rejected() {
     for version in [1, VERSION - 1, VERSION + 1] {
         let text = format!(r#"{{"quorumscope_trace":{version}}}"#);
         let advice = format!("this program reads version {VERSION}; use the program that wrote it");
-        assert_eq!(rejected(&text), format!("line 1: the trace has version {version}, {advice}"));
+        assert_eq!(read_error(&text), format!("line 1: the trace has version {version}, {advice}"));
     }
 }
 
 #[test]
 fn empty_line_between_records_is_rejected() {
-    let text = file().replacen('\n', "\n\n", 1);
-    assert!(rejected(&text).starts_with("line 2: the line is empty"));
+    let text = sealed_file().replacen('\n', "\n\n", 1);
+    assert!(read_error(&text).starts_with("line 2: the line is empty"));
 }
 
 /// A file of these records, unsealed.
-fn of(records: &[Record]) -> String {
+fn unsealed_file(records: &[Record]) -> String {
     let lines = records.iter().map(record_line);
     [Header::recording("raft", "x").line()].into_iter().chain(lines).collect::<Vec<_>>().join("\n")
 }
@@ -394,7 +398,7 @@ fn reader_validates_ids_times_and_references() {
     let change = |position: usize, change: &dyn Fn(&mut Record)| {
         let mut records = all[..5].to_vec();
         change(&mut records[position]);
-        rejected(&of(&records))
+        read_error(&unsealed_file(&records))
     };
     assert_eq!(
         change(3, &|record| record.id = id(3)),
@@ -417,12 +421,12 @@ fn missing_cause_is_allowed_after_gap() {
     let mut records = records()[..3].to_vec();
     records[1].body = Body::Gap { missing: Some(7) };
     records[2].cause = Some(id(99));
-    assert_eq!(read(&of(&records)).map(|(summary, _)| summary.gaps), Ok(1));
+    assert_eq!(read(&unsealed_file(&records)).map(|(summary, _)| summary.gaps), Ok(1));
 }
 
 #[test]
 fn fuzzed_lines_never_panic_the_reader() {
-    let text = file();
+    let text = sealed_file();
     let lines: Vec<_> = text.lines().collect();
     let mut rng = Rng::new(7, 1);
     for _ in 0..20_000 {

@@ -63,8 +63,9 @@ fn chart_shows_no_view_before_it_begins() {
 #[test]
 fn duelling_proposers_show_rejected_accept() {
     let duel = chart(&timeline(DUEL, 200), 112);
-    let index =
-        |phase, round| duel.columns.iter().position(|of| (of.phase, &*of.round) == (phase, round)).expect(round);
+    let index = |phase, round| {
+        duel.columns.iter().position(|column| (column.phase, &*column.round) == (phase, round)).expect(round)
+    };
     assert!(index("prepare", "2.n2") < index("prepare", "3.n3") && index("prepare", "3.n3") < index("accept", "2.n2"));
     let rejected = &duel.columns[index("accepted", "2.n2")];
     assert!(rejected.flights.iter().all(|flight| flight.display.glyph == Some(Glyph::Minus)));
@@ -82,8 +83,8 @@ fn chart_messages_match_space_time_diagram() {
         let mut timeline = timeline(toml, ms + 200);
         let chart = chart(&timeline, ms);
         let lanes = timeline.lanes(Time(0), Time((ms + 200) * 1_000));
-        let seen: Vec<&str> = chart.columns.iter().map(|column| column.phase).collect();
-        assert!(seen.starts_with(phases), "{seen:?}");
+        let actual_phases: Vec<&str> = chart.columns.iter().map(|column| column.phase).collect();
+        assert!(actual_phases.starts_with(phases), "{actual_phases:?}");
         for flight in chart.flights() {
             assert_eq!(lanes.flights.iter().find(|other| other.key == flight.key), Some(flight));
         }
@@ -104,6 +105,6 @@ fn rotating_leaders_mark_only_timed_out_views() {
     let timeline = timeline(HOTSTUFF, 1_600);
     let kinds = timeline.marks().iter().map(|mark| mark.kind).filter(|kind| *kind != MarkKind::Commit);
     assert_eq!(kinds.take(2).collect::<Vec<_>>(), [MarkKind::Crash, MarkKind::Election]);
-    let given_up = timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Election).count();
-    assert!(given_up <= 2 && timeline.terms().len() > 20, "{given_up} marks");
+    let election_marks = timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Election).count();
+    assert!(election_marks <= 2 && timeline.terms().len() > 20, "{election_marks} marks");
 }

@@ -15,9 +15,9 @@ const SCENARIO: &str = include_str!("../../../../scenarios/hybrid-convicted.toml
 /// Whether the text contains a number so large that it must be a later instance's raw term. Sentences never contain log
 /// times.
 fn shows_a_raw_term(text: &str) -> bool {
-    let first_of_later = Term(0).in_instance(1).0;
+    let first_raw_term = Term(0).in_instance(1).0;
     let words = text.split(|c: char| !c.is_alphanumeric());
-    words.filter_map(|word| word.parse::<u64>().ok()).any(|number| number >= first_of_later)
+    words.filter_map(|word| word.parse::<u64>().ok()).any(|number| number >= first_raw_term)
 }
 
 #[test]
@@ -26,8 +26,8 @@ fn hybrid_texts_never_show_raw_terms() {
     run.run_to_end();
     let mut timeline = Timeline::default();
     timeline.push(run.take_records());
-    let lookup = |id| timeline.find(id).and_then(|found| timeline.record(found));
-    let mut told = 0;
+    let lookup = |id| timeline.find(id).and_then(|position| timeline.record(position));
+    let mut checked_texts = 0;
     for record in (0..timeline.len()).filter_map(|at| timeline.record(at)) {
         let explanation = explain(record, ProtocolName::Hybrid, lookup);
         let values = explanation.values.iter().map(|(_, value)| value.as_str());
@@ -35,19 +35,23 @@ fn hybrid_texts_never_show_raw_terms() {
         let lines = line.iter().map(|line| line.text.as_str());
         for text in values.chain(lines).chain([explanation.sentence.as_str()]) {
             assert!(!shows_a_raw_term(text), "{text}");
-            told += 1;
+            checked_texts += 1;
         }
     }
     let view = run.simulation().view();
-    let later =
+    let later_entries =
         view.nodes.values().flat_map(|node| &node.log).filter(|entry| entry.term.within_instance() < entry.term);
-    assert!(later.count() > 0 && told > 1_000, "entries of later instances, and {told} sentences");
+    assert!(
+        later_entries.count() > 0 && checked_texts > 1_000,
+        "entries of later instances, and {checked_texts} sentences"
+    );
     for (id, node) in &view.nodes {
         for entry in &node.log {
-            let why = committed::explain_commit(core::iter::empty(), &view, *id, entry.index).expect("it is held");
-            assert!(!shows_a_raw_term(&why.sentence), "{}", why.sentence);
+            let explanation =
+                committed::explain_commit(core::iter::empty(), &view, *id, entry.index).expect("it is held");
+            assert!(!shows_a_raw_term(&explanation.sentence), "{}", explanation.sentence);
             let is_later = entry.term.instance() > 0;
-            assert!(!is_later || !why.sentence.contains(&entry.term.to_string()), "{}", why.sentence);
+            assert!(!is_later || !explanation.sentence.contains(&entry.term.to_string()), "{}", explanation.sentence);
         }
     }
 }

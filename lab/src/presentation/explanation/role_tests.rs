@@ -42,13 +42,13 @@ fn view(nodes: u32, voters: &[u32]) -> View {
     }
 }
 
-fn answered(records: &[Record], view: &View, node: u32) -> Option<(u64, String)> {
+fn cause_and_sentence(records: &[Record], view: &View, node: u32) -> Option<(u64, String)> {
     let explained = explain_role(records.iter().rev(), |_| None, view, NodeId(node))?;
     Some((explained.record.sequence, explained.explanation.sentence))
 }
 
-fn asked(records: &[Record], view: &View, node: u32) -> Option<u64> {
-    answered(records, view, node).map(|(sequence, _)| sequence)
+fn cause(records: &[Record], view: &View, node: u32) -> Option<u64> {
+    cause_and_sentence(records, view, node).map(|(sequence, _)| sequence)
 }
 
 #[test]
@@ -59,11 +59,11 @@ fn role_is_explained_by_latest_change_or_crash() {
     let follower = Body::Event(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: None, reason }));
     let records = [record(1, 1, leader), record(2, 1, follower), record(3, 2, Body::Crashed { survived: None })];
     let mut view = view(3, &[1, 2, 3]);
-    assert_eq!(asked(&records[..1], &view, 1), Some(1));
-    assert_eq!(asked(&records, &view, 1), Some(2));
+    assert_eq!(cause(&records[..1], &view, 1), Some(1));
+    assert_eq!(cause(&records, &view, 1), Some(2));
     view.nodes.get_mut(&NodeId(2)).expect("n2").liveness = Liveness::Crashed;
-    assert_eq!(answered(&records, &view, 2), Some((3, "n2 crashed. The data on its disk survives.".into())));
-    assert_eq!(asked(&records, &view, 3), None);
+    assert_eq!(cause_and_sentence(&records, &view, 2), Some((3, "n2 crashed. The data on its disk survives.".into())));
+    assert_eq!(cause(&records, &view, 3), None);
 }
 
 #[test]
@@ -72,12 +72,12 @@ fn pause_explains_role_until_resumed() {
         Body::Event(Event::Raft(raft::Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] }));
     let records = [record(1, 1, leader), record(2, 1, Body::Paused), record(3, 1, Body::Resumed)];
     let mut view = view(2, &[1, 2]);
-    assert_eq!((asked(&records[..1], &view, 1), asked(&records, &view, 1)), (Some(1), Some(1)));
+    assert_eq!((cause(&records[..1], &view, 1), cause(&records, &view, 1)), (Some(1), Some(1)));
     view.nodes.get_mut(&NodeId(1)).expect("n1").liveness = Liveness::Paused;
-    assert_eq!(asked(&records[..2], &view, 1), Some(2));
+    assert_eq!(cause(&records[..2], &view, 1), Some(2));
 }
 
-fn acts(index: u64, members: &Membership) -> Body {
+fn activation(index: u64, members: &Membership) -> Body {
     Body::Event(Event::Raft(raft::Event::MembershipActivated {
         index: LogIndex(index),
         members: members.clone().into(),
@@ -108,20 +108,22 @@ fn non_voter_role_cites_first_matching_configuration() {
     let reason = FollowerReason::LeaderOfThisTerm;
     let follows =
         Body::Event(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: Some(NodeId(1)), reason }));
-    let bodies = [acts(0, &spare), follows.clone(), acts(5, &edge), follows.clone(), acts(8, &wider), follows];
+    let bodies =
+        [activation(0, &spare), follows.clone(), activation(5, &edge), follows.clone(), activation(8, &wider), follows];
     let mut records: Vec<Record> = (1..).zip(bodies).map(|(sequence, body)| record(sequence, 4, body)).collect();
-    let (made_so, sentence) = answered(&records, &view_with(4, &wider), 4).expect("it is told");
-    assert_eq!(made_so, 3);
+    let (sequence, sentence) = cause_and_sentence(&records, &view_with(4, &wider), 4).expect("the role has a cause");
+    assert_eq!(sequence, 3);
     assert!(sentence.starts_with("n4 uses the configuration at index 5, in which it is an edge: "));
-    let (made_so, sentence) = answered(&records[..2], &view_with(4, &spare), 4).expect("it is told");
-    assert_eq!(made_so, 1);
+    let (sequence, sentence) =
+        cause_and_sentence(&records[..2], &view_with(4, &spare), 4).expect("the role has a cause");
+    assert_eq!(sequence, 1);
     assert!(sentence.starts_with("n4 uses the configuration that it started with, in which it is not a member: "));
     let voter = Membership { voters: vec![NodeId(1), NodeId(4)], ..Membership::default() };
-    assert_eq!(asked(&records, &view_with(4, &voter), 4), Some(6), "with a vote, what it noted itself tells");
+    assert_eq!(cause(&records, &view_with(4, &voter), 4), Some(6), "a voter's own event explains its role");
     records.push(record(7, 4, Body::Crashed { survived: None }));
     let mut view = view_with(4, &wider);
     view.nodes.get_mut(&NodeId(4)).expect("n4").liveness = Liveness::Crashed;
-    assert_eq!(asked(&records, &view, 4), Some(7));
+    assert_eq!(cause(&records, &view, 4), Some(7));
 }
 
 /// A removed node gets no more entries, not even the one that removes it.
@@ -132,26 +134,34 @@ fn unaware_removed_node_cites_peer_configuration() {
     let reason = FollowerReason::LeaderOfThisTerm;
     let follows =
         Body::Event(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: Some(NodeId(1)), reason }));
-    let acts_again = acts(0, &before);
-    let bodies = [(3, acts(0, &before)), (1, acts(4, &after)), (2, acts(4, &after)), (3, follows), (3, acts_again)];
+    let reactivation = activation(0, &before);
+    let bodies = [
+        (3, activation(0, &before)),
+        (1, activation(4, &after)),
+        (2, activation(4, &after)),
+        (3, follows),
+        (3, reactivation),
+    ];
     let records: Vec<Record> = (1..).zip(bodies).map(|(sequence, (node, body))| record(sequence, node, body)).collect();
-    assert_eq!(asked(&records[..4], &view_with(3, &after), 3), Some(2));
-    assert_eq!(asked(&records, &view_with(3, &after), 3), Some(2), "also where it has started again since");
+    assert_eq!(cause(&records[..4], &view_with(3, &after), 3), Some(2));
+    assert_eq!(cause(&records, &view_with(3, &after), 3), Some(2), "also after a restart");
 }
 
 /// The records of a scenario up to an instant, and the view at that instant.
-fn until(text: &str, millis: u64) -> (Vec<Record>, View) {
+fn run_until(text: &str, millis: u64) -> (Vec<Record>, View) {
     let mut run = ScenarioRun::new(&Scenario::from_toml(text).expect("a scenario")).expect("it can run");
     run.run_until(Time(millis * 1_000));
     let records = run.take_records();
     let mut view = View::default();
-    records.iter().for_each(|record| view.fold(record));
+    for record in &records {
+        view.fold(record);
+    }
     (records, view)
 }
 
-fn told(records: &[Record], view: &View, node: u32) -> ExplainedRecord {
+fn explained_role(records: &[Record], view: &View, node: u32) -> ExplainedRecord {
     let lookup = |id| records.iter().find(|record| record.id == id);
-    explain_role(records.iter().rev(), lookup, view, NodeId(node)).expect("it is told")
+    explain_role(records.iter().rev(), lookup, view, NodeId(node)).expect("the role has a cause")
 }
 
 const PBFT: &str = include_str!("../../../../scenarios/pbft-members.toml");
@@ -161,23 +171,23 @@ const HYBRID: &str = include_str!("../../../../scenarios/hybrid-members.toml");
 /// PBFT §4.4: the view change explains why n2 is primary, not n2's start.
 #[test]
 fn primary_role_cites_view_change() {
-    let (records, view) = until(include_str!("../../../../scenarios/pbft-silent-primary.toml"), 10_000);
-    let sentence = told(&records, &view, 2).explanation.sentence;
+    let (records, view) = run_until(include_str!("../../../../scenarios/pbft-silent-primary.toml"), 10_000);
+    let sentence = explained_role(&records, &view, 2).explanation.sentence;
     assert!(sentence.contains("view 1 with primary n2"), "{sentence}");
 }
 
 /// Runs the scenario without the crash of the replaced voter, so that the voter learns of its removal.
-fn taken(text: &str, node: u32, millis: u64) -> Explanation {
+fn explanation_after_removal(text: &str, node: u32, millis: u64) -> Explanation {
     let text = text.replace("crash = \"n4\"", "heal = true");
-    let (records, view) = until(&text, millis);
+    let (records, view) = run_until(&text, millis);
     assert_eq!(view.epoch, 1);
-    told(&records, &view, node).explanation
+    explained_role(&records, &view, node).explanation
 }
 
 #[test]
 fn retired_voter_role_cites_epoch_change() {
     for text in [PBFT, HOTSTUFF] {
-        let explanation = taken(text, 4, 4_500);
+        let explanation = explanation_after_removal(text, 4, 4_500);
         assert!(
             explanation.sentence.starts_with("n4 is not a voter in epoch 1, which begins after "),
             "{}",
@@ -185,25 +195,25 @@ fn retired_voter_role_cites_epoch_change() {
         );
         assert_eq!(explanation.rules, ["epoch.link-of-quorum"]);
     }
-    let (records, view) = until(HYBRID, 19_000);
+    let (records, view) = run_until(HYBRID, 19_000);
     assert_eq!(view.epoch, 1);
-    let explanation = told(&records, &view, 1).explanation;
+    let explanation = explained_role(&records, &view, 1).explanation;
     assert!(explanation.sentence.contains("epoch 1"), "{}", explanation.sentence);
     assert!(explanation.sentence.contains("voters are n2, n3, n4, n5"), "{}", explanation.sentence);
 }
 
 #[test]
 fn promoted_voter_role_cites_epoch_start() {
-    let (records, view) = until(PBFT, 4_000);
-    let sentence = told(&records, &view, 5).explanation.sentence;
+    let (records, view) = run_until(PBFT, 4_000);
+    let sentence = explained_role(&records, &view, 5).explanation.sentence;
     assert!(sentence.contains("begins epoch 1"), "{sentence}");
 }
 
 #[test]
 fn standby_role_cites_start_of_run() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
-        let (records, view) = until(text, 900);
-        let explained = told(&records, &view, 5);
+        let (records, view) = run_until(text, 900);
+        let explained = explained_role(&records, &view, 5);
         assert_eq!(explained.explanation.sentence, "n5 is on standby: the initial voters are n1, n2, n3, n4.");
         assert_eq!(explained.record, records[0].id);
     }
@@ -211,29 +221,29 @@ fn standby_role_cites_start_of_run() {
 
 #[test]
 fn stopped_hybrid_replica_cites_stop_event() {
-    let mut seen = 0;
+    let mut stopped_replicas = 0;
     for millis in (1_500..4_000).step_by(25) {
-        let (records, view) = until(HYBRID, millis);
+        let (records, view) = run_until(HYBRID, millis);
         for node in 2..=4 {
-            let shown = &view.nodes[&NodeId(node)];
-            if matches!(phase(shown), Some(Phase::Stopped | Phase::Opened)) {
-                let explanation = told(&records, &view, node).explanation;
+            let state = &view.nodes[&NodeId(node)];
+            if matches!(phase(state), Some(Phase::Stopped | Phase::Opened)) {
+                let explanation = explained_role(&records, &view, node).explanation;
                 assert!(explanation.sentence.contains("left two-round mode"), "{millis} ms: {}", explanation.sentence);
                 assert_eq!(explanation.paper, "Hybrid, 4; Abstract §4");
-                seen += 1;
+                stopped_replicas += 1;
             }
         }
-        if seen > 0 && view.nodes.values().any(|node| phase(node) == Some(Phase::Bft)) {
+        if stopped_replicas > 0 && view.nodes.values().any(|node| phase(node) == Some(Phase::Bft)) {
             break;
         }
     }
-    assert!(seen > 0, "nobody was seen between the two rounds and PBFT");
+    assert!(stopped_replicas > 0, "nobody was seen between the two rounds and PBFT");
 }
 
 #[test]
 fn hybrid_role_after_switch_cites_pbft() {
-    let (records, view) = until(HYBRID, 4_000);
-    let sentence = told(&records, &view, 3).explanation.sentence;
+    let (records, view) = run_until(HYBRID, 4_000);
+    let sentence = explained_role(&records, &view, 3).explanation.sentence;
     assert!(["continues with PBFT", "view "].iter().any(|part| sentence.contains(part)), "{sentence}");
     assert!(!sentence.contains("from its store: "), "{sentence}");
 }
@@ -249,7 +259,7 @@ fn restart_explanation_is_protocol_specific() {
         new_disk: false,
     };
     let record = record(1, 1, started);
-    let of = |protocol| {
+    let rationale_of = |protocol| {
         let explanation = explain(&record, protocol, |_| None);
         assert_eq!(explanation.sentence, "n1 restarted from the state on its disk.");
         assert!(
@@ -257,8 +267,8 @@ fn restart_explanation_is_protocol_specific() {
         );
         (explanation.principle, explanation.paper)
     };
-    let told = ProtocolName::ALL.map(of);
-    let papers = told.map(|(_, paper)| paper);
+    let rationales = ProtocolName::ALL.map(rationale_of);
+    let papers = rationales.map(|(_, paper)| paper);
     assert_eq!(
         papers,
         [
@@ -269,25 +279,25 @@ fn restart_explanation_is_protocol_specific() {
             "Paxos §2.5"
         ]
     );
-    for (words, (principle, _)) in
-        ["vote and [[log]] survive", "pre-prepares", "the lock", "stop statements"].iter().zip(told)
+    for (phrase, (principle, _)) in
+        ["vote and [[log]] survive", "pre-prepares", "the lock", "stop statements"].iter().zip(rationales)
     {
-        assert!(principle.contains(words), "{principle}");
+        assert!(principle.contains(phrase), "{principle}");
     }
 }
 
 #[test]
 fn view_based_protocols_never_say_term() {
     for text in [PBFT, HOTSTUFF] {
-        let (records, view) = until(text, 6_000);
+        let (records, view) = run_until(text, 6_000);
         let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
         let lookup = |id| by_id.get(&id).copied();
         for record in &records {
             let line = crate::presentation::narrate::line(record, view.protocol_name(), lookup)
                 .map(|line| line.text)
                 .unwrap_or_default();
-            for said in [explain(record, view.protocol_name(), lookup).sentence, line] {
-                assert!(!said.contains(" term "), "{said}");
+            for text in [explain(record, view.protocol_name(), lookup).sentence, line] {
+                assert!(!text.contains(" term "), "{text}");
             }
         }
     }
@@ -297,7 +307,7 @@ fn view_based_protocols_never_say_term() {
 #[test]
 fn byzantine_explanations_never_cite_raft() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
-        let (records, view) = until(text, 6_000);
+        let (records, view) = run_until(text, 6_000);
         let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
         let lookup = |id| by_id.get(&id).copied();
         for record in &records {

@@ -10,18 +10,20 @@ use crate::view::{Liveness, View};
 
 const PBFT: &str = include_str!("../../../../scenarios/pbft-silent-primary.toml");
 const HOTSTUFF: &str = include_str!("../../../../scenarios/hotstuff-silent-leader.toml");
-const CALM: &str = include_str!("../../../../scenarios/hybrid-calm.toml");
+const FAULT_FREE: &str = include_str!("../../../../scenarios/hybrid-calm.toml");
 const ATTACK: &str = include_str!("../../../../scenarios/hybrid-under-attack.toml");
 const RAFT: &str = include_str!("../../../../scenarios/reads.toml");
 
-/// Runs a scenario until `until_ms` and calls `look` with the view after each event.
-fn watch(toml: &str, until_ms: u64, mut look: impl FnMut(&View)) -> View {
+/// Runs a scenario until `until_ms` and calls `inspect` with the view after each event.
+fn watch(toml: &str, until_ms: u64, mut inspect: impl FnMut(&View)) -> View {
     let scenario = Scenario::from_toml(toml).expect("the scenario can be read");
     let mut run = Run::new(&scenario).expect("the scenario can run");
     let mut view = View::default();
     loop {
-        run.take_records().iter().for_each(|record| view.fold(record));
-        look(&view);
+        for record in run.take_records() {
+            view.fold(&record);
+        }
+        inspect(&view);
         if run.simulation().now() >= Time(until_ms * 1_000) || !run.step() {
             return view;
         }
@@ -44,27 +46,30 @@ fn tree(view: &View) -> Tree {
 
 #[test]
 fn prepare_column_is_full_only_with_quorum() {
-    let mut partly = 0;
+    let mut partial = 0;
     let mut full = 0;
-    let look = |view: &View| {
+    let inspect = |view: &View| {
         for grid in grids(view) {
             for group in
                 grid.groups.iter().filter(|group| group.columns.len() == 3 && group.reached != VoteProgress::Done)
             {
-                let enough = |column: &VoteColumn| column.received() >= column.needed as usize;
+                let has_quorum = |column: &VoteColumn| column.received() >= column.needed as usize;
                 for column in &group.columns {
                     assert_eq!(column.marks.len(), 4);
-                    partly += u32::from(column.received() > 0 && !column.full);
-                    full += u32::from(column.full);
+                    if column.full {
+                        full += 1;
+                    } else if column.received() > 0 {
+                        partial += 1;
+                    }
                 }
                 let [order, prepare, _] = &group.columns[..] else { panic!("three phases") };
-                assert_eq!(prepare.full, order.full && enough(prepare), "{group:?}");
+                assert_eq!(prepare.full, order.full && has_quorum(prepare), "{group:?}");
                 assert_eq!(group.reached == VoteProgress::Half, prepare.full, "{group:?}");
             }
         }
     };
-    watch(PBFT, 900, look);
-    assert!(partly > 10 && full > 10, "the run shows quorums that grow: {partly} {full}");
+    watch(PBFT, 900, inspect);
+    assert!(partial > 10 && full > 10, "the run shows quorums that grow: {partial} {full}");
 }
 
 #[test]
@@ -84,23 +89,24 @@ fn primary_pre_prepare_counts_as_prepare() {
 
 #[test]
 fn grid_shows_view_change_votes() {
-    let mut asked = 0;
+    let mut view_change_votes = 0;
     let view = watch(PBFT, 3_000, |view| {
         for grid in grids(view) {
             if let Some(group) = grid.groups.iter().find(|group| group.columns.len() == 1) {
-                asked = asked.max(group.columns[0].received());
+                view_change_votes = view_change_votes.max(group.columns[0].received());
                 assert_eq!(group.label, "view 1");
             }
         }
     });
-    assert!(asked >= 2, "{asked} were heard to ask for view 1");
+    assert!(view_change_votes >= 2, "{view_change_votes} replicas requested view 1");
     let down = grids(&view).into_iter().find(|grid| !grid.up).expect("n1 has crashed");
     assert_eq!((down.node, down.groups.len()), (NodeId(1), 0));
 }
 
 #[test]
 fn tree_orders_committed_locked_and_high_blocks() {
-    let mut seen = (0, 0);
+    let mut locked_blocks = 0;
+    let mut committed_blocks = 0;
     watch(HOTSTUFF, 900, |view| {
         let Tree { blocks, .. } = tree(view);
         for block in &blocks {
@@ -108,8 +114,12 @@ fn tree_orders_committed_locked_and_high_blocks() {
             if !block.locked.is_empty() || !block.committed.is_empty() {
                 assert!(block.certified || block.parent.is_none(), "{}", block.description);
             }
-            seen.0 += u32::from(!block.locked.is_empty());
-            seen.1 += u32::from(!block.committed.is_empty());
+            if !block.locked.is_empty() {
+                locked_blocks += 1;
+            }
+            if !block.committed.is_empty() {
+                committed_blocks += 1;
+            }
         }
         for node in view.nodes.keys() {
             let high = blocks.iter().position(|block| block.high.contains(node));
@@ -122,7 +132,7 @@ fn tree_orders_committed_locked_and_high_blocks() {
             );
         }
     });
-    assert!(seen.0 > 10 && seen.1 > 10, "{seen:?}");
+    assert!(locked_blocks > 10 && committed_blocks > 10, "{locked_blocks} locked, {committed_blocks} committed");
 }
 
 #[test]
@@ -136,46 +146,54 @@ fn tree_omits_blocks_of_crashed_nodes() {
 
 #[test]
 fn hybrid_leader_counts_votes_followers_see_certificates() {
-    let mut growing = 0;
-    let mut learned = 0;
+    let mut partial_tallies = 0;
+    let mut certificates = 0;
     let mut heading = String::new();
-    watch(CALM, 900, |view| {
+    watch(FAULT_FREE, 900, |view| {
         for grid in grids(view).iter().filter(|grid| grid.up) {
             heading.clone_from(&grid.description);
             for group in grid.groups.iter().filter(|group| group.columns.len() == 3) {
-                let [append, acknowledged, named] = &group.columns[..] else { panic!("three steps") };
+                let [append, acknowledged, commit] = &group.columns[..] else { panic!("three steps") };
                 assert!(append.full && append.received() == 1);
-                assert!(!named.full || acknowledged.full, "no commit certificate without a prepare certificate");
+                assert!(!commit.full || acknowledged.full, "no commit certificate without a prepare certificate");
                 assert!(!acknowledged.full || acknowledged.received() >= 3, "{group:?}");
-                assert_eq!(group.reached == VoteProgress::Done, named.full);
-                growing += u32::from(grid.node == NodeId(1) && acknowledged.received() == 2);
-                learned += u32::from(grid.node != NodeId(1) && acknowledged.received() == 3);
-                assert!(grid.node == NodeId(1) || acknowledged.received() != 2, "nobody tells a follower of one other");
+                assert_eq!(group.reached == VoteProgress::Done, commit.full);
+                let is_leader = grid.node == NodeId(1);
+                if is_leader && acknowledged.received() == 2 {
+                    partial_tallies += 1;
+                }
+                if !is_leader && acknowledged.received() == 3 {
+                    certificates += 1;
+                }
+                assert!(is_leader || acknowledged.received() != 2, "a follower sees only complete certificates");
             }
         }
     });
-    assert!(growing > 0 && learned > 0, "{growing} {learned}");
+    assert!(partial_tallies > 0 && certificates > 0, "{partial_tallies} {certificates}");
     assert_eq!(heading, "two-round, term 0, leader n1");
 }
 
 #[test]
 fn hybrid_grid_names_current_instance() {
-    let mut told = Vec::new();
+    let mut instances = Vec::new();
     let mut alarms = 0;
     let mut stops = 0;
     watch(ATTACK, 6_500, |view| {
         for grid in grids(view).into_iter().filter(|grid| grid.node == NodeId(2)) {
             for group in &grid.groups {
-                alarms = alarms.max(if group.label == "alarm" { group.columns[0].received() } else { 0 });
-                stops = stops.max(if group.label == "stop" { group.columns[0].received() } else { 0 });
+                match group.label.as_str() {
+                    "alarm" => alarms = alarms.max(group.columns[0].received()),
+                    "stop" => stops = stops.max(group.columns[0].received()),
+                    _ => {}
+                }
             }
             let instance = grid.description.split([':', ',']).next().unwrap_or_default().to_owned();
-            if told.last() != Some(&instance) {
-                told.push(instance);
+            if instances.last() != Some(&instance) {
+                instances.push(instance);
             }
         }
     });
-    assert_eq!(told, ["two-round", "switching", "PBFT"].map(String::from), "one after the other");
+    assert_eq!(instances, ["two-round", "switching", "PBFT"].map(String::from), "one after the other");
     assert!(alarms >= 1 && stops >= 3, "{alarms} alarms, {stops} stop statements");
 }
 
@@ -192,7 +210,7 @@ fn threat_level_rises_and_names_suspect() {
     });
     assert!(steps.starts_with(&[0, 1, 2, 3]), "{steps:?}");
     assert!(reasons.contains("on the link from n1"), "{reasons}");
-    let fault_free = watch(CALM, 900, |_| {});
+    let fault_free = watch(FAULT_FREE, 900, |_| {});
     let meters: Vec<u8> =
         fault_free.nodes.values().filter_map(|node| threat(&fault_free, node)).map(|threat| threat.step).collect();
     assert_eq!(meters, [0; 3], "three run, and n1 has crashed by then");
@@ -207,56 +225,62 @@ fn raft_has_no_vote_board() {
     assert!(board_kind(&watch(PBFT, 1, |_| {})).is_some());
 }
 
-const LIARS: &str = include_str!("../../../../scenarios/pbft-two-liars.toml");
+const TWO_BYZANTINE: &str = include_str!("../../../../scenarios/pbft-two-liars.toml");
 const STANDBY: &str = include_str!("../../../../scenarios/hotstuff-members.toml");
 
 /// The position, replica, digest and letter of every batch on the board.
 fn letters(view: &View) -> Vec<(String, NodeId, Hash256, Option<char>)> {
-    let grids = grids(view);
-    let of = |grid: &Grid| {
-        let told =
-            grid.groups.iter().filter_map(|group| Some((group.label.clone(), grid.node, group.hash?, group.batch)));
-        told.collect::<Vec<_>>()
-    };
-    grids.iter().flat_map(of).collect()
+    let mut letters = Vec::new();
+    for grid in grids(view) {
+        for group in grid.groups {
+            if let Some(hash) = group.hash {
+                letters.push((group.label, grid.node, hash, group.batch));
+            }
+        }
+    }
+    letters
 }
 
 #[test]
 fn only_conflicting_batches_get_distinct_letters() {
-    let hybrid = LIARS.replace("protocol = \"pbft\"", "protocol = \"hybrid\"");
+    let hybrid = TWO_BYZANTINE.replace("protocol = \"pbft\"", "protocol = \"hybrid\"");
     // The scenario's expectations hold only for PBFT.
     let hybrid = hybrid.split("[[expect]]").next().expect("there is a part before").to_owned();
-    for toml in [LIARS, hybrid.as_str()] {
-        let mut apart = 0;
+    for toml in [TWO_BYZANTINE, hybrid.as_str()] {
+        let mut conflicts = 0;
         watch(toml, 1_500, |view| {
             let letters = letters(view);
             for (index, node, hash, letter) in &letters {
                 let others = || letters.iter().filter(|(other, ..)| other == index);
-                let differ = others().any(|(_, _, other, _)| other != hash);
-                assert_eq!(letter.is_some(), differ, "{index} at {node}");
-                for (_, _, other, its) in others() {
-                    assert!(!differ || (other == hash) == (its == letter), "{index} at {node}");
+                let has_conflict = others().any(|(_, _, other, _)| other != hash);
+                assert_eq!(letter.is_some(), has_conflict, "{index} at {node}");
+                for (_, _, other, other_letter) in others() {
+                    assert!(!has_conflict || (other == hash) == (other_letter == letter), "{index} at {node}");
                 }
-                apart += u32::from(differ);
+                if has_conflict {
+                    conflicts += 1;
+                }
             }
         });
-        assert!(apart > 0, "the replicas hold different batches: {toml}");
+        assert!(conflicts > 0, "the replicas hold different batches: {toml}");
     }
     watch(PBFT, 900, |view| assert!(letters(view).iter().all(|(.., letter)| letter.is_none())));
 }
 
 #[test]
 fn tree_excludes_non_voters() {
-    let mut everybody = 0;
+    let mut committed_by_all = 0;
     watch(STANDBY, 900, |view| {
         for block in tree(view).blocks {
-            let named = block.committed.iter().chain(&block.locked).chain(&block.high);
-            assert!(named.clone().all(|node| view.voters.contains(node)), "{}", block.description);
-            everybody += u32::from(block.committed.len() == view.voters.len());
+            let mut replicas = block.committed.iter().chain(&block.locked).chain(&block.high);
+            assert!(replicas.all(|node| view.voters.contains(node)), "{}", block.description);
+            if block.committed.len() == view.voters.len() {
+                committed_by_all += 1;
+            }
             assert!(block.committed.len() < view.voters.len() || block.description.contains("committed at all"));
         }
     });
-    assert!(everybody > 0, "all four voters commit");
+    assert!(committed_by_all > 0, "all four voters commit");
 }
 
 /// A targeted attack can target honest nodes or clients. Other attacks have no victims.
@@ -270,17 +294,17 @@ fn victims_depend_on_attack_kind() {
     assert_eq!(names("withhold", &[NodeId(1)]), "n2 n3");
     assert_eq!(names("twins", &[NodeId(1), NodeId(2)]), "n3");
     assert_eq!(names("censor", &[NodeId(1)]), "c1");
-    assert_eq!((names("delay", &[NodeId(1)]), names("no such trick", &[NodeId(1)])), (String::new(), String::new()));
+    assert_eq!((names("delay", &[NodeId(1)]), names("no such attack", &[NodeId(1)])), (String::new(), String::new()));
 }
 
 #[test]
-fn picked_keeps_only_targets_of_attacks() {
+fn targeted_keeps_only_targets_of_attacks() {
     let view = watch(PBFT, 500, |_| {});
     let against = [Endpoint::Node(NodeId(3)), Endpoint::Client(ClientId(1))];
-    let of = |attacks: &[&str]| {
+    let targets = |attacks: &[&str]| {
         let attacks: Vec<String> = attacks.iter().map(|name| (*name).to_owned()).collect();
         targeted(&view, &attacks, &against)
     };
-    assert_eq!((of(&["twins"]), of(&["censor"])), (against[..1].to_vec(), against[1..].to_vec()));
-    assert_eq!((of(&["forge", "silent"]), of(&["censor", "withhold"])), (Vec::new(), against.to_vec()));
+    assert_eq!((targets(&["twins"]), targets(&["censor"])), (against[..1].to_vec(), against[1..].to_vec()));
+    assert_eq!((targets(&["forge", "silent"]), targets(&["censor", "withhold"])), (Vec::new(), against.to_vec()));
 }

@@ -15,7 +15,7 @@ use super::*;
 use crate::protocols::ProtocolName;
 use crate::view::Liveness;
 
-fn an_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
+fn log_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
     Entry {
         index: LogIndex(index),
         term: Term(2),
@@ -32,10 +32,10 @@ fn an_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
 #[test]
 fn operator_entry_displays_as_membership_change() {
     let payload = Bytes::from_static(b"members\0 and what it asks for");
-    let asked = Entry { client: ClientId::OPERATOR, ..an_entry(3, EntryKind::Command, payload) };
-    let look = entry(asked.borrowed());
-    assert_eq!((look.label.as_str(), look.class), ("members", EntryClass::Configuration));
-    assert_eq!(look.text, "a membership change (request #4 of the operator)");
+    let request = Entry { client: ClientId::OPERATOR, ..log_entry(3, EntryKind::Command, payload) };
+    let display = entry(request.borrowed());
+    assert_eq!((display.label.as_str(), display.class), ("members", EntryClass::Configuration));
+    assert_eq!(display.text, "a membership change (request #4 of the operator)");
 }
 
 fn set(key: &str, value: &str) -> Bytes {
@@ -43,8 +43,8 @@ fn set(key: &str, value: &str) -> Bytes {
     Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command }.encode()
 }
 
-fn appending(indexes: core::ops::RangeInclusive<u64>) -> MessageDisplay {
-    let entries: Entries = indexes.map(|index| Arc::new(an_entry(index, EntryKind::Command, set("x", "1")))).collect();
+fn append_display(indexes: core::ops::RangeInclusive<u64>) -> MessageDisplay {
+    let entries: Entries = indexes.map(|index| Arc::new(log_entry(index, EntryKind::Command, set("x", "1")))).collect();
     peer(&AnyMessage::Raft(Message::AppendEntries(AppendEntries {
         term: Term(2),
         prev_log_index: LogIndex(2),
@@ -57,34 +57,34 @@ fn appending(indexes: core::ops::RangeInclusive<u64>) -> MessageDisplay {
 
 #[test]
 fn append_shows_entry_range_and_paper_fields() {
-    let display = appending(3..=5);
+    let display = append_display(3..=5);
     assert_eq!(display.name, "AppendEntries 3–5");
     assert_eq!((display.shape, display.letter, display.filled, display.glyph), (Shape::Square, "A", true, None));
     assert_eq!(display.term, Some(Term(2)));
     assert_eq!(display.fields[1], ("prevLogIndex", "2".into()));
     assert_eq!(display.fields[3], ("entries", "(3, t2) x=1, (4, t2) x=1, (5, t2) x=1".into()));
-    assert_eq!(appending(3..=3).name, "AppendEntries 3");
+    assert_eq!(append_display(3..=3).name, "AppendEntries 3");
 }
 
 #[test]
 fn long_append_truncates_entry_list() {
-    let display = appending(3..=12);
+    let display = append_display(3..=12);
     assert!(display.fields[3].1.ends_with("(10, t2) x=1, +2"), "{}", display.fields[3].1);
 }
 
 #[test]
 #[expect(clippy::reversed_empty_ranges, reason = "an append without entries")]
 fn empty_append_displays_as_heartbeat() {
-    let display = appending(1..=0);
+    let display = append_display(1..=0);
     assert_eq!((display.kind, display.shape, display.filled), (MessageKind::Heartbeat, Shape::Dot, false));
 }
 
 #[test]
 fn replies_are_hollow_and_show_outcome() {
-    for (granted, sign) in [(true, Glyph::Plus), (false, Glyph::Minus)] {
+    for (granted, glyph) in [(true, Glyph::Plus), (false, Glyph::Minus)] {
         let reply = RequestVoteReply { term: Term(2), vote_granted: granted };
         let display = peer(&AnyMessage::Raft(Message::RequestVoteReply(reply)));
-        assert_eq!((display.shape, display.filled, display.glyph), (Shape::Diamond, false, Some(sign)));
+        assert_eq!((display.shape, display.filled, display.glyph), (Shape::Diamond, false, Some(glyph)));
     }
     let outcome = AppendOutcome::Conflict { rejected: LogIndex(5), term: None, first: LogIndex(3) };
     let display = peer(&AnyMessage::Raft(Message::AppendEntriesReply(AppendEntriesReply {
@@ -111,21 +111,21 @@ fn message_kinds_are_distinct_without_colour() {
         MessageKind::Snapshot,
         MessageKind::SnapshotReply,
     ];
-    let mut looks: Vec<_> = kinds.iter().map(|kind| kind.appearance()).collect();
-    looks.sort_unstable();
-    looks.dedup();
-    assert_eq!(looks.len(), kinds.len());
+    let mut appearances: Vec<_> = kinds.iter().map(|kind| kind.appearance()).collect();
+    appearances.sort_unstable();
+    appearances.dedup();
+    assert_eq!(appearances.len(), kinds.len());
 }
 
 #[test]
 fn entry_labels_decode_sessions_and_commands() {
-    assert_eq!(entry(an_entry(1, EntryKind::NoOp, Bytes::new()).borrowed()).label, "no-op");
-    assert_eq!(entry(an_entry(1, EntryKind::Command, Payload::Open.encode()).borrowed()).label, "open c1");
-    let command = entry(an_entry(1, EntryKind::Command, set("x", "1")).borrowed());
+    assert_eq!(entry(log_entry(1, EntryKind::NoOp, Bytes::new()).borrowed()).label, "no-op");
+    assert_eq!(entry(log_entry(1, EntryKind::Command, Payload::Open.encode()).borrowed()).label, "open c1");
+    let command = entry(log_entry(1, EntryKind::Command, set("x", "1")).borrowed());
     assert_eq!((command.label.as_str(), command.text.as_str()), ("x=1", "set x = 1 (request #4 of c1)"));
-    assert_eq!(entry(an_entry(1, EntryKind::Command, set("x", "a long value")).borrowed()).label, "x=a long …");
-    assert_eq!(entry(an_entry(1, EntryKind::Command, vec![9; 5].into()).borrowed()).label, "5 B");
-    assert_eq!(entry(an_entry(1, EntryKind::Command, "evidence".into()).borrowed()).label, "evidence");
+    assert_eq!(entry(log_entry(1, EntryKind::Command, set("x", "a long value")).borrowed()).label, "x=a long …");
+    assert_eq!(entry(log_entry(1, EntryKind::Command, vec![9; 5].into()).borrowed()).label, "5 B");
+    assert_eq!(entry(log_entry(1, EntryKind::Command, "evidence".into()).borrowed()).label, "evidence");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn crashed_leader_has_no_crown() {
 }
 
 #[test]
-fn outcome_signs_distinguish_success_failure_unknown() {
+fn outcome_glyphs_distinguish_success_failure_unknown() {
     let result = SessionResponse::Result(CommandResult::Value(Some("1".into())).encode()).encode();
     let ok = outcome(&Outcome::Applied { index: LogIndex(3), result });
     assert_eq!((ok.glyph, ok.text.as_str()), (Glyph::Plus, "1"));
