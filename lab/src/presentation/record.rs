@@ -83,10 +83,12 @@ pub(super) fn describe(
             .shows("state", state),
         // These are frequent, costly to format, and have no line.
         Body::Sent { .. } | Body::WriteBegan(_) | Body::ResponseSent { .. } if !wants_text => out,
-        Body::Sent { to, message, after } => sent(*to, message, *after, out),
-        Body::WriteBegan(write) => with!(out, parts = parts(write, protocol), write_id = write.write_id.sequence)
-            .set_sentence("{node} started writing {parts} (write {write_id}).")
-            .cites(durable.1),
+        Body::Sent { to, message, after } => describe_sent(*to, message, *after, out),
+        Body::WriteBegan(write) => {
+            with!(out, parts = describe_write(write, protocol), write_id = write.write_id.sequence)
+                .set_sentence("{node} started writing {parts} (write {write_id}).")
+                .cites(durable.1)
+        }
         Body::ResponseSent { client, number, outcome } => {
             with!(out, client, number = number.0, outcome = view_model::outcome_phrase(outcome))
                 .set_sentence("{node} responded to request {number} of {client}: {outcome}.")
@@ -301,33 +303,47 @@ fn name_message(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> 
     true
 }
 
-fn sent<'a>(to: NodeId, message: &AnyMessage, after: Option<WriteId>, out: &'a mut Description) -> &'a mut Description {
+fn describe_sent<'a>(
+    to: NodeId,
+    message: &AnyMessage,
+    after: Option<WriteId>,
+    out: &'a mut Description,
+) -> &'a mut Description {
     let from = out.node;
     let display = view_model::peer(message);
     with!(out, from, to, name = display.name);
     for (name, value) in &display.fields {
         out.with(&[(name, value)]).shows(name, value);
     }
-    out.clause("said", &display.summary);
+    out.clause("summary", &display.summary);
     match after {
         Some(write_id) => {
-            out.set_sentence("{said}, once its disk write completes.").shows("waits for write", &write_id.sequence)
+            out.set_sentence("{summary}, once its disk write completes.").shows("waits for write", &write_id.sequence)
         }
-        None => out.set_sentence("{said}."),
+        None => out.set_sentence("{summary}."),
     }
 }
 
 /// Lists the contents of a write.
-fn parts(write: &Write<AnyHard>, protocol: &Presentation) -> String {
-    let compact = write.compact.filter(|compact| compact.index > LogIndex::ZERO);
-    let parts = [
-        write.hard.as_ref().map(|_| protocol.hard_state.into()),
-        write.snapshot.as_ref().map(|snapshot| text!("a snapshot through index {index}", index = snapshot.meta.index)),
-        compact.map(|compact| text!("a compaction up to index {index}", index = compact.index)),
-        write.truncate.map(|index| text!("a truncation from index {index}", index)),
-        write.append.first().zip(write.append.last()).map(|(first, last)| entries(first.index, last.index)),
-    ];
-    let parts: Vec<String> = parts.into_iter().flatten().collect();
+fn describe_write(write: &Write<AnyHard>, protocol: &Presentation) -> String {
+    let mut parts: Vec<String> = Vec::new();
+    if write.hard.is_some() {
+        parts.push(protocol.hard_state.into());
+    }
+    if let Some(snapshot) = &write.snapshot {
+        parts.push(text!("a snapshot through index {index}", index = snapshot.meta.index));
+    }
+    if let Some(compact) = write.compact
+        && compact.index > LogIndex::ZERO
+    {
+        parts.push(text!("a compaction up to index {index}", index = compact.index));
+    }
+    if let Some(index) = write.truncate {
+        parts.push(text!("a truncation from index {index}", index));
+    }
+    if let (Some(first), Some(last)) = (write.append.first(), write.append.last()) {
+        parts.push(entries(first.index, last.index));
+    }
     if parts.is_empty() { "nothing new".into() } else { parts.join(", ") }
 }
 
@@ -366,10 +382,16 @@ pub(super) fn describe_result(
 
 /// The operation that `record` completes, if its causal chain leads back to the request.
 fn operation_of<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a ClientOperation> {
-    let Body::RequestCompleted { client: of, number: end, .. } = &record.body else { return None };
+    let Body::RequestCompleted { client: completed_client, number: completed_number, .. } = &record.body else {
+        return None;
+    };
     let causes = core::iter::successors(lookup(record.cause?), |record| lookup(record.cause?));
     causes.take(MAX_LINKS).find_map(|record| match &record.body {
-        Body::RequestSent { client, number, operation, .. } if (client, number) == (of, end) => Some(&**operation),
+        Body::RequestSent { client, number, operation, .. }
+            if (client, number) == (completed_client, completed_number) =>
+        {
+            Some(&**operation)
+        }
         _ => None,
     })
 }
@@ -385,18 +407,18 @@ fn all_nodes(record: &Record, lookup: Lookup<'_, '_>) -> Vec<NodeId> {
 /// Describes the cut links: a partition by its sides, any other cut link by link.
 fn links_cut(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
     /// The maximum number of links to list.
-    const LISTED: usize = 6;
+    const MAX_LISTED: usize = 6;
     if cut.is_empty() {
         return "Network healed".into();
     }
     if let Some(sides) = sides(cut) {
-        let all = sides.iter().map(Vec::len).sum::<usize>() == nodes.len();
+        let covers_all_nodes = sides.iter().map(Vec::len).sum::<usize>() == nodes.len();
         let sides = sides.iter().map(|side| list(side)).collect::<Vec<_>>().join(" / ");
-        return text!(if all { "Network partition: {sides}" } else { "Cut both ways: {sides}" }, sides);
+        return text!(if covers_all_nodes { "Network partition: {sides}" } else { "Cut both ways: {sides}" }, sides);
     }
-    let mut listed: Vec<String> = cut.iter().take(LISTED).map(|(from, to)| format!("{from}→{to}")).collect();
-    if cut.len() > LISTED {
-        listed.push(format!("+{}", cut.len() - LISTED));
+    let mut listed: Vec<String> = cut.iter().take(MAX_LISTED).map(|(from, to)| format!("{from}→{to}")).collect();
+    if cut.len() > MAX_LISTED {
+        listed.push(format!("+{}", cut.len() - MAX_LISTED));
     }
     let template = if cut.len() == 1 { "Link cut: {links}" } else { "{count} links cut: {links}" };
     text!(template, count = cut.len(), links = listed.join(", "))
@@ -411,16 +433,17 @@ fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
     let cut = small_sort::set(cut.iter().filter_map(between));
     let mut sides: Vec<Vec<NodeId>> = Vec::new();
     for node in small_sort::distinct(cut.iter().map(|(from, _)| *from)) {
-        let hears = |other: &NodeId| !cut.contains(&(node, *other)) && !cut.contains(&(*other, node));
-        match sides.iter_mut().find(|side| side.iter().all(hears)) {
+        let is_connected = |other: &NodeId| !cut.contains(&(node, *other)) && !cut.contains(&(*other, node));
+        match sides.iter_mut().find(|side| side.iter().all(is_connected)) {
             Some(side) => side.push(node),
             None => sides.push(vec![node]),
         }
     }
-    let all: usize = sides.iter().map(Vec::len).sum();
-    let apart: usize = sides.iter().map(|side| side.len() * (all - side.len())).sum();
+    let node_count: usize = sides.iter().map(Vec::len).sum();
+    let links_between_sides: usize = sides.iter().map(|side| side.len() * (node_count - side.len())).sum();
     small_sort::sort(&mut sides, |a, b| a.len() < b.len());
-    (sides.len() > 1 && apart == cut.len()).then_some(sides)
+    let is_partition = sides.len() > 1 && links_between_sides == cut.len();
+    is_partition.then_some(sides)
 }
 
 #[cfg(test)]
