@@ -9,7 +9,7 @@ use std::{env, fs};
 use quorumscope_lesson::Lesson;
 
 /// The directories of the built-in scenarios. A scenario's id is its file stem.
-const SCENARIOS: [&str; 2] = ["scenarios", "../../scenarios"];
+const SCENARIO_DIRECTORIES: [&str; 2] = ["scenarios", "../../scenarios"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
@@ -17,27 +17,35 @@ fn main() -> Result<(), Box<dyn Error>> {
     if env::var("CARGO_CFG_TARGET_FAMILY").is_ok_and(|family| family == "wasm") {
         println!("cargo::rustc-link-arg-bin=quorumscope_engine=--emit-relocs");
     }
+
     let mut files = fs::read_dir("lessons")?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
-    files.retain(|file| file.extension().is_some_and(|end| end == "toml"));
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "toml"));
     files.sort();
-    let rows = files.iter().map(|file| rows(file).map_err(|error| format!("{}: {error}", file.display())));
-    let rows = rows.collect::<Result<String, _>>()?;
-    Ok(fs::write(PathBuf::from(env::var("OUT_DIR")?).join("pages.rs"), format!("&[{rows}]"))?)
+
+    let mut rows = String::new();
+    for file in &files {
+        rows += &page_rows(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    }
+    let output = PathBuf::from(env::var("OUT_DIR")?).join("pages.rs");
+    fs::write(output, format!("&[{rows}]"))?;
+    Ok(())
 }
 
-fn scenario(id: &str) -> Result<String, String> {
-    let file = SCENARIOS.iter().map(|folder| format!("{folder}/{id}.toml")).find(|file| Path::new(file).exists());
+fn read_scenario(id: &str) -> Result<String, String> {
+    let file =
+        SCENARIO_DIRECTORIES.iter().map(|folder| format!("{folder}/{id}.toml")).find(|file| Path::new(file).exists());
     let file = file.ok_or_else(|| format!("unknown scenario {id}"))?;
     println!("cargo::rerun-if-changed={file}");
     fs::read_to_string(file).map_err(|error| error.to_string())
 }
 
-fn rows(file: &Path) -> Result<String, Box<dyn Error>> {
+/// Returns a `NamedRun` expression for each page of the lesson in `file`.
+fn page_rows(file: &Path) -> Result<String, Box<dyn Error>> {
     let id = file.file_stem().unwrap_or_default().to_string_lossy();
     let lesson = Lesson::read(&fs::read_to_string(file)?)?;
     let mut rows = String::new();
     for (number, page) in (1..).zip(&lesson.pages) {
-        let mut toml = lesson.script(page, &scenario)?.text;
+        let mut toml = lesson.script(page, &read_scenario)?.text;
         for event in page.events.iter().filter(|event| !event.statement.is_empty()) {
             writeln!(toml, "#: {} {}", event.at.as_ref().map_or("", |at| &at.text), event.statement)?;
         }

@@ -14,10 +14,10 @@ pub type GlossaryEntry = (&'static str, &'static str);
 /// The terms without their definitions, so that a binary that only strips markup does not embed the definitions.
 const NAMES: [&str; WORDS.len()] = {
     let mut names = [""; WORDS.len()];
-    let mut place = 0;
-    while place < names.len() {
-        names[place] = WORDS[place].0;
-        place += 1;
+    let mut position = 0;
+    while position < names.len() {
+        names[position] = WORDS[position].0;
+        position += 1;
     }
     names
 };
@@ -41,46 +41,52 @@ pub fn index(name: &str) -> Option<usize> {
 struct TermSpan<'a> {
     start: usize,
     end: usize,
-    shown: &'a str,
+    display_text: &'a str,
     name: &'a str,
 }
 
-fn marks(text: &str) -> impl Iterator<Item = TermSpan<'_>> {
+fn term_spans(text: &str) -> impl Iterator<Item = TermSpan<'_>> {
     text.match_indices('[').filter_map(move |(start, _)| {
         let rest = text.get(start..)?.strip_prefix("[[")?;
         let (inside, after) = rest.split_at(rest.find(['[', ']'])?);
-        let (shown, name) = inside.split_once('|').unwrap_or((inside, inside));
-        after.starts_with("]]").then_some(TermSpan { start, end: start + inside.len() + 4, shown, name })
+        let (display_text, name) = inside.split_once('|').unwrap_or((inside, inside));
+        let end = start + "[[".len() + inside.len() + "]]".len();
+        after.starts_with("]]").then_some(TermSpan { start, end, display_text, name })
     })
 }
 
 /// Splits `text` into plain text and glossary references.
 #[must_use]
 pub fn segments(text: &str) -> Vec<Segment<'_>> {
-    let between = |from, to| text.get(from..to).filter(|plain: &&str| !plain.is_empty()).map(Segment::Plain);
-    let mut pieces = Vec::new();
-    let mut from = 0;
-    for mark in marks(text) {
-        if let Some(term) = index(mark.name) {
-            pieces.extend(between(from, mark.start));
-            pieces.push(Segment::Term(mark.shown, term));
-            from = mark.end;
+    let mut segments = Vec::new();
+    let mut plain_start = 0;
+    for span in term_spans(text) {
+        let Some(term) = index(span.name) else { continue };
+        if plain_start < span.start {
+            segments.push(Segment::Plain(&text[plain_start..span.start]));
         }
+        segments.push(Segment::Term(span.display_text, term));
+        plain_start = span.end;
     }
-    pieces.extend(between(from, text.len()));
-    pieces
+    if plain_start < text.len() {
+        segments.push(Segment::Plain(&text[plain_start..]));
+    }
+    segments
 }
 
 /// Strips the glossary markup from `text`, for output that has no tooltips.
 #[must_use]
 pub fn plain(text: &str) -> String {
-    segments(text).into_iter().map(|(Segment::Plain(shown) | Segment::Term(shown, _))| shown).collect()
+    segments(text)
+        .into_iter()
+        .map(|(Segment::Plain(display_text) | Segment::Term(display_text, _))| display_text)
+        .collect()
 }
 
 /// Returns the terms that `text` references but the glossary does not define.
 #[must_use]
 pub fn unknown(text: &str) -> Vec<&str> {
-    marks(text).map(|mark| mark.name).filter(|name| index(name).is_none()).collect()
+    term_spans(text).map(|span| span.name).filter(|name| index(name).is_none()).collect()
 }
 
 /// Escapes glossary markup without changing how `text` looks. Use it to embed client data in marked-up text.
@@ -128,8 +134,8 @@ mod tests {
 
     #[test]
     fn term_names_are_unique() {
-        for (place, (name, _)) in WORDS.iter().enumerate() {
-            assert_eq!(index(name), Some(place), "{name}");
+        for (position, (name, _)) in WORDS.iter().enumerate() {
+            assert_eq!(index(name), Some(position), "{name}");
         }
     }
 
@@ -143,21 +149,21 @@ mod tests {
 
     #[test]
     fn built_in_scenarios_reference_known_terms() {
-        for built in crate::scenarios::all() {
-            let about = Scenario::from_toml(built.toml).expect("it can be read").about;
-            for text in built.tries.iter().copied().chain([&*about]) {
-                assert!(!plain(text).contains("[["), "{}: {text}", built.id);
+        for scenario in crate::scenarios::all() {
+            let about = Scenario::from_toml(scenario.toml).expect("it can be read").about;
+            for text in scenario.tries.iter().copied().chain([&*about]) {
+                assert!(!plain(text).contains("[["), "{}: {text}", scenario.id);
             }
         }
     }
 
-    /// Appends the unknown terms referenced by the files under `dir` to `found`. Skips tests, comments, TOML headers
-    /// and format placeholders.
-    fn unknown_in(dir: &Path, found: &mut Vec<String>) {
+    /// Appends the unknown terms referenced by the files under `dir` to `unknown_terms`. Skips tests, comments, TOML
+    /// headers and format placeholders.
+    fn collect_unknown_terms(dir: &Path, unknown_terms: &mut Vec<String>) {
         for entry in std::fs::read_dir(dir).expect("the directory exists") {
             let path = entry.expect("it can be listed").path();
             if path.is_dir() {
-                unknown_in(&path, found);
+                collect_unknown_terms(&path, unknown_terms);
             } else if !path.to_string_lossy().ends_with("tests.rs") {
                 let code = std::fs::read_to_string(&path).expect("it is text");
                 let lines = code.lines().take_while(|line| *line != "#[cfg(test)]");
@@ -165,17 +171,17 @@ mod tests {
                     .filter(|line| !line.trim_start().starts_with("//") && !line.starts_with("[[handler"))
                     .flat_map(unknown)
                     .filter(|name| !name.starts_with('{'));
-                found.extend(names.map(|name| format!("{}: {name}", path.display())));
+                unknown_terms.extend(names.map(|name| format!("{}: {name}", path.display())));
             }
         }
     }
 
     #[test]
     fn ui_and_protocol_texts_reference_known_terms() {
-        let mut found = Vec::new();
+        let mut unknown_terms = Vec::new();
         for dir in ["../src/words", "../../lab/src/presentation", "../../lab/src/protocols", "../../lab/src/trace"] {
-            unknown_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir), &mut found);
+            collect_unknown_terms(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir), &mut unknown_terms);
         }
-        assert_eq!(found, [""; 0]);
+        assert_eq!(unknown_terms, [""; 0]);
     }
 }

@@ -18,6 +18,7 @@ const ALIASES: [(&str, &str); 4] = [
     ("quorum-loss", "three"),
 ];
 
+/// A built-in scenario, or the run of a lesson page.
 #[derive(Clone, Copy)]
 pub(crate) struct NamedRun {
     id: &'static str,
@@ -31,15 +32,16 @@ pub(crate) struct NamedRun {
     show: &'static [&'static str],
 }
 
-const COUNT: usize = CLASSICS.len() + OTHERS.len();
+const SCENARIO_COUNT: usize = CLASSICS.len() + OTHERS.len();
 
-static RUNS: [NamedRun; COUNT] = {
-    let mut runs = [NamedRun { id: "", page: 0, toml: "", at_ms: 0, span: [""; 2], show: &[] }; COUNT];
-    let mut next = 0;
-    while next < COUNT {
-        let built = if next < CLASSICS.len() { &CLASSICS[next] } else { &OTHERS[next - CLASSICS.len()] };
-        runs[next] = NamedRun { id: built.id, page: 0, toml: built.toml, at_ms: built.at, span: [""; 2], show: &[] };
-        next += 1;
+static SCENARIO_RUNS: [NamedRun; SCENARIO_COUNT] = {
+    let mut runs = [NamedRun { id: "", page: 0, toml: "", at_ms: 0, span: [""; 2], show: &[] }; SCENARIO_COUNT];
+    let mut index = 0;
+    while index < SCENARIO_COUNT {
+        let scenario = if index < CLASSICS.len() { &CLASSICS[index] } else { &OTHERS[index - CLASSICS.len()] };
+        runs[index] =
+            NamedRun { id: scenario.id, page: 0, toml: scenario.toml, at_ms: scenario.at, span: [""; 2], show: &[] };
+        index += 1;
     }
     runs
 };
@@ -75,7 +77,7 @@ pub fn pages() -> impl Iterator<Item = String> {
 /// The name of each built-in scenario that a figure can request.
 pub fn names() -> impl Iterator<Item = &'static str> {
     let name = |run: &NamedRun| ALIASES.iter().find(|(_, id)| *id == run.id).map_or(run.id, |(alias, _)| alias);
-    RUNS.iter().map(name)
+    SCENARIO_RUNS.iter().map(name)
 }
 
 /// The TOML text of a built-in scenario, or of a lesson's page named `id/page`.
@@ -98,14 +100,17 @@ pub fn resolve_alias(name: &str) -> &str {
 pub(crate) fn find(name: &str) -> Result<&'static NamedRun, ScenarioError> {
     let (word, page) = name.split_once('/').unwrap_or((name, "0"));
     let id = resolve_alias(word);
-    let runs = || RUNS.iter().chain(PAGES).filter(|run| run.id == id);
-    runs().find(|run| page.parse() == Ok(run.page)).ok_or_else(|| {
-        let hint = match (runs().map(|run| run.page).max(), nearest(word, names())) {
-            (Some(last @ 1..), _) => format!("its lesson has pages 1 to {last}, named like \"{word}/1\""),
-            (_, Some(near)) => format!("did you mean \"{near}\"?"),
-            (_, None) => "quorumscope figure --list prints the names".into(),
-        };
-        ScenarioError::new(format!("no scenario is named \"{name}\"; {hint}"))
-            .with_kind(ScenarioErrorKind::UnknownScenario)
-    })
+    let runs = || SCENARIO_RUNS.iter().chain(PAGES).filter(|run| run.id == id);
+    if let Some(run) = runs().find(|run| page.parse() == Ok(run.page)) {
+        return Ok(run);
+    }
+
+    let last_page = runs().map(|run| run.page).max();
+    let hint = match (last_page, nearest(word, names())) {
+        (Some(last @ 1..), _) => format!("its lesson has pages 1 to {last}, named like \"{word}/1\""),
+        (_, Some(suggestion)) => format!("did you mean \"{suggestion}\"?"),
+        (_, None) => "quorumscope figure --list prints the names".into(),
+    };
+    let error = ScenarioError::new(format!("no scenario is named \"{name}\"; {hint}"));
+    Err(error.with_kind(ScenarioErrorKind::UnknownScenario))
 }

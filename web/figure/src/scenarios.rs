@@ -30,20 +30,20 @@ pub struct BuiltInScenario {
 }
 
 /// Shorthand constructor for the scenario tables.
-const fn shown(
+const fn built_in(
     id: &'static str,
     title: &'static str,
-    also: &'static str,
+    aliases: &'static str,
     at: u32,
     tries: &'static [&'static str],
     toml: &'static str,
 ) -> BuiltInScenario {
-    BuiltInScenario { id, title, aliases: also, at, tries, toml }
+    BuiltInScenario { id, title, aliases, at, tries, toml }
 }
 
 /// The best-known scenarios, in lesson order.
 pub static CLASSICS: [BuiltInScenario; 8] = [
-    shown(
+    built_in(
         "first-election",
         "Leader election",
         "The first election|vote|term|timeout|candidate",
@@ -54,7 +54,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         ],
         include_str!("../scenarios/first-election.toml"),
     ),
-    shown(
+    built_in(
         "log-replication",
         "Log replication",
         "|committed|commit index|quorum loss|majority",
@@ -65,7 +65,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         ],
         include_str!("../scenarios/log-replication.toml"),
     ),
-    shown(
+    built_in(
         "split-vote",
         "Split vote",
         "A split vote|tie|random timeout|livelock",
@@ -73,7 +73,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         &["Two nodes request votes at once. What breaks the tie?", "Try other seeds: who wins the next term?"],
         include_str!("../../../scenarios/split-vote.toml"),
     ),
-    shown(
+    built_in(
         "cut-off-leader",
         "Split brain",
         "A cut-off leader cannot commit|network partition|two leaders|minority",
@@ -84,7 +84,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         ],
         include_str!("../scenarios/cut-off-leader.toml"),
     ),
-    shown(
+    built_in(
         "stale-read",
         "Stale read",
         "|linearizable read|read index|old leader",
@@ -94,7 +94,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         ],
         include_str!("../scenarios/stale-read.toml"),
     ),
-    shown(
+    built_in(
         "snapshot",
         "Snapshot install",
         "A node comes back after the log is gone|log compaction|InstallSnapshot",
@@ -102,7 +102,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         &["n3 is about to restart, but the entries that it needs have been compacted. What does the leader send?"],
         include_str!("../../../scenarios/snapshot.toml"),
     ),
-    shown(
+    built_in(
         "pbft-two-faced-primary",
         "Equivocating primary",
         "PBFT: the primary has two faces|byzantine|lying leader|equivocation",
@@ -113,7 +113,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         ],
         include_str!("../../../scenarios/pbft-two-faced-primary.toml"),
     ),
-    shown(
+    built_in(
         "paxos-single-decree",
         "Single-decree Paxos",
         "|synod|ballot|promise",
@@ -139,14 +139,14 @@ pub fn embeddable() -> impl Iterator<Item = &'static BuiltInScenario> {
 /// Looks up a scenario by id.
 #[must_use]
 pub fn by_id(id: &str) -> Option<&'static BuiltInScenario> {
-    all().find(|built| built.id == id)
+    all().find(|entry| entry.id == id)
 }
 
 /// Looks up a scenario by its title or, failing that, its former name.
 #[must_use]
 pub fn by_name(name: &str) -> Option<&'static BuiltInScenario> {
-    let is_earlier = |built: &&BuiltInScenario| !name.is_empty() && built.aliases.split('|').next() == Some(name);
-    all().find(|built| built.title == name).or_else(|| all().find(is_earlier))
+    let has_former_name = |entry: &&BuiltInScenario| !name.is_empty() && entry.aliases.split('|').next() == Some(name);
+    all().find(|entry| entry.title == name).or_else(|| all().find(has_former_name))
 }
 
 /// The scenario that the web app opens by default.
@@ -159,8 +159,8 @@ impl BuiltInScenario {
     /// The protocol that the scenario runs.
     #[must_use]
     pub fn protocol(&self) -> ProtocolName {
-        let runs = |name: &ProtocolName| self.toml.contains(&format!("protocol = \"{}\"", name.name()));
-        ProtocolName::ALL.into_iter().find(runs).unwrap_or(ProtocolName::Raft)
+        let is_declared = |name: &ProtocolName| self.toml.contains(&format!("protocol = \"{}\"", name.name()));
+        ProtocolName::ALL.into_iter().find(is_declared).unwrap_or(ProtocolName::Raft)
     }
 }
 
@@ -173,14 +173,14 @@ mod tests {
     /// suggestions, and ends within a minute.
     #[test]
     fn metadata_matches_scenario_files() {
-        for built in all() {
-            let scenario = Scenario::from_toml(built.toml).expect("it can be read");
-            assert_eq!(scenario.name, built.title);
-            assert_eq!(scenario.protocol, built.protocol());
-            assert!(!scenario.about.is_empty(), "{}", built.title);
-            assert!(!scenario.expect.is_empty(), "{}", built.title);
-            assert!(scenario.until.0 <= 60_000_000, "{}", built.title);
-            assert!(!built.tries.is_empty(), "{}", built.title);
+        for entry in all() {
+            let scenario = Scenario::from_toml(entry.toml).expect("it can be read");
+            assert_eq!(scenario.name, entry.title);
+            assert_eq!(scenario.protocol, entry.protocol());
+            assert!(!scenario.about.is_empty(), "{}", entry.title);
+            assert!(!scenario.expect.is_empty(), "{}", entry.title);
+            assert!(scenario.until.0 <= 60_000_000, "{}", entry.title);
+            assert!(!entry.tries.is_empty(), "{}", entry.title);
         }
     }
 
@@ -194,7 +194,7 @@ mod tests {
             ("Members come and go", "members"),
             ("PBFT: two of four lie", "pbft-two-liars"),
         ] {
-            assert_eq!(by_name(name).map(|built| built.id), Some(id));
+            assert_eq!(by_name(name).map(|entry| entry.id), Some(id));
         }
     }
 }

@@ -13,10 +13,22 @@ use crate::speed::{Speed, latency};
 use crate::{Error, named};
 
 /// The minimum length of the underlying run. It leaves time to continue interactively, in the figure or the web app.
-const LONG: Time = Time(600_000_000);
+const MIN_RUN_LENGTH: Time = Time(600_000_000);
 
 /// By default, a figure plays to its scenario's `until` only if that is no later than this.
-const SHORT: Time = Time(60_000_000);
+const MAX_DEFAULT_END: Time = Time(60_000_000);
+
+/// How long a figure plays before its key moment, in milliseconds of real time.
+const LEAD_IN_MS: f64 = 900.0;
+
+/// The time to allow for timeouts after the last step, in microseconds.
+const SETTLE_MICROS: u64 = 700_000;
+
+/// Like [`SETTLE_MICROS`], for a Byzantine protocol.
+const BFT_SETTLE_MICROS: u64 = 2_000_000;
+
+/// The number of message delays to allow after the timeouts.
+const SETTLE_HOPS: u64 = 30;
 
 /// The options that override a scenario.
 #[derive(Clone, Debug, Default)]
@@ -64,31 +76,44 @@ impl Script {
     pub fn read(source: &str, options: &Overrides) -> Result<Self, Error> {
         let word = source.trim();
         let is_name = !word.is_empty() && !word.contains(['=', '#', '[', '\n']);
-        let named = is_name.then(|| named::find(word)).transpose()?;
-        let text = named.map_or_else(|| source.into(), named::NamedRun::text);
-        let (mut scenario, has_until) = overridden(&text, options)?;
+        let named_run = if is_name { Some(named::find(word)?) } else { None };
+        let text = match named_run {
+            Some(run) => run.text(),
+            None => source.into(),
+        };
+
+        let (mut scenario, has_until) = parse_with_overrides(&text, options)?;
         let until = scenario.until;
         scenario.expect.clear();
-        scenario.until = until.max(LONG);
-        let chosen = read_details(&text)?.or(named.and_then(named::NamedRun::details)).unwrap_or_default();
-        let details = Details { disks: false, controls: false, tools: false, ..chosen };
+        scenario.until = until.max(MIN_RUN_LENGTH);
+
+        let chosen_details = read_details(&text)?.or(named_run.and_then(named::NamedRun::details)).unwrap_or_default();
+        let details = Details { disks: false, controls: false, tools: false, ..chosen_details };
         let mut script = Self { scenario, details, captions: Vec::new(), start: Time(0), end: Time(0) };
         // Built-in captions are only accurate for the original protocol, node count and seed.
-        let changed = options.protocol.is_some() || options.nodes.is_some() || options.seed.is_some();
-        if named.is_none() || !changed {
+        let is_overridden = options.protocol.is_some() || options.nodes.is_some() || options.seed.is_some();
+        if named_run.is_none() || !is_overridden {
             script.read_captions(&text)?;
         }
 
-        let before = |key: Time| Time(key.0.saturating_sub(script.speed().span(900.0).whole()));
-        let first_caption = script.captions.first().map(|(at, _)| *at);
-        let lead = named.and_then(|named| first_caption.or(named.key().map(before))).unwrap_or_default();
-        let [begins, ends] = named.map(named::NamedRun::span).unwrap_or_default();
-        let lead = begins.unwrap_or(lead);
-        script.start = options.start.unwrap_or(if options.end.is_some_and(|end| end <= lead) { Time(0) } else { lead });
-        let waits = script.scenario.steps.iter().any(|step| step.wait.is_some());
-        let plays_all = (waits || (has_until && !is_name)) && script.start < until && until <= SHORT;
-        let end = options.end.or(ends.filter(|end| *end > script.start && !changed));
-        script.end = end.unwrap_or(if plays_all { until } else { script.settled(script.start) });
+        let [page_start, page_end] = named_run.map(named::NamedRun::span).unwrap_or_default();
+        let default_start = page_start.or_else(|| script.lead_in(named_run?)).unwrap_or_default();
+        script.start = match (options.start, options.end) {
+            (Some(start), _) => start,
+            (None, Some(end)) if end <= default_start => Time(0),
+            (None, _) => default_start,
+        };
+
+        let has_waiting_step = script.scenario.steps.iter().any(|step| step.wait.is_some());
+        let needs_whole_run = has_waiting_step || (has_until && !is_name);
+        let plays_whole_run = needs_whole_run && script.start < until && until <= MAX_DEFAULT_END;
+        script.end = match (options.end, page_end) {
+            (Some(end), _) => end,
+            (None, Some(end)) if end > script.start && !is_overridden => end,
+            (None, _) if plays_whole_run => until,
+            (None, _) => script.settled(script.start),
+        };
+
         if script.end > script.scenario.until || script.start >= script.scenario.until {
             let seconds = script.scenario.until.0 / 1_000_000;
             return Err(Error::Option(format!("the run ends at {seconds}s: choose an earlier time")));
@@ -97,6 +122,15 @@ impl Script {
             return Err(Error::Option("the end must be later than the start".into()));
         }
         Ok(script)
+    }
+
+    /// The time at which a built-in run starts to play: its first caption, or shortly before its key moment.
+    fn lead_in(&self, run: &named::NamedRun) -> Option<Time> {
+        if let Some((at, _)) = self.captions.first() {
+            return Some(*at);
+        }
+        let key_moment = run.key()?;
+        Some(Time(key_moment.0.saturating_sub(self.speed().span(LEAD_IN_MS).whole())))
     }
 
     /// The time to use for a static image: that of the middle caption, or the end if there are no captions.
@@ -113,14 +147,14 @@ impl Script {
     /// Estimates when the cluster has finished reacting to all steps and to an action at time `after`.
     pub(crate) fn settled(&self, after: Time) -> Time {
         let last = self.scenario.steps.last().map_or(after, |step| step.at.max(after));
-        let timeouts = if self.scenario.protocol.signs() { 2_000_000 } else { 700_000 };
-        let settled = Time(last.0 + timeouts + 30 * latency(&self.scenario).whole());
+        let timeouts = if self.scenario.protocol.signs() { BFT_SETTLE_MICROS } else { SETTLE_MICROS };
+        let settled = Time(last.0 + timeouts + SETTLE_HOPS * latency(&self.scenario).whole());
         self.captions.last().map_or(settled, |(at, _)| settled.max(*at)).min(self.scenario.until)
     }
 
     pub(crate) fn caption(&mut self, at: Time, text: &str) {
-        let place = self.captions.partition_point(|(other, _)| *other <= at);
-        self.captions.insert(place, (at, text.into()));
+        let position = self.captions.partition_point(|(other, _)| *other <= at);
+        self.captions.insert(position, (at, text.into()));
     }
 
     fn read_captions(&mut self, text: &str) -> Result<(), ScenarioError> {
@@ -131,8 +165,8 @@ impl Script {
                 continue;
             }
             let error = |message: String| ScenarioError { line: Some(number), ..message.into() };
-            let form = || error("a caption needs a time and text, such as #: 600ms The network splits.".into());
-            let (at, caption) = line.split_once(' ').ok_or_else(form)?;
+            let format_error = || error("a caption needs a time and text, such as #: 600ms The network splits.".into());
+            let (at, caption) = line.split_once(' ').ok_or_else(format_error)?;
             self.caption(Time(parse_duration(at).map_err(error)?.0), caption.trim());
         }
         Ok(())
@@ -144,8 +178,8 @@ fn read_details(text: &str) -> Result<Option<Details>, ScenarioError> {
     for (number, line) in (1..).zip(text.lines()) {
         let Some(names) = line.trim().strip_prefix("#: show ") else { continue };
         let names: Vec<&str> = names.split(' ').filter(|name| !name.is_empty()).collect();
-        let only = |name: &str| Details::of_lesson(|detail| detail == name);
-        if let Some(name) = names.iter().find(|name| only(name) == only("")) {
+        let details_with_only = |name: &str| Details::of_lesson(|detail| detail == name);
+        if let Some(name) = names.iter().find(|name| details_with_only(name) == details_with_only("")) {
             let message = format!("no detail is named \"{name}\"; write a list such as #: show roles clients values");
             return Err(ScenarioError { line: Some(number), ..message.into() });
         }
@@ -157,43 +191,51 @@ fn read_details(text: &str) -> Result<Option<Details>, ScenarioError> {
 /// Parses a scenario with `options` overriding its keys, and also returns whether it sets `until`. The overrides are
 /// applied to the text, not the parsed result, so that the parser validates every step against the new protocol and
 /// nodes.
-fn overridden(text: &str, options: &Overrides) -> Result<(Scenario, bool), Error> {
-    let Some(Ok(table)) = (text.len() <= MAX_DOCUMENT_BYTES).then(|| DeTable::parse(text)) else {
+fn parse_with_overrides(text: &str, options: &Overrides) -> Result<(Scenario, bool), Error> {
+    let table = if text.len() <= MAX_DOCUMENT_BYTES { DeTable::parse(text).ok() } else { None };
+    let Some(table) = table else {
         // Let the scenario parser report the error.
         return Ok((Scenario::from_toml(text)?, false));
     };
     let find = |name: &str| table.get_ref().iter().find(|(key, _)| key.get_ref() == name);
-    let chosen = options
-        .protocol
-        .as_deref()
-        .map(scenario::protocol)
-        .transpose()
-        .map_err(|error| Error::Option(error.message))?;
-    let written = || scenario::protocol(find("protocol")?.1.get_ref().as_str()?).ok();
-    let signs = chosen.or_else(written).is_some_and(|protocol| protocol.signs());
+
+    let chosen_protocol = match options.protocol.as_deref() {
+        Some(name) => Some(scenario::protocol(name).map_err(|error| Error::Option(error.message))?),
+        None => None,
+    };
+    let written_protocol = || {
+        let (_, value) = find("protocol")?;
+        scenario::protocol(value.get_ref().as_str()?).ok()
+    };
+    let signs = chosen_protocol.or_else(written_protocol).is_some_and(|protocol| protocol.signs());
     let keys = [
-        ("protocol", chosen.map(|protocol| format!("'{}'", protocol.name())), "'raft'"),
+        ("protocol", chosen_protocol.map(|protocol| format!("'{}'", protocol.name())), "'raft'"),
         ("nodes", options.nodes.map(|nodes| nodes.to_string()), if signs { "4" } else { "5" }),
         ("seed", options.seed.map(|seed| seed.to_string()), "1"),
     ];
-    let mut edited = String::new();
-    let mut added = 0;
-    let mut removed = Vec::new();
+
+    // Prepend the overridden and missing keys. Remove the originals, but keep their line breaks for error messages.
+    let mut edited_text = String::new();
+    let mut added_lines = 0;
+    let mut removed_spans = Vec::new();
     for (name, option, default) in keys {
         if option.is_some() || find(name).is_none() {
-            edited.extend([name, " = ", option.as_deref().unwrap_or(default), "\n"]);
-            added += 1;
-            removed.extend(find(name).map(|(key, value)| key.span().start..value.span().end));
+            edited_text.extend([name, " = ", option.as_deref().unwrap_or(default), "\n"]);
+            added_lines += 1;
+            if let Some((key, value)) = find(name) {
+                removed_spans.push(key.span().start..value.span().end);
+            }
         }
     }
     for (at, letter) in text.char_indices().skip_while(|(_, letter)| *letter == '\u{feff}') {
-        if letter == '\n' || !removed.iter().any(|span| span.contains(&at)) {
-            edited.push(letter);
+        if letter == '\n' || !removed_spans.iter().any(|span| span.contains(&at)) {
+            edited_text.push(letter);
         }
     }
-    let scenario = Scenario::from_toml(&edited).map_err(|error| match error.line {
-        Some(line) if line <= added => Error::Option(error.message),
-        line => Error::Scenario(ScenarioError { line: line.map(|line| line - added), ..error }),
+
+    let scenario = Scenario::from_toml(&edited_text).map_err(|error| match error.line {
+        Some(line) if line <= added_lines => Error::Option(error.message),
+        line => Error::Scenario(ScenarioError { line: line.map(|line| line - added_lines), ..error }),
     })?;
     Ok((scenario, find("until").is_some()))
 }

@@ -14,7 +14,7 @@ fn ms(millis: u64) -> Time {
     Time(millis * 1_000)
 }
 
-fn prepared(source: &str, at: Time) -> Figure {
+fn prepared_figure(source: &str, at: Time) -> Figure {
     let mut figure = Figure::new(Script::read(source, &Overrides::default()).expect(source)).expect(source);
     while !figure.prepare(at) {}
     figure
@@ -50,7 +50,7 @@ fn view_of(scenario: &Scenario, at: Time) -> View {
 #[test]
 fn figure_matches_simulator_for_every_protocol() {
     for protocol in ProtocolName::ALL {
-        let mut figure = prepared(&format!("protocol = '{}'\n{PROPOSAL}", protocol.name()), ms(1_200));
+        let mut figure = prepared_figure(&format!("protocol = '{}'\n{PROPOSAL}", protocol.name()), ms(1_200));
         assert_eq!(view_of(&figure.script().scenario, ms(720)), *figure.view(ms(720)));
         let texts = texts(&figure.frame(ms(1_200), &all_panels()));
         assert_eq!(texts.iter().filter(|text| *text == "n4").count(), 3, "once in each panel: {texts:?}");
@@ -62,8 +62,8 @@ fn figure_matches_simulator_for_every_protocol() {
 #[test]
 fn show_line_selects_details() {
     let shows_value = |header: &str| {
-        let svg =
-            prepared(&format!("{header}\nnodes = 3\n{PROPOSAL}"), ms(900)).frame(ms(900), &FrameOptions::default());
+        let svg = prepared_figure(&format!("{header}\nnodes = 3\n{PROPOSAL}"), ms(900))
+            .frame(ms(900), &FrameOptions::default());
         texts(&svg).iter().any(|text| text == "x = 1")
     };
     assert!(shows_value("#: show roles values"));
@@ -75,9 +75,9 @@ fn show_line_selects_details() {
 #[test]
 fn scenarios_and_lesson_pages_load_by_name() {
     assert_eq!(names().count(), scenarios::embeddable().count());
-    for (name, built) in names().zip(scenarios::embeddable()) {
+    for (name, scenario) in names().zip(scenarios::embeddable()) {
         let read = |name: &str| Script::read(name, &Overrides::default());
-        assert_eq!(read(name).expect(name).scenario.name, built.title);
+        assert_eq!(read(name).expect(name).scenario.name, scenario.title);
     }
     for lesson in crate::lessons::all() {
         let id = lesson.id().expect("it is built in");
@@ -94,7 +94,7 @@ fn scenarios_and_lesson_pages_load_by_name() {
 
 #[test]
 fn violation_is_reported_and_drawn() {
-    let mut figure = prepared("split-brain/4", ms(1_600));
+    let mut figure = prepared_figure("split-brain/4", ms(1_600));
     let event = figure.events().iter().find(|event| matches!(event.kind, EventKind::Violation(_)));
     let at = event.expect("two of five are no quorum").at;
     assert!(figure.frame(at, &FrameOptions::default()).contains(">Violated: "));
@@ -103,14 +103,21 @@ fn violation_is_reported_and_drawn() {
 
 #[test]
 fn banner_names_no_entry_that_the_picture_hides() {
-    let shown = texts(&prepared("why-agree/1", ms(560)).frame(ms(560), &FrameOptions::default())).join("\n");
-    assert!(shown.contains("Violated: State machine safety") && !shown.contains("no-op"), "{shown}");
+    let visible_texts =
+        texts(&prepared_figure("why-agree/1", ms(560)).frame(ms(560), &FrameOptions::default())).join("\n");
+    assert!(
+        visible_texts.contains("Violated: State machine safety") && !visible_texts.contains("no-op"),
+        "{visible_texts}"
+    );
 }
 
 #[test]
 fn stale_read_has_no_check_mark() {
-    let shown = texts(&prepared("stale-read/3", ms(1_520)).frame(ms(1_520), &FrameOptions::default()));
-    assert!(shown.contains(&"✕ stale: old".into()) && !shown.contains(&"✓ old".into()), "{shown:?}");
+    let visible_texts = texts(&prepared_figure("stale-read/3", ms(1_520)).frame(ms(1_520), &FrameOptions::default()));
+    assert!(
+        visible_texts.contains(&"✕ stale: old".into()) && !visible_texts.contains(&"✓ old".into()),
+        "{visible_texts:?}"
+    );
 }
 
 #[test]
@@ -119,8 +126,8 @@ fn options_override_keys_and_preserve_error_lines() {
     let text = "about = '''\nnodes = 7'''\n'nodes' = [\n'n1', 'n5',\n] # two\nseed = 2\n";
     let Scenario { protocol, nodes, seed, about, .. } = Script::read(text, &options).expect("it is valid").scenario;
     assert_eq!((protocol.name(), nodes.len(), seed, about.as_str()), ("paxos", 3, 9, "nodes = 7"));
-    for (more, line) in [("[[step]]\nat = '1s'\ncrash = 'n5'", 9), ("#: 2 Too early", 7), ("\nuntil = ", 8)] {
-        let error = Script::read(&format!("{text}{more}"), &options).expect_err(more);
+    for (suffix, line) in [("[[step]]\nat = '1s'\ncrash = 'n5'", 9), ("#: 2 Too early", 7), ("\nuntil = ", 8)] {
+        let error = Script::read(&format!("{text}{suffix}"), &options).expect_err(suffix);
         assert!(error.to_string().starts_with(&format!("line {line}: ")), "{error}");
     }
     assert!(matches!(Script::read("", &Overrides { nodes: Some(0), ..options }), Err(Error::Option(_))));
@@ -128,7 +135,7 @@ fn options_override_keys_and_preserve_error_lines() {
 
 #[test]
 fn playback_stops_at_captions_and_skips_idle_time() {
-    let mut figure = prepared("until = '5s'\n#: 3s Later\n#: 1234us Sooner", Time(0));
+    let mut figure = prepared_figure("until = '5s'\n#: 3s Later\n#: 1234us Sooner", Time(0));
     let mut at = Time(0);
     let mut visited = Vec::new();
     while at < ms(5_000) {
@@ -138,15 +145,15 @@ fn playback_stops_at_captions_and_skips_idle_time() {
     }
     assert!(visited.contains(&Time(1_234)) && visited.contains(&ms(3_000)));
     assert_eq!(figure.advance(at, 20.0), ms(5_000));
-    let elected = figure.events()[0].at;
-    let slow = visited.iter().filter(|at| at.0.abs_diff(elected.0) < 5_000).count();
-    assert!(slow >= 40, "10 ms around the election take {slow} frames");
-    assert!(figure.narration(elected).contains("became leader"));
+    let elected_at = figure.events()[0].at;
+    let slow_frames = visited.iter().filter(|at| at.0.abs_diff(elected_at.0) < 5_000).count();
+    assert!(slow_frames >= 40, "10 ms around the election take {slow_frames} frames");
+    assert!(figure.narration(elected_at).contains("became leader"));
 }
 
 #[test]
 fn command_preserves_past_and_updates_link() {
-    let mut figure = prepared("#: 100ms Stays\n#: 2s Goes", ms(2_000));
+    let mut figure = prepared_figure("#: 100ms Stays\n#: 2s Goes", ms(2_000));
     let past = figure.view(ms(799)).clone();
     let leader = figure.view(ms(800)).leader().expect("a leader");
     command(&mut figure, ms(800), "crash = 'leader'").expect("there is a leader");
@@ -161,7 +168,7 @@ fn command_preserves_past_and_updates_link() {
 
 #[test]
 fn rejected_command_leaves_figure_unchanged() {
-    let mut figure = prepared("split-brain", ms(10));
+    let mut figure = prepared_figure("split-brain", ms(10));
     let before = figure.link(ms(10));
     for step in ["crash = 'leader'", "crash = 'n9'", "", "heal = true\n[rules]"] {
         assert!(matches!(command(&mut figure, ms(10), step), Err(Error::Command(_))), "{step}");
@@ -172,7 +179,7 @@ fn rejected_command_leaves_figure_unchanged() {
 #[test]
 fn user_text_is_escaped_in_svg() {
     let source = format!("name = \"\\\"><script>&\\u0000\"\n{}", PROPOSAL.replace("'x'", "'<a>'"));
-    let svg = prepared(&source, ms(900)).frame(ms(900), &FrameOptions { theme: Theme::Page, ..all_panels() });
+    let svg = prepared_figure(&source, ms(900)).frame(ms(900), &FrameOptions { theme: Theme::Page, ..all_panels() });
     assert!(texts(&svg).contains(&"<a>=1".into()));
     for node in Document::parse(&svg).expect("well-formed XML").descendants().filter(Node::is_element) {
         assert!(["svg", "g", "path", "rect", "circle", "text"].contains(&node.tag_name().name()));
@@ -183,7 +190,7 @@ fn user_text_is_escaped_in_svg() {
 #[test]
 fn nodes_fit_without_overlap_at_any_size() {
     for count in [1, 2, 3, 4, 7, 9, 25] {
-        let mut figure = prepared(&format!("nodes = {count}"), Time(0));
+        let mut figure = prepared_figure(&format!("nodes = {count}"), Time(0));
         for (width, height) in [(340.0, None), (0.0, Some(-1.0)), (f64::NAN, Some(f64::INFINITY)), (900.0, None)] {
             let frame_options = FrameOptions { width, height, ..all_panels() };
             assert!(texts(&figure.frame(Time(u64::MAX), &frame_options)).contains(&NodeId(count).to_string()));
@@ -193,7 +200,7 @@ fn nodes_fit_without_overlap_at_any_size() {
             for (id, at) in layout.nodes() {
                 let margins = [at.x, at.y, layout.space.size.width - at.x, layout.space.size.height - at.y];
                 assert!(margins.iter().all(|margin| *margin > layout.radius), "{count} nodes, {frame_options:?}");
-                assert!(layout.nodes().all(|(other, there)| other == id || at.distance(there) > 2.0 * layout.radius));
+                assert!(layout.nodes().all(|(other, centre)| other == id || at.distance(centre) > 2.0 * layout.radius));
             }
         }
     }
@@ -201,7 +208,7 @@ fn nodes_fit_without_overlap_at_any_size() {
 
 #[test]
 fn animation_endpoints_match_static_frames() {
-    let mut figure = prepared("leader-crash", Time(0));
+    let mut figure = prepared_figure("leader-crash", Time(0));
     let frame_options = all_panels();
     let mut calls =
         core::iter::repeat_with(|| figure.animation(ms(600), ms(900), &frame_options).expect("it is short"));
@@ -211,23 +218,24 @@ fn animation_endpoints_match_static_frames() {
         let list = |name| node.attribute(name).expect(name).split(';');
         assert!(list("keyTimes").is_sorted() && list("keyTimes").count() == list("values").count());
     }
-    let at_first: fn(Node<'_, '_>) -> bool = |group| group.has_attribute("display");
-    let at_last: fn(Node<'_, '_>) -> bool =
+    let is_hidden_at_start: fn(Node<'_, '_>) -> bool = |group| group.has_attribute("display");
+    let is_hidden_at_end: fn(Node<'_, '_>) -> bool =
         |group| group.children().any(|child| child.attribute("values").is_some_and(|values| values.ends_with("none")));
-    for (at, is_hidden) in [(ms(600), at_first), (ms(900), at_last)] {
-        let shown = document.descendants().filter(|node| node.has_tag_name("text") && !node.ancestors().any(is_hidden));
-        let mut shown: Vec<_> = shown.filter_map(|node| node.text()).collect();
-        let mut still = texts(&figure.frame(at, &frame_options));
-        shown.sort_unstable();
-        still.sort_unstable();
-        assert_eq!(shown, still);
+    for (at, is_hidden) in [(ms(600), is_hidden_at_start), (ms(900), is_hidden_at_end)] {
+        let visible_texts =
+            document.descendants().filter(|node| node.has_tag_name("text") && !node.ancestors().any(is_hidden));
+        let mut visible_texts: Vec<_> = visible_texts.filter_map(|node| node.text()).collect();
+        let mut static_texts = texts(&figure.frame(at, &frame_options));
+        visible_texts.sort_unstable();
+        static_texts.sort_unstable();
+        assert_eq!(visible_texts, static_texts);
     }
 }
 
 /// The run is also simulated in many small slices.
 #[test]
 fn busy_run_stops_at_record_limit() {
-    let mut figure = prepared("nodes = 9\nuntil = '60s'\n[protocol-config]\nheartbeat = '1ms'", Time(0));
+    let mut figure = prepared_figure("nodes = 9\nuntil = '60s'\n[protocol-config]\nheartbeat = '1ms'", Time(0));
     let slices = core::iter::repeat_with(|| figure.prepare(ms(60_000))).take_while(|done| !done).count();
     let end = figure.script().end;
     assert!(slices > 50 && end < ms(10_000), "{slices} slices up to {end:?}");
@@ -236,7 +244,7 @@ fn busy_run_stops_at_record_limit() {
 
 #[test]
 fn lanes_show_messages_dropped_by_partition() {
-    let mut figure = prepared("split-brain", ms(700));
+    let mut figure = prepared_figure("split-brain", ms(700));
     let mut shows_loss = |from, to| {
         let frame_options = FrameOptions {
             panels: vec![Panel::Lanes],
@@ -255,7 +263,7 @@ fn built_in_captions_align_with_events() {
     for name in names() {
         let Script { captions, scenario, .. } = Script::read(name, &Overrides::default()).expect(name);
         let Some((last, _)) = captions.last() else { continue };
-        let figure = prepared(name, *last);
+        let figure = prepared_figure(name, *last);
         // The first caption sets the scene.
         for (at, text) in &captions[1..] {
             let before = Time(at.0.saturating_sub(30_000));
@@ -271,7 +279,7 @@ fn built_in_captions_align_with_events() {
 /// Acceptors show their promise and accepted value. Single-decree Paxos shows no leader.
 #[test]
 fn paxos_figure_shows_acceptor_state() {
-    let mut figure = prepared("paxos-single-decree", ms(300));
+    let mut figure = prepared_figure("paxos-single-decree", ms(300));
     for (at, expected) in [
         (95, "n2, acceptor, ballot 0, no promise, accepted nothing"),
         (125, "n2, acceptor, ballot 1, promised 1.n1, accepted nothing"),
@@ -281,13 +289,15 @@ fn paxos_figure_shows_acceptor_state() {
         let svg = figure.frame(ms(at), &FrameOptions::default());
         assert!(svg.contains(expected) && !svg.contains("leader"), "at {at} ms: {:?}", texts(&svg));
     }
-    assert!(prepared("paxos-stable-leader", ms(900)).frame(ms(900), &FrameOptions::default()).contains(">leader<"));
+    assert!(
+        prepared_figure("paxos-stable-leader", ms(900)).frame(ms(900), &FrameOptions::default()).contains(">leader<")
+    );
 }
 
 #[test]
 fn partition_transition_ends_when_links_are_cut() {
     let source = "until = '1s'\n[[step]]\nat = '500ms'\npartition = [['n1', 'n3'], ['n2', 'n4', 'n5']]";
-    let mut figure = prepared(source, ms(600));
+    let mut figure = prepared_figure(source, ms(600));
     let mut frame = |at, playing| figure.frame(Time(at), &FrameOptions { playing, ..FrameOptions::default() });
     assert_eq!(frame(400_000, true), frame(400_000, false));
     assert_ne!(frame(499_000, true), frame(499_000, false));

@@ -19,30 +19,34 @@ const BYZANTINE_VOTERS: usize = 4;
 /// # Errors
 /// One sentence that says why the result would not be the same experiment.
 pub fn translate(from: &Scenario, protocol: ProtocolName) -> Result<Scenario, String> {
-    if from.own.iter().any(|own| !own.log.is_empty() || own.term.is_some() || own.voted_for.is_some()) {
-        return Err(no_given_state(protocol));
+    let has_initial_state =
+        |setup: &NodeSetup| !setup.log.is_empty() || setup.term.is_some() || setup.voted_for.is_some();
+    if from.own.iter().any(has_initial_state) {
+        return Err(initial_state_error(protocol));
     }
-    let mut to = setup(from, protocol);
-    check(&to).map_err(|reason| cannot_run(protocol, &reason))?;
+    let mut to = translate_setup(from, protocol);
+    validate(&to).map_err(|reason| cannot_run_error(protocol, &reason))?;
+
     for step in &from.steps {
         let mut step = Step { after: None, expect: Vec::new(), ..step.clone() };
-        step.command = step.command.and_then(|command| adapted(command, protocol));
+        step.command = step.command.and_then(|command| adapt_command(command, protocol));
         if let Some(reason) = lacks(&to, &step) {
             if matches!(step.command, Some(StepCommand::Byzantine { .. })) {
-                return Err(cannot_run(protocol, &reason));
+                return Err(cannot_run_error(protocol, &reason));
             }
             step.command = None;
         }
         // Keep a step without a command if later steps may rely on its bindings or its wait condition.
-        let waits = step.wait.as_ref().is_some_and(|wait| wait.trigger.is_some());
-        if step.command.is_some() || !step.bind.is_empty() || waits {
+        let has_trigger = step.wait.as_ref().is_some_and(|wait| wait.trigger.is_some());
+        if step.command.is_some() || !step.bind.is_empty() || has_trigger {
             to.steps.push(step);
         }
     }
-    check(&to).map_err(|reason| cannot_run(protocol, &reason))?;
-    for expect in from.expect.iter().filter(|expect| expect.facts.iter().all(is_common)) {
+    validate(&to).map_err(|reason| cannot_run_error(protocol, &reason))?;
+
+    for expect in from.expect.iter().filter(|expect| expect.facts.iter().all(is_protocol_independent)) {
         to.expect.push(expect.clone());
-        if check(&to).is_err() {
+        if validate(&to).is_err() {
             to.expect.pop();
         }
     }
@@ -50,34 +54,38 @@ pub fn translate(from: &Scenario, protocol: ProtocolName) -> Result<Scenario, St
 }
 
 /// The scenario without steps and expectations, with the other protocol's default settings.
-fn setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
+fn translate_setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
     let steps = Vec::new();
     let expect = Vec::new();
     let about = String::new();
     let settings = Settings::default();
-    let name = name_under(&from.name, from.protocol, protocol);
+    let name = translated_name(&from.name, from.protocol, protocol);
     let mut to = Scenario { name, about, protocol, settings, steps, expect, ..from.clone() };
     to.rules_off.retain(|rule| protocol.has(*rule));
-    for own in &mut to.own {
-        own.settings = None;
-        own.restarts.clear();
+    for node_setup in &mut to.own {
+        node_setup.settings = None;
+        node_setup.restarts.clear();
     }
-    to.own.retain(|own| *own != NodeSetup::of(own.node));
+    to.own.retain(|node_setup| *node_setup != NodeSetup::of(node_setup.node));
+
     if !protocol.signs() {
         to.signer = Scenario::new(protocol, 1, 1).signer;
     } else if !from.protocol.signs() {
-        let unused = (1..=MAX_NODES).map(NodeId).filter(|node| from.nodes.iter().all(|other| other < node));
-        for node in unused.take(BYZANTINE_VOTERS.saturating_sub(from.voters.len())) {
+        let unused_ids = (1..=MAX_NODES).map(NodeId).filter(|node| from.nodes.iter().all(|other| other < node));
+        for node in unused_ids.take(BYZANTINE_VOTERS.saturating_sub(from.voters.len())) {
             to.nodes.push(node);
             to.voters.push(node);
         }
     }
-    let early = protocol.supports(Feature::EarlyAcks);
+
+    let has_early_acks = protocol.supports(Feature::EarlyAcks);
     for client in &mut to.clients {
-        client.class = if early { client.class } else { DurabilityClass::Critical };
+        if !has_early_acks {
+            client.class = DurabilityClass::Critical;
+        }
         if let Some(workload) = &mut client.workload {
             workload.reads = workload.reads.filter(|consistency| protocol.reads(*consistency));
-            workload.mixed &= early;
+            workload.mixed &= has_early_acks;
         }
     }
     to
@@ -85,16 +93,18 @@ fn setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
 
 /// Adapts a command to `protocol`: an unsupported read goes through the log, and an unsupported early response becomes
 /// a normal write. Returns `None` for a command that targets a message of the original run.
-fn adapted(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> {
-    let early = protocol.supports(Feature::EarlyAcks);
+fn adapt_command(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> {
+    let has_early_acks = protocol.supports(Feature::EarlyAcks);
+    if names_a_message(&command) {
+        return None;
+    }
     Some(match command {
-        _ if names_a_message(&command) => return None,
         StepCommand::Read { to, consistency, query } if !protocol.reads(consistency) => {
             StepCommand::Propose { to, operation: query }
         }
-        StepCommand::ProposeAs { to, operation, .. } if !early => StepCommand::Propose { to, operation },
+        StepCommand::ProposeAs { to, operation, .. } if !has_early_acks => StepCommand::Propose { to, operation },
         StepCommand::Ask { client, to, operation, class, consistency } => {
-            let class = class.filter(|_| early);
+            let class = if has_early_acks { class } else { None };
             let consistency = consistency.filter(|consistency| protocol.reads(*consistency));
             StepCommand::Ask { client, to, operation, class, consistency }
         }
@@ -106,7 +116,7 @@ fn adapted(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> 
 #[must_use]
 pub fn names_a_message(command: &StepCommand) -> bool {
     use quorumscope_core::record::CommandOf::{Deliver, Drop, Duplicate, Hold};
-    matches!(command, Hold(which) | Drop(which) | Deliver(which) | Duplicate(which) if matches!(which, MessageTarget::Id(_)))
+    matches!(command, Hold(target) | Drop(target) | Deliver(target) | Duplicate(target) if matches!(target, MessageTarget::Id(_)))
 }
 
 /// Returns the reason why `step` is invalid in `scenario`, if it is.
@@ -114,19 +124,21 @@ pub fn names_a_message(command: &StepCommand) -> bool {
 pub fn lacks(scenario: &Scenario, step: &Step) -> Option<String> {
     step.command.as_ref()?;
     // The step may need names that other steps bind, and a Byzantine node may become a voter only in another step.
-    let needed = |other: &&Step| {
-        !other.bind.is_empty() && other.at <= step.at || matches!(other.command, Some(StepCommand::Reconfigure { .. }))
+    let is_needed = |other: &&Step| {
+        let binds_earlier = !other.bind.is_empty() && other.at <= step.at;
+        binds_earlier || matches!(other.command, Some(StepCommand::Reconfigure { .. }))
     };
-    let steps = scenario.steps.iter().filter(needed).cloned().chain([Step { wait: None, ..step.clone() }]).collect();
-    check(&Scenario { steps, expect: Vec::new(), ..scenario.clone() }).err()
+    let mut steps: Vec<Step> = scenario.steps.iter().filter(is_needed).cloned().collect();
+    steps.push(Step { wait: None, ..step.clone() });
+    validate(&Scenario { steps, expect: Vec::new(), ..scenario.clone() }).err()
 }
 
-fn check(scenario: &Scenario) -> Result<(), String> {
+fn validate(scenario: &Scenario) -> Result<(), String> {
     Scenario::from_toml(&scenario.to_toml()).map(drop).map_err(|error| error.message)
 }
 
 /// Whether a fact means the same in every protocol. Terms, roles and log positions do not.
-fn is_common(fact: &Fact) -> bool {
+fn is_protocol_independent(fact: &Fact) -> bool {
     match fact {
         Fact::Linearizable | Fact::Live | Fact::AllAnswered | Fact::AppliedEqual | Fact::Invariant(None) => true,
         Fact::Committed(commit) | Fact::NotCommitted(commit) => matches!(commit, CommitTarget::Operation(_)),
@@ -136,16 +148,14 @@ fn is_common(fact: &Fact) -> bool {
 }
 
 /// The name of a translated scenario.
-fn name_under(name: &str, from: ProtocolName, to: ProtocolName) -> String {
-    format!(
-        "{} under {}",
-        name.strip_suffix(&format!(" under {}", from.presentation().title)).unwrap_or(name),
-        to.presentation().title
-    )
+fn translated_name(name: &str, from: ProtocolName, to: ProtocolName) -> String {
+    let old_suffix = format!(" under {}", from.presentation().title);
+    let base_name = name.strip_suffix(&old_suffix).unwrap_or(name);
+    format!("{base_name} under {}", to.presentation().title)
 }
 
 /// Error for translating a scenario that presets logs or terms.
-fn no_given_state(protocol: ProtocolName) -> String {
+fn initial_state_error(protocol: ProtocolName) -> String {
     format!(
         "This scenario sets initial logs or terms, which {} does not support: choose another scenario.",
         protocol.presentation().title
@@ -153,6 +163,6 @@ fn no_given_state(protocol: ProtocolName) -> String {
 }
 
 /// Error for a scenario that cannot be translated to `protocol`.
-fn cannot_run(protocol: ProtocolName, reason: &str) -> String {
+fn cannot_run_error(protocol: ProtocolName, reason: &str) -> String {
     format!("This scenario cannot run under {}, so choose another protocol ({reason}).", protocol.presentation().title)
 }

@@ -29,7 +29,8 @@ pub fn room_of(link: &str) -> Option<String> {
 #[wasm_bindgen]
 pub struct Tab {
     tab: tab::Tab<crate::Protocol>,
-    start: Option<JournalWrite>,
+    /// The journal write that begins this incarnation, until JavaScript takes it.
+    first_write: Option<JournalWrite>,
     pictures: Pictures,
 }
 
@@ -45,14 +46,15 @@ impl Tab {
             Invitation::from_link(link).ok_or_else(|| JsError::new("the link is not a valid invitation"))?;
         let seed = seed.try_into().map_err(|_| JsError::new("a seed must be 32 bytes"))?;
         let frames = frames.iter().map(|frame| frame.dyn_ref().map(Uint8Array::to_vec).unwrap_or_default());
-        let (tab, start) = tab::Tab::start(invitation, keys.iter().map(|key| *key as u64).zip(frames), seed, mono(now));
-        Ok(Self { tab, start: Some(start), pictures: Pictures::default() })
+        let journal = keys.iter().map(|key| *key as u64).zip(frames);
+        let (tab, first_write) = tab::Tab::start(invitation, journal, seed, mono_time(now));
+        Ok(Self { tab, first_write: Some(first_write), pictures: Pictures::default() })
     }
 
     /// Takes the storage frame that begins this incarnation, as `[key, bytes, ranges to prune]`.
     #[wasm_bindgen(js_name = startFrame)]
     pub fn start_frame(&mut self) -> JsValue {
-        store(self.start.take())
+        journal_write_to_js(self.first_write.take())
     }
 
     /// Queues a frame from the relay. `None` means that the connection has closed.
@@ -68,13 +70,18 @@ impl Tab {
             "get" => execute(Operation::Get { key }),
             "set" => execute(Operation::Set { key, value }),
             "delete" => execute(Operation::Delete { key }),
-            "attack" => Some(Input::Attack(number.into(), Attack::ALL.into_iter().find(|it| it.name() == key), value)),
+            "attack" => {
+                let attack = Attack::ALL.into_iter().find(|attack| attack.name() == key);
+                Some(Input::Attack(number.into(), attack, value))
+            }
             "name" => Some(Input::Name(key)),
             "predict" => key.parse().ok().map(Input::Predict),
             "leave" => Some(Input::Leave),
             _ => None,
         };
-        input.into_iter().for_each(|input| self.tab.push(input));
+        if let Some(input) = input {
+            self.tab.push(input);
+        }
     }
 
     /// Returns the time at which the next event loop turn is due, in milliseconds.
@@ -86,7 +93,7 @@ impl Tab {
     /// Begins an event loop turn. Returns the frame to persist, or `null`.
     #[wasm_bindgen(js_name = beginTurn)]
     pub fn begin_turn(&mut self, now: f64) -> JsValue {
-        store(self.tab.begin_turn(mono(now)))
+        journal_write_to_js(self.tab.begin_turn(mono_time(now)))
     }
 
     /// Ends the turn. Returns the frames to send to the relay, and each result as `[number, value, code, message]`.
@@ -112,12 +119,12 @@ impl Tab {
     }
 }
 
-fn mono(milliseconds: f64) -> MonoTime {
+fn mono_time(milliseconds: f64) -> MonoTime {
     MonoTime((milliseconds * 1_000.0) as u64)
 }
 
-fn store(store: Option<JournalWrite>) -> JsValue {
-    to_js(&store.map(|JournalWrite { key, bytes, prune }| (key, bytes, prune)))
+fn journal_write_to_js(write: Option<JournalWrite>) -> JsValue {
+    to_js(&write.map(|JournalWrite { key, bytes, prune }| (key, bytes, prune)))
 }
 
 /// Serializes a value, or returns `null` if a number is too large for JavaScript. Terms, indexes and keys never are.

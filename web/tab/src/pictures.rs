@@ -15,8 +15,7 @@ impl Pictures {
     /// Returns the SVG of the cluster, of the cluster after the tab's crash, and of the log. An unchanged picture is
     /// `None`, as are all before the tab has a node.
     pub(crate) fn update(&mut self, screen: &Screen) -> [Option<String>; 3] {
-        let mut changed = [None, None, None];
-        let Some(cluster) = cluster(screen) else { return changed };
+        let Some(cluster) = known_cluster(screen) else { return [None, None, None] };
         let entry = |line: &Line| KnownEntry {
             index: line.index,
             term: Term(line.term),
@@ -24,20 +23,26 @@ impl Pictures {
             is_committed: line.index <= screen.commit,
         };
         let log: Vec<KnownEntry> = screen.log.iter().rev().map(entry).collect();
+
+        let mut log_svg = None;
         if self.cluster.is_none() || self.log != log {
-            changed[2] = Some(tab::log(&log, cluster.era));
+            log_svg = Some(tab::log(&log, cluster.era));
             self.log = log;
         }
+
+        let mut cluster_svg = None;
+        let mut crashed_svg = None;
         if self.cluster.as_ref() != Some(&cluster) {
-            changed[0] = Some(cluster.svg());
-            changed[1] = Some(cluster.clone().crashed().svg());
+            cluster_svg = Some(cluster.svg());
+            crashed_svg = Some(cluster.clone().crashed().svg());
             self.cluster = Some(cluster);
         }
-        changed
+        [cluster_svg, crashed_svg, log_svg]
     }
 }
 
-fn cluster(screen: &Screen) -> Option<KnownCluster> {
+/// Returns the cluster as the tab knows it, or `None` before the tab has a node.
+fn known_cluster(screen: &Screen) -> Option<KnownCluster> {
     let id = screen.node?;
     let pbft = screen.pbft.as_ref();
     let outline = match screen.role {
@@ -52,11 +57,11 @@ fn cluster(screen: &Screen) -> Option<KnownCluster> {
         is_person: true,
         role: outline.map(|outline| (outline, screen.role)),
         is_byzantine: pbft.is_some_and(|pbft| pbft.attack.is_some()),
-        ..peer(screen, id)
+        ..known_node(screen, id)
     };
     Some(KnownCluster {
         own,
-        peers: screen.voters.iter().filter(|voter| **voter != id).map(|voter| peer(screen, *voter)).collect(),
+        peers: screen.voters.iter().filter(|voter| **voter != id).map(|voter| known_node(screen, *voter)).collect(),
         is_voter: screen.voters.contains(&id),
         term: Term(screen.term),
         era: if pbft.is_some() { "view" } else { "term" },
@@ -64,15 +69,15 @@ fn cluster(screen: &Screen) -> Option<KnownCluster> {
     })
 }
 
-fn peer(screen: &Screen, id: NodeId) -> KnownNode {
-    let unnamed = if id < screen.first_tab { "native" } else { "tab" };
-    let name = screen.names.iter().find(|(named, _)| *named == id).map(|(_, name)| name.as_str());
-    let leader = if screen.pbft.is_some() { "primary" } else { "leader" };
+fn known_node(screen: &Screen, id: NodeId) -> KnownNode {
+    let default_name = if id < screen.first_tab { "native" } else { "tab" };
+    let name = screen.names.iter().find(|(node, _)| *node == id).map(|(_, name)| name.as_str());
+    let leader_title = if screen.pbft.is_some() { "primary" } else { "leader" };
     KnownNode {
         id,
-        name: name.unwrap_or(unnamed).into(),
+        name: name.unwrap_or(default_name).into(),
         is_person: name.is_some(),
-        role: (screen.leader == Some(id)).then_some((RingStyle::Crowned, leader)),
+        role: (screen.leader == Some(id)).then_some((RingStyle::Crowned, leader_title)),
         is_byzantine: false,
         is_convicted: screen.pbft.as_ref().is_some_and(|pbft| pbft.convicted.contains(&id)),
         is_cut_off: screen.cut.contains(&id),

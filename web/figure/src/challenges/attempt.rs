@@ -16,7 +16,7 @@ pub(super) const MAX_TURNS: usize = 200;
 const MAX_HOPS: usize = 12;
 /// The time before and after a move of a hard challenge. It keeps the move's events apart from the ends of its turn,
 /// and lets a fast disk finish.
-const INSTANT: TimeDelta = TimeDelta(5);
+const MOVE_MARGIN: TimeDelta = TimeDelta(5);
 /// The maximum number of a node's deadlines that pass for one [`Control::Timeout`].
 const MAX_DEADLINES: usize = 8;
 /// The maximum number of events in an attempt. The page judges on its main thread, and then keeps all records.
@@ -26,7 +26,7 @@ const MAX_EVENTS: u64 = 50_000;
 pub type MoveError = (usize, String);
 
 /// The reason why a condition does not hold, or `None` if it holds.
-type Unmet = Option<String>;
+type UnmetReason = Option<String>;
 
 /// A sequence of legal moves, and its judgement.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,7 +40,7 @@ pub struct Attempt {
     /// The moves that are possible next. Only an open attempt at a hard challenge lists them.
     pub offers: Vec<Move>,
     /// The results of the file's `given` at the start.
-    pub(super) given: Vec<Unmet>,
+    pub(super) given: Vec<UnmetReason>,
 }
 
 /// The state of an attempt at the end of a turn.
@@ -87,8 +87,9 @@ impl Challenge {
     /// Returns how often the move at index `kind` can still be made after `moves`; `None` if it has no limit.
     #[must_use]
     pub fn uses_left(&self, moves: &[Move], kind: usize) -> Option<usize> {
-        let used = moves.iter().filter(|played| played.kind == kind).count();
-        Some(self.file.moves.get(kind)?.uses?.saturating_sub(used))
+        let use_count = moves.iter().filter(|played| played.kind == kind).count();
+        let max_uses = self.file.moves.get(kind)?.uses?;
+        Some(max_uses.saturating_sub(use_count))
     }
 
     /// Checks that the file allows `next` after `moves`. The simulator may still reject it.
@@ -96,7 +97,8 @@ impl Challenge {
     /// # Errors
     /// One sentence, without a full stop, that tells the player what to change.
     pub fn allows(&self, moves: &[Move], next: &Move) -> Result<(), String> {
-        let (kind, (among, _)) = self.file.moves.get(next.kind).zip(self.kinds.get(next.kind)).ok_or("unknown move")?;
+        let kind = self.file.moves.get(next.kind).ok_or("unknown move")?;
+        let selectable = &self.kinds[next.kind].selectable;
         if kind.counts() && self.score(moves) >= self.file.limit {
             return Err(format!("the limit is {} moves", self.file.limit));
         }
@@ -111,8 +113,8 @@ impl Challenge {
                 (least, most) => format!("select {least} to {most} nodes for this move"),
             });
         }
-        if !next.nodes.iter().all(|node| among.contains(node)) {
-            return Err(format!("this move applies only to {}", names(among).join(", ")));
+        if !next.nodes.iter().all(|node| selectable.contains(node)) {
+            return Err(format!("this move applies only to {}", names(selectable).join(", ")));
         }
         Ok(())
     }
@@ -124,12 +126,15 @@ impl Challenge {
     /// exceeds the limit on events.
     pub fn play(&self, moves: &[Move]) -> Result<Attempt, MoveError> {
         let mut play = Play::new(self).map_err(|reason| (0, reason))?;
-        let given = (0..).zip(&self.file.given).map(|(index, given)| play.why_unmet(given, index, 0)).collect();
+        let given =
+            self.file.given.iter().enumerate().map(|(index, condition)| play.why_unmet(condition, index, 0)).collect();
+
         let mut turns = vec![play.turn.clone()];
         for (number, next) in (1..).zip(moves) {
             play.make(next).map_err(|reason| (number, reason))?;
             turns.push(play.turn.clone());
         }
+
         let has_offers = self.is_hard() && play.turn.status == Status::Open;
         let offers = if has_offers { self.offers(moves, &play.view) } else { Vec::new() };
         Ok(Attempt { scenario: play.run.scenario().clone(), moves: play.moves, turns, offers, given })
@@ -167,7 +172,7 @@ impl<'a> Play<'a> {
         }
         let command = challenge.command(next, &self.view)?;
         let kind = &challenge.file.moves[next.kind];
-        let (_, length) = challenge.kinds[next.kind];
+        let turn_length = challenge.kinds[next.kind].turn_length;
         self.turn.label = challenge.label_in(next, &self.view);
         self.moves.push(next.clone());
         let score = challenge.score(&self.moves);
@@ -175,7 +180,7 @@ impl<'a> Play<'a> {
         if !kind.counts() {
             let hops = if kind.control == Some(Control::Run) { MAX_HOPS } else { 1 };
             for _ in 0..hops {
-                self.finish_turn(TimeDelta(length.0 + INSTANT.0), score)?;
+                self.finish_turn(TimeDelta(turn_length.0 + MOVE_MARGIN.0), score)?;
                 if self.is_quiet() || self.turn.status != Status::Open {
                     break;
                 }
@@ -184,7 +189,7 @@ impl<'a> Play<'a> {
         }
 
         if challenge.is_hard() {
-            self.advance(INSTANT)?;
+            self.advance(MOVE_MARGIN)?;
         }
         match (command, &next.nodes[..]) {
             (Some(command @ StepCommand::Timeout(_)), &[node]) => self.time_out(node, &command)?,
@@ -195,17 +200,17 @@ impl<'a> Play<'a> {
                 }
             }
         }
-        self.finish_turn(if challenge.is_hard() { INSTANT } else { length }, score)
+        self.finish_turn(if challenge.is_hard() { MOVE_MARGIN } else { turn_length }, score)
     }
 
     /// Repeats `command` until the timer of `node` has expired. A retransmission may be due before it.
     fn time_out(&mut self, node: NodeId, command: &StepCommand) -> Result<(), String> {
         let timer = |run: &Run| run.simulation().node(node).and_then(|node| node.status.timer);
-        let before = timer(&self.run);
+        let initial_timer = timer(&self.run);
         for _ in 0..MAX_DEADLINES {
             self.run.add_step(Step::new(self.turn.end, command.clone()));
             self.advance(TimeDelta(0))?;
-            if timer(&self.run) != before {
+            if timer(&self.run) != initial_timer {
                 break;
             }
         }
@@ -217,6 +222,7 @@ impl<'a> Play<'a> {
         self.view.messages.values().all(|message| message.held)
     }
 
+    /// Runs the simulation for `span`, and moves the end of the turn there.
     fn advance(&mut self, span: TimeDelta) -> Result<(), String> {
         let end = self.turn.end + span;
         while self.run.next_at().is_some_and(|at| at <= end) {
@@ -227,14 +233,19 @@ impl<'a> Play<'a> {
         }
         self.run.run_until(end);
         self.turn.end = end;
-        self.run.error().map_or(Ok(()), |error| Err(error.message.clone()))
+        match self.run.error() {
+            Some(error) => Err(error.message.clone()),
+            None => Ok(()),
+        }
     }
 
     /// Lets `span` pass, and judges the run. `score` is the number of moves that count.
     pub fn finish_turn(&mut self, span: TimeDelta, score: usize) -> Result<(), String> {
         self.advance(span)?;
         self.view = self.run.simulation().view();
-        (self.turn.status, self.turn.detail) = self.judge(score);
+        let (status, detail) = self.judge(score);
+        self.turn.status = status;
+        self.turn.detail = detail;
         Ok(())
     }
 
@@ -248,12 +259,14 @@ impl<'a> Play<'a> {
                 return (Status::Broken(index), reason);
             }
         }
+
         while let Some(goal) = file.goals.get(self.turn.reached) {
             if let Some(reason) = self.why_unmet(goal, first_goal + self.turn.reached, score) {
                 // After the last move of a hard challenge, the messages in flight may still arrive.
                 let can_go_on = score < file.limit || (self.challenge.is_hard() && !self.is_quiet());
                 let is_open = can_go_on && self.moves.len() < MAX_TURNS;
-                return (if is_open { Status::Open } else { Status::OutOfMoves }, reason);
+                let status = if is_open { Status::Open } else { Status::OutOfMoves };
+                return (status, reason);
             }
             self.turn.reached += 1;
         }
@@ -261,13 +274,13 @@ impl<'a> Play<'a> {
     }
 
     /// Returns why `condition`, whose facts are at `index` of the challenge's, does not hold after `score` moves.
-    fn why_unmet(&self, condition: &Condition, index: usize, score: usize) -> Unmet {
+    fn why_unmet(&self, condition: &Condition, index: usize, score: usize) -> UnmetReason {
         if score < condition.after_moves {
             return Some(format!("it needs {} moves", condition.after_moves));
         }
         match &self.challenge.facts[index][..] {
-            [only] => self.run.check(only).err(),
-            several if several.iter().any(|facts| self.run.check(facts).is_ok()) => None,
+            [facts] => self.run.check(facts).err(),
+            alternatives if alternatives.iter().any(|facts| self.run.check(facts).is_ok()) => None,
             _ => Some("none of its alternatives holds".into()),
         }
     }

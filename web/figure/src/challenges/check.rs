@@ -17,6 +17,7 @@ impl Challenge {
             Ok(start) => start,
             Err((_, reason)) => return vec![file.error(file.start.offset, format!("the run cannot start: {reason}"))],
         };
+
         let mut problems = Vec::new();
         for (condition, unmet) in file.given.iter().zip(&start.given) {
             if let Some(reason) = unmet {
@@ -29,6 +30,7 @@ impl Challenge {
         } else if self.is_solved_by_waiting() {
             problems.push(file.error(file.start.offset, "waiting solves the challenge without any other move"));
         }
+
         if file.solution.is_empty() {
             problems.push(file.error(0, "add a \"solution\" to show that the challenge can be solved"));
         }
@@ -39,9 +41,14 @@ impl Challenge {
             problems
                 .push(file.error(first.offset, format!("set \"par\" to {score}, the number of moves in the solution")));
         }
-        problems.extend(self.check_attempt(&self.solution, &file.solution, true));
+
+        if let Some(problem) = self.check_attempt(&self.solution, &file.solution, true) {
+            problems.push(problem);
+        }
         for (moves, texts) in self.wrong.iter().zip(&file.wrong) {
-            problems.extend(self.check_attempt(moves, texts, false));
+            if let Some(problem) = self.check_attempt(moves, texts, false) {
+                problems.push(problem);
+            }
         }
         problems
     }
@@ -60,6 +67,7 @@ impl Challenge {
         format!("not solved: \"{statement}\" {problem} ({})", turn.detail)
     }
 
+    /// Plays `moves`, which the file spells as `texts`. Returns a problem if the result is not the expected one.
     fn check_attempt(&self, moves: &[Move], texts: &[SpannedString], must_solve: bool) -> Option<Error> {
         let first = texts.first()?;
         match self.play(moves) {
@@ -75,10 +83,10 @@ impl Challenge {
 
     /// Returns whether the goals are reached if the player only waits, even if the file has no move for waiting.
     fn is_solved_by_waiting(&self) -> bool {
-        let turn = self.kinds.iter().map(|(_, turn)| *turn).max().unwrap_or_default();
+        let longest_turn = self.kinds.iter().map(|kind| kind.turn_length).max().unwrap_or_default();
         let Ok(mut play) = Play::new(self) else { return false };
         for score in 1..=self.file.limit {
-            if play.finish_turn(turn, score).is_err() || play.turn.status != Status::Open {
+            if play.finish_turn(longest_turn, score).is_err() || play.turn.status != Status::Open {
                 break;
             }
         }

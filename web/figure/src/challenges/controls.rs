@@ -28,13 +28,13 @@ impl MessageName {
     #[must_use]
     pub fn of(view: &View, key: (RecordId, u32)) -> Option<Self> {
         let &MessageView { from, to, .. } = view.messages.get(&key)?;
-        let position = 1 + on_link(view, from, to).position(|(other, _)| *other == key)?;
+        let position = 1 + messages_on_link(view, from, to).position(|(other, _)| *other == key)?;
         Some(Self { from, to, position })
     }
 
     /// Returns the message's id and the message, if it is in flight.
     fn find(self, view: &View) -> Option<(RecordId, &MessageView)> {
-        let ((id, _), message) = on_link(view, self.from, self.to).nth(self.position.checked_sub(1)?)?;
+        let ((id, _), message) = messages_on_link(view, self.from, self.to).nth(self.position.checked_sub(1)?)?;
         Some((*id, message))
     }
 
@@ -55,7 +55,11 @@ impl MessageName {
     }
 }
 
-fn on_link(view: &View, from: Endpoint, to: Endpoint) -> impl Iterator<Item = (&(RecordId, u32), &MessageView)> {
+fn messages_on_link(
+    view: &View,
+    from: Endpoint,
+    to: Endpoint,
+) -> impl Iterator<Item = (&(RecordId, u32), &MessageView)> {
     view.messages.iter().filter(move |(_, message)| message.from == from && message.to == to)
 }
 
@@ -72,7 +76,7 @@ impl Challenge {
     /// nodes, which a hard challenge limits.
     pub(super) fn offers(&self, moves: &[Move], view: &View) -> Vec<Move> {
         let mut offers = Vec::new();
-        for (index, (kind, (among, _))) in self.file.moves.iter().zip(&self.kinds).enumerate() {
+        for (index, (kind, resolved)) in self.file.moves.iter().zip(&self.kinds).enumerate() {
             if kind.takes_message() {
                 for key in view.messages.keys() {
                     offers.push(Move { kind: index, nodes: Vec::new(), message: MessageName::of(view, *key) });
@@ -80,9 +84,8 @@ impl Challenge {
                 continue;
             }
             for size in kind.select.clone() {
-                for bits in (0..1_usize << among.len()).filter(|bits| bits.count_ones() as usize == size) {
-                    let selected = (0..among.len()).filter(|bit| (bits >> bit) & 1 == 1);
-                    offers.push(Move::new(index, selected.map(|bit| among[bit]).collect()));
+                for nodes in subsets(&resolved.selectable, size) {
+                    offers.push(Move::new(index, nodes));
                 }
             }
         }
@@ -97,7 +100,7 @@ impl Challenge {
         let targets: Vec<Selector> = next.nodes.iter().copied().map(Selector::Node).collect();
         let node = next.nodes.first().and_then(|node| view.nodes.get(node));
         let liveness = node.map(|node| node.liveness);
-        let message = || -> Result<_, &'static str> {
+        let find_message = || -> Result<_, &'static str> {
             let (id, message) = next.message.and_then(|name| name.find(view)).ok_or("this message is not in flight")?;
             Ok((MessageTarget::Id(id.sequence), message))
         };
@@ -120,20 +123,27 @@ impl Challenge {
                 require(2 * targets.len() <= view.nodes.len(), "select the smaller side of the partition")?;
                 StepCommand::Partition(Groups::Listed(vec![targets, vec![Selector::Rest]]))
             }
-            Control::Cut => StepCommand::Cut(link(&next.nodes, view, false).ok_or("this link is already cut")?),
-            Control::HealLink => StepCommand::HealLink(link(&next.nodes, view, true).ok_or("this link is not cut")?),
+            Control::Cut => {
+                StepCommand::Cut(link_in_state(&next.nodes, view, false).ok_or("this link is already cut")?)
+            }
+            Control::HealLink => {
+                StepCommand::HealLink(link_in_state(&next.nodes, view, true).ok_or("this link is not cut")?)
+            }
             Control::Heal => {
                 require(!view.cut.is_empty(), "no link is cut")?;
                 StepCommand::Heal
             }
-            Control::Drop => StepCommand::Drop(message()?.0),
+            Control::Drop => {
+                let (target, _) = find_message()?;
+                StepCommand::Drop(target)
+            }
             Control::Hold => {
-                let (target, message) = message()?;
+                let (target, message) = find_message()?;
                 require(!message.held, "this message is already held")?;
                 StepCommand::Hold(target)
             }
             Control::Deliver => {
-                let (target, message) = message()?;
+                let (target, message) = find_message()?;
                 if let Endpoint::Node(to) = message.to {
                     let is_up = view.nodes.get(&to).is_some_and(|node| node.liveness == Liveness::Up);
                     require(is_up, "the receiver is not running")?;
@@ -145,13 +155,28 @@ impl Challenge {
     }
 }
 
+/// Returns all subsets of `nodes` that have `size` members.
+fn subsets(nodes: &[NodeId], size: usize) -> Vec<Vec<NodeId>> {
+    let mut subsets = Vec::new();
+    // Bit `i` of the mask selects `nodes[i]`.
+    for mask in 0..1_usize << nodes.len() {
+        if mask.count_ones() as usize == size {
+            let indexes = (0..nodes.len()).filter(|&index| mask & (1 << index) != 0);
+            subsets.push(indexes.map(|index| nodes[index]).collect());
+        }
+    }
+    subsets
+}
+
 fn require(holds: bool, reason: &'static str) -> Result<(), &'static str> {
     if holds { Ok(()) } else { Err(reason) }
 }
 
 /// Returns both directions of the link between two `nodes`, if at least one is in the state `cut`.
-fn link(nodes: &[NodeId], view: &View, cut: bool) -> Option<Links> {
-    let &[one, other] = nodes else { return None };
-    let applies = is_cut(view, one, other) == cut || is_cut(view, other, one) == cut;
-    applies.then(|| Links { from: vec![Selector::Node(one)], to: vec![Selector::Node(other)], both_ways: true })
+fn link_in_state(nodes: &[NodeId], view: &View, cut: bool) -> Option<Links> {
+    let &[first, second] = nodes else { return None };
+    if is_cut(view, first, second) != cut && is_cut(view, second, first) != cut {
+        return None;
+    }
+    Some(Links { from: vec![Selector::Node(first)], to: vec![Selector::Node(second)], both_ways: true })
 }

@@ -13,7 +13,7 @@ enum Player {
     Patient,
 }
 
-fn hard() -> impl Iterator<Item = Arc<Challenge>> {
+fn hard_challenges() -> impl Iterator<Item = Arc<Challenge>> {
     all().filter(|challenge| challenge.is_hard())
 }
 
@@ -27,34 +27,36 @@ fn random_play<'a>(challenge: &Challenge, start: &Play<'a>, player: Player, seed
             let mut offers = challenge.offers(&play.moves, &play.view);
             offers.swap_remove(rng.below(offers.len() as u64) as usize)
         };
-        let before = play.clone();
+        let previous_play = play.clone();
         if let Err(reason) = play.make(&next) {
             // As on the page, a rejected move costs nothing. A hard challenge offers none.
             assert!(!challenge.is_hard(), "{}: {reason}", link::make(challenge, &play.moves));
-            play = before;
+            play = previous_play;
         }
     }
     play
 }
 
 /// Returns how many of `plays` random plays solve `challenge`.
-fn wins(challenge: &Challenge, player: Player, plays: u64) -> u64 {
+fn count_wins(challenge: &Challenge, player: Player, plays: u64) -> u64 {
     let start = Play::new(challenge).expect("it starts");
     let mut wins = 0;
     for seed in 0..plays {
         let play = random_play(challenge, &start, player, seed);
-        wins += u64::from(play.turn.status == Status::Solved);
+        if play.turn.status == Status::Solved {
+            wins += 1;
+        }
     }
     println!("{}: {player:?} solves {wins} of {plays}", challenge.file.name);
     wins
 }
 
 fn assert_luck_fails(plays: u64) {
-    assert_eq!(hard().count(), 4);
-    for challenge in hard() {
+    assert_eq!(hard_challenges().count(), 4);
+    for challenge in hard_challenges() {
         assert!(challenge.file.par.is_some_and(|par| challenge.file.limit >= 2 * par));
         for player in [Player::Uniform, Player::Patient] {
-            assert!(100 * wins(&challenge, player, plays) < plays, "{}", challenge.file.name);
+            assert!(100 * count_wins(&challenge, player, plays) < plays, "{}", challenge.file.name);
         }
     }
 }
@@ -73,10 +75,10 @@ fn thousand_random_plays_rarely_solve() {
 /// The same player solves an easy challenge, and reaches an easy goal with the moves of a hard one.
 #[test]
 fn random_plays_solve_easy_challenges() {
-    assert!(wins(&by_id("two-leaders").expect("built in"), Player::Uniform, 50) > 0);
+    assert!(count_wins(&by_id("two-leaders").expect("built in"), Player::Uniform, 50) > 0);
     let mut easier = Challenge::read(&by_id("late-append").expect("built in").file.text).expect("it is valid");
     easier.file.goals.truncate(1);
-    assert!(wins(&easier, Player::Uniform, 50) > 0);
+    assert!(count_wins(&easier, Player::Uniform, 50) > 0);
 }
 
 /// Plays those of `moves` that are possible, and then lets all messages arrive.
@@ -93,12 +95,12 @@ fn solves(challenge: &Challenge, moves: &[Move]) -> bool {
 
 #[test]
 fn solution_needs_each_of_its_moves() {
-    for challenge in hard() {
+    for challenge in hard_challenges() {
         assert!(solves(&challenge, &challenge.solution));
         for index in 0..challenge.solution.len() {
-            let mut shorter = challenge.solution.clone();
-            if challenge.counts(&shorter.remove(index)) {
-                assert!(!solves(&challenge, &shorter), "{}", link::make(&challenge, &shorter));
+            let mut shorter_solution = challenge.solution.clone();
+            if challenge.counts(&shorter_solution.remove(index)) {
+                assert!(!solves(&challenge, &shorter_solution), "{}", link::make(&challenge, &shorter_solution));
             }
         }
     }
@@ -107,7 +109,7 @@ fn solution_needs_each_of_its_moves() {
 /// Each explanation names the rule that stops the attack.
 #[test]
 fn solution_fails_against_the_correct_protocol() {
-    for challenge in hard() {
+    for challenge in hard_challenges() {
         let mut correct = Challenge::read(&challenge.file.text).expect("it is valid");
         correct.scenario.rules_off.clear();
         assert!(!solves(&correct, &challenge.solution), "{}", challenge.file.name);

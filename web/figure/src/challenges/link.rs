@@ -22,20 +22,29 @@ pub const LIST: &str = "#challenges";
 pub const PREFIX: &str = "#challenge=";
 
 /// The compression level, from 0 to 10.
-const COMPRESSION: u8 = 9;
+const COMPRESSION_LEVEL: u8 = 9;
 
 /// Returns the fragment that opens `challenge` after `moves`.
 #[must_use]
 pub fn make(challenge: &Challenge, moves: &[Move]) -> String {
-    let mut link = challenge.id().map_or_else(|| embed(&challenge.file.text), |id| format!("{PREFIX}{id}"));
+    let mut link = match challenge.id() {
+        Some(id) => format!("{PREFIX}{id}"),
+        None => embed(&challenge.file.text),
+    };
     for played in moves {
         link.push('/');
-        link.extend(challenge.file.moves.get(played.kind).map(|kind| kind.id.text.as_str()));
-        link.extend(played.nodes.iter().map(|node| format!(".{node}")));
-        link.extend(played.message.map(|MessageName { from, to, position }| match position {
-            1 => format!(".{from}.{to}"),
-            _ => format!(".{from}.{to}.{position}"),
-        }));
+        if let Some(kind) = challenge.file.moves.get(played.kind) {
+            link.push_str(&kind.id.text);
+        }
+        for node in &played.nodes {
+            link += &format!(".{node}");
+        }
+        if let Some(MessageName { from, to, position }) = played.message {
+            link += &format!(".{from}.{to}");
+            if position != 1 {
+                link += &format!(".{position}");
+            }
+        }
     }
     link
 }
@@ -43,7 +52,8 @@ pub fn make(challenge: &Challenge, moves: &[Move]) -> String {
 /// Returns the fragment that opens the challenge file `text`.
 #[must_use]
 pub fn embed(text: &str) -> String {
-    format!("{PREFIX}~{}", URL_SAFE_NO_PAD.encode(compress_to_vec_zlib(text.as_bytes(), COMPRESSION)))
+    let compressed = compress_to_vec_zlib(text.as_bytes(), COMPRESSION_LEVEL);
+    format!("{PREFIX}~{}", URL_SAFE_NO_PAD.encode(compressed))
 }
 
 /// Parses a link or its fragment into the challenge and the text of its moves, for [`replay`].
@@ -72,15 +82,25 @@ pub fn open(link: &str) -> Result<(Arc<Challenge>, &str), String> {
 pub fn replay(challenge: &Challenge, moves: &str) -> Result<Attempt, String> {
     // One move beyond the limit is enough to reject the link.
     let texts = moves.split('/').filter(|text| !text.is_empty()).take(MAX_TURNS + 1);
-    let read = |(number, text): (usize, &str)| challenge.read_move(text).map_err(|reason| (number, reason));
-    let moves: Result<Vec<Move>, _> = (1..).zip(texts).map(read).collect();
-    moves.and_then(|moves| challenge.play(&moves)).map_err(|(number, reason)| match number {
-        0 => format!("the run cannot start: {reason}"),
-        _ => format!("move {number} is rejected: {reason}"),
-    })
+    let mut parsed_moves = Vec::new();
+    for (number, text) in (1..).zip(texts) {
+        let parsed_move = challenge.read_move(text).map_err(|reason| describe_rejection(number, &reason))?;
+        parsed_moves.push(parsed_move);
+    }
+    challenge.play(&parsed_moves).map_err(|(number, reason)| describe_rejection(number, &reason))
 }
 
+/// Describes a [`MoveError`](super::MoveError) in one line.
+fn describe_rejection(number: usize, reason: &str) -> String {
+    match number {
+        0 => format!("the run cannot start: {reason}"),
+        _ => format!("move {number} is rejected: {reason}"),
+    }
+}
+
+/// Decodes and decompresses an embedded file. Returns `None` if it is damaged or too large.
 fn unpack(packed: &str) -> Option<String> {
-    let bytes = decompress_to_vec_zlib_with_limit(&URL_SAFE_NO_PAD.decode(packed).ok()?, MAX_BYTES).ok()?;
+    let compressed = URL_SAFE_NO_PAD.decode(packed).ok()?;
+    let bytes = decompress_to_vec_zlib_with_limit(&compressed, MAX_BYTES).ok()?;
     String::from_utf8(bytes).ok()
 }

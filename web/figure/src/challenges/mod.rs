@@ -37,6 +37,8 @@ const LONGEST_TURN: TimeDelta = TimeDelta::from_secs(10);
 const LONGEST_HOP: TimeDelta = TimeDelta::from_millis(200);
 /// The sizes of a hard challenge's cluster. Its menus list every selection of nodes.
 const HARD_NODES: core::ops::RangeInclusive<usize> = 2..=7;
+/// The maximum number of characters of untrusted text in an error message.
+const MAX_QUOTED_CHARS: usize = 40;
 
 /// A challenge that ships with the web page.
 #[derive(Debug)]
@@ -47,7 +49,7 @@ pub struct BuiltIn {
     pub lesson: &'static str,
     /// The file's contents.
     pub text: &'static str,
-    read: OnceLock<Arc<Challenge>>,
+    parsed: OnceLock<Arc<Challenge>>,
 }
 
 macro_rules! built_in {
@@ -56,7 +58,7 @@ macro_rules! built_in {
             id: $id,
             lesson: $lesson,
             text: include_str!(concat!("../../challenges/", $id, ".toml")),
-            read: OnceLock::new(),
+            parsed: OnceLock::new(),
         }),*]
     };
 }
@@ -91,12 +93,12 @@ pub static BUILT_IN: [BuiltIn; 20] = built_in![
 /// Never: a test reads every built-in file.
 #[must_use]
 pub fn nth(index: usize) -> Option<Arc<Challenge>> {
-    let built = BUILT_IN.get(index)?;
+    let entry = BUILT_IN.get(index)?;
     let read = || Challenge {
         index: Some(index),
-        ..Challenge::read(built.text).expect("built-in challenges are validated by a test")
+        ..Challenge::read(entry.text).expect("built-in challenges are validated by a test")
     };
-    Some(Arc::clone(built.read.get_or_init(|| Arc::new(read()))))
+    Some(Arc::clone(entry.parsed.get_or_init(|| Arc::new(read()))))
 }
 
 /// Returns the built-in challenges, in their order.
@@ -109,14 +111,15 @@ pub fn all() -> impl Iterator<Item = Arc<Challenge>> {
 /// # Errors
 /// Names the closest id, or lists all of them.
 pub fn by_id(id: &str) -> Result<Arc<Challenge>, String> {
-    let found = BUILT_IN.iter().position(|built| built.id == id).and_then(nth);
-    found.ok_or_else(|| unknown("challenge", &shortened(id), BUILT_IN.iter().map(|built| built.id).collect::<Vec<_>>()))
+    let challenge = BUILT_IN.iter().position(|entry| entry.id == id).and_then(nth);
+    challenge
+        .ok_or_else(|| unknown("challenge", &shortened(id), BUILT_IN.iter().map(|entry| entry.id).collect::<Vec<_>>()))
 }
 
 /// Returns the challenge that the built-in lesson with this id leads to.
 #[must_use]
 pub fn after_lesson(lesson: &str) -> Option<Arc<Challenge>> {
-    nth(BUILT_IN.iter().position(|built| built.lesson == lesson)?)
+    nth(BUILT_IN.iter().position(|entry| entry.lesson == lesson)?)
 }
 
 /// A challenge that can be played.
@@ -136,9 +139,18 @@ pub struct Challenge {
     pub wrong: Vec<Vec<Move>>,
     start: Time,
     /// For each of `file.moves`, the nodes that can be selected and the length of the turn.
-    kinds: Vec<(Vec<NodeId>, TimeDelta)>,
+    kinds: Vec<ResolvedKind>,
     /// For each of `file.given`, `file.goals` and `file.keep`, in this order, the facts of its alternatives.
     facts: Vec<Vec<Vec<Fact>>>,
+}
+
+/// The nodes and the time of a [`MoveKind`], resolved against the scenario.
+#[derive(Debug, PartialEq)]
+struct ResolvedKind {
+    /// The nodes that the move can select.
+    selectable: Vec<NodeId>,
+    /// The length of the turn that the move begins.
+    turn_length: TimeDelta,
 }
 
 impl PartialEq for Challenge {
@@ -173,41 +185,29 @@ impl Challenge {
     /// Returns the first error, with its line.
     pub fn read(text: &str) -> Result<Self, Error> {
         let file = File::read(text)?;
-        let scenario = parse(&file, &file.script(END))?;
+        let scenario = parse_scenario(&file, &file.script(END))?;
+
         let mut facts = Vec::new();
         for condition in file.given.iter().chain(&file.goals).chain(&file.keep) {
             let mut script = file.script(END);
             script.condition(condition);
-            facts.push(parse(&file, &script)?.expect.into_iter().map(|expect| expect.facts).collect());
+            facts.push(parse_scenario(&file, &script)?.expect.into_iter().map(|expect| expect.facts).collect());
         }
+
         for text in [&file.task, &file.explanation].into_iter().chain(&file.hints) {
             if let Some(name) = crate::glossary::unknown(&text.text).first() {
                 let message = format!("the glossary has no term \"{name}\"; remove its brackets");
                 return Err(file.error(text.offset, message));
             }
         }
-        let mut show = PageDisplay::read(&file, &file.show, scenario.protocol)?;
-        // Moves are made in the cluster, so no screen leaves it out.
-        show.large = if show.below.is_some() { Panels::Both } else { Panels::Picture };
-        show.small = show.large;
-        if show.picture != Panel::Cluster || show.timeline {
-            let offset = file.show.first().map_or(0, |word| word.offset);
-            return Err(file.error(offset, "a challenge shows the cluster; remove lanes, round and timeline"));
-        }
-        if file.par.is_some() {
-            if !HARD_NODES.contains(&scenario.nodes.len()) {
-                let message =
-                    format!("a challenge with \"par\" needs {} to {} nodes", HARD_NODES.start(), HARD_NODES.end());
-                return Err(file.error(0, message));
-            }
-            // The player can act on every link and message, so all must be drawn.
-            show.details.actions = true;
-            show.details.heartbeats = true;
-        }
-        let start = Time(duration(&file, &file.start, LATEST_START)?.0);
-        let kinds = file.moves.iter().map(|kind| resolve(&file, kind, &scenario.nodes)).collect::<Result<_, _>>()?;
+
+        let show = read_display(&file, &scenario)?;
+        let start = Time(read_duration(&file, &file.start, LATEST_START)?.0);
+        let kinds =
+            file.moves.iter().map(|kind| resolve_kind(&file, kind, &scenario.nodes)).collect::<Result<_, _>>()?;
         let mut challenge =
             Self { index: None, file, scenario, show, solution: Vec::new(), wrong: Vec::new(), start, kinds, facts };
+
         challenge.parse_each_move()?;
         challenge.solution = challenge.read_moves(&challenge.file.solution)?;
         challenge.wrong =
@@ -242,16 +242,15 @@ impl Challenge {
     /// Returns whether both files are the same, apart from their answers, blank lines, line endings and a byte-order mark.
     #[must_use]
     pub fn is_same_task(&self, other: &Self) -> bool {
-        let [own, other] = [self, other].map(|challenge| challenge.file.without_answers());
-        let is_filled = |line: &&str| !line.trim().is_empty();
-        let [own, other] = [&own, &other].map(|text| text.trim_start_matches('\u{feff}').lines().filter(is_filled));
-        own.eq(other)
+        let this_text = self.file.without_answers();
+        let other_text = other.file.without_answers();
+        non_blank_lines(&this_text).eq(non_blank_lines(&other_text))
     }
 
     /// Returns the nodes that at least one move can select, sorted.
     #[must_use]
     pub fn selectable(&self) -> Vec<NodeId> {
-        small_sort::distinct(self.kinds.iter().flat_map(|(among, _)| among.iter().copied()))
+        small_sort::distinct(self.kinds.iter().flat_map(|kind| kind.selectable.iter().copied()))
     }
 
     /// Returns the move's label, such as `Crash n1, n2`. An ellipsis stands for an empty selection.
@@ -271,14 +270,15 @@ impl Challenge {
         let mut words = text.split([' ', '.']).filter(|word| !word.is_empty());
         let id = words.next().unwrap_or_default();
         let ids: Vec<&str> = self.file.moves.iter().map(|kind| kind.id.text.as_str()).collect();
-        let kind = ids.iter().position(|known| *known == id);
-        let kind =
-            kind.ok_or_else(|| format!("\"{}\" is not allowed; the moves are {}", shortened(id), ids.join(", ")))?;
+        let Some(kind) = ids.iter().position(|known_id| *known_id == id) else {
+            return Err(format!("\"{}\" is not allowed; the moves are {}", shortened(id), ids.join(", ")));
+        };
+
         if self.file.moves[kind].takes_message() {
             let message = MessageName::read(&words.collect::<Vec<_>>(), &self.scenario)?;
             return Ok(Move { kind, nodes: Vec::new(), message: Some(message) });
         }
-        let nodes: Vec<NodeId> = words.map(|word| node(word, &self.scenario.nodes)).collect::<Result<_, _>>()?;
+        let nodes: Vec<NodeId> = words.map(|word| read_node(word, &self.scenario.nodes)).collect::<Result<_, _>>()?;
         Ok(Move::new(kind, small_sort::distinct(nodes)))
     }
 
@@ -290,9 +290,9 @@ impl Challenge {
 
     /// Parses the steps of each move with a sample selection, to report their errors before anybody plays.
     fn parse_each_move(&self) -> Result<(), Error> {
-        for (index, (kind, (among, _))) in self.file.moves.iter().zip(&self.kinds).enumerate() {
+        for (index, (kind, resolved)) in self.file.moves.iter().zip(&self.kinds).enumerate() {
             if kind.control.is_none() {
-                let nodes = among.iter().copied().take(*kind.select.start()).collect();
+                let nodes = resolved.selectable.iter().copied().take(*kind.select.start()).collect();
                 self.steps_of(&Move::new(index, nodes), self.start)?;
             }
         }
@@ -301,42 +301,74 @@ impl Challenge {
 
     /// Returns the steps that the file defines for a move at the time `at`.
     fn steps_of(&self, played: &Move, at: Time) -> Result<Vec<Step>, Error> {
-        let (among, _) = &self.kinds[played.kind];
-        let others: Vec<NodeId> = among.iter().copied().filter(|node| !played.nodes.contains(node)).collect();
+        let selectable = &self.kinds[played.kind].selectable;
+        let others: Vec<NodeId> = selectable.iter().copied().filter(|node| !played.nodes.contains(node)).collect();
         let mut script = self.file.script(END);
         script.play(&self.file.moves[played.kind], at.0, &names(&played.nodes), &names(&others));
         // Steps are sorted by time, and those of the move follow the scenario's own.
         let first = self.scenario.steps.partition_point(|step| step.at <= at);
-        let mut steps = parse(&self.file, &script)?.steps;
+        let mut steps = parse_scenario(&self.file, &script)?.steps;
         steps.truncate(steps.partition_point(|step| step.at <= at));
         Ok(steps.split_off(first.min(steps.len())))
     }
 }
 
-fn parse(file: &File, script: &Script) -> Result<Scenario, Error> {
-    Scenario::from_toml(&script.text)
-        .map_err(|error| file.error(error.line.map_or(0, |line| script.offset(line as usize)), error.message))
+/// Reads the panels and details, and checks that the player can make every move in them.
+fn read_display(file: &File, scenario: &Scenario) -> Result<PageDisplay, Error> {
+    let mut show = PageDisplay::read(file, &file.show, scenario.protocol)?;
+    // Moves are made in the cluster, so no screen leaves it out.
+    show.large = if show.below.is_some() { Panels::Both } else { Panels::Picture };
+    show.small = show.large;
+    if show.picture != Panel::Cluster || show.timeline {
+        let offset = file.show.first().map_or(0, |word| word.offset);
+        return Err(file.error(offset, "a challenge shows the cluster; remove lanes, round and timeline"));
+    }
+
+    if file.par.is_some() {
+        if !HARD_NODES.contains(&scenario.nodes.len()) {
+            let message =
+                format!("a challenge with \"par\" needs {} to {} nodes", HARD_NODES.start(), HARD_NODES.end());
+            return Err(file.error(0, message));
+        }
+        // The player can act on every link and message, so all must be drawn.
+        show.details.actions = true;
+        show.details.heartbeats = true;
+    }
+    Ok(show)
+}
+
+/// Parses the scenario that `script` describes. An error refers to its position in `file`.
+fn parse_scenario(file: &File, script: &Script) -> Result<Scenario, Error> {
+    Scenario::from_toml(&script.text).map_err(|error| {
+        let offset = error.line.map_or(0, |line| script.offset(line as usize));
+        file.error(offset, error.message)
+    })
 }
 
 /// Returns the nodes that a move can select, and the length of its turn.
-fn resolve(file: &File, kind: &MoveKind, nodes: &[NodeId]) -> Result<(Vec<NodeId>, TimeDelta), Error> {
-    let turn = duration(file, &kind.turn, if file.par.is_some() { LONGEST_HOP } else { LONGEST_TURN })?;
-    let read = |word: &SpannedString| node(&word.text, nodes).map_err(|error| file.error(word.offset, error));
+fn resolve_kind(file: &File, kind: &MoveKind, nodes: &[NodeId]) -> Result<ResolvedKind, Error> {
+    let max_length = if file.par.is_some() { LONGEST_HOP } else { LONGEST_TURN };
+    let turn_length = read_duration(file, &kind.turn, max_length)?;
+
+    let read = |word: &SpannedString| read_node(&word.text, nodes).map_err(|error| file.error(word.offset, error));
     if let Some(attacker) = &kind.by {
         read(attacker)?;
     }
     if *kind.select.end() == 0 {
-        return Ok((Vec::new(), turn));
+        return Ok(ResolvedKind { selectable: Vec::new(), turn_length });
     }
+
     let listed: Vec<NodeId> = kind.among.iter().map(read).collect::<Result<_, _>>()?;
-    let among = if listed.is_empty() { nodes.to_vec() } else { small_sort::distinct(listed) };
-    if among.len() < *kind.select.end() {
-        return Err(file.error(kind.id.offset, format!("select: this move has only {} to choose from", among.len())));
+    let selectable = if listed.is_empty() { nodes.to_vec() } else { small_sort::distinct(listed) };
+    if selectable.len() < *kind.select.end() {
+        return Err(
+            file.error(kind.id.offset, format!("select: this move has only {} to choose from", selectable.len()))
+        );
     }
-    Ok((among, turn))
+    Ok(ResolvedKind { selectable, turn_length })
 }
 
-fn duration(file: &File, word: &SpannedString, longest: TimeDelta) -> Result<TimeDelta, Error> {
+fn read_duration(file: &File, word: &SpannedString, longest: TimeDelta) -> Result<TimeDelta, Error> {
     match parse_duration(&word.text) {
         Ok(span) if span.0 > 0 && span <= longest => Ok(span),
         Ok(_) => {
@@ -346,9 +378,16 @@ fn duration(file: &File, word: &SpannedString, longest: TimeDelta) -> Result<Tim
     }
 }
 
-fn node(word: &str, nodes: &[NodeId]) -> Result<NodeId, String> {
-    let found = word.parse().ok().filter(|node| nodes.contains(node));
-    found.ok_or_else(|| format!("\"{}\" is not a node; the nodes are {}", shortened(word), names(nodes).join(", ")))
+fn read_node(word: &str, nodes: &[NodeId]) -> Result<NodeId, String> {
+    match word.parse::<NodeId>() {
+        Ok(node) if nodes.contains(&node) => Ok(node),
+        _ => Err(format!("\"{}\" is not a node; the nodes are {}", shortened(word), names(nodes).join(", "))),
+    }
+}
+
+/// Returns the lines of `text` that are not blank, without a byte-order mark.
+fn non_blank_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim().is_empty())
 }
 
 fn names(nodes: &[NodeId]) -> Vec<String> {
@@ -357,5 +396,5 @@ fn names(nodes: &[NodeId]) -> Vec<String> {
 
 /// Truncates untrusted text for an error message.
 fn shortened(text: &str) -> String {
-    text.chars().take(40).collect()
+    text.chars().take(MAX_QUOTED_CHARS).collect()
 }

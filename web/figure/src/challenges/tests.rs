@@ -18,7 +18,7 @@ nodes = 3
 protocol-config = { election_timeout = ["1000s", "2000s"], pre_vote = false, check_quorum = false }
 "#;
 
-fn changed(from: &str, to: &str) -> Result<Challenge, Error> {
+fn read_with_replacement(from: &str, to: &str) -> Result<Challenge, Error> {
     assert!(FILE.contains(from), "{from}");
     Challenge::read(&FILE.replace(from, to))
 }
@@ -42,9 +42,9 @@ fn built_in_challenges_pass_their_check() {
 fn every_file_is_listed_and_lessons_exist() {
     let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/challenges")).expect("the directory exists");
     assert_eq!(files.count(), BUILT_IN.len());
-    for built in BUILT_IN.iter().filter(|built| !built.lesson.is_empty()) {
-        assert!(lessons::by_id(built.lesson).is_some(), "{}", built.lesson);
-        assert_eq!(after_lesson(built.lesson).and_then(|challenge| challenge.id()), Some(built.id));
+    for entry in BUILT_IN.iter().filter(|entry| !entry.lesson.is_empty()) {
+        assert!(lessons::by_id(entry.lesson).is_some(), "{}", entry.lesson);
+        assert_eq!(after_lesson(entry.lesson).and_then(|challenge| challenge.id()), Some(entry.id));
     }
     assert!(lessons::BUILT_IN.iter().all(|lesson| !File::is_challenge(lesson.text)));
 }
@@ -58,9 +58,12 @@ fn all_attempts(challenge: &Challenge, moves: &[Move]) -> Vec<Attempt> {
     let nodes = challenge.selectable();
     let mut attempts = Vec::new();
     for kind in 0..challenge.file.moves.len() {
-        for bits in 0..1_u32 << nodes.len() {
-            let nodes = (0..).zip(&nodes).filter(|(bit, _)| (bits >> bit) & 1 == 1).map(|(_, node)| *node).collect();
-            attempts.extend(all_attempts(challenge, &[moves, &[Move::new(kind, nodes)]].concat()));
+        for mask in 0..1_u32 << nodes.len() {
+            let indexes = (0..nodes.len()).filter(|&index| mask & (1 << index) != 0);
+            let selection = indexes.map(|index| nodes[index]).collect();
+            let mut extended_moves = moves.to_vec();
+            extended_moves.push(Move::new(kind, selection));
+            attempts.extend(all_attempts(challenge, &extended_moves));
         }
     }
     attempts
@@ -95,8 +98,8 @@ fn links_round_trip() {
     for challenge in
         [built_in("sell-twice"), built_in("late-append"), Arc::new(Challenge::read(FILE).expect("it is valid"))]
     {
-        let made = format!("https://example.org/{}&lecture", link::make(&challenge, &challenge.solution));
-        let (opened, moves) = link::open(&made).expect(&made);
+        let url = format!("https://example.org/{}&lecture", link::make(&challenge, &challenge.solution));
+        let (opened, moves) = link::open(&url).expect(&url);
         assert_eq!((opened.id(), &opened), (challenge.id(), &challenge));
         assert_eq!(link::replay(&opened, moves).expect(moves).moves, challenge.solution);
     }
@@ -127,7 +130,7 @@ fn replay_rejects_forbidden_moves() {
 fn goals_count_in_order_and_keep_ends_the_attempt() {
     let goals = "goals = [{ say = 'a', leader = 'n3' }, { say = 'b', leader = 'n2' }]\n\
         keep = [{ say = 'c', counted = { what = 'crashes', is = 0 } }]\n#";
-    let challenge = changed("goals = ", goals).expect("it is valid");
+    let challenge = read_with_replacement("goals = ", goals).expect("it is valid");
     let status = |moves| link::replay(&challenge, moves).expect(moves).last().status;
     assert_eq!(status("timeout.n3/timeout.n2"), Status::Solved);
     assert_eq!(status("timeout.n2/timeout.n3"), Status::OutOfMoves);
@@ -140,8 +143,8 @@ fn homework_copy_lacks_only_the_answers() {
     let homework = Challenge::read(&challenge.file.without_answers()).expect("it is still valid");
     assert!(homework.solution.is_empty() && homework.wrong.is_empty() && !homework.file.text.contains("timeout n"));
     assert!(challenge.is_same_task(&homework));
-    assert!(challenge.is_same_task(&changed("\n", "\r\n").expect("it is valid")));
-    assert!(!challenge.is_same_task(&changed("limit = 2", "limit = 3").expect("it is valid")));
+    assert!(challenge.is_same_task(&read_with_replacement("\n", "\r\n").expect("it is valid")));
+    assert!(!challenge.is_same_task(&read_with_replacement("limit = 2", "limit = 3").expect("it is valid")));
 }
 
 #[test]
@@ -166,7 +169,7 @@ fn file_errors_name_their_line() {
         ("uses = 1", "by = 'n8'", 6, "is not a node"),
         ("task = ", "# ", 1, "needs \"task\""),
     ] {
-        let error = changed(from, to).expect_err(to);
+        let error = read_with_replacement(from, to).expect_err(to);
         assert!(error.line == line && error.message.contains(message), "{to}: {error}");
     }
 }
@@ -184,8 +187,11 @@ fn check_reports_false_claims() {
         ("nodes = 3", "nodes = 3\nstep = [{ at = '1ms', crash = 'leader' }]", 3, "cannot start"),
         ("solution = ", "# ", 1, "add a \"solution\""),
     ] {
-        let problems = changed(from, to).expect(to).check();
-        assert!(problems.iter().any(|it| it.line == line && it.message.contains(message)), "{to}: {problems:?}");
+        let problems = read_with_replacement(from, to).expect(to).check();
+        assert!(
+            problems.iter().any(|problem| problem.line == line && problem.message.contains(message)),
+            "{to}: {problems:?}"
+        );
     }
 }
 
@@ -218,8 +224,8 @@ fn hard_challenge_rejects_impossible_moves() {
 fn messages_arrive_after_the_last_move() {
     let challenge = built_in("late-append");
     let moves = "timeout.n1/".repeat(challenge.file.limit);
-    let last = link::replay(&challenge, &moves).expect("within the limit");
-    assert_eq!((last.last().status, last.offers.len()), (Status::Open, 2));
+    let attempt = link::replay(&challenge, &moves).expect("within the limit");
+    assert_eq!((attempt.last().status, attempt.offers.len()), (Status::Open, 2));
     assert_eq!(link::replay(&challenge, &(moves + "run")).expect("it is free").last().status, Status::OutOfMoves);
 }
 

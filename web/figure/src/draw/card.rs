@@ -32,7 +32,12 @@ const MAX_NODES_ALL_TO_ALL: usize = 4;
 const MAX_CARDS_AMONG_TABS: usize = 16;
 
 /// The maximum width of a value or a name, in multiples of the font size.
-const MAX_TEXT: f64 = 11.0;
+const MAX_TEXT_WIDTH: f64 = 11.0;
+
+/// The opacity of the arrow along a message's path. Arrows are fainter where there are many.
+const ARROW_OPACITY: f64 = 0.6;
+const ALL_TO_ALL_ARROW_OPACITY: f64 = 0.35;
+const CROWDED_ARROW_OPACITY: f64 = 0.2;
 
 /// A message's appearance, centred on the origin. It changes only with the view.
 #[derive(Clone, Debug)]
@@ -77,19 +82,26 @@ pub(super) fn all(view: &View, layout: &Layout, routes: &Routes, details: Detail
     }
     let tags = VoteTags::at(view);
     // The names of a broadcast's copies would overlap, so only the outermost copy has one.
-    let is_outermost = |flight: &InFlight<'_>| {
-        let rank = |flight: &InFlight<'_>| ((flight.lane.to.x - flight.lane.from.x).abs() as u32, flight.key);
-        let is_copy = |other: &&InFlight<'_>| {
-            other.message.from == flight.message.from
-                && other.message.held == flight.message.held
-                && other.label.name == flight.label.name
-                && other.display.vote_tag == flight.display.vote_tag
-                && other.display.glyph == flight.display.glyph
-        };
-        flights.iter().filter(is_copy).all(|other| rank(other) <= rank(flight))
+    let mut cards = Vec::new();
+    for flight in &flights {
+        let tag = tags.conflict_tag(&flight.display);
+        let is_named = is_outermost_copy(flight, &flights);
+        cards.push(draw(flight, view, layout, details, tag, is_named));
+    }
+    cards
+}
+
+/// Whether `flight` travels furthest sideways among the copies of its broadcast.
+fn is_outermost_copy(flight: &InFlight<'_>, flights: &[InFlight<'_>]) -> bool {
+    let rank = |flight: &InFlight<'_>| ((flight.lane.to.x - flight.lane.from.x).abs() as u32, flight.key);
+    let is_copy = |other: &&InFlight<'_>| {
+        other.message.from == flight.message.from
+            && other.message.held == flight.message.held
+            && other.label.name == flight.label.name
+            && other.display.vote_tag == flight.display.vote_tag
+            && other.display.glyph == flight.display.glyph
     };
-    let card = |flight| draw(flight, view, (layout, details), tags.conflict_tag(&flight.display), is_outermost(flight));
-    flights.iter().map(card).collect()
+    flights.iter().filter(is_copy).all(|other| rank(other) <= rank(flight))
 }
 
 fn is_congested(view: &View) -> bool {
@@ -99,13 +111,16 @@ fn is_congested(view: &View) -> bool {
 fn draw(
     flight: &InFlight<'_>,
     view: &View,
-    (layout, details): (&Layout, Details),
+    layout: &Layout,
+    details: Details,
     tag: Option<(String, char)>,
     is_named: bool,
 ) -> Card {
     let InFlight { key, message, lane, display, label } = flight;
     let colour = details.colour(view, display.term);
-    let scale = (layout.radius / 33.0).clamp(0.62, 1.0) * (layout.space.font_size / 12.0).clamp(1.0, 1.35);
+    let node_scale = (layout.radius / 33.0).clamp(0.62, 1.0);
+    let font_scale = (layout.space.font_size / 12.0).clamp(1.0, 1.35);
+    let scale = node_scale * font_scale;
     let symbol = |kind: MessageKind, shape: Shape, arrow| {
         let size = (2.0 * REACH * scale, 2.0 * REACH * scale);
         Card { key: *key, shapes: vec![shape], size, label: None, lane: *lane, colour, arrow, symbol: Some(kind) }
@@ -113,93 +128,107 @@ fn draw(
     if label.name.is_empty() {
         let dot = Shape::circle(Point::default(), 4.2 * scale, fill(BACKGROUND).stroke(colour, 1.9 * scale));
         let kind = if display.letter.is_empty() { display.kind } else { MessageKind::Heartbeat };
-        return symbol(kind, dot.class("glyph"), message.held.then_some(0.6));
+        return symbol(kind, dot.class("glyph"), message.held.then_some(ARROW_OPACITY));
     }
 
-    let letters = (layout.space.font_size * 0.9).max(10.0);
-    let length = lane.from.distance(lane.to);
+    let font_size = (layout.space.font_size * 0.9).max(10.0);
+    let lane_length = lane.from.distance(lane.to);
     let is_all_to_all = matches!(
         display.kind,
         MessageKind::Prepare | MessageKind::Commit | MessageKind::Checkpoint | MessageKind::ViewChange
     );
-    let is_crowded = view.nodes.len() > if is_all_to_all { MAX_NODES_ALL_TO_ALL } else { RING_LIMIT };
-    let is_crowded = is_crowded || is_congested(view);
-    let arrow = Some(if is_crowded {
-        0.2
+    let max_nodes = if is_all_to_all { MAX_NODES_ALL_TO_ALL } else { RING_LIMIT };
+    let is_crowded = view.nodes.len() > max_nodes || is_congested(view);
+    let arrow = if is_crowded {
+        Some(CROWDED_ARROW_OPACITY)
     } else if is_all_to_all {
-        0.35
+        Some(ALL_TO_ALL_ARROW_OPACITY)
     } else {
-        0.6
-    });
-    let caption = |text: &str, y: f64| {
-        let small = font(SOFT, letters).halo();
-        Shape::text(Point::new(0.0, y), small.fit(text, letters * MAX_TEXT * 1.5), small).class("message-name")
+        Some(ARROW_OPACITY)
     };
-    let style = CellStyle { era: details.terms.then(|| view.era()), letters };
+
+    let caption = |text: &str, (_, card_height): (f64, f64)| {
+        let y = -card_height / 2.0 - font_size * 0.35;
+        let small = font(SOFT, font_size).halo();
+        Shape::text(Point::new(0.0, y), small.fit(text, font_size * MAX_TEXT_WIDTH * 1.5), small).class("message-name")
+    };
+    let style = CellStyle { era: details.terms.then(|| view.era()), letters: font_size };
     if display.snapshot.is_some() {
         let (block, size) = snapshot(view, message, display, style);
         let mut shapes = vec![block];
         if is_named {
-            shapes.push(caption(&label.name, -size.1 / 2.0 - letters * 0.35));
+            shapes.push(caption(&label.name, size));
         }
         return Card { key: *key, label: extent(&shapes), shapes, size, lane: *lane, colour, arrow, symbol: None };
     }
 
     // The letter of a tag tells two conflicting proposals apart.
-    let name = tag.as_ref().map_or_else(|| label.name.clone(), |(tag, _)| format!("{} {tag}", label.name));
+    let name = match &tag {
+        Some((tag, _)) => format!("{} {tag}", label.name),
+        None => label.name.clone(),
+    };
     if label.values.is_empty() && !is_named && !is_crowded && !display.kind.is_response() {
         // The copies of conflicting votes keep their letter.
         let letter = tag.map(|(_, letter)| String::from(letter));
-        let (shapes, size) = pill(&letter.unwrap_or_default(), display, colour, letters * 0.8);
+        let (shapes, size) = pill(&letter.unwrap_or_default(), display, colour, font_size * 0.8);
         return Card { key: *key, shapes, size, label: None, lane: *lane, colour, arrow, symbol: None };
     }
-    let (mut shapes, size) =
-        if label.values.is_empty() { pill(&name, display, colour, letters) } else { values(label, style, length) };
+    let (mut shapes, size) = if label.values.is_empty() {
+        pill(&name, display, colour, font_size)
+    } else {
+        values(label, style, lane_length)
+    };
     let is_between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
     if !label.values.is_empty() && is_named && is_between_nodes {
-        shapes.push(caption(&name, -size.1 / 2.0 - letters * 0.35));
+        shapes.push(caption(&name, size));
     }
+
     // A value is worth covering most of a short link.
-    if !is_crowded && size.0 <= length * if label.values.is_empty() { 1.25 } else { 2.5 } {
+    let max_width = if label.values.is_empty() { lane_length * 1.25 } else { lane_length * 2.5 };
+    let (width, _) = size;
+    if !is_crowded && width <= max_width {
         return Card { key: *key, label: extent(&shapes), shapes, size, lane: *lane, colour, arrow, symbol: None };
     }
     let mut card = symbol(display.kind, message::symbol(display, colour, Point::default(), scale), arrow);
-    card.shapes.extend(tag.map(|(tag, _)| message::tag(tag)));
+    if let Some((tag, _)) = tag {
+        card.shapes.push(message::tag(tag));
+    }
     card
 }
 
 /// Draws a message's name in a pill, and returns the pill's size.
-pub(super) fn pill(name: &str, display: &MessageDisplay, colour: Colour, letters: f64) -> (Vec<Shape>, (f64, f64)) {
-    let (ground, ink) = if display.filled { (colour, BACKGROUND) } else { (BACKGROUND, colour) };
+pub(super) fn pill(name: &str, display: &MessageDisplay, colour: Colour, font_size: f64) -> (Vec<Shape>, (f64, f64)) {
+    let fill_colour = if display.filled { colour } else { BACKGROUND };
+    let text_colour = if display.filled { BACKGROUND } else { colour };
     let sign = match display.glyph {
         Some(Glyph::Plus) => "✓ ",
         Some(Glyph::Minus) => "✕ ",
         Some(Glyph::Question) | None => "",
     };
-    let bold = font(ink, letters).bold();
-    let text = bold.fit(&format!("{sign}{name}"), letters * MAX_TEXT);
-    let width = bold.width(&text).max(letters * 1.3) + letters * 0.9;
-    let height = letters * 1.6;
+    let bold = font(text_colour, font_size).bold();
+    let text = bold.fit(&format!("{sign}{name}"), font_size * MAX_TEXT_WIDTH);
+    let width = bold.width(&text).max(font_size * 1.3) + font_size * 0.9;
+    let height = font_size * 1.6;
     let plate = Shape::rect(
         Point::new(-width / 2.0, -height / 2.0),
         (width, height),
         height / 2.0,
-        fill(ground).stroke(colour, 1.6),
+        fill(fill_colour).stroke(colour, 1.6),
     );
-    (vec![plate, Shape::text(Point::new(0.0, letters * 0.35), text, bold)], (width, height))
+    (vec![plate, Shape::text(Point::new(0.0, font_size * 0.35), text, bold)], (width, height))
 }
 
-/// Draws as many of a message's values as suit a link of this `length`, and returns their size.
-fn values(label: &MessageLabel, style: CellStyle, length: f64) -> (Vec<Shape>, (f64, f64)) {
+/// Draws as many of a message's values as suit a link of this length, and returns their size.
+fn values(label: &MessageLabel, style: CellStyle, lane_length: f64) -> (Vec<Shape>, (f64, f64)) {
     let height = style.letters * CELL_HEIGHT;
-    let width_of = |value: &ShownValue| (style.width(value) + style.letters * 0.3).min(style.letters * MAX_TEXT);
+    let width_of = |value: &ShownValue| (style.width(value) + style.letters * 0.3).min(style.letters * MAX_TEXT_WIDTH);
     let cell = |value: &ShownValue, left: f64| {
         style.entry(value, Stage::Uncommitted, (Point::new(left, 0.0), (width_of(value), height)))
     };
     let mut cells = Vec::new();
     let mut width = 0.0;
     for value in &label.values {
-        if !cells.is_empty() && width + width_of(value) > length * 0.55 {
+        if !cells.is_empty() && width + width_of(value) > lane_length * 0.55 {
             break;
         }
         cells.push(cell(value, width));
@@ -218,9 +247,9 @@ fn values(label: &MessageLabel, style: CellStyle, length: f64) -> (Vec<Shape>, (
 fn snapshot(view: &View, message: &MessageView, display: &MessageDisplay, style: CellStyle) -> (Shape, (f64, f64)) {
     let (title, contents) = carried_snapshot(view, message, display);
     let bold = font(SOFT, style.letters).bold();
-    let state = contents.map(|contents| first_fit(wording::contents(contents), bold, style.letters * MAX_TEXT));
+    let state = contents.map(|contents| first_fit(wording::contents(contents), bold, style.letters * MAX_TEXT_WIDTH));
     let height = style.letters * if state.is_some() { TWO_LINES } else { CELL_HEIGHT };
     let width = bold.width(&state.unwrap_or_default()).max(font(SOFT, style.letters).width(title)) + style.letters;
     let block = (Point::new(-width / 2.0, -height / 2.0), (width, height));
-    (style.snapshot(&[title.into()], contents, block), block.1)
+    (style.snapshot(&[title.into()], contents, block), (width, height))
 }

@@ -74,31 +74,47 @@ impl Details {
     /// The details for a lesson page, which has no controls. `shows` returns whether the page enables the named detail.
     #[must_use]
     pub fn of_lesson(shows: impl Fn(&str) -> bool) -> Self {
-        let [terms, roles, timers, disks, clients, heartbeats, values, commits, legend] =
-            ["terms", "roles", "timers", "disks", "clients", "heartbeats", "values", "commits", "legend"].map(&shows);
-        let plain = Self { actions: false, controls: false, tools: false, ..Self::default() };
-        let entries = shows("entries");
-        let quorums = shows("quorums");
-        Self { terms, roles, timers, disks, clients, heartbeats, values, commits, entries, quorums, legend, ..plain }
+        Self {
+            terms: shows("terms"),
+            roles: shows("roles"),
+            timers: shows("timers"),
+            disks: shows("disks"),
+            clients: shows("clients"),
+            heartbeats: shows("heartbeats"),
+            values: shows("values"),
+            commits: shows("commits"),
+            legend: shows("legend"),
+            entries: shows("entries"),
+            quorums: shows("quorums"),
+            actions: false,
+            controls: false,
+            tools: false,
+            ..Self::default()
+        }
     }
 
     /// Returns the nodes and clients of `view` that need to be laid out.
     #[must_use]
     pub fn cast(self, view: &View) -> Participants {
-        let notes = view.nodes.values().next().map_or(0, |node| view.notes(node).len());
-        Participants {
-            groups: ring::groups(view),
-            clients: view.clients.keys().copied().filter(|_| self.clients).collect(),
-            // A log is two lines high, and replaces the notes.
-            lines: if self.entries { 3 } else { 1 + notes }
-                + usize::from(self.values)
-                + usize::from(!view.tabs.roster.tabs.is_empty()),
-            banner: if self.shows_violation(view) {
-                Some(Banner::Violation)
-            } else {
-                self.stale_read(view).map(|_| Banner::StaleRead)
-            },
+        let note_count = view.nodes.values().next().map_or(0, |node| view.notes(node).len());
+        // A log is two lines high, and replaces the notes.
+        let mut lines = if self.entries { 3 } else { 1 + note_count };
+        if self.values {
+            lines += 1;
         }
+        if !view.tabs.roster.tabs.is_empty() {
+            lines += 1;
+        }
+
+        let clients = if self.clients { view.clients.keys().copied().collect() } else { Vec::new() };
+        let banner = if self.shows_violation(view) {
+            Some(Banner::Violation)
+        } else if self.stale_read(view).is_some() {
+            Some(Banner::StaleRead)
+        } else {
+            None
+        };
+        Participants { groups: ring::groups(view), clients, lines, banner }
     }
 
     fn shows_violation(self, view: &View) -> bool {

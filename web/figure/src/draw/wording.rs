@@ -58,10 +58,10 @@ pub(super) const LOCKED: &str = "locked";
 #[must_use]
 pub fn kind(view: &View, kind: MessageKind) -> &'static str {
     let displays = || view.messages.values().map(|message| view_model::message(&message.content));
-    let travels = |sign| displays().any(|display| display.kind == kind && display.glyph == Some(sign));
+    let is_in_flight = |sign| displays().any(|display| display.kind == kind && display.glyph == Some(sign));
     match kind.label() {
-        "promise" if !travels(Glyph::Plus) => "rejection",
-        "promise" if travels(Glyph::Minus) => "+ promise, − rejection",
+        "promise" if !is_in_flight(Glyph::Plus) => "rejection",
+        "promise" if is_in_flight(Glyph::Minus) => "+ promise, − rejection",
         words => words,
     }
 }
@@ -70,16 +70,16 @@ pub fn kind(view: &View, kind: MessageKind) -> &'static str {
 #[must_use]
 pub fn flight(flight: &Flight) -> String {
     let Flight { from, to, departed, end, display, .. } = flight;
-    let became = match end {
-        FlightEnd::Arrived(time) => format!("arrived at {}", clock(*time)),
-        FlightEnd::Lost(time, _) => format!("lost at {}", clock(*time)),
+    let outcome = match end {
+        FlightEnd::Arrived(time) => format!("arrived at {}", format_time(*time)),
+        FlightEnd::Lost(time, _) => format!("lost at {}", format_time(*time)),
         FlightEnd::InFlight(_) => "has not arrived".into(),
     };
     let request = if matches!(from, Endpoint::Client(_)) { "request " } else { "" };
-    format!("{request}{}, {from} to {to}: sent at {}, {became}", display.name, clock(*departed))
+    format!("{request}{}, {from} to {to}: sent at {}, {outcome}", display.name, format_time(*departed))
 }
 
-fn clock(time: Time) -> String {
+fn format_time(time: Time) -> String {
     match time.0 {
         ..10_000_000 => format!("{} ms", FixedDecimal(time.0 as f64 / 1_000.0, 1)),
         _ => format!("{} s", FixedDecimal(time.0 as f64 / 1_000_000.0, 3)),
@@ -105,7 +105,8 @@ pub(super) fn comparison(era: &str, found: Option<Term>, expected: Term) -> Stri
 pub(super) fn log_tally(tally: &Tally) -> String {
     let mut text = format!("{}: ", tally.title);
     for (name, counts) in &tally.items {
-        text.extend([name.as_str(), if *counts { " ✓, " } else { ", " }]);
+        text += name;
+        text += if *counts { " ✓, " } else { ", " };
     }
     text += &tally.result;
     text.trim_end_matches(", ").into()
@@ -129,11 +130,11 @@ pub(super) fn tally(phase: &str, reached: &str, column: &VoteColumn) -> String {
 }
 
 /// Describes how many matching replies a client has received.
-pub(super) fn replies(equal: u32, needed: u32) -> String {
-    if equal < needed {
-        format!("{equal} of {needed} matching replies")
+pub(super) fn replies(matching: u32, needed: u32) -> String {
+    if matching < needed {
+        format!("{matching} of {needed} matching replies")
     } else {
-        format!("✓ {equal} matching replies")
+        format!("✓ {matching} matching replies")
     }
 }
 
@@ -143,21 +144,23 @@ pub(super) fn instance(label: &str) -> String {
 
 /// The votes received out of those needed, or a check mark for a quorum.
 pub(super) fn of(column: &VoteColumn) -> String {
-    let heard = column.received();
+    let vote_count = column.received();
     let needed = column.needed as usize;
-    match column.full {
+    if !column.full {
+        format!("{}/{needed}", vote_count.min(needed))
+    } else if vote_count < needed {
         // The node is past this phase without these votes: they belong to an earlier view, or a rule is off.
-        true if heard < needed => "–".into(),
-        true => format!("✓{heard}"),
-        false => format!("{}/{needed}", heard.min(needed)),
+        "–".into()
+    } else {
+        format!("✓{vote_count}")
     }
 }
 
 /// The accessible description of one column of a vote grid.
-pub(super) fn aria_label(column: &VoteColumn, by: &[NodeId]) -> String {
-    let by = if by.is_empty() { "nobody".into() } else { names(by) };
+pub(super) fn aria_label(column: &VoteColumn, nodes: &[NodeId]) -> String {
+    let nodes = if nodes.is_empty() { "nobody".into() } else { names(nodes) };
     let end = if column.full { ", quorum reached" } else { "" };
-    format!("{}: received from {by}; {} needed{end}", column.name, column.needed)
+    format!("{}: received from {nodes}; {} needed{end}", column.name, column.needed)
 }
 
 pub(super) fn batch(words: &str, letter: char) -> String {
@@ -168,13 +171,13 @@ pub(super) fn grid(node: NodeId) -> String {
     format!("Votes received by {node}")
 }
 
-/// Describes a subset of `of` nodes: `at all`, `at n1, n2` or `at 3 of 5`.
-pub(super) fn at(nodes: &[NodeId], of: usize) -> String {
+/// Describes a subset of `total` nodes: `at all`, `at n1, n2` or `at 3 of 5`.
+pub(super) fn at(nodes: &[NodeId], total: usize) -> String {
     match nodes.len() {
         0 => String::new(),
-        all if all >= of => "at all".into(),
+        count if count >= total => "at all".into(),
         1 | 2 => format!("at {}", names(nodes)),
-        some => format!("at {some} of {of}"),
+        count => format!("at {count} of {total}"),
     }
 }
 
@@ -275,8 +278,8 @@ pub(super) fn new_view(view: Term) -> [String; 2] {
     [format!("View {view} began with these view-change messages:"), format!("View-change messages for view {view}:")]
 }
 
-pub(super) fn signed(by: &[NodeId]) -> String {
-    format!("signed by {}", names(by))
+pub(super) fn signed(nodes: &[NodeId]) -> String {
+    format!("signed by {}", names(nodes))
 }
 
 pub(super) fn arriving(offset: u64, total: u64) -> [String; 3] {
@@ -286,9 +289,10 @@ pub(super) fn arriving(offset: u64, total: u64) -> [String; 3] {
 
 /// The notice for entries that are committed without any running node knowing it yet.
 pub(super) fn unknown(first: LogIndex, last: LogIndex) -> String {
-    match first == last {
-        true => format!("entry {} is committed, but no node knows it yet", first.0),
-        false => format!("entries {}–{} are committed, but no node knows it yet", first.0, last.0),
+    if first == last {
+        format!("entry {} is committed, but no node knows it yet", first.0)
+    } else {
+        format!("entries {}–{} are committed, but no node knows it yet", first.0, last.0)
     }
 }
 

@@ -10,7 +10,7 @@ use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::presentation::{explanation, narrate};
 use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When};
 
-use super::{Error, Lesson, Page, Slide, time};
+use super::{Error, Lesson, Page, Slide, read_time};
 use crate::MAX_RECORDS;
 use crate::glossary::plain;
 
@@ -101,7 +101,7 @@ impl Lesson {
             }
         }
         let timed_events =
-            || page.events.iter().filter_map(|event| Some((event, time(&self.file, event.at.as_ref()?).ok()?)));
+            || page.events.iter().filter_map(|event| Some((event, read_time(&self.file, event.at.as_ref()?).ok()?)));
         for (event, at) in timed_events() {
             let previous_time = timed_events().map(|(_, other)| other).filter(|other| *other < at).max();
             let lines_since_previous =

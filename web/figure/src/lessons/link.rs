@@ -17,14 +17,21 @@ use super::{BUILT_IN, Lesson, MAX_BYTES, by_id};
 pub const PREFIX: &str = "#learn=";
 
 /// The compression level, from 0 to 10.
-const COMPRESSION: u8 = 9;
+const COMPRESSION_LEVEL: u8 = 9;
+
+/// The maximum number of characters of an unknown name in an error message.
+const MAX_QUOTED_CHARS: usize = 40;
 
 /// The fragment that opens a page of a lesson. `page` counts from 0.
 #[must_use]
 pub fn make(lesson: &Lesson, page: usize) -> String {
-    let packed =
-        || format!("~{}", URL_SAFE_NO_PAD.encode(compress_to_vec_zlib(lesson.file.text.as_bytes(), COMPRESSION)));
-    let name = lesson.id().map_or_else(packed, Into::into);
+    let name = match lesson.id() {
+        Some(id) => id.to_owned(),
+        None => {
+            let compressed = compress_to_vec_zlib(lesson.file.text.as_bytes(), COMPRESSION_LEVEL);
+            format!("~{}", URL_SAFE_NO_PAD.encode(compressed))
+        }
+    };
     if page == 0 { format!("{PREFIX}{name}") } else { format!("{PREFIX}{name}/{}", page + 1) }
 }
 
@@ -40,8 +47,8 @@ pub fn open(text: &str) -> Result<(Arc<Lesson>, usize), String> {
             Arc::new(Lesson::read(&file).map_err(|error| format!("the lesson in this link cannot run: {error}"))?)
         }
         None => by_id(name).ok_or_else(|| {
-            let short: String = name.chars().take(40).collect();
-            unknown("lesson", &short, BUILT_IN.iter().map(|built| built.id).collect::<Vec<_>>())
+            let short_name: String = name.chars().take(MAX_QUOTED_CHARS).collect();
+            unknown("lesson", &short_name, BUILT_IN.iter().map(|entry| entry.id).collect::<Vec<_>>())
         })?,
     };
     let pages = lesson.slides.len();
@@ -51,7 +58,9 @@ pub fn open(text: &str) -> Result<(Arc<Lesson>, usize), String> {
     }
 }
 
+/// Decodes and decompresses an embedded file. Returns `None` if it is damaged or too large.
 fn unpack(packed: &str) -> Option<String> {
-    let bytes = decompress_to_vec_zlib_with_limit(&URL_SAFE_NO_PAD.decode(packed).ok()?, MAX_BYTES).ok()?;
+    let compressed = URL_SAFE_NO_PAD.decode(packed).ok()?;
+    let bytes = decompress_to_vec_zlib_with_limit(&compressed, MAX_BYTES).ok()?;
     String::from_utf8(bytes).ok()
 }

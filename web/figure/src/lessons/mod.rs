@@ -23,7 +23,7 @@ pub use show::{PageDisplay, Panels};
 use crate::scenarios;
 
 /// The end of a page's run. It leaves time to continue manually in the laboratory.
-const LONG: Time = Time(600_000_000);
+const RUN_END: Time = Time(600_000_000);
 
 /// A lesson that ships with the web page.
 #[derive(Debug)]
@@ -32,12 +32,12 @@ pub struct BuiltIn {
     pub id: &'static str,
     /// The file's contents.
     pub text: &'static str,
-    read: OnceLock<Arc<Lesson>>,
+    parsed: OnceLock<Arc<Lesson>>,
 }
 
 macro_rules! built_in {
     ($($id:literal),* $(,)?) => {
-        [$(BuiltIn { id: $id, text: include_str!(concat!("../../lessons/", $id, ".toml")), read: OnceLock::new() }),*]
+        [$(BuiltIn { id: $id, text: include_str!(concat!("../../lessons/", $id, ".toml")), parsed: OnceLock::new() }),*]
     };
 }
 
@@ -68,12 +68,12 @@ pub static BUILT_IN: [BuiltIn; 17] = built_in![
 /// Never: a test reads every built-in file.
 #[must_use]
 pub fn nth(number: usize) -> Option<Arc<Lesson>> {
-    let built = BUILT_IN.get(number)?;
+    let entry = BUILT_IN.get(number)?;
     let read = || Lesson {
         number: Some(number),
-        ..Lesson::read(built.text).expect("built-in lessons are validated by a test")
+        ..Lesson::read(entry.text).expect("built-in lessons are validated by a test")
     };
-    Some(Arc::clone(built.read.get_or_init(|| Arc::new(read()))))
+    Some(Arc::clone(entry.parsed.get_or_init(|| Arc::new(read()))))
 }
 
 /// The built-in lessons, in their order.
@@ -84,7 +84,7 @@ pub fn all() -> impl Iterator<Item = Arc<Lesson>> {
 /// The built-in lesson of this id.
 #[must_use]
 pub fn by_id(id: &str) -> Option<Arc<Lesson>> {
-    nth(BUILT_IN.iter().position(|built| built.id == id)?)
+    nth(BUILT_IN.iter().position(|entry| entry.id == id)?)
 }
 
 /// A lesson whose pages can all run.
@@ -134,7 +134,7 @@ impl Lesson {
     /// Returns the first error, with its line.
     pub fn read(text: &str) -> Result<Self, Error> {
         let file = File::read(text)?;
-        let slides = file.pages.iter().map(|page| slide(&file, page)).collect::<Result<_, _>>()?;
+        let slides = file.pages.iter().map(|page| read_slide(&file, page)).collect::<Result<_, _>>()?;
         Ok(Self { number: None, file, slides })
     }
 
@@ -145,38 +145,66 @@ impl Lesson {
     }
 }
 
-/// Returns the text of a built-in scenario, extended to `LONG` because a page may continue after its end.
+/// Returns the text of a built-in scenario, extended to `RUN_END` because a page may continue after its end.
 fn built_in_scenario(id: &str) -> Result<String, String> {
-    let ids = || scenarios::all().map(|built| built.id).collect::<Vec<_>>();
-    let built = scenarios::by_id(id).ok_or_else(|| unknown("scenario", id, ids()))?;
+    let ids = || scenarios::all().map(|entry| entry.id).collect::<Vec<_>>();
+    let entry = scenarios::by_id(id).ok_or_else(|| unknown("scenario", id, ids()))?;
     let mut text = String::new();
-    for line in built.toml.lines() {
+    for line in entry.toml.lines() {
         text.push_str(if line.starts_with("until = ") { "until = \"600s\"" } else { line });
         text.push('\n');
     }
     Ok(text)
 }
 
-fn time(file: &File, word: &SpannedString) -> Result<Time, Error> {
-    let time =
-        parse_duration(&word.text).map(|span| Time(span.0)).map_err(|message| file.error(word.offset, message))?;
-    if time > LONG { Err(file.error(word.offset, "a page must end within 600 s")) } else { Ok(time) }
+fn read_time(file: &File, word: &SpannedString) -> Result<Time, Error> {
+    let span = parse_duration(&word.text).map_err(|message| file.error(word.offset, message))?;
+    let time = Time(span.0);
+    if time > RUN_END {
+        return Err(file.error(word.offset, "a page must end within 600 s"));
+    }
+    Ok(time)
 }
 
-fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
+/// Parses the scenario of `page`. Returns it without expectations, and the page's claims: its choices, and then its
+/// events that have facts.
+fn read_scenario(file: &File, page: &Page) -> Result<(Scenario, Vec<Expect>), Error> {
     let mut script = file.script(page, &built_in_scenario)?;
-    let backed = page.events.iter().filter(|event| event.has_facts());
-    let count = page.choices.len() + backed.clone().count();
-    page.choices.iter().chain(backed).for_each(|claim| script.expect(claim));
-    let mut scenario = Scenario::from_toml(&script.text).map_err(|error| {
-        let place = error.line.map_or(0, |line| script.offset(line as usize));
-        file.error(place, error.message)
-    })?;
-    let claims = scenario.expect.split_off(scenario.expect.len().saturating_sub(count));
-    scenario.expect.clear();
-    scenario.until = scenario.until.max(LONG);
+    let events_with_facts = page.events.iter().filter(|event| event.has_facts());
+    let mut claim_count = 0;
+    for claim in page.choices.iter().chain(events_with_facts) {
+        script.expect(claim);
+        claim_count += 1;
+    }
 
-    let start = time(file, &page.at)?;
+    let mut scenario = Scenario::from_toml(&script.text).map_err(|error| {
+        let offset = error.line.map_or(0, |line| script.offset(line as usize));
+        file.error(offset, error.message)
+    })?;
+    let claims = scenario.expect.split_off(scenario.expect.len().saturating_sub(claim_count));
+    scenario.expect.clear();
+    scenario.until = scenario.until.max(RUN_END);
+    Ok((scenario, claims))
+}
+
+/// Returns the captions of `page` in chronological order.
+fn read_captions(file: &File, page: &Page) -> Result<Vec<(Time, String)>, Error> {
+    let mut captions: Vec<(Time, String)> = Vec::new();
+    for event in &page.events {
+        let Some(word) = &event.at else { continue };
+        let at = read_time(file, word)?;
+        if !event.statement.is_empty() {
+            let position = captions.partition_point(|(other, _)| *other <= at);
+            captions.insert(position, (at, event.statement.clone()));
+        }
+    }
+    Ok(captions)
+}
+
+fn read_slide(file: &File, page: &Page) -> Result<Slide, Error> {
+    let (scenario, claims) = read_scenario(file, page)?;
+
+    let start = read_time(file, &page.at)?;
     let mut choices = Script::default();
     let mut deadline = start;
     for (choice, expect) in page.choices.iter().zip(&claims) {
@@ -191,30 +219,33 @@ fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
         }
         choices.expect(choice);
     }
-    let mut captions = Vec::new();
-    for (event, at) in page.events.iter().filter_map(|event| Some((event, event.at.as_ref()?))) {
-        let at = time(file, at)?;
-        if !event.statement.is_empty() {
-            captions.insert(captions.partition_point(|(other, _)| *other <= at), (at, event.statement.clone()));
-        }
+
+    let captions = read_captions(file, page)?;
+    let mut until = match &page.until {
+        Some(word) => read_time(file, word)?,
+        None => start,
+    };
+    if let Some((last_caption_time, _)) = captions.last() {
+        until = until.max(*last_caption_time);
     }
-    let until = page.until.as_ref().map_or(Ok(start), |until| time(file, until))?;
-    let until = captions.last().map_or(until, |(last, _)| until.max(*last));
+
     for word in [&page.text, &page.question, &page.explanation] {
         if let Some(name) = crate::glossary::unknown(&word.text).first() {
             return Err(file.error(word.offset, format!("the glossary has no term \"{name}\"; remove its brackets")));
         }
     }
-    let holds_until = page.holds_until.as_ref().map(|word| time(file, word)).transpose()?;
+    let holds_until = page.holds_until.as_ref().map(|word| read_time(file, word)).transpose()?;
     let show = PageDisplay::read(file, &page.show, scenario.protocol)?;
     Ok(Slide { scenario, choices: choices.text, start, until, deadline, holds_until, captions, show, claims })
 }
 
 impl Slide {
-    /// The answer and the time at which the page stops. `came` has each choice's time, if it has come true.
-    pub fn outcome(&self, came: impl IntoIterator<Item = Option<Time>>) -> (Option<usize>, Time) {
-        let decided = decide(came);
-        let at = decided.map_or(self.deadline, |(_, at)| at);
-        (decided.map(|(choice, _)| choice), at.max(self.start).max(self.until))
+    /// The answer and the time at which the page stops. `choice_times` has each choice's time, if it has come true.
+    pub fn outcome(&self, choice_times: impl IntoIterator<Item = Option<Time>>) -> (Option<usize>, Time) {
+        let (answer, decided_at) = match decide(choice_times) {
+            Some((choice, at)) => (Some(choice), at),
+            None => (None, self.deadline),
+        };
+        (answer, decided_at.max(self.start).max(self.until))
     }
 }

@@ -1,4 +1,4 @@
-//! Claims about the built-in lessons, and about a teacher's own.
+//! Tests of the built-in lessons, and of checks, errors and links for custom lessons.
 
 use quorumscope_core::rules::Rule;
 
@@ -12,11 +12,11 @@ fn example() -> &'static str {
 
 fn problems(text: &str) -> Vec<String> {
     let lesson = Lesson::read(text).expect("it is a lesson");
-    lesson.check().flat_map(|checked| checked.problems).map(|problem| problem.message).collect()
+    lesson.check().flat_map(|page| page.problems).map(|problem| problem.message).collect()
 }
 
-/// The answer that each page's reason is written for.
-const EXPLAINED: [&[usize]; 17] = [
+/// The answer that each page's explanation assumes.
+const EXPECTED_ANSWERS: [&[usize]; 17] = [
     &[1, 2, 0],
     &[3, 0, 1, 0],
     &[2, 0, 1, 0],
@@ -39,12 +39,12 @@ const EXPLAINED: [&[usize]; 17] = [
 /// Each event that a lesson names occurs before its page stops.
 #[test]
 fn built_in_lessons_match_their_runs() {
-    for (lesson, explained) in all().zip(EXPLAINED) {
+    for (lesson, expected_answers) in all().zip(EXPECTED_ANSWERS) {
         let id = lesson.id();
         let pages = lesson.check().collect::<Vec<_>>();
         let problems: Vec<_> = pages.iter().flat_map(|page| &page.problems).map(Error::to_string).collect();
         assert_eq!(problems, [""; 0], "{id:?}");
-        assert_eq!(pages.iter().filter_map(|page| page.answer).collect::<Vec<_>>(), explained, "{id:?}");
+        assert_eq!(pages.iter().filter_map(|page| page.answer).collect::<Vec<_>>(), expected_answers, "{id:?}");
         assert!(lesson.file.pages.iter().all(|page| !page.events.is_empty()), "{id:?}");
     }
 }
@@ -70,11 +70,16 @@ fn lessons_keep_the_papers_timing() {
 
 #[test]
 fn verdicts_avoid_bare_values_and_repeated_no() {
-    for (lesson, explained) in all().zip(EXPLAINED) {
-        for (page, answer) in lesson.file.pages.iter().zip(explained) {
-            let say = page.choices[*answer].statement.as_str();
-            let is_value = say.chars().all(|it| it.is_ascii_digit()) || say.chars().all(char::is_lowercase);
-            assert!(!is_value && !matches!(say, "Yes" | "No" | "Nothing" | "Nobody"), "{}: {say}", page.question.text);
+    for (lesson, expected_answers) in all().zip(EXPECTED_ANSWERS) {
+        for (page, answer) in lesson.file.pages.iter().zip(expected_answers) {
+            let statement = page.choices[*answer].statement.as_str();
+            let is_value = statement.chars().all(|character| character.is_ascii_digit())
+                || statement.chars().all(char::is_lowercase);
+            assert!(
+                !is_value && !matches!(statement, "Yes" | "No" | "Nothing" | "Nobody"),
+                "{}: {statement}",
+                page.question.text
+            );
         }
     }
 }
@@ -90,38 +95,41 @@ fn check_rejects_claims_that_run_contradicts() {
         ("by = \"300ms\", leader = \"n2\"", "by = \"300ms\", leader = \"n3\"", "none of the choices becomes true"),
     ] {
         assert!(example().contains(right), "{right}");
-        let found = problems(&example().replace(right, wrong));
-        assert!(found.iter().any(|found| found.starts_with(problem)), "{problem}: {found:?}");
+        let messages = problems(&example().replace(right, wrong));
+        assert!(messages.iter().any(|message| message.starts_with(problem)), "{problem}: {messages:?}");
     }
 }
 
 /// The example, with further steps after n2 has taken over.
-fn followed_by(steps: &str) -> String {
+fn example_with_steps(steps: &str) -> String {
     example().replace("timeout = \"n2\" }", &format!("timeout = \"n2\" }}, {steps}"))
 }
 
 #[test]
 fn check_rejects_answer_that_stops_being_true() {
-    let crashes = followed_by("{ at = '1s', crash = 'n2' }");
+    let crashes = example_with_steps("{ at = '1s', crash = 'n2' }");
     let at_one_instant = crashes.replace("by = \"300ms\", leader", "at = \"300ms\", leader");
-    let returns = followed_by(
+    let returns = example_with_steps(
         "{ at = '1s', crash = 'n2' }, { at = '1050ms', restart = 'n2' }, { at = '1060ms', timeout = 'n2' }",
     );
     for lesson in [crashes, at_one_instant, returns] {
-        let found = problems(&lesson);
-        assert!(matches!(&found[..], [problem] if problem.starts_with("this answer does not stay true")), "{found:?}");
+        let messages = problems(&lesson);
+        assert!(
+            matches!(&messages[..], [problem] if problem.starts_with("this answer does not stay true")),
+            "{messages:?}"
+        );
     }
 }
 
 #[test]
 fn holds_until_limits_how_long_answer_must_hold() {
-    let until = |time: &str| {
+    let problems_until = |time: &str| {
         let page = format!("[[page]]\nholds_until = '{time}'");
-        problems(&followed_by("{ at = '1s', crash = 'n2' }").replace("[[page]]", &page)).concat()
+        problems(&example_with_steps("{ at = '1s', crash = 'n2' }").replace("[[page]]", &page)).concat()
     };
-    assert_eq!(until("900ms"), "");
-    assert!(until("1100ms").starts_with("this answer does not stay true"));
-    assert!(until("100ms").starts_with("the answer must hold until the page stops"));
+    assert_eq!(problems_until("900ms"), "");
+    assert!(problems_until("1100ms").starts_with("this answer does not stay true"));
+    assert!(problems_until("100ms").starts_with("the answer must hold until the page stops"));
 }
 
 /// All other answers stay true as their runs play on, which `built_in_lessons_match_their_runs` checks.
@@ -142,7 +150,7 @@ fn questions_about_passing_state_name_their_moment() {
 #[test]
 fn position_and_length_do_not_predict_answer() {
     let mut pages: Vec<(Vec<usize>, usize)> = Vec::new();
-    for (lesson, answers) in all().zip(EXPLAINED) {
+    for (lesson, answers) in all().zip(EXPECTED_ANSWERS) {
         let lengths = |page: &Page| page.choices.iter().map(|choice| choice.statement.len()).collect();
         pages.extend(lesson.file.pages.iter().map(lengths).zip(answers.iter().copied()));
     }
@@ -200,8 +208,8 @@ fn link_references_built_in_or_embeds_custom_lesson() {
     assert_eq!(open("#learn=figure-8/3"), Ok((figure, 2)));
     assert_eq!(open("#learn=figure-8/0"), Err("this lesson has pages 1 to 4".into()));
     assert!(open("#learn=figur-8").is_err_and(|error| error.ends_with("did you mean \"figure-8\"?")));
-    let own = Arc::new(Lesson::read(example()).expect("it is a lesson"));
-    let link = link::make(&own, 0);
-    assert_eq!(open(&link), Ok((own, 0)));
+    let custom_lesson = Arc::new(Lesson::read(example()).expect("it is a lesson"));
+    let link = link::make(&custom_lesson, 0);
+    assert_eq!(open(&link), Ok((custom_lesson, 0)));
     assert!((link::PREFIX.len()..link.len()).step_by(7).all(|end| open(&link[..end]).is_err()));
 }

@@ -1,10 +1,10 @@
 //! The built-in scenarios that are not in `CLASSICS`.
 
-use super::{BuiltInScenario, shown};
+use super::{BuiltInScenario, built_in};
 
 /// The remaining built-in scenarios, in display order.
 pub static OTHERS: [BuiltInScenario; 36] = [
-    shown(
+    built_in(
         "leader-lost",
         "Leader crash",
         "A leader is lost|failover|node failure",
@@ -16,7 +16,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../scenarios/leader-lost.toml"),
     ),
-    shown(
+    built_in(
         "three",
         "Quorum loss",
         "Three nodes, one down|majority lost|fault tolerance",
@@ -27,7 +27,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../scenarios/three.toml"),
     ),
-    shown(
+    built_in(
         "check-quorum",
         "Network partition",
         "A leader that reaches nobody steps down|check quorum|split brain|minority",
@@ -38,7 +38,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/check-quorum.toml"),
     ),
-    shown(
+    built_in(
         "one-way-cut",
         "One-way partition",
         "A link that works in one direction|asymmetric network partition|half-open|pre-vote|disruptive server",
@@ -49,7 +49,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/one-way-cut.toml"),
     ),
-    shown(
+    built_in(
         "lossy",
         "Lossy network",
         "A bad network|packet loss|retry|duplicate|reorder",
@@ -60,7 +60,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../scenarios/lossy.toml"),
     ),
-    shown(
+    built_in(
         "members",
         "Joint consensus",
         "Members come and go|membership change|reconfiguration|add node|remove node",
@@ -71,7 +71,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/members.toml"),
     ),
-    shown(
+    built_in(
         "transfer",
         "Leadership transfer",
         "Leadership is handed over|hand over|TimeoutNow|maintenance",
@@ -82,7 +82,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/transfer.toml"),
     ),
-    shown(
+    built_in(
         "reads",
         "Read index and lease",
         "Reads beside the log|linearizable read|stale read",
@@ -93,7 +93,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/reads.toml"),
     ),
-    shown(
+    built_in(
         "observers",
         "Observers",
         "Observers answer reads and never vote|non-voting|read replica|learner",
@@ -104,7 +104,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/observers.toml"),
     ),
-    shown(
+    built_in(
         "zones",
         "Replication across zones",
         "Nodes far from the leader are fed by a voter near them|data centre|region|relay",
@@ -116,7 +116,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/zones.toml"),
     ),
-    shown(
+    built_in(
         "leader-zones",
         "Preferred leader",
         "Leadership goes where it is wanted|zone|priority",
@@ -127,7 +127,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/leader-zones.toml"),
     ),
-    shown(
+    built_in(
         "wide-area",
         "Wide-area cluster",
         "Three continents|WAN|latency|geo|region",
@@ -138,7 +138,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/wide-area.toml"),
     ),
-    shown(
+    built_in(
         "edge",
         "Edge node with a part of the state",
         "An edge holds a part of the state|subscription|partial replica",
@@ -149,7 +149,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/edge.toml"),
     ),
-    shown(
+    built_in(
         "fast-path",
         "Early answer that is lost",
         "An answer that came too early|relaxed write|lost write|durability",
@@ -160,7 +160,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/fast-path.toml"),
     ),
-    shown(
+    built_in(
         "unknown-outcome",
         "Unknown outcome",
         "Nobody can tell whether it happened|client timeout|indeterminate",
@@ -168,7 +168,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         &["Follow the two writes: only one reaches the log, but both outcomes are “unknown”."],
         include_str!("../../../../scenarios/unknown-outcome.toml"),
     ),
-    shown(
+    built_in(
         "overload",
         "Overload",
         "A leader takes no more than it may hold|backpressure|queue full",
@@ -176,7 +176,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         &["Three commands reach a leader that cannot commit them. See what each client was told."],
         include_str!("../../../../scenarios/overload.toml"),
     ),
-    shown(
+    built_in(
         "window",
         "Flow control",
         "The window holds entries back|backpressure|slow follower",
@@ -184,7 +184,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         &["Select the leader: its follower table shows what it holds back from n3."],
         include_str!("../../../../scenarios/window.toml"),
     ),
-    shown(
+    built_in(
         "ttl",
         "Expiring keys",
         "A value expires by log time|TTL|clock",
@@ -192,7 +192,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         &["Select a node and open its state: x expires at the same entry on every node, regardless of n3's clock."],
         include_str!("../../../../scenarios/ttl.toml"),
     ),
-    shown(
+    built_in(
         "workflow",
         "Workflow cases",
         "A case moves by one version at a time|optimistic lock|idempotent",
@@ -203,7 +203,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/workflow.toml"),
     ),
-    shown(
+    built_in(
         "cluster-state",
         "Fencing of an old controller",
         "Who is in the cluster, and what runs where|lease|epoch|scheduler",
@@ -214,7 +214,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/cluster-state.toml"),
     ),
-    shown(
+    built_in(
         "pbft-normal-case",
         "PBFT's normal case",
         "|pre-prepare|prepare|commit|three phases|byzantine",
@@ -225,7 +225,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../scenarios/pbft-normal-case.toml"),
     ),
-    shown(
+    built_in(
         "pbft-silent-primary",
         "View change",
         "PBFT: the primary falls silent|leader crash|byzantine",
@@ -236,7 +236,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/pbft-silent-primary.toml"),
     ),
-    shown(
+    built_in(
         "pbft-two-liars",
         "Two of four lie",
         "PBFT: two of four lie|byzantine|double spend|too many faults",
@@ -247,7 +247,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/pbft-two-liars.toml"),
     ),
-    shown(
+    built_in(
         "pbft-state-transfer",
         "State transfer",
         "PBFT: a replica gets a proven state|checkpoint|catch up|byzantine",
@@ -255,7 +255,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         &["n4 is about to return. Follow the state chunks: which hash must they match, and who signed it?"],
         include_str!("../../../../scenarios/pbft-state-transfer.toml"),
     ),
-    shown(
+    built_in(
         "pbft-members",
         "PBFT reconfiguration",
         "PBFT: a voter is replaced|membership change|epoch",
@@ -266,7 +266,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/pbft-members.toml"),
     ),
-    shown(
+    built_in(
         "pbft-replaces-convicted",
         "Convicted liar replaced",
         "PBFT: a convicted liar is replaced|evidence|slashing|byzantine",
@@ -277,7 +277,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/pbft-replaces-convicted.toml"),
     ),
-    shown(
+    built_in(
         "hotstuff-chain",
         "HotStuff three-chain",
         "HotStuff's chain of three|blocks|quorum certificate|pipeline",
@@ -288,7 +288,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../scenarios/hotstuff-chain.toml"),
     ),
-    shown(
+    built_in(
         "hotstuff-silent-leader",
         "Silent leader",
         "HotStuff: a silent leader costs a view|pacemaker|timeout|leader crash",
@@ -299,7 +299,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/hotstuff-silent-leader.toml"),
     ),
-    shown(
+    built_in(
         "hotstuff-members",
         "HotStuff reconfiguration",
         "HotStuff: a voter is replaced|membership change|epoch",
@@ -309,7 +309,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/hotstuff-members.toml"),
     ),
-    shown(
+    built_in(
         "hybrid-under-attack",
         "Switch to PBFT under attack",
         "Hybrid: a liar leads, and the cluster goes over to PBFT|byzantine|threat",
@@ -320,7 +320,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/hybrid-under-attack.toml"),
     ),
-    shown(
+    built_in(
         "hybrid-convicted",
         "Convicted liar never leads again",
         "Hybrid: a liar is convicted and never leads again|evidence|byzantine",
@@ -331,7 +331,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/hybrid-convicted.toml"),
     ),
-    shown(
+    built_in(
         "hybrid-members",
         "Hybrid reconfiguration",
         "Hybrid: a convicted voter is replaced|membership change|epoch",
@@ -342,7 +342,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/hybrid-members.toml"),
     ),
-    shown(
+    built_in(
         "paxos-stable-leader",
         "Multi-Paxos with a stable leader",
         "|instances",
@@ -353,7 +353,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/paxos-stable-leader.toml"),
     ),
-    shown(
+    built_in(
         "paxos-duelling-proposers",
         "Duelling proposers",
         "|dueling|livelock",
@@ -364,7 +364,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../scenarios/paxos-duel.toml"),
     ),
-    shown(
+    built_in(
         "paxos-chosen-unknown",
         "Chosen but not learned",
         "Chosen, and nobody knows|recovery",
@@ -375,7 +375,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         ],
         include_str!("../../../../scenarios/paxos-chosen-unknown.toml"),
     ),
-    shown(
+    built_in(
         "paxos-members",
         "Paxos reconfiguration",
         "Paxos changes its members|alpha window",

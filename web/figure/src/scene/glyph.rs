@@ -19,6 +19,11 @@ pub const TRIANGLE: &str = "M0 -13 13.5 10.5 -13.5 10.5Z";
 /// A cube-shaped message symbol.
 pub const BLOCK: &str = "M-9 -13H13V9L9 13H-13V-9ZM-13 -9H9V13M9 -9 13 -13";
 
+/// The length of an arrowhead, in pixels.
+const TIP_LENGTH: f64 = 7.0;
+/// Half the width of an arrowhead, in pixels.
+const TIP_HALF_WIDTH: f64 = 2.8;
+
 /// A diagonal cross centred on `at` that extends `half` pixels to each side.
 #[must_use]
 pub fn cross(at: Point, half: f64) -> String {
@@ -30,8 +35,10 @@ pub fn cross(at: Point, half: f64) -> String {
 #[must_use]
 pub fn tip(from: Point, to: Point) -> String {
     let length = from.distance(to).max(1.0);
-    let x = (to.x - from.x) / length;
-    let y = (to.y - from.y) / length;
-    let back = to.moved(-7.0 * x, -7.0 * y);
-    format!("M{to}L{}L{}Z", back.moved(-2.8 * y, 2.8 * x), back.moved(2.8 * y, -2.8 * x))
+    let unit_x = (to.x - from.x) / length;
+    let unit_y = (to.y - from.y) / length;
+    let base = to.moved(-TIP_LENGTH * unit_x, -TIP_LENGTH * unit_y);
+    let right_corner = base.moved(-TIP_HALF_WIDTH * unit_y, TIP_HALF_WIDTH * unit_x);
+    let left_corner = base.moved(TIP_HALF_WIDTH * unit_y, -TIP_HALF_WIDTH * unit_x);
+    format!("M{to}L{right_corner}L{left_corner}Z")
 }

@@ -95,23 +95,30 @@ impl NodeShape {
     /// Describes the node's role and any additional status: `follower, lies`.
     #[must_use]
     pub fn status_label(&self) -> String {
-        let standing = view_model::marked(
+        let status = view_model::marked(
             &view_model::status_label(self.role_display, self.part),
             self.is_byzantine,
             self.verdict.is_some(),
         );
         match &self.threat {
-            Some(threat) if threat.step > 0 => format!("{standing}, threat {}", threat.level),
-            Some(_) | None => standing,
+            Some(threat) if threat.step > 0 => format!("{status}, threat {}", threat.level),
+            Some(_) | None => status,
         }
     }
 
     /// The accessible name for screen readers: `n1, leader, term 2`.
     #[must_use]
     pub fn label(&self) -> String {
-        let when = if self.role_display.ring == RingStyle::Crossed { None } else { self.term_label.as_ref() };
-        let label = format!("{}, {}{}", self.id, if self.is_tab { "browser tab, " } else { "" }, self.status_label());
-        when.into_iter().chain(&self.differs).chain(&self.notes).fold(label, |label, more| format!("{label}, {more}"))
+        let tab_note = if self.is_tab { "browser tab, " } else { "" };
+        let mut label = format!("{}, {tab_note}{}", self.id, self.status_label());
+        let is_down = self.role_display.ring == RingStyle::Crossed;
+        if !is_down && let Some(term_label) = &self.term_label {
+            label += &format!(", {term_label}");
+        }
+        for note in self.differs.iter().chain(&self.notes) {
+            label += &format!(", {note}");
+        }
+        label
     }
 }
 
@@ -133,12 +140,14 @@ pub enum VoteDot {
 pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
     let members = view.members();
     let conflict = find_conflict(view);
-    let shapes = view.nodes.iter().filter_map(|(id, node)| {
+    let mut shapes = Vec::new();
+    for (id, node) in &view.nodes {
+        let Some(position) = layout.node(*id) else { continue };
         let known_term = term_of(node).or_else(|| initial_term(view, node));
         let term = known_term.unwrap_or_default();
-        Some(NodeShape {
+        shapes.push(NodeShape {
             id: *id,
-            position: layout.node(*id)?,
+            position,
             liveness: node.liveness,
             role: node.status.role,
             role_display: view.role_display(node),
@@ -147,24 +156,33 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             is_tab: view.tabs.contains(*id),
             has_name: view.tabs.name(Endpoint::Node(*id)).is_some(),
             verdict: view_model::verdict(view, *id).map(|verdict| verdict.text),
-            differs: conflict
-                .as_ref()
-                .and_then(|conflict| Some(format!("≠ entry {}: {}", conflict.index.0, conflict.at(*id)?.label))),
+            differs: conflict.as_ref().and_then(|conflict| conflict_label(conflict, *id)),
             threat: view_model::threat(view, node),
             term,
             hue: hue_in(view, term),
             term_label: known_term.map(|term| view_model::term(view.protocol_name(), node.epoch(), term)),
             notes: view.notes(node),
             votes: vote_dots(view, *id, node),
-            is_writing: matches!(node.liveness, Liveness::Up | Liveness::Paused) && !node.writing.is_empty(),
-        })
-    });
-    shapes.collect()
+            is_writing: is_alive(node) && !node.writing.is_empty(),
+        });
+    }
+    shapes
+}
+
+/// Describes the entry that `node` has at the index of `conflict`, if it has one.
+fn conflict_label(conflict: &Conflict, node: NodeId) -> Option<String> {
+    let entry = conflict.at(node)?;
+    Some(format!("≠ entry {}: {}", conflict.index.0, entry.label))
+}
+
+/// Whether the node still has its volatile state: it is up or paused.
+fn is_alive(node: &NodeView) -> bool {
+    matches!(node.liveness, Liveness::Up | Liveness::Paused)
 }
 
 /// A running node's term, or the one on the disk of a node that is down.
 fn term_of(node: &NodeView) -> Option<Term> {
-    if matches!(node.liveness, Liveness::Up | Liveness::Paused) {
+    if is_alive(node) {
         return Some(node.status.term);
     }
     Some(match node.durable_hard.as_ref()? {
@@ -173,9 +191,9 @@ fn term_of(node: &NodeView) -> Option<Term> {
         AnyHard::Paxos(hard) => hard.promised.round,
         // A replica resumes in the view after its highest certificate.
         AnyHard::HotStuff(hard) => {
-            let certified = hard.high.as_ref().map(|certificate| certificate.view);
-            let abandoned = hard.entered_by.as_ref().map(|certificate| certificate.view);
-            certified.max(abandoned).unwrap_or_default().next().in_instance(hard.epoch.number)
+            let certified_view = hard.high.as_ref().map(|certificate| certificate.view);
+            let abandoned_view = hard.entered_by.as_ref().map(|certificate| certificate.view);
+            certified_view.max(abandoned_view).unwrap_or_default().next().in_instance(hard.epoch.number)
         }
         AnyHard::Hybrid(hard) => hybrid_term(hard),
     })
@@ -211,24 +229,23 @@ pub fn find_conflict(view: &View) -> Option<Conflict> {
 #[must_use]
 pub fn main_violation(view: &View) -> Option<&Violation> {
     let is_disagreement = |violation: &&Violation| [AGREEMENT, STATE_MACHINE_SAFETY].contains(&&*violation.property);
-    let is_of_paper =
+    let is_raft_property =
         |violation: &&Violation| [ELECTION_SAFETY, LEADER_COMPLETENESS, LOG_MATCHING].contains(&&*violation.property);
     let disagreement = view.violations.iter().find(is_disagreement);
-    disagreement.or(view.violations.iter().find(is_of_paper)).or(view.violations.first())
+    disagreement.or(view.violations.iter().find(is_raft_property)).or(view.violations.first())
 }
 
 fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {
-    let runs = matches!(node.liveness, Liveness::Up | Liveness::Paused);
-    let asks = matches!(node.status.role, Role::PreCandidate | Role::Candidate);
-    if !runs || !asks {
+    let is_campaigning = matches!(node.status.role, Role::PreCandidate | Role::Candidate);
+    if !is_alive(node) || !is_campaigning {
         return Vec::new();
     }
-    let known: LiteMap<NodeId, bool> = small_sort::map(node.status.votes.iter().copied());
-    let coming = votes_in_flight(view, candidate, node.status.role);
-    let dot = |voter: &NodeId| match known.get(voter) {
+    let received_votes: LiteMap<NodeId, bool> = small_sort::map(node.status.votes.iter().copied());
+    let pending_voters = votes_in_flight(view, candidate, node.status.role);
+    let dot = |voter: &NodeId| match received_votes.get(voter) {
         Some(true) => VoteDot::Granted,
         Some(false) => VoteDot::Rejected,
-        None if coming.contains(voter) => VoteDot::InFlight,
+        None if pending_voters.contains(voter) => VoteDot::InFlight,
         None => VoteDot::Open,
     };
     let members = view.members_at(node);
@@ -237,10 +254,10 @@ fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {
 
 /// The voters that have granted a vote in a message that has not arrived yet.
 fn votes_in_flight(view: &View, candidate: NodeId, role: Role) -> BTreeSet<NodeId> {
-    let wanted = if role == Role::PreCandidate { MessageKind::PreVoteReply } else { MessageKind::VoteReply };
+    let reply_kind = if role == Role::PreCandidate { MessageKind::PreVoteReply } else { MessageKind::VoteReply };
     let grants = |message| {
         let display = view_model::peer(message);
-        display.kind == wanted && display.glyph == Some(Glyph::Plus)
+        display.kind == reply_kind && display.glyph == Some(Glyph::Plus)
     };
     let mut voters = BTreeSet::new();
     for message in view.messages.values() {
@@ -290,19 +307,18 @@ pub enum LaneState {
 /// Returns both directions of the link between each pair of nodes.
 #[must_use]
 pub fn lanes(view: &View, layout: &Layout) -> Vec<LaneShape> {
-    let runs =
-        |id: &NodeId| view.nodes.get(id).is_some_and(|node| matches!(node.liveness, Liveness::Up | Liveness::Paused));
+    let is_running = |id: &NodeId| view.nodes.get(id).is_some_and(is_alive);
     let groups = groups(view);
-    let together = |a: &NodeId, b: &NodeId| groups.iter().any(|group| group.contains(a) && group.contains(b));
+    let are_connected = |a: &NodeId, b: &NodeId| groups.iter().any(|group| group.contains(a) && group.contains(b));
     let mut lanes = Vec::new();
     for from in view.nodes.keys() {
         for to in view.nodes.keys().filter(|to| *to != from) {
             let Some(lane) = layout.lane(Endpoint::Node(*from), Endpoint::Node(*to)) else { continue };
             let state = match (is_cut(view, *from, *to), is_cut(view, *to, *from)) {
-                (true, true) if together(from, to) => LaneState::Cut,
+                (true, true) if are_connected(from, to) => LaneState::Cut,
                 (true, true) => LaneState::Apart,
                 (true, false) => LaneState::CutOneWay,
-                (false, _) if !runs(from) || !runs(to) => LaneState::Idle,
+                (false, _) if !is_running(from) || !is_running(to) => LaneState::Idle,
                 (false, _) => LaneState::Open,
             };
             lanes.push(LaneShape { from: *from, to: *to, lane, state });

@@ -12,7 +12,7 @@ use quorumscope_lab::view::{OperationView, View};
 /// A longer history is not searched, because the view may have dropped its oldest writes.
 const MAX_OPERATIONS: usize = 1_000;
 /// The number of each client's latest operations that are examined. The search runs after every event.
-const RECENT: usize = 8;
+const RECENT_OPERATIONS: usize = 8;
 
 /// A completed operation.
 #[derive(Clone, Copy, Debug)]
@@ -58,29 +58,30 @@ pub fn find(view: &View) -> Option<StaleRead<'_>> {
     if view.gaps > 0 || count > MAX_OPERATIONS {
         return None;
     }
-    let mut allowed = None;
+    let mut allowed_read = None;
     for (id, client) in &view.clients {
-        for (age, operation) in client.operations.iter().rev().take(RECENT).enumerate() {
-            let Some(stale) = examine(view, *id, operation) else { continue };
+        for (age, operation) in client.operations.iter().rev().take(RECENT_OPERATIONS).enumerate() {
+            let Some(stale) = as_stale_read(view, *id, operation) else { continue };
             if !stale.is_allowed {
                 return Some(stale);
             }
             if age == 0 {
-                allowed = Some(stale);
+                allowed_read = Some(stale);
             }
         }
     }
-    allowed
+    allowed_read
 }
 
-fn examine<'a>(view: &'a View, client: ClientId, read: &'a OperationView) -> Option<StaleRead<'a>> {
+/// Returns the write that `read` has missed, if the history proves that there is one.
+fn as_stale_read<'a>(view: &'a View, client: ClientId, read: &'a OperationView) -> Option<StaleRead<'a>> {
     let (Operation::Get { key } | Operation::Read { key }) = read.operation.as_kv()? else { return None };
-    let (read_end, OperationResult::Value { value, .. }) = success(read)? else { return None };
+    let (read_end, OperationResult::Value { value, .. }) = successful_response(read)? else { return None };
     let value = value.as_deref();
 
     // The latest time at which the key can have received `value`. At first it has no value.
-    let mut written_by = value.is_none().then_some(Time(0));
-    let mut latest: Option<Interval<'_>> = None;
+    let mut value_written_at = value.is_none().then_some(Time(0));
+    let mut latest_write: Option<Interval<'_>> = None;
     let mut is_delete = false;
     for (writer, history) in &view.clients {
         for write in history.operations.iter().take_while(|write| write.invoked_at <= read_end) {
@@ -98,22 +99,23 @@ fn examine<'a>(view: &'a View, client: ClientId, read: &'a OperationView) -> Opt
             // A result replaces invalid UTF-8 in the same way.
             if operation.value().map(String::from_utf8_lossy).as_deref() == value {
                 // A write without an acknowledgement can take effect at any time.
-                let (end, _) = success(write)?;
-                written_by = written_by.max(Some(end));
+                let (end, _) = successful_response(write)?;
+                value_written_at = value_written_at.max(Some(end));
                 continue;
             }
-            let Some((end, result)) = success(write) else { continue };
+            let Some((end, result)) = successful_response(write) else { continue };
             let precedes_read = end < read.invoked_at || (end == read.invoked_at && *writer == client);
-            let is_latest = latest.is_none_or(|latest| latest.operation.invoked_at < write.invoked_at);
+            let is_latest =
+                latest_write.is_none_or(|latest_write| latest_write.operation.invoked_at < write.invoked_at);
             if precedes_read && is_latest && !result.is_rejection() {
-                latest = Some(Interval { client: *writer, operation: write, end });
+                latest_write = Some(Interval { client: *writer, operation: write, end });
                 is_delete = operation.value().is_none();
             }
         }
     }
 
-    let write = latest?;
-    if written_by? >= write.operation.invoked_at {
+    let write = latest_write?;
+    if value_written_at? >= write.operation.invoked_at {
         return None;
     }
     let is_allowed = read.operation.consistency() == Some(ReadConsistency::Stale);
@@ -122,7 +124,7 @@ fn examine<'a>(view: &'a View, client: ClientId, read: &'a OperationView) -> Opt
 }
 
 /// The time and the result of a successful response.
-fn success(operation: &OperationView) -> Option<(Time, &OperationResult)> {
+fn successful_response(operation: &OperationView) -> Option<(Time, &OperationResult)> {
     let Some((at, Verdict::Ok, result)) = &operation.completion else { return None };
     Some((*at, result))
 }
@@ -185,7 +187,7 @@ mod tests {
         }
     }
 
-    fn done(operation: Operation, start: u64, end: u64, result: OperationResult) -> OperationView {
+    fn completed(operation: Operation, start: u64, end: u64, result: OperationResult) -> OperationView {
         OperationView { completion: Some((Time(end), Verdict::Ok, result)), ..pending(operation, start) }
     }
 
@@ -200,39 +202,43 @@ mod tests {
 
     #[test]
     fn read_is_stale_only_if_no_order_explains_it() {
-        let old = done(set("x", "1"), 1, 3, absent());
-        let new = done(set("x", "10"), 4, 6, value("1"));
-        let read = done(get("x"), 7, 9, value("1"));
-        let read_absent = done(get("x"), 7, 9, absent());
+        let old = completed(set("x", "1"), 1, 3, absent());
+        let new = completed(set("x", "10"), 4, 6, value("1"));
+        let read = completed(get("x"), 7, 9, value("1"));
+        let read_absent = completed(get("x"), 7, 9, absent());
         let delete = Operation::Delete { key: "x".into() };
         let item = OperationResult::Value { value: Some("1".into()), revision: Some(2), consistency: None };
         assert!(is_stale(&[&old, &new, &read]));
         assert!(is_stale(&[&old, &read_absent]));
-        assert!(is_stale(&[&old, &done(delete.clone(), 4, 6, value("1")), &done(command("read x"), 7, 9, item)]));
-        assert!(is_stale(&[&old, &done(command("set x = 2 if exists"), 4, 6, WRITTEN), &read]));
+        assert!(is_stale(&[
+            &old,
+            &completed(delete.clone(), 4, 6, value("1")),
+            &completed(command("read x"), 7, 9, item)
+        ]));
+        assert!(is_stale(&[&old, &completed(command("set x = 2 if exists"), 4, 6, WRITTEN), &read]));
         for write in [
-            done(set("x", "2"), 4, 8, value("1")),
-            done(set("x", "2"), 2, 6, absent()),
+            completed(set("x", "2"), 4, 8, value("1")),
+            completed(set("x", "2"), 2, 6, absent()),
             pending(set("x", "2"), 4),
-            done(set("y", "2"), 4, 6, absent()),
-            done(set("x (old)", "2"), 4, 6, absent()),
-            done(set("x y", "2"), 4, 6, absent()),
-            done(command("set x = 2 if absent"), 4, 6, UNMET),
-            done(command("renew x for 5 ms"), 4, 6, WRITTEN),
+            completed(set("y", "2"), 4, 6, absent()),
+            completed(set("x (old)", "2"), 4, 6, absent()),
+            completed(set("x y", "2"), 4, 6, absent()),
+            completed(command("set x = 2 if absent"), 4, 6, UNMET),
+            completed(command("renew x for 5 ms"), 4, 6, WRITTEN),
         ] {
             assert!(!is_stale(&[&old, &write, &read]), "{write:?}");
         }
-        assert!(!is_stale(&[&old, &done(get("x for Bob"), 7, 9, absent())]));
+        assert!(!is_stale(&[&old, &completed(get("x for Bob"), 7, 9, absent())]));
         assert!(!is_stale(&[&old, &new, &pending(set("x", "1"), 2), &read]));
         assert!(!is_stale(&[&old, &pending(delete, 8), &read_absent]));
         let expiring = Operation::SetFor { key: "x".into(), value: "1".into(), ttl: TimeDelta::from_millis(1) };
-        assert!(!is_stale(&[&done(expiring, 1, 3, absent()), &read_absent]));
+        assert!(!is_stale(&[&completed(expiring, 1, 3, absent()), &read_absent]));
     }
 
     #[test]
     fn absent_value_differs_from_its_text() {
-        let write = done(set("x", OperationResult::ABSENT), 1, 3, absent());
-        assert!(is_stale(&[&write, &done(get("x"), 7, 9, absent())]));
-        assert!(!is_stale(&[&write, &done(get("x"), 7, 9, value(OperationResult::ABSENT))]));
+        let write = completed(set("x", OperationResult::ABSENT), 1, 3, absent());
+        assert!(is_stale(&[&write, &completed(get("x"), 7, 9, absent())]));
+        assert!(!is_stale(&[&write, &completed(get("x"), 7, 9, value(OperationResult::ABSENT))]));
     }
 }

@@ -47,7 +47,8 @@ impl Colour {
     /// The CSS value that the web app uses, such as `var(--ink)`.
     #[must_use]
     pub fn token(self) -> &'static str {
-        self.0[3]
+        let Self([_name, _light, _dark, token]) = self;
+        token
     }
 }
 

@@ -66,15 +66,18 @@ impl Shape {
     /// Adds CSS classes.
     #[must_use]
     pub fn class(mut self, class: &str) -> Self {
-        let all = &mut self.hook().class;
-        all.extend([if all.is_empty() { "" } else { " " }, class]);
+        let classes = &mut self.hook().class;
+        if !classes.is_empty() {
+            classes.push(' ');
+        }
+        classes.push_str(class);
         self
     }
 
-    /// Adds CSS classes if `holds` is true.
+    /// Adds CSS classes if `condition` is true.
     #[must_use]
-    pub fn class_if(self, holds: bool, class: &str) -> Self {
-        if holds { self.class(class) } else { self }
+    pub fn class_if(self, condition: bool, class: &str) -> Self {
+        if condition { self.class(class) } else { self }
     }
 
     /// Sets the `data-testid` attribute.

@@ -23,7 +23,7 @@ impl Figure {
     /// Creates a figure from TOML or a scenario name. `options` is `{protocol, nodes, seed, start, end}`, all optional
     /// strings.
     #[wasm_bindgen(constructor)]
-    pub fn new(source: &str, options: &JsValue) -> Result<Figure, Thrown> {
+    pub fn new(source: &str, options: &JsValue) -> Result<Figure, ThrownError> {
         let script = Script::read(source, &read_options(options)?)?;
         Ok(Self(quorumscope_figure::Figure::new(script)?))
     }
@@ -60,20 +60,20 @@ impl Figure {
 
     /// Renders the frame at `at` as SVG. `look` is
     /// `{width, height, panels, theme, selected, still, playing, from, to}`, all optional.
-    pub fn frame(&mut self, at: f64, look: &JsValue) -> Result<String, Thrown> {
-        Ok(self.0.frame(time(at), &read_look(look)?))
+    pub fn frame(&mut self, at: f64, look: &JsValue) -> Result<String, ThrownError> {
+        Ok(self.0.frame(time(at), &read_frame_options(look)?))
     }
 
     /// Adds one frame to an animated SVG. Call it repeatedly until it returns the document.
-    pub fn animation(&mut self, from: f64, to: f64, look: &JsValue) -> Result<Option<String>, Thrown> {
-        Ok(self.0.animation(time(from), time(to), &read_look(look)?)?)
+    pub fn animation(&mut self, from: f64, to: f64, look: &JsValue) -> Result<Option<String>, ThrownError> {
+        Ok(self.0.animation(time(from), time(to), &read_frame_options(look)?)?)
     }
 
     /// Returns the nodes as `[{id, x, y, r, up, leader, label}]`, or an empty array if the cluster panel is not shown.
-    pub fn nodes(&mut self, at: f64, look: &JsValue) -> Result<Array, Thrown> {
+    pub fn nodes(&mut self, at: f64, look: &JsValue) -> Result<Array, ThrownError> {
         let details = self.0.script().details;
         let view = self.0.view(time(at));
-        let Some(layout) = read_look(look)?.layout(view, details) else { return Ok(Array::new()) };
+        let Some(layout) = read_frame_options(look)?.layout(view, details) else { return Ok(Array::new()) };
         let node = |shape: &ring::NodeShape| {
             object(&[
                 ("id", shape.id.to_string().into()),
@@ -91,9 +91,9 @@ impl Figure {
     /// Returns the captions and all events so far except commits, as `[{at, kind, caption}]` sorted by time.
     pub fn marks(&self) -> Array {
         let events = self.0.events().iter().filter(|event| !matches!(event.kind, EventKind::Commit(..)));
-        let mut marks: Vec<_> = events.map(|event| (event.at, kind(event), event.text.as_str())).collect();
+        let mut marks: Vec<_> = events.map(|event| (event.at, kind_name(event), event.text.as_str())).collect();
         for (at, text) in &self.0.script().captions {
-            marks.insert(marks.partition_point(|mark| mark.0 <= *at), (*at, "caption", text));
+            marks.insert(marks.partition_point(|(mark_at, ..)| mark_at <= at), (*at, "caption", text));
         }
         let mark = |(at, kind, text): (Time, &str, &str)| {
             object(&[("at", millis(at).into()), ("kind", kind.into()), ("caption", text.into())])
@@ -102,7 +102,7 @@ impl Figure {
     }
 
     /// Adds a caption at a time such as `600ms`.
-    pub fn mark(&mut self, at: &str, caption: &str) -> Result<(), Thrown> {
+    pub fn mark(&mut self, at: &str, caption: &str) -> Result<(), ThrownError> {
         self.0.caption(read_time(at)?, caption);
         Ok(())
     }
@@ -114,7 +114,8 @@ impl Figure {
 
     /// Returns the events after `from` and up to `to`, as `[{type, at, text, node?, term?, index?, property?}]`.
     pub fn events(&self, from: f64, to: f64) -> Array {
-        self.0.events().iter().filter(|event| from < millis(event.at) && event.at <= time(to)).map(event).collect()
+        let is_in_range = |event: &&Event| from < millis(event.at) && event.at <= time(to);
+        self.0.events().iter().filter(is_in_range).map(event_object).collect()
     }
 
     /// Returns the state at `at`: `{violation?, values, requests}`. `violation` names the first violated property.
@@ -125,13 +126,14 @@ impl Figure {
         let values = Array::new();
         let requests = Array::new();
         for (id, _) in view.nodes.iter().filter(|(_, node)| !node.is_byzantine) {
-            for (key, value) in state_of(view, *id, |_| None).map(|(_, rows)| rows).unwrap_or_default() {
+            let Some((_, rows)) = state_of(view, *id, |_| None) else { continue };
+            for (key, value) in rows {
                 values.push(&object(&[("node", id.to_string().into()), ("key", key.into()), ("value", value.into())]));
             }
         }
         for (id, client) in &view.clients {
             for operation in &client.operations {
-                requests.push(&request(*id, operation));
+                requests.push(&request_object(*id, operation));
             }
         }
         let violation = view.violations.first().map(|violation| violation.property.as_str());
@@ -144,7 +146,7 @@ impl Figure {
     }
 
     /// Adds a scenario step at `at` and replays the run. Call it repeatedly until it returns true.
-    pub fn command(&mut self, at: f64, step: &str) -> Result<bool, Thrown> {
+    pub fn command(&mut self, at: f64, step: &str) -> Result<bool, ThrownError> {
         Ok(self.0.command(time(at), step)?)
     }
 
@@ -172,16 +174,16 @@ pub fn names() -> Array {
 }
 
 /// Wraps an error so that it can be thrown as a JavaScript exception.
-pub struct Thrown(Error);
+pub struct ThrownError(Error);
 
-impl From<Error> for Thrown {
+impl From<Error> for ThrownError {
     fn from(error: Error) -> Self {
         Self(error)
     }
 }
 
-impl From<Thrown> for JsValue {
-    fn from(Thrown(error): Thrown) -> Self {
+impl From<ThrownError> for JsValue {
+    fn from(ThrownError(error): ThrownError) -> Self {
         let (code, line) = match &error {
             Error::Scenario(error) => ("scenario", error.line),
             Error::Option(_) => ("option", None),
@@ -190,11 +192,11 @@ impl From<Thrown> for JsValue {
         let is_unknown =
             matches!(&error, Error::Scenario(error) if matches!(error.kind, ScenarioErrorKind::UnknownScenario));
         let fields = [("code", code.into()), ("line", line.into()), ("unknownScenario", is_unknown.into())];
-        with(js_sys::Error::new(&error.to_string()).into(), &fields)
+        with_fields(js_sys::Error::new(&error.to_string()).into(), &fields)
     }
 }
 
-fn kind(event: &Event) -> &'static str {
+fn kind_name(event: &Event) -> &'static str {
     match event.kind {
         EventKind::Election(_) => "election",
         EventKind::Commit(..) => "commit",
@@ -204,7 +206,7 @@ fn kind(event: &Event) -> &'static str {
     }
 }
 
-fn event(event: &Event) -> JsValue {
+fn event_object(event: &Event) -> JsValue {
     let (term, index, property) = match &event.kind {
         EventKind::Election(term) => (Some(term), None, None),
         EventKind::Commit(index, term) => (Some(term), Some(index.0 as f64), None),
@@ -212,7 +214,7 @@ fn event(event: &Event) -> JsValue {
         EventKind::Fault | EventKind::Change => (None, None, None),
     };
     object(&[
-        ("type", kind(event).into()),
+        ("type", kind_name(event).into()),
         ("at", millis(event.at).into()),
         ("text", event.text.as_str().into()),
         ("node", event.node.map(|node| node.to_string()).into()),
@@ -222,7 +224,7 @@ fn event(event: &Event) -> JsValue {
     ])
 }
 
-fn request(client: ClientId, operation: &OperationView) -> JsValue {
+fn request_object(client: ClientId, operation: &OperationView) -> JsValue {
     let completion = operation.completion.as_ref();
     object(&[
         ("client", client.to_string().into()),
@@ -236,22 +238,22 @@ fn request(client: ClientId, operation: &OperationView) -> JsValue {
 }
 
 fn read_options(options: &JsValue) -> Result<Overrides, Error> {
-    let text = |key| match get(options, key) {
+    let text = |key| match get_field(options, key) {
         value if value.is_null_or_undefined() => Ok(None),
         value => value.as_string().map(Some).ok_or_else(|| Error::Option(format!("{key} must be a string"))),
     };
     let number = |key| {
-        let wrong = |_| Error::Option(format!("{key} must be a whole number"));
-        text(key)?.map(|text| text.parse().map_err(wrong)).transpose()
+        let not_a_number = |_| Error::Option(format!("{key} must be a whole number"));
+        text(key)?.map(|text| text.parse().map_err(not_a_number)).transpose()
     };
     let time = |key| text(key)?.as_deref().map(read_time).transpose();
     let protocol = text("protocol")?;
     Ok(Overrides { protocol, nodes: number("nodes")?, seed: number("seed")?, start: time("start")?, end: time("end")? })
 }
 
-fn read_look(look: &JsValue) -> Result<FrameOptions, Error> {
-    let text = |key| get(look, key).as_string();
-    let number = |key| get(look, key).as_f64();
+fn read_frame_options(look: &JsValue) -> Result<FrameOptions, Error> {
+    let text = |key| get_field(look, key).as_string();
+    let number = |key| get_field(look, key).as_f64();
     let default = FrameOptions::default();
     let names = text("panels").unwrap_or_default();
     let names = names.split([' ', ',']).filter(|name| !name.is_empty());
@@ -260,14 +262,18 @@ fn read_look(look: &JsValue) -> Result<FrameOptions, Error> {
         width: number("width").unwrap_or(default.width),
         height: number("height"),
         panels: if panels.is_empty() { default.panels } else { panels },
-        theme: text("theme").map_or(Ok(default.theme), |name| Theme::named(&name))?,
+        theme: match text("theme") {
+            Some(name) => Theme::named(&name)?,
+            None => default.theme,
+        },
         selected: text("selected").and_then(|name| name.strip_prefix('n')?.parse().ok().map(NodeId)),
-        pace: if get(look, "still").is_truthy() { Pace::Steps } else { Pace::Smooth },
-        playing: get(look, "playing").is_truthy(),
+        pace: if get_field(look, "still").is_truthy() { Pace::Steps } else { Pace::Smooth },
+        playing: get_field(look, "playing").is_truthy(),
         window: number("from").map(time).zip(number("to").map(time)),
     })
 }
 
+/// Converts milliseconds to a time, rounded to the nearest microsecond.
 fn time(millis: f64) -> Time {
     Time((millis * 1_000.0 + 0.5) as u64)
 }
@@ -276,15 +282,15 @@ fn millis(time: Time) -> f64 {
     time.0 as f64 / 1_000.0
 }
 
-fn get(object: &JsValue, key: &str) -> JsValue {
+fn get_field(object: &JsValue, key: &str) -> JsValue {
     Reflect::get(object, &key.into()).unwrap_or_default()
 }
 
 fn object(fields: &[(&str, JsValue)]) -> JsValue {
-    with(Object::new().into(), fields)
+    with_fields(Object::new().into(), fields)
 }
 
-fn with(target: JsValue, fields: &[(&str, JsValue)]) -> JsValue {
+fn with_fields(target: JsValue, fields: &[(&str, JsValue)]) -> JsValue {
     for (key, value) in fields.iter().filter(|(_, value)| !value.is_undefined()) {
         // Setting a property on a newly created object cannot fail.
         let _ = Reflect::set(&target, &(*key).into(), value);

@@ -73,7 +73,11 @@ pub fn by_rule(protocol: ProtocolName, rule: &PaperRule) -> Option<&'static Pape
     if rule.is_extension {
         return None;
     }
-    let listing =
+    let example_of =
         |name: &str| PAPER_RUNS.iter().find(|run| run.rules.contains(&name) && run.scenario.protocol() == protocol);
-    listing(&rule.name).or_else(|| listing(rule.name.split_once('.')?.0))
+    if let Some(run) = example_of(&rule.name) {
+        return Some(run);
+    }
+    let (handler, _) = rule.name.split_once('.')?;
+    example_of(handler)
 }

@@ -3,7 +3,7 @@
 use quorumscope_core::types::NodeId;
 
 use super::{PaperRun, Stage};
-use crate::scenarios::shown;
+use crate::scenarios::built_in;
 
 const FIGURE_8A: Stage = Stage {
     at_ms: 240,
@@ -29,7 +29,7 @@ const FIGURE_8C: Stage = Stage {
 /// The papers' runs, in the order of the papers.
 pub static PAPER_RUNS: [PaperRun; 11] = [
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "raft-figure-5",
             "Raft Figure 5: terms",
             "|term|election|split vote|no leader|logical clock|timeout|stale term",
@@ -70,7 +70,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ],
     },
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "raft-figure-6",
             "Raft Figure 6: committed entries",
             "|log replication|commitIndex|matchIndex|majority|log matching|slow follower",
@@ -111,7 +111,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ],
     },
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "raft-figure-7",
             "Raft Figure 7: log repair",
             "|nextIndex|backtracking|consistency \
@@ -170,7 +170,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ],
     },
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "raft-figure-8d",
             "Raft Figure 8 (d): overwritten",
             "|commit entries from a previous term|old, earlier or current \
@@ -197,7 +197,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ],
     },
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "raft-figure-8e",
             "Raft Figure 8 (e): committed",
             "|commit entries from a previous term|old, earlier or current term|majority|leader \
@@ -230,7 +230,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ],
     },
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "raft-figure-10",
             "Raft Figure 10: two majorities",
             "|membership change|configuration change|reconfiguration|add servers|disjoint \
@@ -266,7 +266,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ],
     },
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "raft-figure-11",
             "Raft Figure 11: joint consensus",
             "|membership change|configuration change|reconfiguration|add or remove \
@@ -314,7 +314,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ],
     },
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "raft-figure-12",
             "Raft Figure 12: snapshot",
             "|log compaction|InstallSnapshot|Figure 13|lastIncludedIndex|lastIncludedTerm|lagging \
@@ -351,7 +351,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ],
     },
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "pbft-figure-1",
             "PBFT Figure 1: normal case",
             "|pre-prepare phase|prepare phase|commit phase|three \
@@ -414,7 +414,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ],
     },
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "pbft-checkpoint",
             "PBFT §4.3: checkpoints",
             "|stable checkpoint|garbage collection|low and high water marks|window|discard or \
@@ -457,7 +457,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ],
     },
     PaperRun {
-        scenario: shown(
+        scenario: built_in(
             "pbft-view-change",
             "PBFT §4.4: view change",
             "|new-view|prepared certificate|faulty primary|primary failure|timeout|timer",
