@@ -221,7 +221,7 @@ impl Trace<'_> {
         let Analysis { spans, leaders, .. } = &mut self.draft.analysis;
         let kind = event.role;
         let term = event.term;
-        let lines = [line];
+        let lines = vec![line];
         let leadership = (kind == SpanKind::Leader).then_some(leaders.len());
         self.members.insert(lane, Member { span: spans.len(), leadership, last_event: location, voters });
         spans.push(Span { lane, from: at, until: at, kind, term, text: String::new(), lines: lines.clone() });

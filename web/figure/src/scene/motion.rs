@@ -91,14 +91,14 @@ pub fn timer_left(node: &quorumscope_lab::view::NodeView, time: Micros) -> Optio
     let timer = node.status.timer?;
     let total = Micros::from(timer.deadline) - Micros::from(timer.armed);
     let remaining = Micros::from(timer.deadline) - clock_at(&node.clock, time);
-    Some((remaining.clamp(0.0, total.max(0.0)), total))
+    Some((remaining.clamp(Micros::ZERO, total.max(Micros::ZERO)), total))
 }
 
 /// Returns the remaining fraction of each running node's timer, from 1 down to 0.
 pub fn timers(view: &View, time: Micros) -> impl Iterator<Item = (NodeId, f64)> {
     let running = view.nodes.iter().filter(|(_, node)| matches!(node.liveness, Liveness::Up | Liveness::Paused));
     running.filter_map(move |(id, node)| {
-        let (remaining, total) = timer_left(node, time).filter(|(_, total)| *total > 0.0)?;
+        let (remaining, total) = timer_left(node, time).filter(|(_, total)| *total > Micros::ZERO)?;
         Some((*id, remaining / total))
     })
 }

@@ -127,7 +127,7 @@ impl Builder<'_> {
             }
             Event::Stderr { node, text } => {
                 let lane = Some(lane(*node));
-                let lines = [line];
+                let lines = vec![line];
                 for (name, value) in Json.fields(text.strip_prefix(STATE_REPORT).unwrap_or_default()) {
                     self.draft.value(lane, at, name, bare(value).to_owned());
                 }
