@@ -8,7 +8,6 @@ use quorumscope_core::replica::epoch;
 use quorumscope_core::sim::lowest_changed;
 use std::sync::Arc;
 
-use quorumscope_core::entry::Entry;
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{AnyHard, Body, EarlyAckOutcome, Endpoint, NodeState, NodeStatus, Record, Verdict};
 use quorumscope_core::snapshot::LogBase;
