@@ -2,6 +2,7 @@
 
 /// Labels and hints of actions.
 pub mod act {
+    use quorumscope_core::machine::any::MachineKind;
     use quorumscope_core::types::NodeId;
     use quorumscope_figure::shape::Selection;
     use quorumscope_lab::presentation::view_model;
@@ -64,8 +65,8 @@ pub mod act {
 
     /// The accessible name of an attack's target list.
     #[must_use]
-    pub fn against(trick: &str) -> String {
-        format!("{trick}: {AGAINST}")
+    pub fn against(attack: &str) -> String {
+        format!("{attack}: {AGAINST}")
     }
 
     /// Button that pauses a node.
@@ -182,8 +183,7 @@ pub mod act {
 
     /// The initial text of the command field.
     #[must_use]
-    pub fn example(machine: quorumscope_core::machine::any::MachineKind) -> &'static str {
-        use quorumscope_core::machine::any::MachineKind;
+    pub fn example(machine: MachineKind) -> &'static str {
         match machine {
             MachineKind::Kv => "",
             MachineKind::Workflow => "create case c2 open",
@@ -196,8 +196,7 @@ pub mod act {
 
     /// The initial text of the name field.
     #[must_use]
-    pub fn example_name(machine: quorumscope_core::machine::any::MachineKind) -> &'static str {
-        use quorumscope_core::machine::any::MachineKind;
+    pub fn example_name(machine: MachineKind) -> &'static str {
         match machine {
             MachineKind::Kv => "",
             MachineKind::Workflow => "c1",
@@ -217,8 +216,8 @@ pub mod act {
 
     /// The accessible name of the `together` button.
     #[must_use]
-    pub fn together_in(trick: &str, others: &[NodeId]) -> String {
-        format!("{trick} {}", together(others))
+    pub fn together_in(attack: &str, others: &[NodeId]) -> String {
+        format!("{attack} {}", together(others))
     }
 
     /// Names the selected node as the target of a proposal.

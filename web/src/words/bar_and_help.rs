@@ -154,11 +154,11 @@ pub mod notice {
 
     /// Joins the reason why a run cannot be opened with the sentence about its replacement.
     #[must_use]
-    pub fn and(reason: &str, instead: &str) -> String {
+    pub fn and(reason: &str, replacement: &str) -> String {
         let mut letters = reason.chars();
-        let first = letters.next().map(|first| first.to_ascii_uppercase());
-        let stop = if reason.ends_with(['.', '?']) { "" } else { "." };
-        format!("{}{}{stop} {instead}", first.map(String::from).unwrap_or_default(), letters.as_str())
+        let first = letters.next().map(|letter| String::from(letter.to_ascii_uppercase())).unwrap_or_default();
+        let full_stop = if reason.ends_with(['.', '?']) { "" } else { "." };
+        format!("{first}{}{full_stop} {replacement}", letters.as_str())
     }
 
     /// A step of the scenario was skipped.
@@ -169,8 +169,8 @@ pub mod notice {
 
     /// A command was applied to a live cluster while the cursor is in the past.
     #[must_use]
-    pub fn done_now(command: &Command, looked_at: f64) -> String {
-        format!("{} now; you are looking at {}.", done(command), crate::words::marks::clock(looked_at))
+    pub fn done_now(command: &Command, cursor_us: f64) -> String {
+        format!("{} now; you are looking at {}.", done(command), crate::words::marks::clock(cursor_us))
     }
 
     /// A command was applied to a live cluster while the view replays an earlier episode.
@@ -180,7 +180,7 @@ pub mod notice {
     }
 
     fn done(command: &Command) -> String {
-        let (who, what) = match command {
+        let (subject, predicate) = match command {
             Command::Crash(node) => (node.to_string(), "was crashed"),
             Command::Restart(node) => (node.to_string(), "was restarted"),
             Command::Pause(node) => (node.to_string(), "was paused"),
@@ -189,7 +189,7 @@ pub mod notice {
             Command::Propose { .. } => ("The cluster".into(), "received the request"),
             _ => ("The action".into(), "was applied"),
         };
-        format!("{who} {what}")
+        format!("{subject} {predicate}")
     }
 
     /// The connection to the live cluster was lost.
@@ -242,14 +242,14 @@ pub mod help {
         #[test]
         fn message_kinds_have_help_and_manual_entry() {
             let manual = include_str!("../../../docs/reference/picture.md");
-            let has = |shape: &str, letter: &str| {
+            let is_in_manual = |shape: &str, letter: &str| {
                 manual.lines().any(|line| line.starts_with(&format!("| {shape} | {letter} |")))
             };
             for kind in MessageKind::all() {
                 assert!(!kind.help().is_empty(), "{kind:?}");
                 let (shape, letter, _) = kind.appearance();
                 let shape = format!("{shape:?}").to_lowercase();
-                assert!(letter.is_empty() || has(&shape, letter), "{kind:?}: {shape} {letter}");
+                assert!(letter.is_empty() || is_in_manual(&shape, letter), "{kind:?}: {shape} {letter}");
             }
         }
     }

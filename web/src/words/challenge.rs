@@ -75,8 +75,8 @@ pub fn place(index: Option<usize>, protocol: &str) -> String {
 
 /// The number of solved challenges.
 #[must_use]
-pub fn progress(solved: usize, all: usize) -> String {
-    format!("{solved} of {all} solved")
+pub fn progress(solved: usize, total: usize) -> String {
+    format!("{solved} of {total} solved")
 }
 
 fn moves(count: usize) -> String {
@@ -97,8 +97,8 @@ pub fn uses_left(count: usize) -> String {
 
 /// The label of the hint button.
 #[must_use]
-pub fn hint(revealed: usize, all: usize) -> String {
-    if revealed == 0 { "Hint".into() } else { format!("Hint {revealed}/{all}") }
+pub fn hint(revealed: usize, total: usize) -> String {
+    if revealed == 0 { "Hint".into() } else { format!("Hint {revealed}/{total}") }
 }
 
 /// Heading of the result of a solved attempt.
@@ -147,8 +147,8 @@ pub fn rejected(reason: &str) -> String {
 /// The caption before the first move.
 #[must_use]
 pub fn first_move(has_nodes: bool) -> String {
-    let how = if has_nodes { "Select a node, then choose a move." } else { "Choose a move." };
-    format!("{how} Time stands still while you think.")
+    let instruction = if has_nodes { "Select a node, then choose a move." } else { "Choose a move." };
+    format!("{instruction} Time stands still while you think.")
 }
 
 /// Says that no move can select `node`.

@@ -89,10 +89,11 @@ pub fn slider(slider: &Slider) -> &'static str {
 /// A slider's value with its unit.
 #[must_use]
 pub fn value(slider: &Slider) -> String {
-    match (slider.setting, slider.upper.filter(|upper| *upper != slider.value)) {
+    // A loss rate is in parts per million, and a duration in microseconds.
+    match (slider.setting, slider.upper) {
         (Setting::Loss, _) => format!("{} %", decimal(slider.value, 4)),
-        (_, Some(upper)) => format!("{}–{} ms", decimal(slider.value, 3), decimal(upper, 3)),
-        (_, None) => format!("{} ms", decimal(slider.value, 3)),
+        (_, Some(upper)) if upper != slider.value => format!("{}–{} ms", decimal(slider.value, 3), decimal(upper, 3)),
+        _ => format!("{} ms", decimal(slider.value, 3)),
     }
 }
 
@@ -100,5 +101,6 @@ pub fn value(slider: &Slider) -> String {
 fn decimal(value: u64, places: u32) -> String {
     let unit = 10_u64.pow(places);
     let width = places as usize;
-    format!("{}.{:0width$}", value / unit, value % unit).trim_end_matches('0').trim_end_matches('.').into()
+    let padded = format!("{}.{:0width$}", value / unit, value % unit);
+    padded.trim_end_matches('0').trim_end_matches('.').into()
 }

@@ -40,7 +40,8 @@ const MALFORMED: &str = "it is malformed";
 /// One sentence for each failure.
 #[must_use]
 pub fn sentences(failures: &[Failure]) -> String {
-    Vec::from_iter(failures.iter().map(|failure| format!("{}: {}.", title(failure), failure.reason))).join(" ")
+    let sentence = |failure: &Failure| format!("{}: {}.", title(failure), failure.reason);
+    failures.iter().map(sentence).collect::<Vec<_>>().join(" ")
 }
 
 /// Names an entry by its command, or else by its index and term.

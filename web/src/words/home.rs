@@ -7,15 +7,25 @@ use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::view::{Liveness, View};
 
+/// Hint for a device with a mouse.
 pub const CLICK: &str = "Click any server to crash or restart it.";
+/// Hint for a touch screen.
 pub const TAP: &str = "Tap any server to crash or restart it.";
+/// Button that partitions the network.
 pub const CUT: &str = "Cut the network";
+/// Button that ends the partition.
 pub const HEAL: &str = "Heal the network";
+/// Button that restarts all stopped nodes.
 pub const RESTART: &str = "Restart all";
+/// Button that makes a node Byzantine.
 pub const LIE: &str = "Make a server lie";
+/// Button that makes a second node Byzantine.
 pub const LIE_AGAIN: &str = "Make another lie";
+/// Notice that an old run has been replaced.
 pub const RENEWED: &str = "A new run has started, to free memory. Any faults remain.";
+/// Accessible name of the protocol buttons.
 pub const PROTOCOL: &str = "Protocol";
+/// Accessible name of the links.
 pub const NEXT_STEPS: &str = "Next steps";
 
 /// The links to the rest of the site: URL, title and description.
@@ -44,9 +54,9 @@ fn leader(view: &View) -> &'static str {
 
 /// The size of a quorum: `3 of 5`.
 fn quorum(view: &View) -> String {
-    let all = view.nodes.len();
-    let needed = if view.is_bft() { ByzantineQuorum::of(&view.voters, false).needed() } else { majority(all as u32) };
-    format!("{needed} of {all}")
+    let nodes = view.nodes.len();
+    let needed = if view.is_bft() { ByzantineQuorum::of(&view.voters, false).needed() } else { majority(nodes as u32) };
+    format!("{needed} of {nodes}")
 }
 
 /// The main button.
@@ -63,30 +73,39 @@ pub fn score(committed: u64, violations: usize) -> String {
 
 /// Names the leader, for screen readers.
 pub fn status(view: &View) -> String {
-    view.leader().map_or_else(|| format!("No {}.", leader(view)), |node| format!("{node} is the {}.", leader(view)))
+    match view.leader() {
+        Some(node) => format!("{node} is the {}.", leader(view)),
+        None => format!("No {}.", leader(view)),
+    }
 }
 
+/// Narrates a property violation.
 pub fn violated(property: &str) -> String {
     format!("{property} is violated.")
 }
 
+/// Narrates the start of an attack.
 pub fn lies(node: NodeId, victim: NodeId) -> String {
     format!("{node} now lies: it sends clients false replies, and runs a second copy of itself for {victim}.")
 }
 
+/// Warns that more nodes are Byzantine than the protocol tolerates.
 pub fn too_many_liars(liars: usize, nodes: usize) -> String {
     format!("{liars} of {nodes} servers lie. That is too many, so no guarantee holds.")
 }
 
+/// Explains why nothing commits.
 pub fn no_quorum(view: &View) -> String {
     format!("A commit needs {} servers, and too few can reach each other. Writes wait.", quorum(view))
 }
 
+/// Narrates an election.
 pub fn campaigns(view: &View, candidate: NodeId) -> String {
     let request = if view.protocol_name() == ProtocolName::Paxos { "promises" } else { "votes" };
     format!("{candidate} has timed out and asks for {request}. It needs {}.", quorum(view))
 }
 
+/// Explains how the protocol replaces its leader.
 pub fn no_leader(view: &View) -> &'static str {
     match view.protocol_name() {
         ProtocolName::Raft | ProtocolName::Paxos => {
@@ -99,6 +118,7 @@ pub fn no_leader(view: &View) -> &'static str {
     }
 }
 
+/// Describes a leader in a minority.
 pub fn cut_off(view: &View, node: NodeId) -> String {
     format!(
         "{node} still acts as the {}, but it cannot reach {} servers, so it cannot commit.",
@@ -107,27 +127,33 @@ pub fn cut_off(view: &View, node: NodeId) -> String {
     )
 }
 
+/// Describes a stale leader and its successor, which leads `term`.
 pub fn two_leaders(view: &View, old: NodeId, new: NodeId, term: Term) -> String {
     let term = super::stage::term(view, term);
     format!("{old} and {new} both act as {}. {old} has missed {term}, so it cannot commit new writes.", leader(view))
 }
 
+/// Narrates that a stale leader has learned of `term`.
 pub fn stepped_down(view: &View, node: NodeId, term: Term) -> String {
     format!("{node} has moved on to {}, and has stepped down as {}.", super::stage::term(view, term), leader(view))
 }
 
+/// Narrates the removal of an uncommitted entry.
 pub fn replaced(node: NodeId, value: &str, term: Term) -> String {
     format!("{node}’s entry {value} from term {} was never committed. The leader’s log has replaced it.", term.0)
 }
 
+/// Narrates the response to a write.
 pub fn acknowledged(client: &str, value: &str) -> String {
     format!("{client}’s write {value} is committed, and {client} knows it.")
 }
 
+/// Describes a write that waits after a change of leader.
 pub fn retries(view: &View, client: &str, value: &str, node: NodeId) -> String {
     format!("{node} is the {}. {client} retries {value} until a response arrives.", leader(view))
 }
 
+/// Describes a write in progress, and when it commits.
 pub fn replicates(view: &View, client: &str, value: &str) -> String {
     let condition = match view.protocol_name() {
         ProtocolName::Raft | ProtocolName::Paxos => "servers have stored it",

@@ -124,9 +124,10 @@ pub mod inspector {
     /// Says when a node became Byzantine and when its current attacks began.
     #[must_use]
     pub fn since(since: Time, at: Time) -> String {
-        match since == at {
-            true => format!("permanently since {}", self::at(since)),
-            false => format!("permanently since {}; current attack since {}", self::at(since), self::at(at)),
+        if since == at {
+            format!("permanently since {}", self::at(since))
+        } else {
+            format!("permanently since {}; current attack since {}", self::at(since), self::at(at))
         }
     }
 
@@ -139,11 +140,13 @@ pub mod inspector {
 
     /// A node's epoch.
     #[must_use]
-    pub fn epoch(own: u64, newest: u64, up: bool) -> String {
-        match up {
-            false => format!("not running; the latest epoch is {newest}"),
-            true if own < newest => format!("{own}, behind the latest epoch {newest}"),
-            true => own.to_string(),
+    pub fn epoch(node_epoch: u64, latest_epoch: u64, is_up: bool) -> String {
+        if !is_up {
+            format!("not running; the latest epoch is {latest_epoch}")
+        } else if node_epoch < latest_epoch {
+            format!("{node_epoch}, behind the latest epoch {latest_epoch}")
+        } else {
+            node_epoch.to_string()
         }
     }
 
@@ -167,32 +170,37 @@ pub mod inspector {
 
     /// A short summary of a log.
     #[must_use]
-    pub fn log(length: u64, base: LogIndex, commit: LogIndex, up: bool) -> String {
+    pub fn log(length: u64, base: LogIndex, commit: LogIndex, is_up: bool) -> String {
         let entries = if length == 1 { "entry" } else { "entries" };
-        if up && base > LogIndex::ZERO {
+        if is_up && base > LogIndex::ZERO {
             return format!("{length} {entries} after {}, committed through {}", base.0, commit.0);
         }
-        if up { format!("{length} {entries}, {} committed", commit.0) } else { format!("{length} {entries} on disk") }
+        if is_up {
+            format!("{length} {entries}, {} committed", commit.0)
+        } else {
+            format!("{length} {entries} on disk")
+        }
     }
 
     /// An edge's subscriptions: the known names, and the number of unnamed ranges.
     #[must_use]
-    pub fn holds(names: &[&str], others: usize) -> String {
-        let unnamed = match others {
-            0 => None,
-            1 => Some("1 range".to_owned()),
-            _ => Some(format!("{others} ranges")),
-        };
-        names.iter().map(|name| (*name).to_owned()).chain(unnamed).collect::<Vec<_>>().join(", ")
+    pub fn holds(names: &[&str], unnamed_ranges: usize) -> String {
+        let mut parts: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
+        match unnamed_ranges {
+            0 => {}
+            1 => parts.push("1 range".to_owned()),
+            _ => parts.push(format!("{unnamed_ranges} ranges")),
+        }
+        parts.join(", ")
     }
 
     /// How many commands in an edge's log have no body.
     #[must_use]
     pub fn left_out(left_out: usize, commands: usize) -> String {
-        match (left_out, commands) {
-            (0, _) => "nothing".into(),
-            _ => format!("{left_out} of {commands} commands in its log; only their index, term and digest are stored"),
+        if left_out == 0 {
+            return "nothing".into();
         }
+        format!("{left_out} of {commands} commands in its log; only their index, term and digest are stored")
     }
 
     /// A node's newest snapshot.
@@ -203,10 +211,10 @@ pub mod inspector {
 
     /// Describes a follower's replication mode: snapshot, probing or window full. Empty for normal replication.
     #[must_use]
-    pub fn feeds(known: &Progress, held_back: u64) -> String {
-        match known.snapshot {
+    pub fn feeds(progress: &Progress, held_back: u64) -> String {
+        match progress.snapshot {
             Some(sent) => format!("snapshot {}, {}/{} B", sent.index.0, sent.offset, sent.total),
-            None if known.probing => "probing".into(),
+            None if progress.probing => "probing".into(),
             None if held_back > 0 => format!("window full, {held_back} held back"),
             None => String::new(),
         }
@@ -236,7 +244,8 @@ pub mod inspector {
     /// Formats a timer's total duration.
     #[must_use]
     pub fn timer(timer: &Timer) -> String {
-        format!("{:.0} ms, on its own clock", (timer.deadline.0 - timer.armed.0.min(timer.deadline.0)) as f64 / 1_000.0)
+        let duration_us = timer.deadline.0.saturating_sub(timer.armed.0);
+        format!("{:.0} ms, on its own clock", duration_us as f64 / 1_000.0)
     }
 
     /// Describes a disk with no pending writes.
@@ -293,21 +302,21 @@ pub mod insight {
     /// The question about a node's role.
     #[must_use]
     pub fn role(view: &View, node: NodeId) -> String {
-        let Some(shown) = view.nodes.get(&node) else { return String::new() };
-        let look = view.role_display(shown);
-        let part = view.member_status(node);
-        let is_voter = matches!(part, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving);
-        if look.ring == RingStyle::Small && (is_voter || matches!(part, MemberStatus::Standby | MemberStatus::Retired))
-        {
+        let Some(node_view) = view.nodes.get(&node) else { return String::new() };
+        let display = view.role_display(node_view);
+        let membership = view.member_status(node);
+        let is_voter = matches!(membership, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving);
+        let is_former_or_standby = matches!(membership, MemberStatus::Standby | MemberStatus::Retired);
+        if display.ring == RingStyle::Small && (is_voter || is_former_or_standby) {
             return format!("Why does {node} have no vote?");
         }
-        if look.ring == RingStyle::Crossed {
+        if display.ring == RingStyle::Crossed {
             return format!("Why is {node} down?");
         }
-        let role = view_model::status_label(look, part);
-        let article = match (look.ring, shown.status.role) {
+        let role = view_model::status_label(display, membership);
+        let article = match (display.ring, node_view.status.role) {
             (RingStyle::Paused, _) => "",
-            (RingStyle::Small, _) if part == MemberStatus::Spare => "",
+            (RingStyle::Small, _) if membership == MemberStatus::Spare => "",
             // A leader with a plain ring is described as "an old leader".
             (RingStyle::Small, Role::Observer | Role::Edge) | (RingStyle::Plain, Role::Leader) => "an ",
             _ => "a ",
@@ -324,8 +333,8 @@ pub mod insight {
 
     /// The question of why an entry is or is not committed.
     #[must_use]
-    pub fn committed(index: LogIndex, is: bool) -> String {
-        format!("Why is entry {}{} committed?", index.0, if is { "" } else { " not" })
+    pub fn committed(index: LogIndex, is_committed: bool) -> String {
+        format!("Why is entry {}{} committed?", index.0, if is_committed { "" } else { " not" })
     }
 
     /// Explains a crash that the user caused.
@@ -366,18 +375,18 @@ pub mod checks {
 
     /// An operation's outcome, and how long the client waited for it.
     #[must_use]
-    pub fn outcome(what: &str, took: TimeDelta) -> String {
-        let ms = took.0 as f64 / 1_000.0;
+    pub fn outcome(result: &str, latency: TimeDelta) -> String {
+        let ms = latency.0 as f64 / 1_000.0;
         // A live cluster may report the request and the response together, so no duration was measured.
         if ms < 0.5 {
-            return what.into();
+            return result.into();
         }
         // Longer texts would read as if the time belonged to their last word.
-        let comma = if what.contains(' ') { "," } else { "" };
+        let comma = if result.contains(' ') { "," } else { "" };
         if ms < 10_000.0 {
-            format!("{what}{comma} after {ms:.0} ms")
+            format!("{result}{comma} after {ms:.0} ms")
         } else {
-            format!("{what}{comma} after {:.1} s", ms / 1_000.0)
+            format!("{result}{comma} after {:.1} s", ms / 1_000.0)
         }
     }
 

@@ -130,15 +130,15 @@ pub const REJECTION_COLUMNS: [&str; 3] = ["Rejected", "by", "because"];
 
 /// Lists the nodes and clients that have rejected something.
 #[must_use]
-pub fn rejecters(by: &[Endpoint]) -> String {
+pub fn rejecters(endpoints: &[Endpoint]) -> String {
     /// The honest replicas of a class of seven all fit.
-    const LISTED: usize = 6;
-    let name = |end: &Endpoint| match end {
+    const MAX_LISTED: usize = 6;
+    let name = |endpoint: &Endpoint| match endpoint {
         Endpoint::Node(node) => node.to_string(),
         Endpoint::Client(client) => format!("client {client}"),
     };
-    let listed = by.iter().take(LISTED).map(name).collect::<Vec<_>>().join(", ");
-    if by.len() > LISTED { format!("{listed} and {} more", by.len() - LISTED) } else { listed }
+    let listed = endpoints.iter().take(MAX_LISTED).map(name).collect::<Vec<_>>().join(", ");
+    if endpoints.len() > MAX_LISTED { format!("{listed} and {} more", endpoints.len() - MAX_LISTED) } else { listed }
 }
 
 /// Adds the number of browser tabs to a cluster's name.

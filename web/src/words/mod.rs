@@ -36,12 +36,12 @@ pub use timeline::{marks, time};
 #[must_use]
 pub fn computing(computing: &crate::model::Computing) -> String {
     let crate::model::Computing { name, known, until } = computing;
-    let so_far = if until.0 > 0.0 {
+    let progress = if until.0 > 0.0 {
         format!(" up to {}; {} done", marks::clock(until.0), marks::clock(known.min(*until).0))
     } else {
         String::new()
     };
-    format!("Computing “{name}”{so_far}.")
+    format!("Computing “{name}”{progress}.")
 }
 
 /// Joins the names of nodes or clients.

@@ -88,7 +88,10 @@ pub fn bad_link(reason: &str) -> String {
 /// The letter of a side.
 #[must_use]
 pub fn letter(side: Side) -> &'static str {
-    ["A", "B"][side.index()]
+    match side {
+        Side::A => "A",
+        Side::B => "B",
+    }
 }
 
 /// A side with its title, for screen readers.
@@ -105,25 +108,26 @@ pub fn keep(side: Side) -> String {
 
 /// The name and the definition of the first difference.
 #[must_use]
-pub fn difference(by_answers: bool) -> (&'static str, &'static str) {
-    match by_answers {
-        true => (
+pub fn difference(by_responses: bool) -> (&'static str, &'static str) {
+    if by_responses {
+        (
             "First difference for clients",
             "Different protocols use different messages, so only clients are compared. This is the first response that a client gets in one run but not in the other.",
-        ),
-        false => ("First difference", "The first event that occurs in only one run, or differs in content or time."),
+        )
+    } else {
+        ("First difference", "The first event that occurs in only one run, or differs in content or time.")
     }
 }
 
 /// Says how far two runs are known to be the same.
 #[must_use]
-pub fn no_difference(by_answers: bool, answered: bool, known: f64) -> String {
-    match (by_answers, answered) {
+pub fn no_difference(by_responses: bool, has_responses: bool, known_us: f64) -> String {
+    match (by_responses, has_responses) {
         (true, false) => {
-            format!("No client gets a response up to {}. Send a request to compare the runs.", clock(known))
+            format!("No client gets a response up to {}. Send a request to compare the runs.", clock(known_us))
         }
-        (true, true) => format!("Clients see no difference up to {}.", clock(known)),
-        (false, _) => format!("No event differs up to {}.", clock(known)),
+        (true, true) => format!("Clients see no difference up to {}.", clock(known_us)),
+        (false, _) => format!("No event differs up to {}.", clock(known_us)),
     }
 }
 
@@ -140,14 +144,14 @@ fn quoted(operation: &ClientOperation) -> String {
 
 /// A client accepts an outcome.
 #[must_use]
-pub fn accepted(client: ClientId, operation: &ClientOperation, verdict: Verdict, after: TimeDelta) -> String {
-    let what = match verdict {
+pub fn accepted(client: ClientId, operation: &ClientOperation, verdict: Verdict, latency: TimeDelta) -> String {
+    let verb = match verdict {
         Verdict::Ok => "gets the result of",
         Verdict::Failed => "gets an error for",
         Verdict::Unknown => "stops waiting for",
         Verdict::Early => "gets an early response to",
     };
-    format!("{client} {what} {} after {}.", quoted(operation), clock(after.0 as f64))
+    format!("{client} {verb} {} after {}.", quoted(operation), clock(latency.0 as f64))
 }
 
 /// Describes a client that is still waiting for a response.
@@ -192,19 +196,23 @@ pub fn phases(protocol: ProtocolName) -> [&'static str; 3] {
 /// Formats a median latency and its sample size.
 #[must_use]
 pub fn latency(median: Option<TimeDelta>, requests: u64) -> (String, String) {
-    let behind = match requests {
+    let sample_size = match requests {
         0 => "none completed yet".into(),
         1 => "1 request".into(),
         _ => format!("median of {requests}"),
     };
-    (median.map_or_else(|| NO_VALUE.into(), |median| clock(median.0 as f64)), behind)
+    let value = match median {
+        Some(median) => clock(median.0 as f64),
+        None => NO_VALUE.into(),
+    };
+    (value, sample_size)
 }
 
-fn counted(count: u64, what: &str) -> String {
+fn counted(count: u64, noun: &str) -> String {
     match count {
-        0 => format!("no {what}"),
-        1 => format!("1 {what}"),
-        _ => format!("{count} {what}s"),
+        0 => format!("no {noun}"),
+        1 => format!("1 {noun}"),
+        _ => format!("{count} {noun}s"),
     }
 }
 
@@ -244,8 +252,8 @@ pub fn protocol_title(protocol: ProtocolName, nodes: usize) -> String {
 
 /// The title of a run in a rule comparison.
 #[must_use]
-pub fn rules_title(rules: &[&Rule], on: bool) -> String {
-    format!("Rule {}: {}", if on { "on" } else { "off" }, joined(rules.iter().map(|rule| rule.name()), ", "))
+pub fn rules_title(rules: &[&Rule], is_on: bool) -> String {
+    format!("Rule {}: {}", if is_on { "on" } else { "off" }, joined(rules.iter().map(|rule| rule.name()), ", "))
 }
 
 /// The title of a run with another seed.
@@ -256,28 +264,32 @@ pub fn seed_title(seed: u64) -> String {
 
 /// The title of a run that has some steps, or lacks them.
 #[must_use]
-pub fn steps_title(first: &Step, more: usize, has: bool) -> String {
+pub fn steps_title(first: &Step, more: usize, has_steps: bool) -> String {
     let more = if more > 0 { format!(" and {}", counted(more as u64, "other step")) } else { String::new() };
-    format!("{} {}{more}", if has { "With" } else { "Without" }, step(first))
+    format!("{} {}{more}", if has_steps { "With" } else { "Without" }, step(first))
 }
 
 /// A step, without the punctuation of a scenario file.
 #[must_use]
 pub fn step(step: &Step) -> String {
-    match step.action_text().filter(|_| step.wait.is_none()) {
-        Some(action) => format!("“{}” at {}", bare(&action), clock(step.at.0 as f64)),
-        None => format!("“{}”", bare(&step.text())),
+    match step.action_text() {
+        Some(action) if step.wait.is_none() => {
+            format!("“{}” at {}", without_punctuation(&action), clock(step.at.0 as f64))
+        }
+        _ => format!("“{}”", without_punctuation(&step.text())),
     }
 }
 
-fn bare(text: &str) -> String {
-    text.replace(['"', '{', '}', '='], "").split_whitespace().collect::<Vec<_>>().join(" ").replace(" ,", ",")
+fn without_punctuation(text: &str) -> String {
+    let stripped = text.replace(['"', '{', '}', '='], "");
+    let words: Vec<&str> = stripped.split_whitespace().collect();
+    words.join(" ").replace(" ,", ",")
 }
 
 /// An expectation of a scenario.
 #[must_use]
 pub fn expectation(text: &str) -> String {
-    format!("expects {}", bare(text))
+    format!("expects {}", without_punctuation(text))
 }
 
 /// A setting in a table of a scenario file.
@@ -289,8 +301,9 @@ pub fn setting(table: &str, line: &str) -> String {
 
 /// How many faults a cluster tolerates.
 #[must_use]
-pub fn tolerance(voters: u32, faults: u32, byzantine: bool) -> String {
-    let kind = if byzantine { "with crash or Byzantine faults" } else { "with crash faults, but no Byzantine faults" };
+pub fn tolerance(voters: u32, faults: u32, is_byzantine: bool) -> String {
+    let kind =
+        if is_byzantine { "with crash or Byzantine faults" } else { "with crash faults, but no Byzantine faults" };
     format!("With {}, it tolerates {} {kind}.", counted(voters.into(), "voter"), counted(faults.into(), "node"))
 }
 
@@ -318,8 +331,11 @@ pub fn acted(alone: Option<Side>) -> String {
 /// Says that one run rejected a command, or both if `side` is `None`.
 #[must_use]
 pub fn rejected(side: Option<Side>, reason: &str) -> String {
-    let who = side.map_or_else(|| "Both runs".into(), |side| format!("Run {}", letter(side)));
-    format!("{who} rejected the action: {}.", reason.trim_end_matches('.'))
+    let subject = match side {
+        Some(side) => format!("Run {}", letter(side)),
+        None => "Both runs".into(),
+    };
+    format!("{subject} rejected the action: {}.", reason.trim_end_matches('.'))
 }
 
 /// Prefixes an error with the run that it occurred in.
@@ -330,8 +346,8 @@ pub fn in_run(side: Side, problem: &str) -> String {
 
 /// Tooltip of a side's title.
 #[must_use]
-pub fn inspect(of: Side, title: &str) -> String {
-    format!("{}. Click to inspect it.", side(of, title))
+pub fn inspect(side: Side, title: &str) -> String {
+    format!("{}. Click to inspect it.", self::side(side, title))
 }
 
 /// The heading of the rules of one kind.
@@ -346,5 +362,6 @@ pub fn rules_of(kind: RuleKind) -> &'static str {
 /// Describes what a rule requires while it is enabled.
 #[must_use]
 pub fn rule_text(rule: Rule) -> String {
-    format!("The rule says: {}", super::rules::description(rule).0)
+    let (sentence, _) = super::rules::description(rule);
+    format!("The rule says: {sentence}")
 }

@@ -23,8 +23,12 @@ pub const CHECK_QUORUM: (&str, &str) =
 pub const NEEDS_CHECK_QUORUM: &str = "needs CheckQuorum";
 
 /// The label of an extension's switch, with a count if only some of the nodes use it.
-pub fn extension(label: &str, using: usize, nodes: usize) -> String {
-    if using == 0 || using == nodes { label.into() } else { format!("{label} ({using} of {nodes})") }
+pub fn extension(label: &str, enabled_nodes: usize, nodes: usize) -> String {
+    if enabled_nodes == 0 || enabled_nodes == nodes {
+        label.into()
+    } else {
+        format!("{label} ({enabled_nodes} of {nodes})")
+    }
 }
 
 /// The button that opens the list.
@@ -65,8 +69,11 @@ const PROMISE: &str = "a promise waits for its write";
 /// Returns a rule's description and its citation.
 #[must_use]
 pub fn description(rule: Rule) -> (&'static str, &'static str) {
-    let said = TOPICS.iter().flat_map(|(_, rules)| *rules).find(|said| said.0 == rule);
-    said.map_or((rule.name(), ""), |(_, sentence, section)| (sentence, section))
+    let mut texts = TOPICS.iter().flat_map(|(_, rules)| *rules);
+    match texts.find(|(listed_rule, ..)| *listed_rule == rule) {
+        Some(&(_, sentence, citation)) => (sentence, citation),
+        None => (rule.name(), ""),
+    }
 }
 
 /// How many rules are off.
@@ -90,20 +97,21 @@ pub fn title(protocol: ProtocolName) -> String {
 /// Error for a link with an unknown rule name.
 #[must_use]
 pub fn unknown(name: &str) -> String {
-    let name: String = name.chars().take(60).collect();
+    const MAX_CHARS: usize = 60;
+    let name: String = name.chars().take(MAX_CHARS).collect();
     format!("Unknown rule “{name}”. Click “{RULES}” for a list.")
 }
 
 /// The state of a search.
 #[must_use]
 pub fn search(search: &Search) -> String {
-    let tried = counted(search.runs, "random run");
-    let because = match search.off.len() {
+    let runs = counted(search.runs, "random run");
+    let cause = match search.off.len() {
         0 => "",
         1 => " caused by disabling this rule",
         _ => " caused by disabling these rules",
     };
-    let nothing = format!("In {tried}, the search found no violation{because}.");
+    let no_violation = format!("In {runs}, the search found no violation{cause}.");
     match &search.phase {
         Phase::Trying => format!("Trying runs with random faults: {} so far.", search.runs),
         Phase::Shrinking { from, steps } => {
@@ -111,24 +119,27 @@ pub fn search(search: &Search) -> String {
         }
         Phase::Witness(_) => "Loading the rule's witness.".into(),
         Phase::Nothing if search.off.is_empty() => {
-            format!("{nothing} All rules are on. A few runs prove nothing; switch a rule off to see a violation.")
+            format!("{no_violation} All rules are on. A few runs prove nothing; switch a rule off to see a violation.")
         }
         Phase::Nothing if search.off.iter().all(|rule| rule.kind() == RuleKind::Liveness) => {
-            format!("{nothing} No witness exists either: the cluster slows down but still makes progress.")
+            format!("{no_violation} No witness exists either: the cluster slows down but still makes progress.")
         }
-        Phase::Nothing => format!("{nothing} No witness exists either: only a unit test shows the attack."),
-        Phase::FetchFailed if search.runs == 0 => UNFETCHED.into(),
-        Phase::FetchFailed => format!("{nothing} {UNFETCHED}"),
+        Phase::Nothing => format!("{no_violation} No witness exists either: only a unit test shows the attack."),
+        Phase::FetchFailed if search.runs == 0 => FETCH_FAILED.into(),
+        Phase::FetchFailed => format!("{no_violation} {FETCH_FAILED}"),
     }
 }
 
-const UNFETCHED: &str = "The rule's witness could not be loaded. Check the connection, and try again.";
+const FETCH_FAILED: &str = "The rule's witness could not be loaded. Check the connection, and try again.";
 
 /// Names the violated property and the time of the violation.
 #[must_use]
-pub fn headline(found: &Counterexample) -> String {
-    let name =
-        if found.property == property::BROKEN_INVARIANT { "a node's internal invariant" } else { &found.property };
+pub fn headline(counterexample: &Counterexample) -> String {
+    let name = if counterexample.property == property::BROKEN_INVARIANT {
+        "a node's internal invariant"
+    } else {
+        &counterexample.property
+    };
     format!("Counterexample to {name}")
 }
 
@@ -137,9 +148,9 @@ pub const ORIGIN: &str = "Other runs";
 
 /// Describes the violation in one sentence.
 #[must_use]
-pub fn happens(found: &Counterexample) -> String {
-    let node = found.node.as_ref().map_or_else(|| "A node".into(), NodeId::to_string);
-    let template = match found.property.as_str() {
+pub fn happens(counterexample: &Counterexample) -> String {
+    let node = counterexample.node.as_ref().map_or_else(|| "A node".into(), NodeId::to_string);
+    let template = match counterexample.property.as_str() {
         property::ELECTION_SAFETY => "# wins a term that another node has also won.",
         property::LEADER_APPEND_ONLY => "# removes an entry from its own log while it is leader.",
         property::LOG_MATCHING => "# and another node share an entry, but their logs differ at or before it.",
@@ -158,7 +169,7 @@ pub fn happens(found: &Counterexample) -> String {
         property::LIVENESS => "The faults have ended, but the cluster still makes no progress. Safety is not violated.",
         PROMISE => "# acknowledges a write that is not on its disk yet.",
         property::BROKEN_INVARIANT => {
-            return format!("{node} stops because this invariant is violated: {}.", found.detail);
+            return format!("{node} stops because this invariant is violated: {}.", counterexample.detail);
         }
         _ => "# fails a simulator check.",
     };
@@ -168,29 +179,44 @@ pub fn happens(found: &Counterexample) -> String {
 /// Returns the checker's message, with clients' names and with abbreviations such as "t2" expanded. Empty if
 /// [`happens`] already includes it.
 #[must_use]
-pub fn detail(found: &Counterexample, protocol: ProtocolName) -> String {
-    let mut is_quoted = false;
-    let written_out = |word: &str| {
-        // A quoted command holds keys and values, which must not be expanded.
-        let was_quoted = is_quoted || word.contains('“');
-        is_quoted = was_quoted && !word.contains('”');
-        let client = word.strip_prefix('c').and_then(|rest| rest.strip_suffix("'s")?.parse().ok());
-        match (client, word.split_once('t')) {
-            _ if was_quoted => word.to_owned(),
-            (Some(number), _) => format!("{}'s", captions::client(ClientId(number))),
-            (None, Some((open @ ("" | "("), number))) if number.starts_with(|letter: char| letter.is_ascii_digit()) => {
-                format!("{open}{} {number}", protocol.presentation().era)
-            }
-            (None, _) => word.to_owned(),
-        }
-    };
-    match found.property.as_str() {
-        property::BROKEN_INVARIANT => String::new(),
-        _ if found.detail.is_empty() => String::new(),
-        // This message quotes client keys and values, which must not be expanded.
-        property::LINEARIZABILITY => format!("{}.", found.detail),
-        _ => joined(found.detail.split(' ').map(written_out), " ") + ".",
+pub fn detail(counterexample: &Counterexample, protocol: ProtocolName) -> String {
+    if counterexample.property == property::BROKEN_INVARIANT || counterexample.detail.is_empty() {
+        return String::new();
     }
+    // This message quotes client keys and values, which must not be expanded.
+    if counterexample.property == property::LINEARIZABILITY {
+        return format!("{}.", counterexample.detail);
+    }
+
+    let mut words = Vec::new();
+    let mut is_quoted = false;
+    for word in counterexample.detail.split(' ') {
+        if word.contains('“') {
+            is_quoted = true;
+        }
+        // A quoted command holds keys and values too.
+        words.push(if is_quoted { word.to_owned() } else { expand_abbreviation(word, protocol) });
+        if word.contains('”') {
+            is_quoted = false;
+        }
+    }
+    words.join(" ") + "."
+}
+
+/// Replaces the client in "c1's" by its name, and "t2" by "term 2" or the protocol's equivalent.
+fn expand_abbreviation(word: &str, protocol: ProtocolName) -> String {
+    if let Some(possessive) = word.strip_prefix('c')
+        && let Some(digits) = possessive.strip_suffix("'s")
+        && let Ok(number) = digits.parse()
+    {
+        return format!("{}'s", captions::client(ClientId(number)));
+    }
+    if let Some((prefix @ ("" | "("), number)) = word.split_once('t')
+        && number.starts_with(|letter: char| letter.is_ascii_digit())
+    {
+        return format!("{prefix}{} {number}", protocol.presentation().era);
+    }
+    word.to_owned()
 }
 
 /// Describes the source of the pinned counterexample.
@@ -198,9 +224,12 @@ pub fn detail(found: &Counterexample, protocol: ProtocolName) -> String {
 pub fn origin(pin: &PinnedViolation) -> String {
     let mut text = match pin.origin {
         PinOrigin::Search { runs, from } => {
-            let left = pin.scenario.steps().len();
-            let shrunk =
-                if left < from { format!(", and shrank the run from {from} steps to {left}") } else { String::new() };
+            let remaining_steps = pin.scenario.steps().len();
+            let shrunk = if remaining_steps < from {
+                format!(", and shrank the run from {from} steps to {remaining_steps}")
+            } else {
+                String::new()
+            };
             format!("The search found a violation on attempt {runs}{shrunk}.")
         }
         PinOrigin::Expected => "This run's scenario expects this violation.".into(),
@@ -218,7 +247,8 @@ pub fn origin(pin: &PinnedViolation) -> String {
     {
         text = format!("{text} It runs {}.", scenario.protocol.presentation().title);
     }
-    match pin.scenario.off().iter().filter(|rule| !pin.blamed.contains(rule)).count() {
+    let other_rules_off = pin.scenario.off().iter().filter(|rule| !pin.blamed.contains(rule)).count();
+    match other_rules_off {
         0 => text,
         1 => text + " One more rule is off, because it would hide the failure.",
         _ => text + " More rules are off, because they would hide the failure.",
@@ -229,14 +259,14 @@ pub fn origin(pin: &PinnedViolation) -> String {
 #[must_use]
 pub fn found(off: &[Rule], property: &str) -> (String, String) {
     let names = joined(off.iter().map(|rule| rule.name()), " and ");
-    let drawn = "The search chose its settings, clients and faults at random.";
+    let provenance = "The search chose its settings, clients and faults at random.";
     if off.is_empty() {
         return (
             "A run with a violation".into(),
-            format!("This run fails the check “{property}”. {drawn} Please report it."),
+            format!("This run fails the check “{property}”. {provenance} Please report it."),
         );
     }
-    ("A counterexample".into(), format!("With {names} off, this run fails the check “{property}”. {drawn}"))
+    ("A counterexample".into(), format!("With {names} off, this run fails the check “{property}”. {provenance}"))
 }
 
 /// The description of a witness. It stays true if the rule is switched on again.

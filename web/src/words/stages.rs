@@ -81,10 +81,10 @@ pub mod hints {
         }
 
         fn remedy(self, device: Device) -> String {
-            let k = device.keys(" (K)");
-            let z = device.keys(" (Z)");
+            let crash_key = device.keys(" (K)");
+            let pause_key = device.keys(" (Z)");
             let node = self.node;
-            if self.paused { format!("Resume {node}{z}") } else { format!("Restart {node}{k}") }
+            if self.paused { format!("Resume {node}{pause_key}") } else { format!("Restart {node}{crash_key}") }
         }
     }
 
@@ -119,8 +119,11 @@ pub mod hints {
         "There is no leader. The next [[timer|election timeout]] to run out starts an [[election]].";
     /// Hint that explains why the cluster cannot make progress, and how to bring a stopped node back.
     #[must_use]
-    pub fn lacks(lacks: String, stopped: Option<Stopped>, device: Device) -> String {
-        stopped.map_or_else(|| lacks.clone(), |stopped| format!("{lacks} {}.", stopped.remedy(device)))
+    pub fn lacks(reason: String, stopped: Option<Stopped>, device: Device) -> String {
+        match stopped {
+            Some(stopped) => format!("{reason} {}.", stopped.remedy(device)),
+            None => reason,
+        }
     }
 
     /// Hint for a paused leader.
@@ -149,8 +152,10 @@ pub mod hints {
     /// Hint for an honest leader of a BFT protocol, after the first client request.
     #[must_use]
     pub fn leader_and_byzantine(node: NodeId, device: Device) -> String {
-        let k = device.keys(" (K)");
-        format!("{node} leads. Select it and make it [[Byzantine]], or crash it{k}: which of the two costs more?")
+        let crash_key = device.keys(" (K)");
+        format!(
+            "{node} leads. Select it and make it [[Byzantine]], or crash it{crash_key}: which of the two costs more?"
+        )
     }
 
     /// Hint for a Byzantine leader.
@@ -164,9 +169,9 @@ pub mod hints {
     /// A voter is down, and a spare node is available.
     #[must_use]
     pub fn down_and_spare(down: NodeId, spare: NodeId, device: Device) -> String {
-        let k = device.keys(" (K)");
+        let crash_key = device.keys(" (K)");
         format!(
-            "{down} is down and {spare} has no vote. Restart {down}{k}, or select {spare} and change voters: replace {down} with {spare}."
+            "{down} is down and {spare} has no vote. Restart {down}{crash_key}, or select {spare} and change voters: replace {down} with {spare}."
         )
     }
 
@@ -185,44 +190,50 @@ pub mod hints {
     /// Hint for a leader before the first client request.
     #[must_use]
     pub fn leader(node: NodeId, device: Device) -> String {
-        let p = device.keys(" (P)");
-        let k = device.keys(" (K)");
+        let propose_key = device.keys(" (P)");
+        let crash_key = device.keys(" (K)");
         format!(
-            "{node} leads. Send a request from the Inspector{p} and follow it into the [[logs|log]], or select {node} and crash it{k}."
+            "{node} leads. Send a request from the Inspector{propose_key} and follow it into the [[logs|log]], or select {node} and crash it{crash_key}."
         )
     }
 
     /// Hint for a leader after the first client request.
     #[must_use]
     pub fn leader_and_clients(node: NodeId, device: Device) -> String {
-        let k = device.keys(" (K)");
-        let x = device.keys(" (X)");
+        let crash_key = device.keys(" (K)");
+        let partition_key = device.keys(" (X)");
         format!(
-            "{node} leads. Select it to crash it{k}, or to start a [[partition]]{x} that leaves it with a minority."
+            "{node} leads. Select it to crash it{crash_key}, or to start a [[partition]]{partition_key} that leaves it with a minority."
         )
     }
 
     /// Hint for a cluster with a single voter.
     #[must_use]
     pub fn only_voter(node: NodeId, device: Device) -> String {
-        let p = device.keys(" (P)");
-        let k = device.keys(" (K)");
-        format!("{node} is the only voter, a [[majority]] by itself. Send a request{p}, or select it and crash it{k}.")
+        let propose_key = device.keys(" (P)");
+        let crash_key = device.keys(" (K)");
+        format!(
+            "{node} is the only voter, a [[majority]] by itself. Send a request{propose_key}, or select it and crash it{crash_key}."
+        )
     }
 
     /// Hint for a proposer that has won its ballot in leaderless Paxos.
     #[must_use]
     pub fn proposer(node: NodeId, device: Device) -> String {
-        let t = device.keys(" (T)");
-        format!("A majority has promised the [[ballot]] of {node}. Time out another node{t} to start a higher one.")
+        let timeout_key = device.keys(" (T)");
+        format!(
+            "A majority has promised the [[ballot]] of {node}. Time out another node{timeout_key} to start a higher one."
+        )
     }
 
     /// Hint for the leader of a live Byzantine cluster, whose replicas suspect a leader only while a request waits.
     #[must_use]
     pub fn leader_live(node: NodeId, device: Device) -> String {
-        let k = device.keys(" (K)");
-        let p = device.keys(" (P)");
-        format!("{node} leads. Select it and crash it{k}, then send a request{p}: the others move to the next leader.")
+        let crash_key = device.keys(" (K)");
+        let propose_key = device.keys(" (P)");
+        format!(
+            "{node} leads. Select it and crash it{crash_key}, then send a request{propose_key}: the others move to the next leader."
+        )
     }
 
     /// Hint for a leader that only its own browser can crash.
@@ -248,8 +259,10 @@ pub mod hints {
     /// Hint for a live Byzantine cluster that has lost its leader and has nothing to do.
     #[must_use]
     pub fn idle_without_leader(device: Device) -> String {
-        let p = device.keys(" (P)");
-        format!("No leader is active. Replicas move to the next leader only while a request waits, so send one{p}.")
+        let propose_key = device.keys(" (P)");
+        format!(
+            "No leader is active. Replicas move to the next leader only while a request waits, so send one{propose_key}."
+        )
     }
 
     /// Hint for the leader of a read-only run.
@@ -270,7 +283,7 @@ pub mod hints {
     }
 
     /// Formats a list of nodes as `n3, n4 and n5`.
-    fn and(nodes: &[NodeId]) -> String {
+    fn enumeration(nodes: &[NodeId]) -> String {
         let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
         match names.split_last() {
             Some((last, before)) if !before.is_empty() => format!("{} and {last}", before.join(", ")),
@@ -280,21 +293,21 @@ pub mod hints {
 
     /// Hint after a property violation.
     #[must_use]
-    pub fn violated(property: &str, conflict: Option<&Conflict>, now: bool, device: Device) -> String {
-        let back = device.keys(" (Shift ←)");
+    pub fn violated(property: &str, conflict: Option<&Conflict>, is_new: bool, device: Device) -> String {
+        let back_key = device.keys(" (Shift ←)");
         if let Some(conflict) = conflict {
-            let side = |side: &ConflictSide| format!("{} on {}", side.label, and(&side.nodes));
+            let side = |side: &ConflictSide| format!("{} on {}", side.label, enumeration(&side.nodes));
             let sides = conflict.sides.iter().map(side).collect::<Vec<_>>().join(", ");
-            let differ = if sides.is_empty() {
+            let difference = if sides.is_empty() {
                 conflict.text.clone()
             } else {
                 format!("Entry {} differs: {sides}.", conflict.index.0)
             };
-            return format!("{property} is violated. {}", literal(&differ));
+            return format!("{property} is violated. {}", literal(&difference));
         }
-        if now {
+        if is_new {
             return format!("A property was just violated: {property}. Open Events to see why.");
         }
-        format!("A property is violated: {property}. Jump back to the red triangle{back} to see why.")
+        format!("A property is violated: {property}. Jump back to the red triangle{back_key} to see why.")
     }
 }

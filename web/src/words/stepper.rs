@@ -88,14 +88,14 @@ pub fn title(node: NodeId, input: &str) -> String {
     format!("{node} handles {input}")
 }
 
-fn from(step: &Step) -> String {
+fn sender_suffix(step: &Step) -> String {
     step.input.sender.map(|sender| format!(" from {sender}")).unwrap_or_default()
 }
 
 /// The time of a step and the sender of its input.
 #[must_use]
 pub fn origin(step: &Step) -> String {
-    format!("At {}{}", at(step.at), from(step))
+    format!("At {}{}", at(step.at), sender_suffix(step))
 }
 
 /// Says that the cursor has not reached the step.
@@ -112,7 +112,7 @@ pub fn ahead(can_intervene: bool) -> &'static str {
 #[must_use]
 pub fn caption(step: &Step, moment: Moment) -> String {
     let verb = if moment == Moment::Before { "is about to handle" } else { "has handled" };
-    format!("{} {verb} {}{}.", step.node, step.input.name, from(step))
+    format!("{} {verb} {}{}.", step.node, step.input.name, sender_suffix(step))
 }
 
 /// The label of the checkbox that keeps stepping at one node.
@@ -171,16 +171,16 @@ pub fn consequence(violation: Option<(Time, &str)>, known: Time) -> String {
 #[must_use]
 pub fn no_hit(rule: Option<&PaperRule>, end: Time) -> String {
     let Some(rule) = rule else { return format!("There is no further step up to {}.", at(end)) };
-    format!("“{}” does not {} later in this run, up to {}.", rule.title, hit(rule), at(end))
+    format!("“{}” does not {} later in this run, up to {}.", rule.title, hit_verb(rule), at(end))
 }
 
 /// The result of a search for a rule that steps evaluate, but without a hit up to `end`.
 #[must_use]
 pub fn only_evaluated(rule: &PaperRule, end: Time) -> String {
-    format!("“{}” does not {} up to {}. This step evaluates it.", rule.title, hit(rule), at(end))
+    format!("“{}” does not {} up to {}. This step evaluates it.", rule.title, hit_verb(rule), at(end))
 }
 
-fn hit(rule: &PaperRule) -> &'static str {
+fn hit_verb(rule: &PaperRule) -> &'static str {
     if rule.kind == PaperRuleKind::Check { "reject anything" } else { "apply" }
 }
 

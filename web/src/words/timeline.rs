@@ -56,8 +56,8 @@ pub mod marks {
     /// The label of a term's band. Paxos may have no leader, so its label says that the ballot's owner proposes.
     #[must_use]
     pub fn band(protocol: ProtocolName, band: &TermBand) -> String {
-        let does = if protocol == ProtocolName::Paxos { "proposes" } else { "leads" };
-        format!("{} · {} {does}", view_model::term(protocol, band.epoch, band.term), band.leader)
+        let verb = if protocol == ProtocolName::Paxos { "proposes" } else { "leads" };
+        format!("{} · {} {verb}", view_model::term(protocol, band.epoch, band.term), band.leader)
     }
 
     /// The label of a narrow band: only the term number.
@@ -68,8 +68,8 @@ pub mod marks {
 
     /// The label of a playback speed.
     #[must_use]
-    pub fn speed(name: &str, fastest: bool) -> String {
-        if fastest { super::time::FASTEST.into() } else { format!("{name} ×") }
+    pub fn speed(name: &str, is_fastest: bool) -> String {
+        if is_fastest { super::time::FASTEST.into() } else { format!("{name} ×") }
     }
 }
 

@@ -325,7 +325,8 @@ mod tests {
     fn catalogue_lists_each_rule_once_matching_docs() {
         let documentation = include_str!("../../../../docs/reference/rules.md");
         for rule in Rule::ALL {
-            let listed: Vec<_> = TOPICS.iter().flat_map(|(_, rules)| *rules).filter(|said| said.0 == rule).collect();
+            let texts = TOPICS.iter().flat_map(|(_, rules)| *rules);
+            let listed: Vec<_> = texts.filter(|(listed_rule, ..)| *listed_rule == rule).collect();
             let [(_, sentence, _)] = listed[..] else { panic!("{} is listed {} times", rule.name(), listed.len()) };
             let end = format!("| `{}` |", rule.name());
             let row = documentation.lines().find(|line| line.ends_with(&end)).expect("its row");
