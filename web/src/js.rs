@@ -108,8 +108,11 @@ fn active() -> Option<Element> {
 
 /// Blurs the focused element if it has one of these tags, so that keys go to the page again. Returns whether it did.
 pub fn leave_field(tags: &[&str]) -> bool {
-    let field = active().filter(|active| tags.contains(&active.tag_name().as_str()));
-    let Some(field) = field.and_then(|active| active.dyn_into::<HtmlElement>().ok()) else { return false };
+    let Some(focused) = active() else { return false };
+    if !tags.contains(&focused.tag_name().as_str()) {
+        return false;
+    }
+    let Ok(field) = focused.dyn_into::<HtmlElement>() else { return false };
     field.blur().is_ok()
 }
 
@@ -162,15 +165,15 @@ pub fn host() -> Option<(String, bool)> {
     Some((location.host().ok()?, location.protocol().ok()? == "https:"))
 }
 
+/// The clipboard. There is none over plain HTTP from another machine.
+fn clipboard() -> Option<web_sys::Clipboard> {
+    let clipboard = js_sys::Reflect::get(&window()?.navigator(), &"clipboard".into()).ok()?;
+    if clipboard.is_object() { Some(clipboard.unchecked_into()) } else { None }
+}
+
 /// Copies a text to the clipboard, and calls back with whether that succeeded.
 pub fn copy(text: String, on_done: impl FnOnce(bool) + 'static) {
-    // Over plain http from another machine there is no clipboard.
-    let clipboard = window()
-        .map(|window| window.navigator())
-        .and_then(|navigator| js_sys::Reflect::get(&navigator, &"clipboard".into()).ok())
-        .filter(JsValue::is_object)
-        .map(JsCast::unchecked_into::<web_sys::Clipboard>);
-    match clipboard {
+    match clipboard() {
         Some(clipboard) => wasm_bindgen_futures::spawn_local(async move {
             on_done(wasm_bindgen_futures::JsFuture::from(clipboard.write_text(&text)).await.is_ok());
         }),
@@ -351,8 +354,6 @@ pub struct TermEvent {
 /// is over the tooltip. Escape only closes the tooltip. The listener lasts for the lifetime of the page.
 pub fn watch_terms(callback: Callback<Option<TermEvent>>) {
     const TIP: &str = ".tip";
-    /// Below this share of the window's height, the tooltip opens above its term.
-    const MAX_ANCHOR_DEPTH: f64 = 0.7;
 
     listen(&["pointerover", "focusin", "click", "keydown"], move |event| {
         let Some(target) = event.target().and_then(|target| target.dyn_into::<Element>().ok()) else { return };
@@ -360,15 +361,15 @@ pub fn watch_terms(callback: Callback<Option<TermEvent>>) {
         let kind = event.type_();
         let is_mouse = pointer.is_some_and(|pointer| pointer.pointer_type() == "mouse");
         let is_in_tooltip = target.closest(TIP).is_ok_and(|tip| tip.is_some());
-        let mut word = target.closest("[data-word]").ok().flatten();
-        let is_drawn = word.as_ref().is_some_and(|word| word.has_attribute("data-drawn"));
+        let mut term = target.closest("[data-word]").ok().flatten();
+        let is_drawn = term.as_ref().is_some_and(|term| term.has_attribute("data-drawn"));
 
         match kind.as_str() {
             "keydown" => {
                 let key = event.dyn_ref::<KeyboardEvent>().map(KeyboardEvent::key).unwrap_or_default();
                 match key.as_str() {
-                    "Escape" if exists(TIP) => word = None,
-                    "Enter" | " " if word.is_some() && !is_drawn => {}
+                    "Escape" if exists(TIP) => term = None,
+                    "Enter" | " " if term.is_some() && !is_drawn => {}
                     _ => return,
                 }
                 event.prevent_default();
@@ -377,11 +378,14 @@ pub fn watch_terms(callback: Callback<Option<TermEvent>>) {
             "focusin" if !target.matches(":focus-visible").unwrap_or(false) => return,
             // A focused node shows the tooltip for the number drawn on it.
             "focusin" => {
-                let node = target.closest("[data-node]").ok().flatten();
-                word = word.or_else(|| node?.query_selector("[data-drawn]").ok().flatten());
+                if term.is_none()
+                    && let Ok(Some(node)) = target.closest("[data-node]")
+                {
+                    term = node.query_selector("[data-drawn]").ok().flatten();
+                }
             }
             // A click on a node's number selects the node. On a phone there is no space for a tooltip as well.
-            "click" if is_drawn && (is_mouse || media("(max-width: 900px)")) => word = None,
+            "click" if is_drawn && (is_mouse || media("(max-width: 900px)")) => term = None,
             "pointerover" if !is_mouse => return,
             _ => {}
         }
@@ -389,16 +393,24 @@ pub fn watch_terms(callback: Callback<Option<TermEvent>>) {
             return callback.emit(None);
         }
 
-        let rect = word.as_ref().map(Element::get_bounding_client_rect);
-        let height = window().and_then(|window| window.inner_height().ok()?.as_f64()).unwrap_or_default();
-        let (x, top, bottom) = rect.map_or((0.0, 0.0, 0.0), |rect| (rect.left(), rect.top(), rect.bottom()));
-        let above = bottom > height * MAX_ANCHOR_DEPTH;
-        callback.emit(Some(TermEvent {
-            word: word.and_then(|word| word.get_attribute("data-word")?.parse().ok()),
-            is_hover: kind == "pointerover",
-            x,
-            y: if above { height - top } else { bottom },
-            above,
-        }));
+        callback.emit(Some(term_event(term, kind == "pointerover")));
     });
+}
+
+/// Places the tooltip at `term`, the element of a glossary term.
+fn term_event(term: Option<Element>, is_hover: bool) -> TermEvent {
+    /// Below this share of the window's height, the tooltip opens above its term.
+    const MAX_ANCHOR_DEPTH: f64 = 0.7;
+
+    let Some(term) = term else { return TermEvent { word: None, is_hover, x: 0.0, y: 0.0, above: false } };
+    let rect = term.get_bounding_client_rect();
+    let window_height = window().and_then(|window| window.inner_height().ok()?.as_f64()).unwrap_or_default();
+    let above = rect.bottom() > window_height * MAX_ANCHOR_DEPTH;
+    TermEvent {
+        word: term.get_attribute("data-word").and_then(|index| index.parse().ok()),
+        is_hover,
+        x: rect.left(),
+        y: if above { window_height - rect.top() } else { rect.bottom() },
+        above,
+    }
 }

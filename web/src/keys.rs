@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::record::Command as World;
+use quorumscope_core::record::Command as ClusterCommand;
 use quorumscope_core::types::NodeId;
 
 use crate::model::challenge::ChallengeAction;
@@ -47,12 +47,15 @@ pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {
     if model.blank {
         return Some(Command::Do(Action::Blank(false)));
     }
-    let own_action = match &model.screen {
+    let screen_action = match &model.screen {
         Screen::Challenge(_) => in_challenge(name, value, model),
         Screen::Lesson(lesson) => in_lesson(name, value, &lesson.state).map(Action::Learn),
         Screen::Home(_) | Screen::ChallengeList(_) | Screen::Laboratory => None,
     };
-    own_action.map(Command::Do).or_else(|| resolve(name, value, model))
+    match screen_action {
+        Some(action) => Some(Command::Do(action)),
+        None => resolve(name, value, model),
+    }
 }
 
 /// Resolves the commands that have a different meaning in a challenge.
@@ -72,17 +75,18 @@ fn in_challenge(name: &str, value: &str, model: &Model) -> Option<Action> {
 }
 
 /// Resolves the commands that have a different meaning in a lesson.
-fn in_lesson(name: &str, value: &str, learning: &LessonState) -> Option<LessonAction> {
+fn in_lesson(name: &str, value: &str, lesson: &LessonState) -> Option<LessonAction> {
     match name {
         "lead-on" => Some(LessonAction::Forward),
         "lead-back" => Some(LessonAction::Back),
-        "play" if learning.phase == Phase::Asked || learning.listing => Some(LessonAction::Forward),
+        "play" if lesson.phase == Phase::Asked || lesson.listing => Some(LessonAction::Forward),
         "number" => Some(LessonAction::Predict(value.parse::<usize>().ok()?.checked_sub(1)?)),
-        "escape" if learning.listing => Some(LessonAction::List(false)),
+        "escape" if lesson.listing => Some(LessonAction::List(false)),
         _ => None,
     }
 }
 
+/// Resolves the commands that have the same meaning on every screen.
 fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
     if !is_offered(name, model) {
         return rejection(model).map(|text| Command::Do(notice_action(text)));
@@ -92,12 +96,12 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "lead-back" | "previous-mark" => Action::PreviousMark,
         "blank" => Action::Blank(true),
         "lecture" => Action::Lecture(!model.preferences.lecture),
-        "inspector" => sheet(Sheet::Inspector, model),
+        "inspector" => toggle_sheet(Sheet::Inspector, model),
         "next" if model.player().debugger.list.is_some() => Action::Debug(DebugAction::Move(1)),
         "previous" if model.player().debugger.list.is_some() => Action::Debug(DebugAction::Move(-1)),
         "next" if model.player().sheet == Some(Sheet::Debugger) => Action::Step(StepAction::Next),
         "previous" if model.player().sheet == Some(Sheet::Debugger) => Action::Step(StepAction::Previous),
-        "next" | "previous" => sheet(Sheet::About, model),
+        "next" | "previous" => toggle_sheet(Sheet::About, model),
         "play" => Action::TogglePlay,
         "next-mark" => Action::NextMark,
         "step-forward" => Action::StepForward,
@@ -113,11 +117,11 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "confirm" if matches!(model.player().tool, Tool::Partition(_)) => Action::Split,
         "search" => return Some(Command::Focus(crate::parts::event_list::SEARCH_FIELD, Some(Sheet::Events))),
         "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
-        "views" => Action::Views(
-            model
-                .shown_views()
-                .next(model.player().board_kind().is_some(), model.laboratory.has_both(&model.preferences)),
-        ),
+        "views" => {
+            let has_board = model.player().board_kind().is_some();
+            let has_both = model.laboratory.has_both(&model.preferences);
+            Action::Views(model.shown_views().next(has_board, has_both))
+        }
         "phases" => Action::Views(model.shown_views().other_axis()),
         "undo" if model.player().can_undo() => Action::Undo,
         "redo" if model.player().can_redo() => Action::Redo,
@@ -131,13 +135,13 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
             Tool::Partition(_) => Action::Tool(Tool::Select),
             Tool::Select => Action::Tool(Tool::Partition(BTreeSet::new())),
         },
-        "heal" => Action::Act(World::Heal),
-        "crash" => on_selected(&["menu-crash", "menu-restart"], model)?,
-        "pause-node" => on_selected(&["menu-pause", "menu-resume"], model)?,
-        "time-out" => on_selected(&["menu-timeout"], model)?,
+        "heal" => Action::Act(ClusterCommand::Heal),
+        "crash" => selected_node_action(&["menu-crash", "menu-restart"], model)?,
+        "pause-node" => selected_node_action(&["menu-pause", "menu-resume"], model)?,
+        "time-out" => selected_node_action(&["menu-timeout"], model)?,
         "actions" => return Some(Command::Focus(crate::parts::menu::BUTTONS, None)),
         "number" if model.preferences.lecture && model.player().tool == Tool::Select => {
-            Action::Views(view(value, model)?)
+            Action::Views(view_for_digit(value, model)?)
         }
         "number" => {
             let node = NodeId(value.parse().ok()?);
@@ -197,12 +201,13 @@ fn notice_action(text: &str) -> Action {
 }
 
 /// Toggles a panel.
-fn sheet(sheet: Sheet, model: &Model) -> Action {
-    Action::Sheet((model.player().sheet != Some(sheet)).then_some(sheet))
+fn toggle_sheet(sheet: Sheet, model: &Model) -> Action {
+    let is_open = model.player().sheet == Some(sheet);
+    Action::Sheet(if is_open { None } else { Some(sheet) })
 }
 
 /// Returns the view for a digit key, in toolbar order.
-fn view(digit: &str, model: &Model) -> Option<Views> {
+fn view_for_digit(digit: &str, model: &Model) -> Option<Views> {
     match digit {
         "1" => Some(Views::Ring),
         "2" => Some(Views::lanes(model.player().board_kind().is_some())),
@@ -232,7 +237,7 @@ fn escape(model: &Model) -> Action {
 }
 
 /// Returns the action in the selected node's menu that has one of these `ids`.
-fn on_selected(ids: &[&str], model: &Model) -> Option<Action> {
+fn selected_node_action(ids: &[&str], model: &Model) -> Option<Action> {
     let Some(id) = model.player().selection.and_then(Selection::node) else {
         return Some(notice_action(words::SELECT_FIRST));
     };
@@ -256,27 +261,33 @@ mod tests {
     fn unsupported_command_shows_reason() {
         let mut file = model(Capabilities::SIMULATION);
         file.player_mut().run_mut().origin = Origin::Trace("run.qs-trace".into());
-        let mut outside = model(Capabilities::LIVE);
-        outside.player_mut().run_mut().origin = Origin::Disconnected;
+        let mut disconnected = model(Capabilities::LIVE);
+        disconnected.player_mut().run_mut().origin = Origin::Disconnected;
         let notice = |text| Some(Command::Do(notice_action(text)));
         for name in ["crash", "pause-node", "time-out", "partition", "heal", "propose", "rules"] {
             assert!(is_offered(name, &model(Capabilities::SIMULATION)), "{name}");
             assert_eq!(command(name, "", &file), notice(words::ONLY_RECORDED), "{name}");
             assert_eq!(command(name, "", &model(Capabilities::LIVE)), notice(words::NOT_OFFERED), "{name}");
-            assert_eq!(command(name, "", &outside), None, "{name}");
+            assert_eq!(command(name, "", &disconnected), None, "{name}");
         }
     }
 
     #[test]
     fn every_shortcut_maps_to_command() {
-        let rows = include_str!("../static/shell/keys.js").lines().filter_map(|line| line.strip_prefix("  [{ "));
-        let ours = rows.filter_map(|row| row.split_once(" }, ")).filter(|(_, rest)| !rest.starts_with("[\""));
-        let names: Vec<_> =
-            ours.flat_map(|(keys, _)| keys.split(": \"").skip(1)).filter_map(|rest| rest.split('"').next()).collect();
+        let mut names = Vec::new();
+        // A row starts with an object that maps keys to commands: `[{ key: "command" }, `.
+        for line in include_str!("../static/shell/keys.js").lines() {
+            let Some(row) = line.strip_prefix("  [{ ") else { continue };
+            let Some((bindings, rest)) = row.split_once(" }, ") else { continue };
+            let is_for_other_pages = rest.starts_with("[\"");
+            if !is_for_other_pages {
+                names.extend(bindings.split(": \"").skip(1).filter_map(|binding| binding.split('"').next()));
+            }
+        }
         assert!(names.len() > 30, "{names:?}");
         // The shell handles the first two itself. The others need a run and are covered by the browser tests.
-        let elsewhere = ["share", "theme", "number", "confirm", "undo", "redo"];
-        for name in names.into_iter().filter(|name| !elsewhere.contains(name)) {
+        let tested_elsewhere = ["share", "theme", "number", "confirm", "undo", "redo"];
+        for name in names.into_iter().filter(|name| !tested_elsewhere.contains(name)) {
             assert!(command(name, "", &model(Capabilities::SIMULATION)).is_some(), "{name}");
         }
     }

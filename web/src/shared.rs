@@ -43,8 +43,8 @@ mod tests {
 
     #[test]
     fn equality_is_by_identity() {
-        let one = Shared::new(7);
-        assert_eq!(one, one.clone());
-        assert_ne!(one, Shared::new(7));
+        let original = Shared::new(7);
+        assert_eq!(original, original.clone());
+        assert_ne!(original, Shared::new(7));
     }
 }

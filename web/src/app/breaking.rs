@@ -25,12 +25,8 @@ impl App {
     /// Renders the toolbar button that opens the rule list.
     pub(super) fn rules_button(&self) -> Html {
         let button = |(): &()| {
-            bar::tool(
-                Icon::Switch,
-                words::rules::RULES,
-                "open-rules",
-                Callback::from(|_| js::dialog::open(rules::LIST)),
-            )
+            let open_list = Callback::from(|_| js::dialog::open(rules::LIST));
+            bar::tool(Icon::Switch, words::rules::RULES, "open-rules", open_list)
         };
         html! { if self.model.run().has_switches() { { part((), button) } } }
     }
@@ -43,7 +39,12 @@ impl App {
         let props = StripProps { switches: self.switches(), search, pin, reached };
         // In a comparison, the titles already show the differing rules and the violated properties.
         let has_strip = self.model.player().pair().is_none() || props.search.is_some();
-        html! { <>if has_strip { { part(props, rules::strip) } }{ part(self.switches(), rules::list) }</> }
+        html! {
+            <>
+                if has_strip { { part(props, rules::strip) } }
+                { part(self.switches(), rules::list) }
+            </>
+        }
     }
 
     /// Starts a timer or a download for the search with this number.
@@ -51,8 +52,8 @@ impl App {
         let on = self.on.reform(Action::Break);
         match task {
             SearchTask::Wake(after_ms) => js::after(after_ms, move || on.emit(SearchAction::Elapsed(number, after_ms))),
-            SearchTask::Fetch(address) => wasm_bindgen_futures::spawn_local(async move {
-                on.emit(SearchAction::Fetched(number, js::files::fetch(&address).await));
+            SearchTask::Fetch(path) => wasm_bindgen_futures::spawn_local(async move {
+                on.emit(SearchAction::Fetched(number, js::files::fetch(&path).await));
             }),
         }
     }

@@ -13,7 +13,7 @@ use crate::js;
 use crate::model::Action;
 use crate::model::pair::{CompareWith, PairAction};
 use crate::model::selection::Tool;
-use crate::parts::connect::Door;
+use crate::parts::connect::ConnectPage;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::stage::{HintProps, hint_line};
@@ -93,7 +93,7 @@ impl App {
     /// Renders the page that prompts for the link to a live cluster.
     pub(super) fn connect_page(&self) -> Html {
         let problem = self.model.player().notice.as_ref().map(|notice| notice.text.clone()).unwrap_or_default();
-        html! { <div class={classes!("app", self.viewport().names())}>{ self.top(false) }<Door {problem} /></div> }
+        html! { <div class={classes!("app", self.viewport().names())}>{ self.top(false) }<ConnectPage {problem} /></div> }
     }
 
     /// The note attached to a share link, until the user closes it.

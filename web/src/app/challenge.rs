@@ -44,7 +44,7 @@ impl App {
         html! {
             <div key="challenges" {class} {style} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
                 { self.top(false) }
-                if let Some(challenge) = challenge { { self.game(challenge) } } else {
+                if let Some(challenge) = challenge { { self.open_challenge_view(challenge) } } else {
                     <main key="list" class="lessons" inert={model.blank} aria-label={words::CHALLENGES}>
                         { self.notice() }
                         { part(ListProps { solved: model.preferences.solved.clone(), files: self.files.clone() }, list) }
@@ -67,7 +67,8 @@ impl App {
         self.viewport().is_phone() && game.challenge.show.below == Some(Panel::Logs)
     }
 
-    fn game(&self, screen: &ChallengeScreen) -> Html {
+    /// Renders the panel and the stage of an open challenge.
+    fn open_challenge_view(&self, screen: &ChallengeScreen) -> Html {
         let model = &self.model;
         let game = &screen.game;
         let show = &game.challenge.show;
@@ -93,23 +94,26 @@ impl App {
     }
 
     /// Renders the latest move, its outcome, and the button that skips or replays it.
-    fn turn_caption(&self, screen: &ChallengeScreen, finished: usize) -> Html {
+    fn turn_caption(&self, screen: &ChallengeScreen, finished_turns: usize) -> Html {
         let game = &screen.game;
         if let Some(text) = self.model.player().step_caption() {
             return html! { <p class="hint" data-testid="hint">{ text }</p> };
         }
         let moves = &game.attempt.moves;
-        let index = finished.min(moves.len().saturating_sub(1));
-        let Some(played) = moves.get(index) else {
+        let index = finished_turns.min(moves.len().saturating_sub(1));
+        let Some(latest_move) = moves.get(index) else {
             let has_nodes = !game.challenge.selectable().is_empty();
             let text =
                 if game.challenge.is_hard() { words::FIRST_HARD_MOVE.into() } else { words::first_move(has_nodes) };
             return html! { <p class="hint" data-testid="hint">{ text }</p> };
         };
+
+        // The first turn is the opening, which has no move.
         let label = &game.attempt.turns[index + 1].label;
-        let number = game.challenge.score(&moves[..=index]);
-        let title = if game.challenge.counts(played) { words::numbered(number, label) } else { label.clone() };
-        let (text, action) = if finished < moves.len() {
+        let move_number = game.challenge.score(&moves[..=index]);
+        let title =
+            if game.challenge.counts(latest_move) { words::numbered(move_number, label) } else { label.clone() };
+        let (text, action) = if finished_turns < moves.len() {
             (words::SKIP, ChallengeAction::Skip)
         } else {
             (words::REPLAY, ChallengeAction::Replay)

@@ -42,29 +42,31 @@ fn is_file(source: &str) -> bool {
 }
 
 /// Opens a built-in lesson as a custom one, which has no neighbours in the course and stores no progress.
-fn lesson(source: &str) -> Result<Target, String> {
+fn lesson_target(source: &str) -> Result<Target, String> {
     let (text, page) = if is_file(source) {
         (source.to_owned(), 0)
     } else {
-        let (named, page) = lessons::link::open(source)?;
-        (named.file.text.clone(), page)
+        let (built_in, page) = lessons::link::open(source)?;
+        (built_in.file.text.clone(), page)
     };
     let lesson = Lesson::read(&text).map_err(|error| error.to_string())?;
     Ok(Target::Lesson(Arc::new(lesson), page))
 }
 
-fn challenge(source: &str) -> Result<Target, String> {
+/// Reads a challenge file, or looks up a built-in challenge.
+fn challenge_target(source: &str) -> Result<Target, String> {
     let challenge = if is_file(source) {
         Arc::new(Challenge::read(source).map_err(|error| error.to_string())?)
     } else {
         let link = format!("{}{source}", challenges::link::PREFIX);
-        challenges::link::open(&link)?.0
+        let (challenge, _) = challenges::link::open(&link)?;
+        challenge
     };
     Ok(Target::Challenge(challenge, String::new()))
 }
 
 /// Returns the first screen's scenario with the host's `protocol`, `nodes` and `seed`.
-fn cluster(host: &Host) -> Result<Scenario, String> {
+fn cluster_scenario(host: &Host) -> Result<Scenario, String> {
     let (_, template) = link::home_protocol(&host.option("protocol"))?;
     let mut text = template.to_owned();
     for key in ["nodes", "seed"] {
@@ -83,17 +85,19 @@ fn debugged_run(source: &str, host: &Host) -> Result<LinkContent, String> {
     if is_file(source) {
         let scenario = Scenario::from_toml(source).map_err(|error| error.to_string())?;
         content.scenario = Document::from(scenario).prolonged();
-    } else if let Some(built) = scenarios::by_id(resolve_alias(source)) {
-        content = LinkContent::of(built);
+    } else if let Some(built_in) = scenarios::by_id(resolve_alias(source)) {
+        content = LinkContent::of(built_in);
     } else if !source.is_empty() {
-        return Err(unknown("scenario", source, scenarios::all().map(|built| built.id).collect::<Vec<_>>()));
+        return Err(unknown("scenario", source, scenarios::all().map(|built_in| built_in.id).collect::<Vec<_>>()));
     }
+
     let paper = content.scenario.parsed().and_then(|scenario| scenario.protocol.paper()).ok_or(words::NO_PAPER)?;
     let start = host.option("start");
     if !start.is_empty() {
         let time = read_time(&start).map_err(|error| error.to_string())?;
         content.cursor = Some(CursorPosition { time: Micros::from(time), position: None });
     }
+
     let debugger = host.option("debugger");
     if debugger.is_empty() || debugger.contains(';') {
         content.debugger = debugger;
@@ -119,10 +123,10 @@ impl App {
         let source = host.option("source");
         let kind = host.option("kind");
         let target = match kind.as_str() {
-            "lesson" => lesson(&source)?,
-            "challenge" => challenge(&source)?,
+            "lesson" => lesson_target(&source)?,
+            "challenge" => challenge_target(&source)?,
             "debugger" => Target::Run(debugged_run(&source, host)?),
-            _ => Target::Home { protocol: None, template: Some(cluster(host)?.into()) },
+            _ => Target::Home { protocol: None, template: Some(cluster_scenario(host)?.into()) },
         };
         let effects = self.model.navigate(Route { target, lecture: false });
         self.perform(context, effects);
@@ -135,7 +139,9 @@ impl App {
     /// Responds to a method of the element with the cluster's state. The element executes `reset` by a reload.
     pub(super) fn call_from_host(&mut self, context: &Context<Self>, method: &str) {
         let Some(host) = &context.props().host else { return };
-        if matches!((method, self.model.player().playback.playing), ("play", false) | ("pause", true)) {
+        let is_playing = self.model.player().playback.playing;
+        let changes_playback = if is_playing { method == "pause" } else { method == "play" };
+        if changes_playback {
             self.dispatch(context, Action::TogglePlay);
         }
         self.report_to_host();
@@ -158,8 +164,10 @@ impl App {
         let model = &self.model;
         let host = &embedding.host;
         host.playback(model.player().playback.playing, model.run().cursor.time.0 / 1_000.0);
+
         if !embedding.has_reported_ready {
-            if model.player().computing().is_none() && !model.run().cursor.view.nodes.is_empty() {
+            let has_opened = model.player().computing().is_none() && !model.run().cursor.view.nodes.is_empty();
+            if has_opened {
                 embedding.has_reported_ready = true;
                 host.ready(&model.name(), &cluster_json(&model.run().cursor.view));
             } else if let Some(notice) = &model.player().notice
@@ -168,6 +176,7 @@ impl App {
                 host.fail(&notice.text);
             }
         }
+
         let Screen::Challenge(screen) = &model.screen else { return };
         let game = &screen.game;
         // While `own` is set, the reader watches the file's solution.

@@ -34,35 +34,35 @@ impl App {
         let model = &self.model;
         // A live cluster has no scenario.
         let Some(scenario) = model.run().scenario.parsed() else { return Html::default() };
-        let why = if model.player().pair().is_some() { words::LEAVE_FIRST } else { words::NO_ACTION };
-        let protocol = scenario.protocol;
-        let off = scenario.rules_off.clone();
-        part(
-            MenuProps {
-                protocol,
-                off,
-                no_before: model.player().before().is_none().then_some(why),
-                on: self.on.clone(),
-            },
-            pair::menu,
-        )
+        let before_unavailable = match model.player().before() {
+            Some(_) => None,
+            None if model.player().pair().is_some() => Some(words::LEAVE_FIRST),
+            None => Some(words::NO_ACTION),
+        };
+        let props = MenuProps {
+            protocol: scenario.protocol,
+            rules_off: scenario.rules_off.clone(),
+            before_unavailable,
+            on: self.on.clone(),
+        };
+        part(props, pair::menu)
     }
 
     /// Renders both runs, with their first divergence and their metrics below.
     pub(super) fn pair_stage(&self, pair: &Pair) -> Html {
         let runs = pair.inspected.order(self.model.run(), &pair.other);
-        let by_answers = pair.by_responses();
-        let known = runs[0].cursor.known.min(runs[1].cursor.known);
-        let difference = pair.difference.clone().ok_or_else(|| {
-            if pair.too_long {
-                words::TOO_LONG.into()
-            } else {
-                words::no_difference(by_answers, pair.has_responses(), known.0)
-            }
-        });
-        let changes = words::changes(pair.setup.count(), by_answers, runs.iter().map(|run| run.skipped.len()).sum());
+        let by_responses = pair.by_responses();
+        let known_until = runs[0].cursor.known.min(runs[1].cursor.known);
+        let difference = match &pair.difference {
+            Some(difference) => Ok(difference.clone()),
+            None if pair.too_long => Err(words::TOO_LONG.into()),
+            None => Err(words::no_difference(by_responses, pair.has_responses(), known_until.0)),
+        };
+        let skipped_steps = runs.iter().map(|run| run.skipped.len()).sum();
+        let changes = words::changes(pair.setup.count(), by_responses, skipped_steps);
+
         let on = self.on.clone();
-        let list = Callback::from(move |_| {
+        let show_changes = Callback::from(move |_| {
             on.emit(Action::Select(None));
             on.emit(Action::Sheet(Some(Sheet::Inspector)));
         });
@@ -70,12 +70,18 @@ impl App {
             <>
                 <div class="sides">{ for Side::BOTH.map(|side| self.side(pair, side, runs[side.index()])) }</div>
                 <div class="beside">
-                    { part(DivergenceProps { difference, by_answers, on: self.on.clone() }, pair::divergence) }
+                    { part(DivergenceProps { difference, by_responses, on: self.on.clone() }, pair::divergence) }
                     { part(metrics::Props { tallies: pair.tallies, protocols: runs.map(|run| run.cursor.view.protocol_name()) }, metrics::metrics) }
                     <div class="caption">
                         { self.docked_menu() }{ self.note() }
-                        if let Some(computing) = self.model.player().computing() { <p class="rules-of-pair">{ all_words::computing(&computing) }</p> }
-                        else { <p class="rules-of-pair">{ words::ACTIONS }{ " " }<button class="moment" data-testid="changes" onclick={list}>{ changes }</button></p> }
+                        if let Some(computing) = self.model.player().computing() {
+                            <p class="rules-of-pair">{ all_words::computing(&computing) }</p>
+                        } else {
+                            <p class="rules-of-pair">
+                                { words::ACTIONS }{ " " }
+                                <button class="moment" data-testid="changes" onclick={show_changes}>{ changes }</button>
+                            </p>
+                        }
                         { self.notice() }
                     </div>
                 </div>
@@ -85,18 +91,19 @@ impl App {
 
     fn side(&self, pair: &Pair, side: Side, run: &Run) -> Html {
         let inspected = side == pair.inspected;
-        let shown = self.model.shown_views();
+        let views = self.model.shown_views();
         let on = &self.sides[side.index()];
-        let broken = run.cursor.view.violations.iter().map(|violation| violation.property.clone()).collect();
-        let title = TitleProps { side, setup: pair.setup.clone(), inspected, broken, on: self.on.clone() };
-        let has_table = shown == Views::Both;
+        let violated = run.cursor.view.violations.iter().map(|violation| violation.property.clone()).collect();
+        let title = TitleProps { side, setup: pair.setup.clone(), inspected, violated, on: self.on.clone() };
+        let has_table = views == Views::Both;
+        // Both pictures have one size, so the page measures one. The inspected side is always visible.
+        let picture_ref = if inspected { self.ring.clone() } else { NodeRef::default() };
         html! {
             <div class={classes!("side", inspected.then_some("inspected"), has_table.then_some("with-table"))} role="group"
                 aria-label={words::side(side, &pair.setup.titles[side.index()])} data-testid="side">
                 { part(title, pair::title) }
-                // Both pictures have one size, so the page measures one. The inspected side is always visible.
-                if shown.has_picture() { <div class="picture" ref={if inspected { self.ring.clone() } else { NodeRef::default() }}>{ self.picture_of(run, on) }</div> }
-                if has_table || !shown.has_picture() { { self.table_of(run, on) } }
+                if views.has_picture() { <div class="picture" ref={picture_ref}>{ self.picture_of(run, on) }</div> }
+                if has_table || !views.has_picture() { { self.table_of(run, on) } }
             </div>
         }
     }
@@ -107,9 +114,15 @@ impl App {
             return Html::default();
         };
         let skipped = runs.map(|run| run.skipped.clone());
-        let whole = self.model.player().selection.is_none();
+        let is_expanded = self.model.player().selection.is_none();
         part(
-            AboutProps { inspected: pair.inspected, setup: pair.setup.clone(), skipped, whole, on: self.on.clone() },
+            AboutProps {
+                inspected: pair.inspected,
+                setup: pair.setup.clone(),
+                skipped,
+                is_expanded,
+                on: self.on.clone(),
+            },
             pair::about,
         )
     }

@@ -20,7 +20,8 @@ fn heading((title, on): &(String, Callback<Action>)) -> Html {
     html! {
         <div class="panel-heading">
             <b>{ title }</b>
-            <button class="square plain" aria-label={words::bar::CLOSE_PANEL} data-testid="close-panel" onclick={emits(on, Action::Sheet(None))}>{ glyph(Icon::Close) }</button>
+            <button class="square plain" aria-label={words::bar::CLOSE_PANEL} data-testid="close-panel"
+                onclick={emits(on, Action::Sheet(None))}>{ glyph(Icon::Close) }</button>
         </div>
     }
 }
@@ -34,9 +35,10 @@ impl App {
             Sheet::About => ("lesson", self.about()),
             Sheet::Debugger => ("stepping", self.stepper()),
             Sheet::Editor => ("lesson", self.editor()),
-            Sheet::Events => {
-                ("inspect", model.player().debugger.list.as_ref().map(|list| self.debugger(list)).unwrap_or_default())
-            }
+            Sheet::Events => match &model.player().debugger.list {
+                Some(list) => ("inspect", self.debugger(list)),
+                None => ("inspect", Html::default()),
+            },
             Sheet::Inspector => ("inspect", self.selection_and_requests()),
         };
         let title = words::bar::panel(panel);
@@ -53,7 +55,7 @@ impl App {
         let model = &self.model;
         let props = lesson::Props {
             name: model.name(),
-            live: (model.run().is_live()).then(|| model.laboratory.live_suggestions()),
+            live: if model.run().is_live() { Some(model.laboratory.live_suggestions()) } else { None },
             file: model.run().file().map(String::from),
             files: self.files.clone(),
             computing: model.player().computing(),
@@ -66,11 +68,11 @@ impl App {
     }
 
     fn selection_and_requests(&self) -> Html {
-        let run = self.model.player().run_number;
+        let run_number = self.model.player().run_number;
         html! {
             <>
-                <div class="upper" key={format!("upper-{run}")}>{ self.about_pair() }{ self.inspector() }</div>
-                <div class="lower" key={format!("lower-{run}")}>{ self.clients() }{ self.checks() }</div>
+                <div class="upper" key={format!("upper-{run_number}")}>{ self.about_pair() }{ self.inspector() }</div>
+                <div class="lower" key={format!("lower-{run_number}")}>{ self.clients() }{ self.checks() }</div>
             </>
         }
     }
@@ -85,7 +87,12 @@ impl App {
             set_aside: model.laboratory.editor.set_aside().map(String::from),
             on: self.on.clone(),
         };
-        html! { <>if model.laboratory.has_editable_logs() { { crate::parts::log_editor::opener(&self.on) } }{ part(props, editor::editor) }</> }
+        html! {
+            <>
+                if model.laboratory.has_editable_logs() { { crate::parts::log_editor::opener(&self.on) } }
+                { part(props, editor::editor) }
+            </>
+        }
     }
 
     /// Renders the scenario's steps on the scale of the timeline.
@@ -93,7 +100,10 @@ impl App {
         let model = &self.model;
         let (from, to) = model.player().shown();
         let ruler = Ruler::new(from, to, self.strip_width);
-        html! { <StepLane scenario={model.run().scenario.clone()} steps={model.run().steps.clone()} selected={model.laboratory.editor.step} {ruler} on={self.on.clone()} /> }
+        html! {
+            <StepLane scenario={model.run().scenario.clone()} steps={model.run().steps.clone()}
+                selected={model.laboratory.editor.step} {ruler} on={self.on.clone()} />
+        }
     }
 
     /// Renders the node table, the event list and the explanation of the selection.
@@ -103,10 +113,17 @@ impl App {
         html! {
             <div class="debugger">
                 { part(NodesProps { view: model.run().cursor.view.clone(), selected, on: self.on.clone() }, debugger::nodes) }
-                <Events filter={model.player().debugger.filter.clone()} has_messages={model.player().debugger.has_messages} list={list.view.clone()} playing={model.player().playback.playing} on={self.on.clone()} />
+                <Events filter={model.player().debugger.filter.clone()} has_messages={model.player().debugger.has_messages}
+                    list={list.view.clone()} playing={model.player().playback.playing} on={self.on.clone()} />
                 <div class="event-detail" data-testid="event-detail">
-                    if let Some(title) = self.step_title() { <p class="title">{ title }</p>{ self.stepper() } }
-                    else if model.player().selection.is_some() { { self.inspector() } } else { <p class="quiet">{ words::debugger::SELECT }</p> }
+                    if let Some(title) = self.step_title() {
+                        <p class="title">{ title }</p>
+                        { self.stepper() }
+                    } else if model.player().selection.is_some() {
+                        { self.inspector() }
+                    } else {
+                        <p class="quiet">{ words::debugger::SELECT }</p>
+                    }
                 </div>
             </div>
         }

@@ -35,10 +35,11 @@ impl App {
         };
         html! {
             <div class="top" inert={model.blank}>
-                <shell-header {page} {keys} {link} {offers} note={model.player().note.clone()} lecture={model.preferences.lecture.to_string()} blank={model.blank.to_string()} />
+                <shell-header {page} {keys} {link} {offers}
+                    note={model.player().note.clone()} lecture={model.preferences.lecture.to_string()} blank={model.blank.to_string()} />
                 if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.run_title() }{ self.toolbox() }</section> }
                 else { { self.debugger_button() } }
-                if let Some(place) = &self.help { { create_portal(part((), |()| help::signs()), place.clone()) } }
+                if let Some(container) = &self.help { { create_portal(part((), |()| help::signs()), container.clone()) } }
             </div>
         }
     }
@@ -50,8 +51,8 @@ impl App {
         }
         let props = bar::TitleProps {
             name: model.name(),
-            live: model.run().is_live(),
-            gone: model.run().is_disconnected(),
+            is_live: model.run().is_live(),
+            is_disconnected: model.run().is_disconnected(),
             list: model.list.clone(),
             on: self.on.clone(),
         };
@@ -128,10 +129,11 @@ fn open_snippets(model: &Model) {
         let link = challenges::link::make(&game.challenge, &[]);
         return js::files::open_snippets(&[("challenge", link.trim_start_matches(challenges::link::PREFIX))]);
     }
-    if let Some(learning) = model.lesson() {
-        let link = lessons::link::make(&learning.lesson, learning.page);
+    if let Some(state) = model.lesson() {
+        let link = lessons::link::make(&state.lesson, state.page);
         return js::files::open_snippets(&[("lesson", link.trim_start_matches(lessons::link::PREFIX))]);
     }
+
     let at_us = instant(model.run().cursor.time).0;
     let at_ms = format!("{}.{:03}", at_us / 1000, at_us % 1000);
     let scenario = ("scenario", model.run().scenario.text());
@@ -139,19 +141,20 @@ fn open_snippets(model: &Model) {
         js::files::open_snippets(&[("debugger", &model.player().stepper_link()), ("start", &at_ms), scenario]);
         return;
     }
+
     // The element shows the first screen's cluster by default, but only a figure can replay a visitor's faults.
     let is_default = model.home().is_some_and(|home| !home.has_visitor_faults());
     let protocol = if is_default { model.run().cursor.view.protocol_name().name() } else { "" };
     js::files::open_snippets(&[
         ("protocol", protocol),
         ("at", &at_ms),
-        ("panels", panels(model.player().views)),
+        ("panels", figure_panels(model.player().views)),
         scenario,
     ]);
 }
 
 /// Returns the panels of an embedded figure that best match the page's views.
-fn panels(views: Views) -> &'static str {
+fn figure_panels(views: Views) -> &'static str {
     match views {
         Views::Both => "ring log",
         Views::Ring => "ring",

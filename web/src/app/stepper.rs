@@ -1,5 +1,6 @@
 //! Connects the protocol debugger's panel to the model.
 
+use quorumscope_core::types::Time;
 use yew::prelude::*;
 
 use super::App;
@@ -28,12 +29,8 @@ impl App {
             return Html::default();
         }
         let switch = if model.is_laboratory() { model.laboratory.step_switch().map(|(_, is_on)| is_on) } else { None };
-        let consequence = (switch == Some(false) && model.run().has_arrived()).then(|| {
-            let violation = model.run().first_violation();
-            let is_drawn = !model.run().cursor.view.violations.is_empty();
-            let destination = if is_drawn { None } else { violation.map(|(at, _)| at) };
-            (words::consequence(violation, instant(model.run().cursor.known)), destination)
-        });
+        let has_consequence = switch == Some(false) && model.run().has_arrived();
+        let consequence = if has_consequence { Some(self.consequence_of_disabled_rule()) } else { None };
         let (status, offer) = self.step_status();
         let context = match (&state.step, model.player().selection) {
             (Some(_), _) => part(self.inspector_props(), inspector::causes),
@@ -58,6 +55,16 @@ impl App {
         part(props, stepper::stepper)
     }
 
+    /// Describes the run's first violation. Also returns its time, unless the picture already shows a violation.
+    fn consequence_of_disabled_rule(&self) -> (String, Option<Time>) {
+        let run = self.model.run();
+        let violation = run.first_violation();
+        let is_drawn = !run.cursor.view.violations.is_empty();
+        let destination = if is_drawn { None } else { violation.map(|(at, _)| at) };
+        (words::consequence(violation, instant(run.cursor.known)), destination)
+    }
+
+    /// Returns the sentence above the rules, and the button that follows it.
     fn step_status(&self) -> (&str, Option<(&'static str, StepAction)>) {
         let model = &self.model;
         let state = &model.player().stepper;
@@ -71,10 +78,10 @@ impl App {
         if model.run().insight.unsent == Some(UnsentReason::Disk) && state.step.is_some() {
             return (inspect::WAITS, None);
         }
-        if state.step.as_ref().is_some_and(|step| model.run().cursor.position <= step.before)
-            && model.player().step_moment().is_none()
-        {
-            return (words::ahead(model.run().offers().messages && model.display().is_none()), None);
+        let is_ahead = state.step.as_ref().is_some_and(|step| model.run().cursor.position <= step.before);
+        if is_ahead && model.player().step_moment().is_none() {
+            let can_intervene = model.run().offers().messages && model.display().is_none();
+            return (words::ahead(can_intervene), None);
         }
         (model.player().unhandled_message().unwrap_or_default(), None)
     }
@@ -82,7 +89,7 @@ impl App {
     /// Renders the button that opens the debugger in a lesson or a challenge, which have no toolbar.
     pub(super) fn debugger_button(&self) -> Html {
         let model = &self.model;
-        let is_listing = model.lesson().is_some_and(|learning| learning.listing);
+        let is_listing = model.lesson().is_some_and(|lesson| lesson.listing);
         if model.display().is_none() || model.player().paper().is_none() || is_listing {
             return Html::default();
         }
@@ -95,9 +102,9 @@ impl App {
     /// Scrolls to the selected rule if it has changed. Other renders leave the list where the user has scrolled it.
     pub(super) fn reveal_rule(&mut self) {
         let state = &self.model.player().stepper;
-        let shown = (state.step.as_ref().map(|step| step.id), state.row, state.tab);
-        if self.revealed_rule != shown {
-            self.revealed_rule = shown;
+        let selected_rule = (state.step.as_ref().map(|step| step.id), state.row, state.tab);
+        if self.revealed_rule != selected_rule {
+            self.revealed_rule = selected_rule;
             js::scroll_into_view(".step-origin");
             js::scroll_into_view(stepper::SELECTED_RULE);
         }

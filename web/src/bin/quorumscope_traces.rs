@@ -33,7 +33,7 @@ pub fn read(text: &str) -> Result<Vec<u8>, String> {
 #[wasm_bindgen]
 pub fn write(protocol: &str, name: &str, scenario: &str, records: &[u8]) -> Result<String, String> {
     let records: Vec<Record> = postcard::from_bytes(records).map_err(|error| error.to_string())?;
-    let scenario = (!scenario.is_empty()).then(|| scenario.to_owned());
+    let scenario = if scenario.is_empty() { None } else { Some(scenario.to_owned()) };
     Ok(trace::write(Header { scenario, ..Header::recording(protocol, name) }, &records))
 }
 
@@ -52,11 +52,11 @@ mod tests {
         let records = run.take_records();
         let bytes = postcard::to_allocvec(&records).expect("records have bytes");
         let text = write("raft", "A run", &scenario, &bytes).expect("the bytes are records");
-        let back = read(&text).expect("it was just written");
-        assert_eq!(postcard::from_bytes(&back), Ok((scenario, records)));
+        let decoded = read(&text).expect("it was just written");
+        assert_eq!(postcard::from_bytes(&decoded), Ok((scenario, records)));
 
-        let broken = text.replacen("\"at\"", "\"att\"", 3);
-        let error = read(&broken).expect_err("a line is wrong");
+        let corrupted = text.replacen("\"at\"", "\"att\"", 3);
+        let error = read(&corrupted).expect_err("a line is wrong");
         assert!(error.starts_with("line 2: "), "{error}");
     }
 }

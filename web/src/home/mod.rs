@@ -34,8 +34,15 @@ fn details(pace: Pace) -> Details {
     }
 }
 
+/// The space for a picture of this size, with a font that scales with it.
 fn space(size: Size) -> Space {
-    Space { size, reserved: (0.0, 0.0), font_size: (size.width / 52.0).min(size.height / 42.0).clamp(11.5, 24.0) }
+    const WIDTH_IN_EMS: f64 = 52.0;
+    const HEIGHT_IN_EMS: f64 = 42.0;
+    const MIN_FONT_PX: f64 = 11.5;
+    const MAX_FONT_PX: f64 = 24.0;
+
+    let fitting_font_size = (size.width / WIDTH_IN_EMS).min(size.height / HEIGHT_IN_EMS);
+    Space { size, reserved: (0.0, 0.0), font_size: fitting_font_size.clamp(MIN_FONT_PX, MAX_FONT_PX) }
 }
 
 /// Adapts `on` for the picture and the timeline: selecting a node crashes or restarts it, and the timeline only seeks.
@@ -85,15 +92,16 @@ pub struct Controls {
 pub fn controls(Controls { view, committed, on }: &Controls) -> Html {
     let protocols = PROTOCOLS.iter().map(|(name, _)| {
         html! {
-            <button aria-pressed={(*name == view.protocol_name()).to_string()} data-testid={format!("protocol-{}", name.name())} onclick={emits(on, Action::Home(HomeAction::Start(*name)))}>
+            <button aria-pressed={(*name == view.protocol_name()).to_string()} data-testid={format!("protocol-{}", name.name())}
+                onclick={emits(on, Action::Home(HomeAction::Start(*name)))}>
                 { name.presentation().title }
             </button>
         }
     });
     // A disabled button would lose the focus, so the buttons that cannot act right now only say so.
-    let button = |fault: Fault, test: &'static str, label: &str| {
+    let button = |fault: Fault, test_id: &'static str, label: &str| {
         html! {
-            <button class={(fault == Fault::CrashLeader).then_some("primary")} data-testid={test} aria-disabled={fault.commands(view).is_empty().to_string()}
+            <button class={(fault == Fault::CrashLeader).then_some("primary")} data-testid={test_id} aria-disabled={fault.commands(view).is_empty().to_string()}
                 onclick={emits(on, Action::Home(HomeAction::Inject(fault)))}>{ label }</button>
         }
     };

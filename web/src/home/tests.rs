@@ -48,19 +48,19 @@ impl Page {
     }
 }
 
-/// Plays until `holds` is true, and returns the milliseconds played. Panics after a minute, or if the score
+/// Plays until `condition` holds, and returns the milliseconds played. Panics after a minute, or if the score
 /// differs from the acknowledged writes by more than the outstanding one.
-fn play_until(page: &mut Page, holds: impl Fn(&Page) -> bool) -> f64 {
-    let mut played = 0.0;
-    while !holds(page) {
+fn play_until(page: &mut Page, condition: impl Fn(&Page) -> bool) -> f64 {
+    let mut played_ms = 0.0;
+    while !condition(page) {
         page.run(Action::Frame(FRAME_MS));
-        played += FRAME_MS;
+        played_ms += FRAME_MS;
         let Home { view, committed, .. } = page.home();
         let is_counted = matches!(committed.checked_sub(acknowledged(view)), Some(0 | 1));
         assert!(is_counted || !view.violations.is_empty(), "{}: {committed} writes", view.name);
-        assert!(played < 60_000.0, "{}: {}", page.home().view.name, page.home().narration());
+        assert!(played_ms < 60_000.0, "{}: {}", page.home().view.name, page.home().narration());
     }
-    played
+    played_ms
 }
 
 fn picture(page: &Page, size: Size) -> Vec<Shape> {
@@ -84,18 +84,18 @@ fn write_commits_within_four_seconds() {
 /// The time depends on the moment of the click, so this tries one every 250 ms.
 #[test]
 fn crashed_leader_is_replaced_within_eight_seconds() {
-    let mut slowest: f64 = 0.0;
+    let mut slowest_ms: f64 = 0.0;
     for click in (0..120).step_by(sweep::stride()) {
         let mut page = visit(0);
         for _ in 0..click * 5 {
             page.run(Action::Frame(FRAME_MS));
         }
-        let old = page.home().view.leader().expect("a healthy cluster has a leader");
+        let old_leader = page.home().view.leader().expect("a healthy cluster has a leader");
         page.inject(Fault::CrashLeader);
-        slowest =
-            slowest.max(play_until(&mut page, |page| page.home().view.leader().is_some_and(|leader| leader != old)));
+        let has_new_leader = |page: &Page| page.home().view.leader().is_some_and(|leader| leader != old_leader);
+        slowest_ms = slowest_ms.max(play_until(&mut page, has_new_leader));
     }
-    assert!(slowest < 7_500.0, "{slowest} ms");
+    assert!(slowest_ms < 7_500.0, "{slowest_ms} ms");
 }
 
 #[test]
@@ -105,23 +105,14 @@ fn every_protocol_commits_through_each_fault() {
         for fault in [Fault::CrashLeader, Fault::RestartAll, Fault::TogglePartition, Fault::TogglePartition] {
             play_until(&mut page, |page| page.home().view.leader().is_some());
             page.inject(fault);
-            let before = page.home().committed;
-            play_until(&mut page, |page| page.home().committed > before);
-            play_until(&mut page, |page| page.home().committed > before + 1);
+            let committed_before = page.home().committed;
+            play_until(&mut page, |page| page.home().committed > committed_before);
+            play_until(&mut page, |page| page.home().committed > committed_before + 1);
             for size in PICTURES {
                 let shapes = picture(&page, size);
-                assert_eq!(
-                    faults(&shapes, size, &[]),
-                    [""; 0],
-                    "{} after {fault:?} in {size:?}",
-                    page.home().view.name
-                );
-                assert_eq!(
-                    count_logs(&shapes),
-                    page.home().view.nodes.len(),
-                    "{} after {fault:?} in {size:?}",
-                    page.home().view.name
-                );
+                let view = &page.home().view;
+                assert_eq!(faults(&shapes, size, &[]), [""; 0], "{} after {fault:?} in {size:?}", view.name);
+                assert_eq!(count_logs(&shapes), view.nodes.len(), "{} after {fault:?} in {size:?}", view.name);
             }
         }
         assert_eq!(page.home().view.violations, []);
@@ -129,8 +120,14 @@ fn every_protocol_commits_through_each_fault() {
 }
 
 fn count_logs(shapes: &[Shape]) -> usize {
-    let is_log = |shape: &Shape| shape.hooks.as_ref().is_some_and(|hooks| hooks.class == "log-tail");
-    shapes.iter().map(|shape| usize::from(is_log(shape)) + count_logs(shape.children())).sum()
+    let mut count = 0;
+    for shape in shapes {
+        if shape.hooks.as_ref().is_some_and(|hooks| hooks.class == "log-tail") {
+            count += 1;
+        }
+        count += count_logs(shape.children());
+    }
+    count
 }
 
 #[test]
@@ -143,16 +140,16 @@ fn moving_labels_are_rarely_covered() {
             }
             let [wide, laptop, phone] = PICTURES;
             let low_phone = Size { height: 340.0, ..phone };
-            let mut counts =
+            let mut coverages =
                 [wide, laptop, phone, low_phone].map(|size| LabelCoverage::new(space(size), details(Pace::Smooth)));
             for _ in 0..200 {
                 page.run(Action::Frame(100.0));
-                for count in &mut counts {
-                    count.add_frame(&page.home().view, page.model.run().cursor.time);
+                for coverage in &mut coverages {
+                    coverage.add_frame(&page.home().view, page.model.run().cursor.time);
                 }
             }
-            for count in counts {
-                count.assert_rare(&format!("{}, cut: {is_cut}", page.home().view.name));
+            for coverage in coverages {
+                coverage.assert_rare(&format!("{}, cut: {is_cut}", page.home().view.name));
             }
         }
     }
@@ -160,26 +157,29 @@ fn moving_labels_are_rarely_covered() {
 
 #[test]
 fn two_leaders_and_their_resolution_are_narrated() {
-    let says = |text: &'static str| move |page: &Page| page.home().narration().contains(text);
+    let narrates = |text: &'static str| move |page: &Page| page.home().narration().contains(text);
     // After 20 writes, the old leader needs a snapshot.
     for (protocol, writes) in [(0, 1), (0, 20), (1, 1), (2, 1)] {
         let mut page = visit(protocol);
         page.inject(Fault::TogglePartition);
-        play_until(&mut page, says(if protocol == 0 { "both act as leader. n1 has missed term" } else { "writes" }));
+        play_until(
+            &mut page,
+            narrates(if protocol == 0 { "both act as leader. n1 has missed term" } else { "writes" }),
+        );
         for _ in 0..writes {
-            let before = page.home().committed;
-            play_until(&mut page, |page| page.home().committed > before);
+            let committed_before = page.home().committed;
+            play_until(&mut page, |page| page.home().committed > committed_before);
         }
-        let had_two_leaders = says("both act as")(&page);
+        let had_two_leaders = narrates("both act as")(&page);
         page.inject(Fault::TogglePartition);
         if had_two_leaders {
-            play_until(&mut page, says("has stepped down"));
+            play_until(&mut page, narrates("has stepped down"));
         }
         if protocol == 0 {
             assert!(had_two_leaders);
-            play_until(&mut page, says("x=3 from term 1 was never committed"));
+            play_until(&mut page, narrates("x=3 from term 1 was never committed"));
         }
-        play_until(&mut page, says("knows it"));
+        play_until(&mut page, narrates("knows it"));
     }
 }
 
@@ -208,14 +208,14 @@ fn old_run_is_replaced_with_its_faults() {
         let mut page = visit(protocol);
         page.inject(fault);
         assert_eq!(page.model.player().notice, None);
-        let injected = faults(&page.home().view);
+        let injected_faults = faults(&page.home().view);
         page.run(Action::Speed(Speed::REAL));
         play_until(&mut page, |page| page.model.run().cursor.time >= MAX_AGE);
         let records = page.model.run().cursor.marks.records;
         assert!(page.home().committed > 50 && records < 100_000, "{} writes, {records} records", page.home().committed);
         page.run(Action::Frame(FRAME_MS));
         assert!(page.model.run().cursor.marks.records < records / 5);
-        assert_eq!(faults(&page.home().view), injected);
+        assert_eq!(faults(&page.home().view), injected_faults);
         assert_eq!(page.model.player().playback.speed, Speed::REAL);
         play_until(&mut page, |page| page.home().committed > 3);
     }
@@ -234,13 +234,13 @@ fn rewinding_restores_score_and_narration() {
     play_until(&mut page, |page| page.home().committed > 3);
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().narration().contains("stepped down"));
-    let reached = page.model.run().cursor.place();
+    let furthest_place = page.model.run().cursor.place();
     page.run(Action::Seek(time - Micros(1.0)));
     assert!(page.home().view.cut.is_empty());
     assert_eq!(page.home().committed, 2);
     assert!(page.home().narration().contains("y=2 is committed"));
     page.run(Action::Seek(MAX_AGE));
-    assert_eq!(page.model.run().cursor.place(), reached);
+    assert_eq!(page.model.run().cursor.place(), furthest_place);
 }
 
 #[test]
@@ -255,10 +255,10 @@ fn link_and_laboratory_continue_the_run() {
         assert_eq!(page.model.player().notice, None);
         let view = page.home().view.clone();
         let link = link::share(&page.model, false).expect("the run has a scenario");
-        let mut shared = Page::open();
-        shared.navigate(&link);
+        let mut recipient = Page::open();
+        recipient.navigate(&link);
         page.navigate("#laboratory");
-        for mut laboratory in [page, shared] {
+        for mut laboratory in [page, recipient] {
             assert!(
                 *laboratory.model.run().cursor.view == *view && laboratory.model.laboratory.is_editable(),
                 "{}",

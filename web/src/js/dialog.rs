@@ -21,8 +21,10 @@ extern "C" {
 pub fn open(selector: &str) {
     // This returns the focus to a visible control, to which the dialog can return it in turn.
     close_popovers();
-    // This fails only if the dialog is already open.
-    let _ = find(selector).map(|dialog| dialog.unchecked_into::<Dialog>().show_modal());
+    if let Some(dialog) = find(selector) {
+        // This fails only if the dialog is already open.
+        let _ = dialog.unchecked_into::<Dialog>().show_modal();
+    }
 }
 
 /// Closes the dialog that matches `selector`.

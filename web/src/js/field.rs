@@ -37,7 +37,7 @@ extern "C" {
     fn reset(this: &Form);
 }
 
-fn named(name: &str) -> Option<Field> {
+fn field_named(name: &str) -> Option<Field> {
     find(&format!("[data-testid={name}]")).map(JsCast::unchecked_into)
 }
 
@@ -48,12 +48,12 @@ fn target(event: &Event) -> Option<Field> {
 /// The current value of a field; empty if the field does not exist.
 #[must_use]
 pub fn value(name: &str) -> String {
-    named(name).map(|field| field.value()).unwrap_or_default()
+    field_named(name).map(|field| field.value()).unwrap_or_default()
 }
 
 /// Sets the value of a field without waiting for a render. An equal value leaves the caret and text composition alone.
 pub fn set_value(name: &str, value: &str) {
-    if let Some(field) = named(name)
+    if let Some(field) = field_named(name)
         && field.value() != value
     {
         field.set_value(value);
@@ -83,8 +83,8 @@ pub fn is_target_checked(event: &Event) -> bool {
 #[must_use]
 pub fn checked_values(selector: &str) -> Vec<String> {
     let selector = format!("{selector} input:checked");
-    let found = window().and_then(|window| window.document()?.query_selector_all(&selector).ok());
-    let Some(inputs) = found else { return Vec::new() };
+    let Some(document) = window().and_then(|window| window.document()) else { return Vec::new() };
+    let Ok(inputs) = document.query_selector_all(&selector) else { return Vec::new() };
     (0..inputs.length()).filter_map(|index| Some(inputs.item(index)?.unchecked_into::<Field>().value())).collect()
 }
 

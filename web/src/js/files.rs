@@ -11,16 +11,16 @@ use super::window;
 pub fn watch_drops(callback: impl Fn(File) + 'static) {
     let Some(window) = window() else { return };
     // Unless both events are cancelled, the browser replaces the page with the dropped file.
-    let over = Closure::<dyn FnMut(DragEvent)>::new(|event: DragEvent| event.prevent_default()).into_js_value();
-    let dropped = Closure::<dyn FnMut(DragEvent)>::new(move |event: DragEvent| {
+    let on_drag_over = Closure::<dyn FnMut(DragEvent)>::new(|event: DragEvent| event.prevent_default()).into_js_value();
+    let on_drop = Closure::<dyn FnMut(DragEvent)>::new(move |event: DragEvent| {
         event.prevent_default();
         if let Some(file) = event.data_transfer().and_then(|transfer| transfer.files()?.get(0)) {
             callback(file);
         }
     });
     // Without these listeners files are opened by the button alone.
-    let _ = window.add_event_listener_with_callback("dragover", over.unchecked_ref());
-    let _ = window.add_event_listener_with_callback("drop", dropped.into_js_value().unchecked_ref());
+    let _ = window.add_event_listener_with_callback("dragover", on_drag_over.unchecked_ref());
+    let _ = window.add_event_listener_with_callback("drop", on_drop.into_js_value().unchecked_ref());
 }
 
 /// The file chosen in the event's input field. Resets the field, so that the same file can be chosen again.
@@ -34,10 +34,10 @@ pub fn chosen(event: &Event) -> Option<File> {
 /// The text of a file.
 ///
 /// # Errors
-/// Why it cannot be read.
-pub async fn text(file: &File, most_bytes: f64) -> Result<String, String> {
-    if file.size() > most_bytes {
-        return Err(format!("it is larger than {:.0} MB", most_bytes / 1e6));
+/// The file is larger than `max_bytes`, or the browser cannot read it. The message is a clause for the user.
+pub async fn text(file: &File, max_bytes: f64) -> Result<String, String> {
+    if file.size() > max_bytes {
+        return Err(format!("it is larger than {:.0} MB", max_bytes / 1e6));
     }
     let text = JsFuture::from(file.text()).await.ok().and_then(|text| text.as_string());
     text.ok_or_else(|| "the browser cannot read it".into())
@@ -46,7 +46,7 @@ pub async fn text(file: &File, most_bytes: f64) -> Result<String, String> {
 /// Offers a text as a download with this name. Returns false if the browser refuses.
 pub fn save(name: &str, text: &str) -> bool {
     let parts = js_sys::Array::of1(&JsValue::from_str(text));
-    let saved = || {
+    let download = || {
         let url = Url::create_object_url_with_blob(&Blob::new_with_str_sequence(&parts).ok()?).ok()?;
         let link: HtmlAnchorElement = window()?.document()?.create_element("a").ok()?.dyn_into().ok()?;
         link.set_href(&url);
@@ -54,7 +54,7 @@ pub fn save(name: &str, text: &str) -> bool {
         link.click();
         Url::revoke_object_url(&url).ok()
     };
-    saved().is_some()
+    download().is_some()
 }
 
 /// Opens the page that embeds and exports an element with these options, in a new tab.
@@ -64,8 +64,10 @@ pub fn open_snippets(options: &[(&str, &str)]) {
         pairs.push(format!("{name}={}", String::from(js_sys::encode_uri_component(value))));
     }
     let address = format!("snippets.html#{}", pairs.join("&"));
-    // A browser that blocks the tab tells the user itself.
-    let _ = window().map(|window| window.open_with_url(&address));
+    if let Some(window) = window() {
+        // A browser that blocks the tab tells the user itself.
+        let _ = window.open_with_url(&address);
+    }
 }
 
 #[wasm_bindgen]

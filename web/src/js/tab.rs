@@ -21,15 +21,17 @@ pub fn store_session(name: &str, value: &str) -> bool {
 /// Removes a stored value.
 pub fn remove_session(name: &str) {
     // If storage is unavailable, there is nothing to remove.
-    let _ = storage().map(|storage| storage.remove_item(name));
+    if let Some(storage) = storage() {
+        let _ = storage.remove_item(name);
+    }
 }
 
 /// Navigates to a URL, or reloads the page if that is the current URL.
 pub fn go(address: &str) {
     if address == super::address() {
         super::reload();
-    } else {
+    } else if let Some(window) = super::window() {
         // This fails only for an unparsable URL, and then the page stays unchanged.
-        let _ = super::window().map(|window| window.location().set_href(address));
+        let _ = window.location().set_href(address);
     }
 }

@@ -11,10 +11,10 @@ use crate::shared::Shared;
 use crate::words::live as words;
 
 /// The number of requests that fit into one row of a projector.
-const REQUESTS: usize = 4;
+const MAX_REQUESTS: usize = 4;
 
 /// The number of rejections that are listed.
-const REJECTIONS: usize = 3;
+const MAX_REJECTIONS: usize = 3;
 
 /// A rejection stays on the stage for this long.
 const REJECTION_LIFETIME: TimeDelta = TimeDelta::from_secs(60);
@@ -32,25 +32,28 @@ pub fn requests(view: &Shared<View>) -> Html {
             </li>
         }
     };
-    let latest = latest_operations(view).into_iter().filter(|(_, it)| !it.operation.opens_session()).take(REQUESTS);
+    let latest = latest_operations(view)
+        .into_iter()
+        .filter(|(_, request)| !request.operation.opens_session())
+        .take(MAX_REQUESTS);
     html! { <ul class="requests" aria-label={words::REQUESTS} data-testid="requests">{ for latest.map(card) }</ul> }
 }
 
 /// The recent rejections, from the records of honest nodes and their clients.
 pub fn rejections(view: &Shared<View>) -> Html {
-    let named = |text: &str| view.tabs.with_names(text, str::to_owned);
+    let with_names = |text: &str| view.tabs.with_names(text, str::to_owned);
     let row = |rejection: &Rejection| {
-        let (what, why) = rejection.describe(&view.tabs);
+        let (subject, reason) = rejection.describe(&view.tabs);
         html! {
             <tr>
-                <th scope="row">{ what }</th>
-                <td>{ named(&words::rejecters(&rejection.by)) }</td>
-                <td>{ why }</td>
+                <th scope="row">{ subject }</th>
+                <td>{ with_names(&words::rejecters(&rejection.by)) }</td>
+                <td>{ reason }</td>
             </tr>
         }
     };
     let recent = view.tabs.rejections.iter().rev().filter(|rejection| view.at - rejection.at < REJECTION_LIFETIME);
-    let rows: Vec<Html> = recent.take(REJECTIONS).map(row).collect();
+    let rows: Vec<Html> = recent.take(MAX_REJECTIONS).map(row).collect();
     html! {
         if !rows.is_empty() {
             <table class="rejections" data-testid="rejections">

@@ -15,15 +15,18 @@ use crate::words::bar as texts;
 /// The ID of the element that holds the tools. In a small window it is a popover, which each tool closes.
 pub const TOOLBOX: &str = "toolbox";
 
+/// Seeds are below this limit, so that JavaScript represents them exactly.
+const SEED_LIMIT: u64 = 1 << 53;
+
 /// The props of the run's title.
 #[derive(PartialEq)]
 pub struct TitleProps {
     /// The name of the run.
     pub name: String,
     /// Whether the cluster is live.
-    pub live: bool,
+    pub is_live: bool,
     /// Whether the live cluster has disconnected.
-    pub gone: bool,
+    pub is_disconnected: bool,
     /// The scenario list's filter text and highlighted index.
     pub list: Option<(String, usize)>,
     /// Callback that dispatches actions to the model.
@@ -34,14 +37,14 @@ pub struct TitleProps {
 pub fn title(props: &TitleProps) -> Html {
     html! {
         <>
-            <h1 class="aloud">{ if props.live { texts::LIVE_TITLE } else { texts::TITLE } }</h1>
-            if props.live {
-                <span class={classes!("live", props.gone.then_some("gone"))} title={texts::LIVE_NOTE} data-testid="live"><i></i>
-                    { if props.gone { texts::OFFLINE } else { texts::LIVE } }
+            <h1 class="aloud">{ if props.is_live { texts::LIVE_TITLE } else { texts::TITLE } }</h1>
+            if props.is_live {
+                <span class={classes!("live", props.is_disconnected.then_some("gone"))} title={texts::LIVE_NOTE} data-testid="live"><i></i>
+                    { if props.is_disconnected { texts::OFFLINE } else { texts::LIVE } }
                     if !props.name.is_empty() { <b>{ &props.name }</b> }
                 </span>
             } else {
-                { part(picker::Props { label: crate::words::bar::SCENARIO, name: props.name.clone(), list: props.list.clone(), on: props.on.clone() }, picker::picker) }
+                { part(picker::Props { label: texts::SCENARIO, name: props.name.clone(), list: props.list.clone(), on: props.on.clone() }, picker::picker) }
             }
         </>
     }
@@ -63,11 +66,11 @@ pub struct ViewsProps {
 /// Renders the button "View" and its menu.
 pub fn views(props: &ViewsProps) -> Html {
     let view = |views: Views, text: &'static str| {
-        let pressed = props.views == views || props.views.has_lanes() && views.has_lanes();
-        let wanted = if views.has_lanes() { Views::lanes(props.board.is_some()) } else { views };
+        let is_pressed = props.views == views || (props.views.has_lanes() && views.has_lanes());
+        let target = if views.has_lanes() { Views::lanes(props.board.is_some()) } else { views };
         html! {
-            <button aria-pressed={pressed.to_string()} data-testid={format!("views-{}", views.name())}
-                onclick={closing_menus(&props.on, Action::Views(wanted))}>{ text }</button>
+            <button aria-pressed={is_pressed.to_string()} data-testid={format!("views-{}", views.name())}
+                onclick={closing_menus(&props.on, Action::Views(target))}>{ text }</button>
         }
     };
     html! {
@@ -91,8 +94,8 @@ pub(super) fn closing_menus(on: &Callback<Action>, action: Action) -> Callback<M
 }
 
 /// Renders a toolbar button.
-pub fn tool(icon: Icon, label: &'static str, test: &'static str, onclick: Callback<MouseEvent>) -> Html {
-    html! { <button class="tool" data-testid={test} {onclick}>{ glyph(icon) }{ label }</button> }
+pub fn tool(icon: Icon, label: &'static str, test_id: &'static str, onclick: Callback<MouseEvent>) -> Html {
+    html! { <button class="tool" data-testid={test_id} {onclick}>{ glyph(icon) }{ label }</button> }
 }
 
 /// Renders the button that opens the tools as a menu.
@@ -123,10 +126,10 @@ pub struct PanelsProps {
 pub fn panels(props: &PanelsProps) -> Html {
     let button = |panel: Sheet, icon: Icon| {
         let is_open = props.open == Some(panel);
-        let wanted = if is_open { None } else { Some(panel) };
+        let target = if is_open { None } else { Some(panel) };
         html! {
             <button class="tool" aria-expanded={is_open.to_string()} data-testid={format!("open-{}", <&str>::from(panel))}
-                onclick={closing_menus(&props.on, Action::Sheet(wanted))}>{ glyph(icon) }{ texts::panel(panel) }</button>
+                onclick={closing_menus(&props.on, Action::Sheet(target))}>{ glyph(icon) }{ texts::panel(panel) }</button>
         }
     };
     html! {
@@ -141,17 +144,18 @@ pub fn panels(props: &PanelsProps) -> Html {
 /// Renders the field for entering a seed or advancing to the next one.
 pub(super) fn seed_field(scenario: &Document, reseed: &Callback<Option<u64>>, on: &Callback<Action>) -> Html {
     let Some(seed) = scenario.parsed().map(|scenario| scenario.seed) else { return Html::default() };
-    let next = {
+    let on_next = {
         let reseed = reseed.clone();
         Callback::from(move |_: MouseEvent| reseed.emit(None))
     };
-    let typed = {
+    let on_change = {
         let reseed = reseed.clone();
         let on = on.clone();
         Callback::from(move |event: Event| {
             // An invalid seed leaves the run as it is.
-            let seed = js::field::target_value(&event).trim().parse::<u64>().ok().filter(|seed| *seed < 1 << 53);
-            if let Some(seed) = seed {
+            if let Ok(seed) = js::field::target_value(&event).trim().parse::<u64>()
+                && seed < SEED_LIMIT
+            {
                 js::field::end_edit(&event, Some(&seed.to_string()));
                 reseed.emit(Some(seed));
             } else {
@@ -161,9 +165,9 @@ pub(super) fn seed_field(scenario: &Document, reseed: &Callback<Option<u64>>, on
     };
     html! {
         <form class="pick seed" onsubmit={|event: SubmitEvent| event.prevent_default()}><span>{ texts::SEED }</span>
-            <input aria-label={texts::SEED} inputmode="numeric" maxlength="16" autocomplete="off" ~defaultValue={seed.to_string()} onchange={typed}
+            <input aria-label={texts::SEED} inputmode="numeric" maxlength="16" autocomplete="off" ~defaultValue={seed.to_string()} onchange={on_change}
                 onfocusout={|event: FocusEvent| js::field::end_edit(&event, None)} data-testid="seed-field" />
-            <button class="square small" type="button" title={texts::NEXT_SEED} aria-label={texts::NEXT_SEED} data-testid="seed" onclick={next}>{ glyph(Icon::Dice) }</button>
+            <button class="square small" type="button" title={texts::NEXT_SEED} aria-label={texts::NEXT_SEED} data-testid="seed" onclick={on_next}>{ glyph(Icon::Dice) }</button>
         </form>
     }
 }

@@ -14,22 +14,24 @@ use crate::words::{captions as words, marks};
 /// it.
 pub fn captions(captions: &[Caption], reached: usize, on: &Callback<Action>) -> Html {
     // Several captions may share the current time.
-    let now = captions.iter().take(reached).next_back().map(|caption| caption.at);
+    let current_time = captions.iter().take(reached).next_back().map(|caption| caption.at);
     let item = |(index, caption): (usize, &Caption)| {
-        let current = (Some(caption.at) == now).then_some("step");
+        let is_current = Some(caption.at) == current_time;
+        let is_past = index < reached;
         let onclick = emits(on, Action::Break(SearchAction::Caption(index)));
         html! {
-            <li><button class={classes!((index < reached).then_some("past"))} aria-current={current} data-kind={kind(caption)} title={marks::clock(caption.at.0 as f64)} data-testid="caption" {onclick}>
+            <li><button class={classes!(is_past.then_some("past"))} aria-current={is_current.then_some("step")}
+                data-kind={kind(caption)} title={marks::clock(caption.at.0 as f64)} data-testid="caption" {onclick}>
                 <i>{ index + 1 }</i><span>{ text(caption) }</span>
             </button></li>
         }
     };
-    let current = captions.iter().filter(|caption| Some(caption.at) == now);
+    let current = captions.iter().filter(|caption| Some(caption.at) == current_time);
     html! {
         <div class="captions">
             <ol aria-label={words::LIST}>{ for captions.iter().enumerate().map(item) }</ol>
             <div class="current" aria-live="polite" data-testid="current-caption">
-                if now.is_none() { <p>{ words::NOT_YET }</p> }
+                if current_time.is_none() { <p>{ words::NOT_YET }</p> }
                 { for current.map(|caption| html! { <p data-kind={kind(caption)}>{ text(caption) }</p> }) }
             </div>
         </div>

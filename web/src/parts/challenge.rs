@@ -56,8 +56,8 @@ pub fn panel(props: &PanelProps) -> Html {
         Status::Broken(_) | Status::OutOfMoves => "failed",
     };
     let mut history = Vec::new();
-    for (index, played) in attempt.moves.iter().enumerate().take(props.finished + 1) {
-        if challenge.counts(played) {
+    for (index, played_move) in attempt.moves.iter().enumerate().take(props.finished + 1) {
+        if challenge.counts(played_move) {
             let label = &attempt.turns[index + 1].label;
             history.push(html! { <li aria-current={(index == props.finished).then_some("step")}>{ label }</li> });
         }
@@ -72,7 +72,7 @@ pub fn panel(props: &PanelProps) -> Html {
             { for file.task.text.split("\n\n").map(|text| html! { <p class="idea">{ prose(text) }</p> }) }
             { goals(props) }
             if status == Status::Open && own.is_none() {
-                { deck(props) }
+                { move_buttons(props) }
                 if challenge.is_hard() { <p class="how">{ words::HOW_TO_PLAY }</p> }
             }
             if !history.is_empty() {
@@ -86,7 +86,7 @@ pub fn panel(props: &PanelProps) -> Html {
                 </ol>
             }
             { result(props) }
-            { ways(props) }
+            { attempt_buttons(props) }
         </div>
     }
 }
@@ -95,24 +95,38 @@ fn goals(props: &PanelProps) -> Html {
     let file = &props.game.challenge.file;
     let turn = props.turn();
     let [reached, open, kept, broken] = words::STATES;
-    let goals = file.goals.iter().enumerate();
-    let goals =
-        goals.map(|(index, goal)| if index < turn.reached { (goal, "reached", reached) } else { (goal, "open", open) });
-    let keep = file.keep.iter().enumerate().map(|(index, condition)| {
-        if turn.status == Status::Broken(index) { (condition, "broken", broken) } else { (condition, "kept", kept) }
-    });
+    let mut items = Vec::new();
+    for (index, goal) in file.goals.iter().enumerate() {
+        let (class, label) = if index < turn.reached { ("reached", reached) } else { ("open", open) };
+        items.push(condition_item(&goal.statement, class, label, "aloud"));
+    }
+    for (index, condition) in file.keep.iter().enumerate() {
+        let (class, label) = if turn.status == Status::Broken(index) { ("broken", broken) } else { ("kept", kept) };
+        items.push(condition_item(&condition.statement, class, label, "prefix"));
+    }
     html! {
-        <ul class="goals" aria-label={words::GOALS} aria-live="polite" data-testid="goals">
-            { for goals.chain(keep).map(|(condition, class, (symbol, prefix))| html! {
-                <li {class}><i aria-hidden="true">{ symbol }</i><span><span class={if matches!(class, "kept" | "broken") { "prefix" } else { "aloud" }}>{ prefix }</span>{ prose(&condition.statement) }</span></li>
-            }) }
-        </ul>
+        <ul class="goals" aria-label={words::GOALS} aria-live="polite" data-testid="goals">{ for items }</ul>
+    }
+}
+
+/// Renders a goal, or a condition that must stay true. The prefix class `aloud` is for screen readers only.
+fn condition_item(
+    statement: &str,
+    class: &'static str,
+    (symbol, prefix): (&str, &str),
+    prefix_class: &'static str,
+) -> Html {
+    html! {
+        <li {class}>
+            <i aria-hidden="true">{ symbol }</i>
+            <span><span class={prefix_class}>{ prefix }</span>{ prose(statement) }</span>
+        </li>
     }
 }
 
 /// Renders the node buttons and the move buttons. A move that does not fit the selection still takes a click, which
 /// explains what it needs. A hard challenge has its moves on nodes, links and messages only in the picture.
-fn deck(props: &PanelProps) -> Html {
+fn move_buttons(props: &PanelProps) -> Html {
     let Game { challenge, attempt, rejection, .. } = &props.game;
     let node = |node: NodeId| {
         html! {
@@ -122,20 +136,21 @@ fn deck(props: &PanelProps) -> Html {
     };
     let button = |(index, kind): (usize, &MoveKind)| {
         let takes_nodes = *kind.select.end() > 0;
-        if challenge.is_hard() && (takes_nodes || kind.takes_message() || kind.by.is_some()) {
+        let has_target = takes_nodes || kind.takes_message() || kind.by.is_some();
+        if challenge.is_hard() && has_target {
             return Html::default();
         }
-        let next = Move::new(index, if takes_nodes { props.selected.clone() } else { Vec::new() });
+        let next_move = Move::new(index, if takes_nodes { props.selected.clone() } else { Vec::new() });
         let is_ready = if challenge.is_hard() {
-            attempt.offers.contains(&next)
+            attempt.offers.contains(&next_move)
         } else {
-            challenge.allows(&attempt.moves, &next).is_ok()
+            challenge.allows(&attempt.moves, &next_move).is_ok()
         };
-        let shown = if is_ready { next.clone() } else { Move::new(index, Vec::new()) };
+        let labelled_move = if is_ready { next_move.clone() } else { Move::new(index, Vec::new()) };
         html! {
-            <button class={is_ready.then_some("ready")} data-testid={format!("move-{}", kind.id.text)} onclick={props.send(ChallengeAction::Move(next))}>
-                { challenge.label(&shown) }
-                if let Some(left) = challenge.uses_left(&attempt.moves, index) { { " " }<small>{ words::uses_left(left) }</small> }
+            <button class={is_ready.then_some("ready")} data-testid={format!("move-{}", kind.id.text)} onclick={props.send(ChallengeAction::Move(next_move))}>
+                { challenge.label(&labelled_move) }
+                if let Some(uses_left) = challenge.uses_left(&attempt.moves, index) { { " " }<small>{ words::uses_left(uses_left) }</small> }
             </button>
         }
     };
@@ -174,29 +189,33 @@ fn result(props: &PanelProps) -> Html {
             </div>
         };
     }
+
+    let heading: String =
+        if own.is_some() { words::WATCHED.into() } else { words::solved(challenge.score(&attempt.moves), file.par) };
     let next = challenge.index.and_then(|index| challenges::nth(index + 1));
-    let laboratory = Action::Open { scenario: attempt.scenario.clone().into(), at: Some(Micros::from(turn.end)) };
+    let open_in_laboratory =
+        Action::Open { scenario: attempt.scenario.clone().into(), at: Some(Micros::from(turn.end)) };
     html! {
         <div class="result" tabindex="-1" data-testid="result">
-            <h2>{ if own.is_some() { words::WATCHED.into() } else { words::solved(challenge.score(&attempt.moves), file.par) } }</h2>
+            <h2>{ heading }</h2>
             <p>{ prose(&file.explanation.text) }if !file.source.is_empty() { { " " }<cite>{ &file.source }</cite> }</p>
             <div class="onward">
                 if own.is_none() {
                     if let Some(next) = next { <a href={link::make(&next, &[])} data-testid="next-challenge">{ words::NEXT }</a> }
                     <button data-testid="copy-solution" onclick={emits(&props.on, Action::Share { lecture: false })}>{ words::COPY }</button>
                 }
-                <button class="plain" data-testid="to-laboratory" onclick={emits(&props.on, laboratory)}>{ learn::LEAVE }</button>
+                <button class="plain" data-testid="to-laboratory" onclick={emits(&props.on, open_in_laboratory)}>{ learn::LEAVE }</button>
             </div>
         </div>
     }
 }
 
 /// Renders undo, start over, hint and solution. They use `aria-disabled`, so that they keep the keyboard focus.
-fn ways(props: &PanelProps) -> Html {
+fn attempt_buttons(props: &PanelProps) -> Html {
     let Game { challenge, attempt, hints, own, .. } = &props.game;
-    let all_hints = challenge.file.hints.len();
-    let button = |id: &'static str, text: String, is_useless: bool, action| {
-        html! { <button data-testid={id} aria-disabled={is_useless.to_string()} onclick={props.send(action)}>{ text }</button> }
+    let hint_count = challenge.file.hints.len();
+    let button = |id: &'static str, text: String, is_disabled: bool, action| {
+        html! { <button data-testid={id} aria-disabled={is_disabled.to_string()} onclick={props.send(action)}>{ text }</button> }
     };
     html! {
         <div class="ways">
@@ -205,8 +224,8 @@ fn ways(props: &PanelProps) -> Html {
             } else {
                 { button("undo-move", words::UNDO.into(), attempt.moves.is_empty(), ChallengeAction::Undo) }
                 { button("start-over", words::RESTART.into(), attempt.moves.is_empty(), ChallengeAction::Restart) }
-                if all_hints > 0 && props.turn().status != Status::Solved {
-                    { button("next-hint", words::hint(*hints, all_hints), *hints == all_hints, ChallengeAction::Hint) }
+                if hint_count > 0 && props.turn().status != Status::Solved {
+                    { button("next-hint", words::hint(*hints, hint_count), *hints == hint_count, ChallengeAction::Hint) }
                 }
             }
             if !challenge.solution.is_empty() { { button("watch-solution", words::WATCH.into(), false, ChallengeAction::Watch) } }
@@ -238,7 +257,7 @@ pub fn list(props: &ListProps) -> Html {
     };
     let solved = challenges::all().filter(|challenge| is_solved(&props.solved, challenge)).count();
     let files = props.files.clone();
-    let chosen = Callback::from(move |event: Event| {
+    let on_file_chosen = Callback::from(move |event: Event| {
         if let Some(file) = js::files::chosen(&event) {
             files.emit(file);
         }
@@ -250,7 +269,7 @@ pub fn list(props: &ListProps) -> Html {
             </div>
             <p>{ words::INVITATION }</p>
             <ol>{ for (1..).zip(challenges::all()).map(card) }</ol>
-            <label class="open-file">{ words::OPEN_FILE }<input type="file" accept=".toml" data-testid="open-file" onchange={chosen} /></label>
+            <label class="open-file">{ words::OPEN_FILE }<input type="file" accept=".toml" data-testid="open-file" onchange={on_file_chosen} /></label>
             <p><a href="docs/how-to/challenges.html">{ words::HOW_TO_WRITE }</a></p>
         </>
     }

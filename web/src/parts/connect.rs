@@ -17,15 +17,15 @@ pub struct Props {
 
 /// Explains how to start a live cluster, and prompts for its link.
 #[function_component]
-pub fn Door(props: &Props) -> Html {
-    let is_wrong = use_state(|| false);
+pub fn ConnectPage(props: &Props) -> Html {
+    let is_invalid = use_state(|| false);
     let join = {
-        let is_wrong = is_wrong.clone();
+        let is_invalid = is_invalid.clone();
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
-            let typed = js::field::value(LINK_FIELD);
-            let link = pasted(&typed);
-            is_wrong.set(link.is_none());
+            let text = js::field::value(LINK_FIELD);
+            let link = pasted(&text);
+            is_invalid.set(link.is_none());
             if let Some(link) = link {
                 js::tab::go(link);
             }
@@ -35,15 +35,15 @@ pub fn Door(props: &Props) -> Html {
         <main class="door" data-testid="door">
             <h2>{ words::TITLE }</h2>
             <p>{ words::WHAT }</p>
-            if !props.problem.is_empty() && !*is_wrong { <p class="problem bad" role="alert" data-testid="notice">{ &props.problem }</p> }
+            if !props.problem.is_empty() && !*is_invalid { <p class="problem bad" role="alert" data-testid="notice">{ &props.problem }</p> }
             <ol>
                 <li><b>{ words::START }</b><code>{ words::COMMAND }</code><p class="quiet">{ words::OR_RUN }</p></li>
                 <li><label for={LINK_FIELD}>{ words::PASTE }</label>
                     <form onsubmit={join}>
-                        <input id={LINK_FIELD} data-testid={LINK_FIELD} placeholder={words::EXAMPLE} autocomplete="off" spellcheck="false" aria-invalid={is_wrong.to_string()} />
+                        <input id={LINK_FIELD} data-testid={LINK_FIELD} placeholder={words::EXAMPLE} autocomplete="off" spellcheck="false" aria-invalid={is_invalid.to_string()} />
                         <button class="primary" data-testid="join">{ words::JOIN }</button>
                     </form>
-                    if *is_wrong { <p class="problem" role="alert">{ words::NO_LINK }</p> }
+                    if *is_invalid { <p class="problem" role="alert">{ words::NO_LINK }</p> }
                     <p class="quiet">{ words::TOKEN }</p>
                 </li>
             </ol>

@@ -28,8 +28,10 @@ const PROFILE: &str = "own-profile";
 const VOTERS: &str = "own-voters";
 const SPARE: &str = "own-spare";
 
-/// The maximum numbers of voters and spare nodes. Larger clusters need a scenario file.
-const MOST: (u32, u32) = (9, 4);
+/// The maximum number of voters. Larger clusters need a scenario file.
+const MAX_VOTERS: u32 = 9;
+/// The maximum number of spare nodes.
+const MAX_SPARE: u32 = 4;
 
 /// Whether there are profiles to choose from.
 fn has_profiles(protocol: ProtocolName) -> bool {
@@ -37,7 +39,7 @@ fn has_profiles(protocol: ProtocolName) -> bool {
 }
 
 /// The fewest voters that tolerate one crashed or Byzantine node, and the number of spare nodes.
-fn usual(protocol: ProtocolName) -> (u32, u32) {
+fn default_size(protocol: ProtocolName) -> (u32, u32) {
     if protocol.signs() { (4, 1) } else { (3, 2) }
 }
 
@@ -46,17 +48,17 @@ impl RunSettings {
     /// timeout.
     fn toml(self) -> String {
         let Self { protocol, machine, profile, voters, spare } = self;
-        let rest = match profile {
+        let profile_tables = match profile {
             _ if !has_profiles(protocol) => String::new(),
             Profile::Wan => "[network]\nlatency = [\"50ms\", \"150ms\"]\n[[client]]\nid = \"c1\"\ntimeout = \"3s\"\n\
                  [protocol-config]\nprofile = \"wan\"\n"
                 .into(),
             Profile::Lan | Profile::Throughput => format!("[protocol-config]\nprofile = \"{}\"\n", profile.name()),
         };
-        // Raft has profiles, so `rest` ends in its `[protocol-config]`.
+        // Raft has profiles, so `profile_tables` ends in its `[protocol-config]`.
         let extensions = if protocol == ProtocolName::Raft { "pre_vote = false\ncheck_quorum = false\n" } else { "" };
         format!(
-            "name = \"{}\"\nabout = \"{}\"\nprotocol = \"{}\"\nmachine = \"{}\"\nnodes = {}\nvoters = {voters}\nuntil = \"600s\"\n{rest}{extensions}",
+            "name = \"{}\"\nabout = \"{}\"\nprotocol = \"{}\"\nmachine = \"{}\"\nnodes = {}\nvoters = {voters}\nuntil = \"600s\"\n{profile_tables}{extensions}",
             words::NAME,
             words::TEXT,
             protocol.name(),
@@ -75,54 +77,54 @@ pub struct Props {
 
 /// The form for a new run.
 #[component]
-pub fn OwnRun(props: &Props) -> Html {
+pub fn CustomRunForm(props: &Props) -> Html {
     let protocol = use_state(|| ProtocolName::Raft);
     let chosen_protocol = || ProtocolName::named(&field::value(PROTOCOL)).unwrap_or(ProtocolName::Raft);
-    let list = |label: &'static str, name: &'static str, options: Vec<String>, first: String| {
+    let select_field = |label: &'static str, name: &'static str, options: Vec<String>, default: String| {
         // Each protocol has its own lists, so the key resets them when it changes.
         html! {
             <label key={format!("{name}-{}", protocol.name())}><span>{ label }</span><select data-testid={name}>
-                { for options.into_iter().map(|text| html! { <option value={text.clone()} selected={text == first}>{ text }</option> }) }
+                { for options.into_iter().map(|text| html! { <option value={text.clone()} selected={text == default}>{ text }</option> }) }
             </select></label>
         }
     };
     let numbers = |from: u32, to: u32| (from..=to).map(|number| number.to_string()).collect();
-    let change = {
+    let on_protocol_change = {
         let protocol = protocol.clone();
         Callback::from(move |_: Event| protocol.set(chosen_protocol()))
     };
-    let submit = {
+    let on_submit = {
         let on = props.on.clone();
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
             let protocol = chosen_protocol();
-            let number = |name, usual| field::value(name).parse().unwrap_or(usual);
+            let number = |name, default| field::value(name).parse().unwrap_or(default);
             let machine = field::value(MACHINE);
             let profile = field::value(PROFILE);
-            let (voters, spare) = usual(protocol);
-            let choice = RunSettings {
+            let (voters, spare) = default_size(protocol);
+            let settings = RunSettings {
                 protocol,
                 machine: MachineKind::ALL.into_iter().find(|kind| kind.name() == machine).unwrap_or_default(),
                 profile: Profile::ALL.into_iter().find(|kind| kind.name() == profile).unwrap_or_default(),
                 voters: number(VOTERS, voters),
                 spare: number(SPARE, spare),
             };
-            on.emit(Action::Open { scenario: choice.toml().as_str().into(), at: None });
+            on.emit(Action::Open { scenario: settings.toml().as_str().into(), at: None });
         })
     };
     let machines = MachineKind::ALL.map(|kind| kind.name().to_owned()).to_vec();
     let profiles = Profile::ALL.map(|profile| profile.name().to_owned()).to_vec();
-    let (voters, spare) = usual(*protocol);
+    let (voters, spare) = default_size(*protocol);
     html! {
         <details class="own"><summary data-testid="own-run">{ words::TITLE }</summary>
-            <form onsubmit={submit}>
-                <label><span>{ words::PROTOCOL }</span><select data-testid={PROTOCOL} onchange={change}>
+            <form onsubmit={on_submit}>
+                <label><span>{ words::PROTOCOL }</span><select data-testid={PROTOCOL} onchange={on_protocol_change}>
                     { for ProtocolName::ALL.into_iter().map(|name| html! { <option value={name.name()} selected={name == *protocol}>{ name.presentation().title }</option> }) }
                 </select></label>
-                { list(words::MACHINE, MACHINE, machines, "kv".into()) }
-                if has_profiles(*protocol) { { list(words::PROFILE, PROFILE, profiles, "lan".into()) } }
-                { list(words::VOTERS, VOTERS, numbers(1, MOST.0), voters.to_string()) }
-                { list(words::SPARE, SPARE, numbers(0, MOST.1), spare.to_string()) }
+                { select_field(words::MACHINE, MACHINE, machines, "kv".into()) }
+                if has_profiles(*protocol) { { select_field(words::PROFILE, PROFILE, profiles, "lan".into()) } }
+                { select_field(words::VOTERS, VOTERS, numbers(1, MAX_VOTERS), voters.to_string()) }
+                { select_field(words::SPARE, SPARE, numbers(0, MAX_SPARE), spare.to_string()) }
                 <button class="primary" type="submit" data-testid="own-start">{ words::START }</button>
             </form>
         </details>
@@ -139,9 +141,9 @@ mod tests {
         for protocol in ProtocolName::ALL {
             for machine in MachineKind::ALL {
                 for profile in Profile::ALL {
-                    for (voters, spare) in [(1, 0), usual(protocol), MOST] {
-                        let choice = RunSettings { protocol, machine, profile, voters, spare };
-                        let scenario = Scenario::from_toml(&choice.toml()).expect("it can be read");
+                    for (voters, spare) in [(1, 0), default_size(protocol), (MAX_VOTERS, MAX_SPARE)] {
+                        let settings = RunSettings { protocol, machine, profile, voters, spare };
+                        let scenario = Scenario::from_toml(&settings.toml()).expect("it can be read");
                         assert_eq!((scenario.protocol, scenario.machine.kind), (protocol, machine));
                         let raft = &scenario.settings.raft.config;
                         assert!(protocol != ProtocolName::Raft || !(raft.pre_vote || raft.check_quorum));

@@ -32,21 +32,26 @@ pub struct Props {
 
 /// Renders the editor.
 pub fn editor(props: &Props) -> Html {
-    let button = |text: &'static str, test: &'static str, action: EditAction| {
-        html! { <button data-testid={test} onclick={emits(&props.on, Action::Edit(action))}>{ text }</button> }
+    let button = |text: &'static str, test_id: &'static str, action: EditAction| {
+        html! { <button data-testid={test_id} onclick={emits(&props.on, Action::Edit(action))}>{ text }</button> }
     };
     let error = if let TextStatus::Invalid(error) = &props.status { Some(error) } else { None };
     let line = error.and_then(|error| error.line);
     let message = error.map(|error| words::sentence(&error.message));
+    let status_text = match props.status {
+        TextStatus::Applied => words::APPLIED,
+        TextStatus::Unapplied => words::UNAPPLIED,
+        TextStatus::Invalid(_) => words::RUN_KEPT,
+    };
     html! {
         <>
             { part((props.scenario.clone(), props.on.clone()), slider_list) }
             <scenario-editor label={words::TEXT} text={AttrValue::from(Rc::clone(&props.text))} line={line.map(|line| line.to_string())} error={message.clone()} />
-            <div class={classes!("text-status", error.map(|_| "invalid"))}>
+            <div class={classes!("text-status", error.is_some().then_some("invalid"))}>
                 <p role="status" data-testid="text-status">
                     if let Some(line) = line { <button class="moment" data-command="show-error" data-testid="show-error">{ words::line(line) }</button>{ ". " } }
-                    if let Some(message) = message { <span class={classes!(line.map(|_| "at-line"))}>{ message }{ " " }</span> }
-                    { match props.status { TextStatus::Applied => words::APPLIED, TextStatus::Unapplied => words::UNAPPLIED, TextStatus::Invalid(_) => words::RUN_KEPT } }
+                    if let Some(message) = message { <span class={classes!(line.is_some().then_some("at-line"))}>{ message }{ " " }</span> }
+                    { status_text }
                 </p>
                 if props.status == TextStatus::Unapplied { { button(words::APPLY, "apply-text", EditAction::Apply) } }
                 if props.status != TextStatus::Applied { { button(words::DISCARD, "discard-text", EditAction::Discard) } }
@@ -60,24 +65,25 @@ pub fn editor(props: &Props) -> Html {
 }
 
 fn slider_list((scenario, on): &(Document, Callback<Action>)) -> Html {
-    let all = scenario.parsed().map(sliders).unwrap_or_default();
-    html! { <div class="sliders">{ for all.into_iter().map(|each| slider(each, on)) }</div> }
+    let sliders = scenario.parsed().map(sliders).unwrap_or_default();
+    html! { <div class="sliders">{ for sliders.into_iter().map(|slider| slider_field(slider, on)) }</div> }
 }
 
-fn slider(slider: Slider, on: &Callback<Action>) -> Html {
+fn slider_field(slider: Slider, on: &Callback<Action>) -> Html {
     let label = words::slider(&slider);
     let value = words::value(&slider);
     let position = slider.position();
-    let last = slider.stops.len() - 1;
-    let moved = on.reform(move |event: InputEvent| {
-        let stop = js::field::target_value(&event).parse().ok().and_then(|index: usize| slider.stops.get(index));
+    let last_position = slider.stops.len() - 1;
+    let on_input = on.reform(move |event: InputEvent| {
+        let index = js::field::target_value(&event).parse::<usize>().ok();
+        let stop = index.and_then(|index| slider.stops.get(index));
         Action::Edit(EditAction::Slide(slider.setting, stop.copied().unwrap_or(slider.value)))
     });
     html! {
         <label key={label}>
             <span>{ label }</span>
-            <input type="range" min="0" max={last.to_string()} value={position.to_string()} aria-label={label} aria-valuetext={value.clone()} data-arrows=""
-                oninput={moved} onchange={on.reform(|_: Event| Action::Edit(EditAction::Release))} />
+            <input type="range" min="0" max={last_position.to_string()} value={position.to_string()} aria-label={label} aria-valuetext={value.clone()} data-arrows=""
+                oninput={on_input} onchange={on.reform(|_: Event| Action::Edit(EditAction::Release))} />
             <b>{ value }</b>
         </label>
     }

@@ -76,15 +76,19 @@ impl Component for Events {
             let state = ((row + 1).cmp(&list.passed), list.selected == Some(row));
             keyed_part(Some(event.position.into()), (event.clone(), state, on.clone()), event_row)
         };
-        let active = list.selected.and_then(|row| list.rows.get(row.checked_sub(list.first)?)).map(row_id);
-        let above = list.first.min(list.total) * ROW_HEIGHT;
-        let style = format!("--row:{ROW_HEIGHT}px;height:{}px;padding-top:{above}px", list.total * ROW_HEIGHT);
+        let selected_event = match list.selected {
+            Some(row) if row >= list.first => list.rows.get(row - list.first),
+            _ => None,
+        };
+        let active = selected_event.map(row_id);
+        let padding_top = list.first.min(list.total) * ROW_HEIGHT;
+        let style = format!("--row:{ROW_HEIGHT}px;height:{}px;padding-top:{padding_top}px", list.total * ROW_HEIGHT);
         html! {
             <section class="events">
                 { part((filter.clone(), *has_messages, on.clone()), search) }
                 <p class="quiet" data-testid="event-count">{ words::count(list, *has_messages) }</p>
                 <div ref={self.scroller.clone()} role="listbox" tabindex="0" aria-label={words::EVENTS} aria-activedescendant={active}
-                    data-testid="event-list" onscroll={context.link().callback(|_| ())} onkeydown={keys(on, true)}>
+                    data-testid="event-list" onscroll={context.link().callback(|_| ())} onkeydown={key_handler(on, true)}>
                     <ol role="none" {style}>{ for (list.first..).zip(list.rows.iter()).map(item) }</ol>
                 </div>
             </section>
@@ -109,24 +113,26 @@ impl Events {
     fn follow(&self, Props { list, playing, .. }: &Props) {
         let Some(scroller) = self.scroller.cast::<Element>() else { return };
         let pixels = |rows: usize| i32::try_from(rows * ROW_HEIGHT).unwrap_or(i32::MAX);
-        let spare = (scroller.client_height() - pixels(1)).max(0);
+        let max_offset = (scroller.client_height() - pixels(1)).max(0);
         let offset = |row: usize| pixels(row) - scroller.scroll_top();
         if let Some(previous) = &self.previous {
             // If the list has shrunk, the browser may have scrolled it up to its new end.
             let last_row = list.total.saturating_sub(1);
-            let was_in_view = (-pixels(1)..=spare + pixels(1)).contains(&offset(previous.current.min(last_row)));
-            let removed = list.removed.saturating_sub(previous.removed);
-            if removed > 0 {
-                scroller.set_scroll_top(scroller.scroll_top() - pixels(removed));
+            let previous_offset = offset(previous.current.min(last_row));
+            let was_in_view = (-pixels(1)..=max_offset + pixels(1)).contains(&previous_offset);
+
+            let removed_rows = list.removed.saturating_sub(previous.removed);
+            if removed_rows > 0 {
+                scroller.set_scroll_top(scroller.scroll_top() - pixels(removed_rows));
             }
             let is_new_selection = list.selected.is_some() && previous.selected.is_none();
-            let has_moved = list.current + removed != previous.current || is_new_selection;
+            let has_moved = list.current + removed_rows != previous.current || is_new_selection;
             if !has_moved || (*playing && !was_in_view) {
                 return;
             }
         }
-        if !(0..=spare).contains(&offset(list.current)) {
-            scroller.set_scroll_top(pixels(list.current) - spare / 2);
+        if !(0..=max_offset).contains(&offset(list.current)) {
+            scroller.set_scroll_top(pixels(list.current) - max_offset / 2);
         }
     }
 
@@ -141,7 +147,7 @@ impl Events {
 }
 
 /// Handles the keys that select events, in the list or else in the search field.
-fn keys(on: &Callback<Action>, in_list: bool) -> Callback<KeyboardEvent> {
+fn key_handler(on: &Callback<Action>, in_list: bool) -> Callback<KeyboardEvent> {
     let on = on.clone();
     Callback::from(move |event: KeyboardEvent| {
         let rows = match event.key().as_str() {
@@ -161,13 +167,14 @@ fn keys(on: &Callback<Action>, in_list: bool) -> Callback<KeyboardEvent> {
 }
 
 fn search((filter, has_messages, on): &(String, bool, Callback<Action>)) -> Html {
-    let typed = on.reform(|event: InputEvent| Action::Debug(DebugAction::Filter(js::field::target_value(&event))));
-    let toggled = on.reform(|event: Event| Action::Debug(DebugAction::Messages(js::field::is_target_checked(&event))));
+    let on_input = on.reform(|event: InputEvent| Action::Debug(DebugAction::Filter(js::field::target_value(&event))));
+    let on_toggle =
+        on.reform(|event: Event| Action::Debug(DebugAction::Messages(js::field::is_target_checked(&event))));
     html! {
         <div class="filter" role="search">
             <input id="event-search" type="text" aria-label={words::FILTER} placeholder={words::EXAMPLE} autocomplete="off" maxlength="80"
-                value={filter.clone()} oninput={typed} onkeydown={keys(on, false)} data-testid="event-filter" />
-            <label><input type="checkbox" data-keys="" checked={*has_messages} onchange={toggled} data-testid="event-messages" />{ words::MESSAGES }</label>
+                value={filter.clone()} oninput={on_input} onkeydown={key_handler(on, false)} data-testid="event-filter" />
+            <label><input type="checkbox" data-keys="" checked={*has_messages} onchange={on_toggle} data-testid="event-messages" />{ words::MESSAGES }</label>
         </div>
     }
 }

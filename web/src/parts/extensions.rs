@@ -10,13 +10,13 @@ use crate::words::rules as words;
 
 /// Renders both switches, or nothing if the run is not a Raft scenario.
 pub fn extension_switches(Switches { scenario, movable, on }: &Switches) -> Html {
-    let switch = |extension: Extension, test: &'static str, (label, title): (&'static str, &'static str)| {
+    let switch = |extension: Extension, test_id: &'static str, (label, title): (&'static str, &'static str)| {
         let scenario = scenario.parsed()?;
-        let using = extension.nodes_using(scenario)?;
-        let is_on = using > 0;
+        let enabled_nodes = extension.nodes_using(scenario)?;
+        let is_on = enabled_nodes > 0;
         Some(html! {
-            <button class="rule extension" role="switch" aria-checked={is_on.to_string()} disabled={!movable} {title} data-testid={test}
-                onclick={emits(on, Action::Extension(extension, !is_on))}><i></i>{ words::extension(label, using, scenario.nodes.len()) }</button>
+            <button class="rule extension" role="switch" aria-checked={is_on.to_string()} disabled={!movable} {title} data-testid={test_id}
+                onclick={emits(on, Action::Extension(extension, !is_on))}><i></i>{ words::extension(label, enabled_nodes, scenario.nodes.len()) }</button>
         })
     };
     html! {

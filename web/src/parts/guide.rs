@@ -16,8 +16,10 @@ pub fn stages(model: &Model, on: &Callback<Action>) -> Html {
     let stages = model.laboratory.stages();
     let current = model.laboratory.current_stage();
     let button = |(index, stage): (usize, &'static Stage)| {
+        let is_past = stage.time() <= model.run().cursor.time;
+        let is_current = current == Some(index);
         html! {
-            <button class={classes!((stage.time() <= model.run().cursor.time).then_some("past"))} aria-current={(current == Some(index)).then_some("step")}
+            <button class={classes!(is_past.then_some("past"))} aria-current={is_current.then_some("step")}
                 onclick={emits(on, Action::Guide(GuideAction::Show(index)))}>{ stage.label }</button>
         }
     };

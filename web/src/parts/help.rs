@@ -10,15 +10,19 @@ use crate::words::help as words;
 
 /// Renders the legend of symbols and message kinds.
 pub fn signs() -> Html {
+    let message_row = |kind: MessageKind| {
+        let icon = legend_icon(&[sample(kind, Point::default(), 1.0)]);
+        html! { <div><dt>{ icon }</dt><dd>{ kind.help() }</dd></div> }
+    };
     html! {
         <>
             <h3>{ words::SIGNS_TITLE }</h3>
             <dl class="signs">
-                { for words::SIGNS.iter().map(|(sign, what)| html! { <div key={*sign}><dt>{ *sign }</dt><dd>{ *what }</dd></div> }) }
+                { for words::SIGNS.iter().map(|(sign, meaning)| html! { <div key={*sign}><dt>{ *sign }</dt><dd>{ *meaning }</dd></div> }) }
             </dl>
             <h3>{ words::MESSAGES_TITLE }</h3>
             <dl class="signs messages" data-testid="help-messages">
-                { for MessageKind::all().map(|kind| html! { <div><dt>{ legend_icon(&[sample(kind, Point::default(), 1.0)]) }</dt><dd>{ kind.help() }</dd></div> }) }
+                { for MessageKind::all().map(message_row) }
             </dl>
         </>
     }

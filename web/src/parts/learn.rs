@@ -14,6 +14,9 @@ use crate::model::lesson::progress::{self, PageResult};
 use crate::model::lesson::{self, LessonAction, LessonState, Phase};
 use crate::words::learn as words;
 
+/// Choices of at most this many bytes fit in one row.
+const MAX_SHORT_CHOICE: usize = 8;
+
 /// The props of a page.
 #[derive(PartialEq)]
 pub struct PageProps {
@@ -28,7 +31,7 @@ pub struct PageProps {
 }
 
 /// Keeps a command such as `x = 1` on one line.
-fn unbroken(text: &str) -> String {
+fn with_unbroken_commands(text: &str) -> String {
     text.replace(" = ", "\u{a0}=\u{a0}")
 }
 
@@ -36,67 +39,70 @@ fn unbroken(text: &str) -> String {
 pub fn page(props: &PageProps) -> Html {
     let PageProps { learning, on, .. } = props;
     let LessonState { lesson, page, chosen, phase, .. } = learning;
-    let shown = learning.words();
+    let texts = learning.words();
     let send = |action: LessonAction| emits(on, Action::Learn(action));
-    let choice = |(place, say): (usize, &String)| {
+    let choice = |(index, statement): (usize, &String)| {
         let class = match phase {
-            Phase::Answered(answer) if *answer == Some(place) => Some("ok"),
-            Phase::Answered(_) if *chosen == Some(place) => Some("bad"),
+            Phase::Answered(answer) if *answer == Some(index) => Some("ok"),
+            Phase::Answered(_) if *chosen == Some(index) => Some("bad"),
             Phase::Answered(_) | Phase::Running | Phase::Asked => None,
         };
         html! {
-            <button {class} aria-pressed={(*chosen == Some(place)).to_string()} aria-disabled={(*phase != Phase::Asked).to_string()}
-                data-testid={format!("choice-{place}")} onclick={send(LessonAction::Predict(place))}>{ unbroken(say) }</button>
+            <button {class} aria-pressed={(*chosen == Some(index)).to_string()} aria-disabled={(*phase != Phase::Asked).to_string()}
+                data-testid={format!("choice-{index}")} onclick={send(LessonAction::Predict(index))}>{ with_unbroken_commands(statement) }</button>
         }
     };
-    let ask = quorumscope_figure::glossary::plain(&shown.question.text);
-    let search = {
+    let question_label = quorumscope_figure::glossary::plain(&texts.question.text);
+    let open_search = {
         let on = on.clone();
         Callback::from(move |_: MouseEvent| {
             on.emit(Action::List(Some((String::new(), 0))));
             on.emit(Action::Learn(LessonAction::List(true)));
         })
     };
-    let are_short = shown.choices.iter().all(|choice| choice.statement.len() <= 8);
+    let has_short_choices = texts.choices.iter().all(|choice| choice.statement.len() <= MAX_SHORT_CHOICE);
     let state = match phase {
         Phase::Asked => "asked",
         Phase::Running => "running",
         Phase::Answered(_) => "answered",
     };
+    let is_finished = matches!(phase, Phase::Answered(_)) && page + 1 == lesson.slides.len();
+    // A newcomer's first screen has only the question.
+    let is_first_question = lesson.number == Some(0) && *page == 0 && *phase == Phase::Asked;
+
     html! {
         <div class="page" data-testid="page" data-lesson={lesson.id()} data-page={page.to_string()} data-link={lessons::link::make(lesson, *page)} data-phase={state}>
             <div class="place">
                 <p>{ words::place(lesson.number, page + 1, lesson.slides.len()) }</p>
-                <button class="plain" data-testid="search-lessons" onclick={search}>{ words::SEARCH }</button>
+                <button class="plain" data-testid="search-lessons" onclick={open_search}>{ words::SEARCH }</button>
                 <button class="plain" id="all-lessons" data-testid="all-lessons" onclick={send(LessonAction::List(true))}>{ words::LESSONS }</button>
             </div>
             <h1>{ &lesson.file.name }</h1>
             <div aria-live="polite">
-                { for shown.text.text.split("\n\n").map(|text| html! { <p class="idea">{ explained(&unbroken(text)) }</p> }) }
-                <p class="ask">{ explained(&unbroken(&shown.question.text)) }</p>
+                { for texts.text.text.split("\n\n").map(|text| html! { <p class="idea">{ explained(&with_unbroken_commands(text)) }</p> }) }
+                <p class="ask">{ explained(&with_unbroken_commands(&texts.question.text)) }</p>
             </div>
-            <div class={classes!("choices", are_short.then_some("in-a-row"))} role="group" aria-label={ask}>
-                { for shown.choices.iter().map(|choice| &choice.statement).enumerate().map(choice) }
+            <div class={classes!("choices", has_short_choices.then_some("in-a-row"))} role="group" aria-label={question_label}>
+                { for texts.choices.iter().map(|choice| &choice.statement).enumerate().map(choice) }
             </div>
             <div aria-live="polite" data-testid="outcome">
                 if let Phase::Answered(answer) = *phase {
-                    <p class="verdict"><b>{ unbroken(&shown.verdict(*chosen, answer)) }</b>
-                        if answer.is_some() { { " " }{ explained(&unbroken(&shown.explanation.text)) } }
-                        if !shown.source.is_empty() { { " " }<cite>{ &shown.source }</cite> }
+                    <p class="verdict"><b>{ with_unbroken_commands(&texts.verdict(*chosen, answer)) }</b>
+                        if answer.is_some() { { " " }{ explained(&with_unbroken_commands(&texts.explanation.text)) } }
+                        if !texts.source.is_empty() { { " " }<cite>{ &texts.source }</cite> }
                     </p>
                 }
             </div>
-            if matches!(phase, Phase::Answered(_)) && page + 1 == lesson.slides.len() { { super::challenge::after_lesson(lesson.id()) } }
-            // A newcomer's first screen has only the question.
-            if (lesson.number, *page, *phase) != (Some(0), 0, Phase::Asked) { { ways(props) } }
+            if is_finished { { super::challenge::after_lesson(lesson.id()) } }
+            if !is_first_question { { navigation(props) } }
         </div>
     }
 }
 
 /// Renders the navigation buttons: back, forward and open in the laboratory.
-fn ways(PageProps { learning, playing, is_embedded, on }: &PageProps) -> Html {
+fn navigation(PageProps { learning, playing, is_embedded, on }: &PageProps) -> Html {
     let send = |action: LessonAction| emits(on, Action::Learn(action));
-    let forward = match learning.phase {
+    let forward_label = match learning.phase {
         Phase::Asked => words::WATCH,
         Phase::Running => words::SKIP,
         Phase::Answered(_) if learning.page + 1 < learning.lesson.slides.len() => words::NEXT,
@@ -104,7 +110,7 @@ fn ways(PageProps { learning, playing, is_embedded, on }: &PageProps) -> Html {
         Phase::Answered(_) if *is_embedded => crate::words::challenge::RESTART,
         Phase::Answered(_) => words::LESSONS,
     };
-    let (first, action) = match learning.phase {
+    let (back_label, action) = match learning.phase {
         Phase::Asked => (words::BACK, Action::Learn(LessonAction::Back)),
         Phase::Running => (if *playing { words::PAUSE } else { words::PLAY }, Action::TogglePlay),
         Phase::Answered(_) => (words::AGAIN, Action::Learn(LessonAction::Back)),
@@ -113,9 +119,9 @@ fn ways(PageProps { learning, playing, is_embedded, on }: &PageProps) -> Html {
     let is_answered = matches!(learning.phase, Phase::Answered(_));
     html! {
         <div class="ways">
-            <button data-testid="back" disabled={is_first} onclick={emits(on, action)}>{ first }</button>
+            <button data-testid="back" disabled={is_first} onclick={emits(on, action)}>{ back_label }</button>
             <button class="plain" data-testid="to-laboratory" onclick={send(LessonAction::Leave)}>{ words::LEAVE }</button>
-            <button id="turn" class={is_answered.then_some("primary")} data-testid="turn" onclick={send(LessonAction::Forward)}>{ forward }</button>
+            <button id="turn" class={is_answered.then_some("primary")} data-testid="turn" onclick={send(LessonAction::Forward)}>{ forward_label }</button>
         </div>
     }
 }
@@ -150,7 +156,7 @@ pub fn list(props: &ListProps) -> Html {
         }
     };
     let files = props.files.clone();
-    let chosen = Callback::from(move |event: Event| {
+    let on_file_chosen = Callback::from(move |event: Event| {
         if let Some(file) = js::files::chosen(&event) {
             files.emit(file);
         }
@@ -168,7 +174,7 @@ pub fn list(props: &ListProps) -> Html {
                 <li><a href="map.html#lesson=declared-dead"><i aria-hidden="true">{ "→" }</i><b>{ words::MAP }</b><span>{ words::MAP_ABOUT }</span></a></li>
             </ol>
             { super::guide::list() }
-            <label class="open-file">{ words::OPEN_FILE }<input type="file" accept=".toml" data-testid="open-file" onchange={chosen} /></label>
+            <label class="open-file">{ words::OPEN_FILE }<input type="file" accept=".toml" data-testid="open-file" onchange={on_file_chosen} /></label>
             <p><a href="docs/how-to/teaching.html#write-a-lesson">{ words::HOW_TO_WRITE }</a></p>
         </>
     }

@@ -4,7 +4,7 @@ use quorumscope_lab::scenario::StepSummary;
 use yew::prelude::*;
 
 use super::bar as bar_part;
-use super::custom_run::OwnRun;
+use super::custom_run::CustomRunForm;
 use super::glossary::explained;
 use super::steps::{steps, with_moments};
 use crate::document::Document;
@@ -47,13 +47,18 @@ pub fn lesson(props: &Props) -> Html {
                 <p>{ explained(words::LIVE_TEXT) }</p><p class="note">{ bar::LIVE_NOTE }</p>
                 // `static/laboratory/presenter.js` renders this element.
                 <tab-room />
-                { tries(suggestions, &props.on) }
+                { suggestion_list(suggestions, &props.on) }
             </>
         };
     }
     let about = match &props.computing {
         Some(computing) => {
-            html! { <><h2>{ words::SCENARIO }</h2><h3>{ words::COMPUTING }</h3><p data-testid="computing">{ all_words::computing(computing) }</p></> }
+            html! {
+                <>
+                    <h2>{ words::SCENARIO }</h2><h3>{ words::COMPUTING }</h3>
+                    <p data-testid="computing">{ all_words::computing(computing) }</p>
+                </>
+            }
         }
         None => about(props),
     };
@@ -62,29 +67,29 @@ pub fn lesson(props: &Props) -> Html {
         Some(file) => recorded(file, props),
         None => bar_part::seed_field(&props.scenario, &props.reseed, &props.on),
     };
-    html! { <>{ seed }<div>{ about }</div><OwnRun on={props.on.clone()} />{ open_file(props) }</> }
+    html! { <>{ seed }<div>{ about }</div><CustomRunForm on={props.on.clone()} />{ open_file(props) }</> }
 }
 
 /// Renders the file input for traces, which can also be dropped anywhere. `laboratory/start.js` sends other files to
 /// `analysis.html`.
 fn open_file(props: &Props) -> Html {
     let files = props.files.clone();
-    let chosen = Callback::from(move |event: Event| {
+    let on_file_chosen = Callback::from(move |event: Event| {
         if let Some(file) = js::files::chosen(&event) {
             files.emit(file);
         }
     });
     html! {
-        <label class="open-file">{ words::OPEN_FILE }<input type="file" multiple=true data-testid="open-file" onchange={chosen} /></label>
+        <label class="open-file">{ words::OPEN_FILE }<input type="file" multiple=true data-testid="open-file" onchange={on_file_chosen} /></label>
     }
 }
 
 /// Says that a run comes from a file, and offers to run its scenario again.
 fn recorded(file: &str, props: &Props) -> Html {
-    let again = emits(&props.on, Action::RunAgain);
+    let run_again = emits(&props.on, Action::RunAgain);
     html! {
         <div class="note" data-testid="recorded"><p>{ words::recorded(file) }</p>
-            if !props.scenario.is_empty() { <button data-testid="run-again" onclick={again}>{ words::RUN_AGAIN }</button> }
+            if !props.scenario.is_empty() { <button data-testid="run-again" onclick={run_again}>{ words::RUN_AGAIN }</button> }
         </div>
     }
 }
@@ -92,12 +97,11 @@ fn recorded(file: &str, props: &Props) -> Html {
 /// The description of the shown run.
 fn about(props: &Props) -> Html {
     match scenarios::by_name(&props.name) {
-        Some(built) => html! {
+        Some(built_in) => html! {
             <>
-                <h2>{ words::scenario(built.protocol()) }</h2><h3>{ built.title }</h3>
-                // A scenario from an older link has no description, so use the built-in one.
-                <p>{ with_moments(&Some(props.scenario.about().to_owned()).filter(|about| !about.is_empty()).unwrap_or_else(|| Document::from(built.toml).about().to_owned()), &props.on) }</p>
-                { tries(built.tries, &props.on) }{ steps(&props.steps, &props.on) }
+                <h2>{ words::scenario(built_in.protocol()) }</h2><h3>{ built_in.title }</h3>
+                <p>{ with_moments(&description(&props.scenario, built_in.toml), &props.on) }</p>
+                { suggestion_list(built_in.tries, &props.on) }{ steps(&props.steps, &props.on) }
             </>
         },
         None => html! {
@@ -105,14 +109,27 @@ fn about(props: &Props) -> Html {
                 <h2>{ words::SCENARIO }</h2><h3>{ &props.name }</h3>
                 <p>{ explained(props.scenario.about()) }</p>
                 if props.file.is_none() && props.scenario.about().is_empty() { <p>{ words::OWN }</p> }
-                { tries(&words::OWN_TRIES, &props.on) }{ steps(&props.steps, &props.on) }
+                { suggestion_list(&words::OWN_TRIES, &props.on) }{ steps(&props.steps, &props.on) }
             </>
         },
     }
 }
 
-fn tries(tries: &[&'static str], on: &Callback<Action>) -> Html {
+/// The description of `scenario`. One from an older link has none, and gets that of the built-in scenario.
+fn description(scenario: &Document, built_in_toml: &'static str) -> String {
+    if scenario.about().is_empty() {
+        Document::from(built_in_toml).about().to_owned()
+    } else {
+        scenario.about().to_owned()
+    }
+}
+
+fn suggestion_list(suggestions: &[&'static str], on: &Callback<Action>) -> Html {
+    let item = |text: &&'static str| html! { <li key={*text}><span>{ with_moments(text, on) }</span></li> };
     html! {
-        <section class="tries"><h2>{ words::TRY }</h2><ol>{ for tries.iter().map(|text| html! { <li key={*text}><span>{ with_moments(text, on) }</span></li> }) }</ol></section>
+        <section class="tries">
+            <h2>{ words::TRY }</h2>
+            <ol>{ for suggestions.iter().map(item) }</ol>
+        </section>
     }
 }

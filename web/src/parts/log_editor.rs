@@ -28,6 +28,10 @@ pub fn editor(draft: &LogDraft, can_undo: bool, on: &Callback<Action>) -> Html {
     let is_valid = draft.error.is_none();
     // An invalid draft is not in the undo history. Reading the logs again returns to the last valid state.
     let undo = if is_valid { Action::Undo } else { action(LogEdit::Open) };
+    let status = match draft.error.as_deref() {
+        Some(reason) => words::impossible(reason),
+        None => words::HELP.into(),
+    };
     html! {
         <section class="log-editor" tabindex="-1" aria-label={words::OPEN}>
             <div class="rows">
@@ -35,29 +39,29 @@ pub fn editor(draft: &LogDraft, can_undo: bool, on: &Callback<Action>) -> Html {
                     <b></b><span>{ words::TERM }</span><span>{ words::VOTE }</span>
                     { for (1..=columns).map(|index| html! { <span>{ index }</span> }) }
                 </div>
-                { for draft.rows.iter().enumerate().map(|(number, each)| row(number, each, &default_term, on)) }
+                { for draft.rows.iter().enumerate().map(|(row_index, row)| node_row(row_index, row, &default_term, on)) }
             </div>
-            <p role="status" class={classes!((!is_valid).then_some("invalid"))}>{ draft.error.as_deref().map_or_else(|| words::HELP.into(), words::impossible) }</p>
+            <p role="status" class={classes!((!is_valid).then_some("invalid"))}>{ status }</p>
             <button disabled={is_valid && !can_undo} onclick={emits(on, undo)}>{ act::UNDO }</button>
             <button class="primary" onclick={emits(on, action(LogEdit::Close))}>{ if is_valid { words::DONE } else { words::DISCARD } }</button>
         </section>
     }
 }
 
-fn row(number: usize, row: &LogRow, default_term: &str, on: &Callback<Action>) -> Html {
+fn node_row(row_index: usize, row: &LogRow, default_term: &str, on: &Callback<Action>) -> Html {
     let node = row.node;
     let input = |field: LogField, text: &str| {
-        let (column, name, placeholder, colour) = match field {
+        let (column, name, placeholder, term_hue) = match field {
             LogField::Term => (0, words::TERM.into(), default_term, None),
             LogField::Vote => (1, words::VOTE.into(), "–", None),
             LogField::Entry(offset) => (offset + 2, words::entry(offset + 1), "", text.parse().ok().map(Term).map(hue)),
         };
         html! {
-            <input id={field_id(number, column)} aria-label={words::control(node, &name)} inputmode="numeric" autocomplete="off" maxlength="120"
-                value={text.to_owned()} placeholder={placeholder.to_owned()} data-hue={colour.map(|hue| hue.to_string())} style={format!("--letters:{}", text.len())}
+            <input id={field_id(row_index, column)} aria-label={words::control(node, &name)} inputmode="numeric" autocomplete="off" maxlength="120"
+                value={text.to_owned()} placeholder={placeholder.to_owned()} data-hue={term_hue.map(|hue| hue.to_string())} style={format!("--letters:{}", text.len())}
                 oninput={on.reform(move |event: InputEvent| action(LogEdit::Type(node, field, js::field::target_value(&event))))}
                 onfocusin={|event: FocusEvent| js::field::select_target(&event)} onfocusout={on.reform(move |_| action(LogEdit::Leave(node)))}
-                onkeydown={move |event: KeyboardEvent| change_row(&event, number, column)} />
+                onkeydown={move |event: KeyboardEvent| move_focus_vertically(&event, row_index, column)} />
         }
     };
     let button = |sign: &'static str, name: &str, edit: LogEdit| {
@@ -80,7 +84,7 @@ fn field_id(row: usize, column: usize) -> String {
 }
 
 /// Moves the focus up or down, to the same column or else to the end of a shorter log.
-fn change_row(event: &KeyboardEvent, row: usize, column: usize) {
+fn move_focus_vertically(event: &KeyboardEvent, row: usize, column: usize) {
     let row = match event.key().as_str() {
         "ArrowUp" => row.saturating_sub(1),
         "ArrowDown" | "Enter" => row + 1,

@@ -16,8 +16,8 @@ use crate::words::captions::with_client_name;
 use crate::words::marks::clock;
 use crate::words::{notice, pair as words, rules};
 
-fn does(on: &Callback<Action>, pairing: PairAction) -> Callback<MouseEvent> {
-    emits(on, Action::Pair(pairing))
+fn emits_pair_action(on: &Callback<Action>, action: PairAction) -> Callback<MouseEvent> {
+    emits(on, Action::Pair(action))
 }
 
 /// Renders the letter that identifies a side throughout the page.
@@ -31,36 +31,40 @@ pub struct MenuProps {
     /// The protocol of the open run.
     pub protocol: ProtocolName,
     /// The rules that are disabled in the open run.
-    pub off: Vec<Rule>,
+    pub rules_off: Vec<Rule>,
     /// The reason why comparing with the run before the last action is unavailable, if it is.
-    pub no_before: Option<&'static str>,
+    pub before_unavailable: Option<&'static str>,
     /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
 /// The button "Compare" and its menu. The browser opens and closes the menu, and moves the focus.
 pub fn menu(props: &MenuProps) -> Html {
-    let offer = |with: CompareWith, test: String, text: &'static str, disabled: bool| {
-        let click = super::bar::closing_menus(&props.on, Action::Pair(PairAction::Open(with)));
-        html! { <button data-testid={format!("compare-{test}")} {disabled} onclick={click}>{ text }</button> }
+    let offer = |counterpart: CompareWith, test_id: String, text: &'static str, disabled: bool| {
+        let on_click = super::bar::closing_menus(&props.on, Action::Pair(PairAction::Open(counterpart)));
+        html! { <button data-testid={format!("compare-{test_id}")} {disabled} onclick={on_click}>{ text }</button> }
     };
-    let rules = |keep: &dyn Fn(&Rule) -> bool| -> Html {
-        let own = Rule::ALL.into_iter().filter(|rule| props.protocol.has(*rule)).filter(keep);
-        own.map(|rule| offer(CompareWith::Rule(rule), rule.name().into(), rules::description(rule).0, false)).collect()
+    let rule_buttons = |is_listed: &dyn Fn(&Rule) -> bool| -> Html {
+        let listed_rules = Rule::ALL.into_iter().filter(|rule| props.protocol.has(*rule)).filter(is_listed);
+        let button = |rule: Rule| {
+            let (sentence, _) = rules::description(rule);
+            offer(CompareWith::Rule(rule), rule.name().into(), sentence, false)
+        };
+        listed_rules.map(button).collect()
     };
-    let of_kind = |kind: RuleKind| rules(&|rule| rule.kind() == kind && !props.off.contains(rule));
+    let of_kind = |kind: RuleKind| rule_buttons(&|rule| rule.kind() == kind && !props.rules_off.contains(rule));
     let others = ProtocolName::ALL.into_iter().filter(|other| *other != props.protocol);
     html! {
         <span class="comparing">
             <button class="tool" popovertarget="compare" title={words::MENU} aria-label={words::COMPARE} data-testid="compare">{ glyph(Icon::Compare) }<span>{ words::COMPARE }</span></button>
             <section id="compare" popover="auto" aria-label={words::MENU}>
                 <h2>{ words::MENU }</h2>
-                <div>{ offer(CompareWith::Before, "before".into(), words::BEFORE, props.no_before.is_some()) }</div>
-                if let Some(why) = props.no_before { <p class="quiet">{ why }</p> }
+                <div>{ offer(CompareWith::Before, "before".into(), words::BEFORE, props.before_unavailable.is_some()) }</div>
+                if let Some(reason) = props.before_unavailable { <p class="quiet">{ reason }</p> }
                 <h3>{ words::PROTOCOL }</h3>
                 <div>{ for others.map(|other| offer(CompareWith::Protocol(other), other.name().into(), other.presentation().title, false)) }</div>
                 <h3>{ words::RULE }</h3>
-                <div class="of-rules">{ rules(&|rule| props.off.contains(rule)) }</div>
+                <div class="of-rules">{ rule_buttons(&|rule| props.rules_off.contains(rule)) }</div>
                 { for [RuleKind::Safety, RuleKind::Liveness].map(|kind| html! {
                     <details><summary>{ words::rules_of(kind) }</summary><div class="of-rules">{ of_kind(kind) }</div></details>
                 }) }
@@ -79,21 +83,21 @@ pub struct TitleProps {
     /// Whether this side is inspected.
     pub inspected: bool,
     /// The properties that this run has violated up to the cursor.
-    pub broken: Vec<String>,
+    pub violated: Vec<String>,
     /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
 /// The line above a side's picture.
-pub fn title(TitleProps { side, setup, inspected, broken, on }: &TitleProps) -> Html {
+pub fn title(TitleProps { side, setup, inspected, violated, on }: &TitleProps) -> Html {
     let title = &setup.titles[side.index()];
-    let broken = small_sort::distinct(broken.iter().map(String::as_str));
+    let violated = small_sort::distinct(violated.iter().map(String::as_str));
     html! {
         <div class="side-title">
-            <button class="plain named" aria-pressed={inspected.to_string()} title={words::inspect(*side, title)} data-testid="side-title" onclick={does(on, PairAction::Inspect(*side))}>{ badge(*side) }<span>{ title }</span></button>
-            if broken.is_empty() { <span class="verdict" title={words::SAFE} data-testid="side-safe"><i aria-hidden="true">{ "✓" }</i><span>{ words::SAFE }</span></span> }
-            else { <span class="verdict broken" data-testid="side-broken"><i aria-hidden="true">{ "✕" }</i><span>{ words::broken(&broken) }</span></span> }
-            <button class="keep" title={words::keep(*side)} aria-label={words::keep(*side)} data-testid="keep" onclick={does(on, PairAction::Keep(*side))}>{ words::KEEP }</button>
+            <button class="plain named" aria-pressed={inspected.to_string()} title={words::inspect(*side, title)} data-testid="side-title" onclick={emits_pair_action(on, PairAction::Inspect(*side))}>{ badge(*side) }<span>{ title }</span></button>
+            if violated.is_empty() { <span class="verdict" title={words::SAFE} data-testid="side-safe"><i aria-hidden="true">{ "✓" }</i><span>{ words::SAFE }</span></span> }
+            else { <span class="verdict broken" data-testid="side-broken"><i aria-hidden="true">{ "✕" }</i><span>{ words::broken(&violated) }</span></span> }
+            <button class="keep" title={words::keep(*side)} aria-label={words::keep(*side)} data-testid="keep" onclick={emits_pair_action(on, PairAction::Keep(*side))}>{ words::KEEP }</button>
         </div>
     }
 }
@@ -104,28 +108,28 @@ pub struct DivergenceProps {
     /// The first divergence, or a message that says how far the runs were compared without one.
     pub difference: Result<Shared<Difference>, String>,
     /// Whether the runs are compared by what their clients see.
-    pub by_answers: bool,
+    pub by_responses: bool,
     /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
 /// The first difference: one sentence for each side, and between them the button that goes there.
 pub fn divergence(props: &DivergenceProps) -> Html {
-    let (name, meaning) = words::difference(props.by_answers);
+    let (name, meaning) = words::difference(props.by_responses);
     let difference = match &props.difference {
         Ok(difference) => difference,
-        Err(none) => return html! { <p class="parting none" data-testid="no-difference">{ none }</p> },
+        Err(message) => return html! { <p class="parting none" data-testid="no-difference">{ message }</p> },
     };
-    let said = |side: Side| {
+    let sentence = |side: Side| {
         html! { <p data-testid="difference">{ badge(side) }<span>{ with_client_name(&difference.sentences[side.index()]) }</span></p> }
     };
     html! {
         <div class="parting">
-            { said(Side::A) }
-            <button title={meaning} data-testid="to-difference" onclick={does(&props.on, PairAction::ToDifference)}>
+            { sentence(Side::A) }
+            <button title={meaning} data-testid="to-difference" onclick={emits_pair_action(&props.on, PairAction::ToDifference)}>
                 <span>{ name }</span><b><i aria-hidden="true">{ "≠" }</i>{ clock(difference.at.0 as f64) }</b>
             </button>
-            { said(Side::B) }
+            { sentence(Side::B) }
         </div>
     }
 }
@@ -140,13 +144,13 @@ pub struct AboutProps {
     /// The steps that each run has skipped.
     pub skipped: [Vec<(Time, String)>; 2],
     /// Whether to show the full section, because nothing is selected.
-    pub whole: bool,
+    pub is_expanded: bool,
     /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
 /// Renders the side selector, the differences between the scenarios, and the definitions of the metrics.
-pub fn about(AboutProps { inspected, setup, skipped, whole, on }: &AboutProps) -> Html {
+pub fn about(AboutProps { inspected, setup, skipped, is_expanded, on }: &AboutProps) -> Html {
     let change = |ScenarioChange { text, reason }: &ScenarioChange| {
         html! { <li>{ text }if let Some(reason) = reason { <small>{ reason }</small> }</li> }
     };
@@ -166,7 +170,7 @@ pub fn about(AboutProps { inspected, setup, skipped, whole, on }: &AboutProps) -
     let (name, meaning) = words::difference(setup.tolerance.is_some());
     html! {
         <section class="of-pair" data-testid="about-pair">
-            if *whole {
+            if *is_expanded {
                 <details open=true><summary>{ words::SETUP }</summary>
                     { for Side::BOTH.map(side) }
                     if setup.tolerance.is_some() { <p class="rest">{ words::TRANSLATED }</p> }
@@ -178,7 +182,7 @@ pub fn about(AboutProps { inspected, setup, skipped, whole, on }: &AboutProps) -
             }
             <div class="which" role="group" aria-label={words::INSPECTED}><span aria-hidden="true">{ words::INSPECTED }</span>
                 { for Side::BOTH.map(|side| html! {
-                    <button aria-pressed={(side == *inspected).to_string()} aria-label={words::side(side, &setup.titles[side.index()])} onclick={does(on, PairAction::Inspect(side))}>{ badge(side) }</button>
+                    <button aria-pressed={(side == *inspected).to_string()} aria-label={words::side(side, &setup.titles[side.index()])} onclick={emits_pair_action(on, PairAction::Inspect(side))}>{ badge(side) }</button>
                 }) }
             </div>
         </section>

@@ -45,7 +45,7 @@ impl Handlers {
     }
 
     fn set_list(&self, list: Option<(String, usize)>) {
-        js::field::set_value(FIELD, list.as_ref().map_or(&self.name, |(typed, _)| typed));
+        js::field::set_value(FIELD, list.as_ref().map_or(&self.name, |(query, _)| query));
         self.list.replace(list.clone());
         self.on.emit(Action::List(list));
     }
@@ -54,8 +54,8 @@ impl Handlers {
     fn choose(&self, target: &Target) {
         self.set_list(None);
         match target {
-            Target::Scenario(built) => {
-                self.on.emit(Action::Open { scenario: Document::from(built.toml).prolonged(), at: None });
+            Target::Scenario(built_in) => {
+                self.on.emit(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });
             }
             Target::Link(address) => {
                 // The address does not change if its page is already open behind the list of lessons.
@@ -74,15 +74,15 @@ impl Handlers {
             return;
         }
         let is_open = self.is_open();
-        let (typed, marked) = self.list.borrow().clone().unwrap_or_default();
-        let found = search(&typed);
-        let last = found.len().saturating_sub(1);
-        let mark = match key.as_str() {
-            "ArrowDown" if is_open && marked < last => marked + 1,
+        let (query, highlighted) = self.list.borrow().clone().unwrap_or_default();
+        let hits = search(&query);
+        let last = hits.len().saturating_sub(1);
+        let next_highlight = match key.as_str() {
+            "ArrowDown" if is_open && highlighted < last => highlighted + 1,
             "ArrowDown" => 0,
-            "ArrowUp" if is_open => marked.checked_sub(1).unwrap_or(last),
+            "ArrowUp" if is_open => highlighted.checked_sub(1).unwrap_or(last),
             "Enter" if is_open => {
-                if let Some(hit) = found.get(marked) {
+                if let Some(hit) = hits.get(highlighted) {
                     self.choose(&hit.target);
                 }
                 return;
@@ -90,7 +90,7 @@ impl Handlers {
             _ => return,
         };
         event.prevent_default();
-        self.set_list(Some((typed, mark)));
+        self.set_list(Some((query, next_highlight)));
     }
 }
 
@@ -98,14 +98,14 @@ impl Handlers {
 pub fn picker(props: &Props) -> Html {
     let handlers =
         Rc::new(Handlers { name: props.name.clone(), list: RefCell::new(props.list.clone()), on: props.on.clone() });
-    let (typed, marked) = props.list.clone().unwrap_or_default();
+    let (query, highlighted) = props.list.clone().unwrap_or_default();
     let is_open = props.list.is_some();
-    let found = if is_open { search(&typed) } else { Vec::new() };
-    let input = {
+    let hits = if is_open { search(&query) } else { Vec::new() };
+    let on_input = {
         let handlers = Rc::clone(&handlers);
         Callback::from(move |_: InputEvent| handlers.set_list(Some((js::field::value(FIELD), 0))))
     };
-    let click = {
+    let on_click = {
         let handlers = Rc::clone(&handlers);
         Callback::from(move |_: MouseEvent| {
             if !handlers.is_open() {
@@ -113,7 +113,7 @@ pub fn picker(props: &Props) -> Html {
             }
         })
     };
-    let leave = {
+    let on_focus_out = {
         let handlers = Rc::clone(&handlers);
         Callback::from(move |_: FocusEvent| {
             if handlers.is_open() {
@@ -121,39 +121,39 @@ pub fn picker(props: &Props) -> Html {
             }
         })
     };
-    let key = {
+    let on_key_down = {
         let handlers = Rc::clone(&handlers);
         Callback::from(move |event: KeyboardEvent| handlers.on_key(&event))
     };
-    let running = scenarios::by_name(&props.name).map(|built| built.id);
-    let option = |place: usize| {
+    let running = scenarios::by_name(&props.name).map(|built_in| built_in.id);
+    let option = |index: usize| {
         let handlers = Rc::clone(&handlers);
-        let hit = &found[place];
+        let hit = &hits[index];
         let target = hit.target.clone();
         let choose = Callback::from(move |_: MouseEvent| handlers.choose(&target));
         html! {
-            <div role="option" id={hit.id()} aria-selected={(place == marked).to_string()} onclick={choose}>
+            <div role="option" id={hit.id()} aria-selected={(index == highlighted).to_string()} onclick={choose}>
                 { &hit.title }
             </div>
         }
     };
-    let mut places = 0..found.len();
-    let mut groups = found.chunk_by(|one, other| one.group == other.group).map(|some| {
-        let name = some[0].group;
+    let mut indexes = 0..hits.len();
+    let mut groups = hits.chunk_by(|left, right| left.group == right.group).map(|group_hits| {
+        let name = group_hits[0].group;
         html! {
-            <div role="group" aria-label={name}><p aria-hidden="true">{ name }</p>{ for places.by_ref().take(some.len()).map(option) }</div>
+            <div role="group" aria-label={name}><p aria-hidden="true">{ name }</p>{ for indexes.by_ref().take(group_hits.len()).map(option) }</div>
         }
     });
     html! {
         <div class="pick scenario"><label for="scenario">{ props.label }</label>
             <input id="scenario" role="combobox" aria-expanded={is_open.to_string()} aria-controls="scenarios" aria-autocomplete="list" autocomplete="off" spellcheck="false"
-                aria-activedescendant={found.get(marked).map(Hit::id)} data-testid={FIELD} data-running={running}
-                placeholder={texts::SEARCH} value={if is_open { typed.clone() } else { props.name.clone() }} oninput={input} onclick={click} onfocusout={leave} onkeydown={key} />
+                aria-activedescendant={hits.get(highlighted).map(Hit::id)} data-testid={FIELD} data-running={running}
+                placeholder={texts::SEARCH} value={if is_open { query.clone() } else { props.name.clone() }} oninput={on_input} onclick={on_click} onfocusout={on_focus_out} onkeydown={on_key_down} />
             if is_open {
                 // Keep the focus in the field; otherwise the list would close before the click arrives.
                 <div id="scenarios" role="listbox" aria-label={props.label} onmousedown={Callback::from(|event: MouseEvent| event.prevent_default())}>
                     { for groups.by_ref() }
-                    if found.is_empty() { <p role="status">{ texts::NOT_FOUND }</p> }
+                    if hits.is_empty() { <p role="status">{ texts::NOT_FOUND }</p> }
                 </div>
             }
         </div>

@@ -54,18 +54,24 @@ pub struct Props {
 }
 
 /// Renders a button. `is_pressed` makes it a toggle.
-pub fn button(on: &Callback<Action>, test: &'static str, text: &str, is_pressed: Option<bool>, action: Action) -> Html {
+pub fn button(
+    on: &Callback<Action>,
+    test_id: &'static str,
+    text: &str,
+    is_pressed: Option<bool>,
+    action: Action,
+) -> Html {
     let pressed = is_pressed.map(|is_pressed| is_pressed.to_string());
-    html! { <button data-testid={test} aria-pressed={pressed} onclick={emits(on, action)}>{ text }</button> }
+    html! { <button data-testid={test_id} aria-pressed={pressed} onclick={emits(on, action)}>{ text }</button> }
 }
 
 impl Props {
-    fn button(&self, test: &'static str, text: &str, action: StepAction) -> Html {
-        button(&self.on, test, text, None, Action::Step(action))
+    fn button(&self, test_id: &'static str, text: &str, action: StepAction) -> Html {
+        button(&self.on, test_id, text, None, Action::Step(action))
     }
 
-    fn toggle(&self, test: &'static str, text: &str, is_pressed: bool, action: StepAction) -> Html {
-        button(&self.on, test, text, Some(is_pressed), Action::Step(action))
+    fn toggle(&self, test_id: &'static str, text: &str, is_pressed: bool, action: StepAction) -> Html {
+        button(&self.on, test_id, text, Some(is_pressed), Action::Step(action))
     }
 }
 
@@ -100,30 +106,36 @@ pub fn stepper(props: &Props) -> Html {
     if step.is_some() {
         tabs.push(Tab::State);
     }
-    let open = if tabs.contains(&props.tab) { props.tab } else { Tab::Rules };
-    let tab = |tab: Tab| props.toggle("step-tab", words::tab(tab), tab == open, StepAction::Tab(tab));
-    let mut top: Vec<Html> = tabs.into_iter().map(tab).collect();
-    let mut bottom = vec![
+    let open_tab = if tabs.contains(&props.tab) { props.tab } else { Tab::Rules };
+    let tab = |tab: Tab| props.toggle("step-tab", words::tab(tab), tab == open_tab, StepAction::Tab(tab));
+
+    let mut tab_buttons: Vec<Html> = tabs.into_iter().map(tab).collect();
+    let mut step_buttons = vec![
         props.button("previous-step", words::PREVIOUS, StepAction::Previous),
         props.button("next-step", words::NEXT, StepAction::Next),
     ];
     if let Some(step) = step {
-        let selected = props.row.and_then(|row| step.rules.get(row)).map_or("", |row| row.rule.name.as_str());
-        top.push(props.button("all-rules", words::ALL_RULES, StepAction::AllRules(selected)));
+        let selected_row = props.row.and_then(|row| step.rules.get(row));
+        let selected = selected_row.map_or("", |row| row.rule.name.as_str());
+        tab_buttons.push(props.button("all-rules", words::ALL_RULES, StepAction::AllRules(selected)));
         let is_on = props.is_same_node;
-        bottom.push(props.toggle("same-node", &words::only(step.node), is_on, StepAction::SameNode(!is_on)));
+        step_buttons.push(props.toggle("same-node", &words::only(step.node), is_on, StepAction::SameNode(!is_on)));
     }
-    let content = match (open, step) {
-        (Tab::Code, _) => code(paper, props),
-        (Tab::Rules, Some(step)) => rules(step, props),
-        (Tab::State, Some(step)) => state(step, props),
+
+    let content = match (open_tab, step) {
+        (Tab::Code, _) => code_tab(paper, props),
+        (Tab::Rules, Some(step)) => rules_tab(step, props),
+        (Tab::State, Some(step)) => state_tab(step, props),
         (Tab::Rules | Tab::State, None) => all_rules(paper, props),
     };
     let offer = props.offer.map(|(text, action)| props.button("step-offer", text, action));
-    let status = html! { <div class="step-status" role="status">{ paragraph("", &props.status) }{ offer }{ example(paper, props) }</div> };
-    block("stepper", vec![block("step-tabs", top), status, content, block("step-controls", bottom)])
+    let status = html! {
+        <div class="step-status" role="status">{ paragraph("", &props.status) }{ offer }{ example(paper, props) }</div>
+    };
+    block("stepper", vec![block("step-tabs", tab_buttons), status, content, block("step-controls", step_buttons)])
 }
 
+/// Renders the link to a run that evaluates the absent rule.
 fn example(paper: &Paper, props: &Props) -> Option<Html> {
     let rule = props.absent_rule?;
     let scenario = &papers::by_rule(paper.protocol, paper.rule(rule)?)?.scenario;
@@ -149,10 +161,10 @@ fn all_rules(paper: &'static Paper, props: &Props) -> Html {
     block("step-body", vec![props.context.clone(), paragraph("quiet", words::INTRODUCTION), handlers(&rows, props)])
 }
 
-fn rules(step: &Step, props: &Props) -> Html {
+fn rules_tab(step: &Step, props: &Props) -> Html {
     let mut parts = vec![origin(step, props), handlers(&step.rules, props), paragraph("quiet", &words::omitted(step))];
     let mut result = sentences(&step.events);
-    result.append(&mut sent(step, props));
+    result.append(&mut sent_messages(step, props));
     if !result.is_empty() {
         parts.push(section(words::RESULT, result));
     }
@@ -163,8 +175,9 @@ fn handlers(rows: &[RuleRow], props: &Props) -> Html {
     let mut sections = Vec::new();
     let mut items = Vec::new();
     for (index, row) in rows.iter().enumerate() {
-        items.push(rule(index, row, props));
-        if rows.get(index + 1).is_none_or(|next| next.handler.name != row.handler.name) {
+        items.push(rule_row(index, row, props));
+        let ends_handler = rows.get(index + 1).is_none_or(|next| next.handler.name != row.handler.name);
+        if ends_handler {
             items.push(paragraph("quiet source", &row.handler.source));
             sections.push(section(&row.handler.title, core::mem::take(&mut items)));
         }
@@ -182,7 +195,7 @@ fn outcome(row: &RuleRow) -> &'static str {
     }
 }
 
-fn rule(index: usize, row: &RuleRow, props: &Props) -> Html {
+fn rule_row(index: usize, row: &RuleRow, props: &Props) -> Html {
     let is_selected = props.row == Some(index);
     let has_step = props.step.is_some();
     let (symbol, verdict) = if has_step { words::verdict(row) } else { ("›", "") };
@@ -207,29 +220,22 @@ fn rule_detail(row: &RuleRow, props: &Props) -> Html {
     if let Some(is_on) = props.switch {
         parts.push(props.button("replay-rule", &words::replay(rule, is_on), StepAction::Replay));
     }
-    parts.push(props.button(
-        "run-until",
-        words::run_until(rule, props.switch != Some(false)),
-        StepAction::RunUntil(&rule.name),
-    ));
+    let is_rule_on = props.switch != Some(false);
+    parts.push(props.button("run-until", words::run_until(rule, is_rule_on), StepAction::RunUntil(&rule.name)));
+
     let mut consequence = Vec::new();
     if let Some((text, violation)) = &props.consequence {
         consequence.push(paragraph("", text));
         if let Some(at) = violation {
-            consequence.push(button(
-                &props.on,
-                "show-violation",
-                words::SHOW_VIOLATION,
-                None,
-                Action::Seek(Micros::from(*at)),
-            ));
+            let seek = Action::Seek(Micros::from(*at));
+            consequence.push(button(&props.on, "show-violation", words::SHOW_VIOLATION, None, seek));
         }
     }
     parts.push(block("consequence", consequence));
     block("rule-detail", parts)
 }
 
-fn code(paper: &'static Paper, props: &Props) -> Html {
+fn code_tab(paper: &'static Paper, props: &Props) -> Html {
     let mut marks = String::new();
     let mut selected = props.row.and_then(|row| paper.rules().nth(row));
     if let Some(step) = &props.step {
@@ -246,32 +252,35 @@ fn code(paper: &'static Paper, props: &Props) -> Html {
     element.into()
 }
 
-fn state(step: &Step, props: &Props) -> Html {
+fn state_tab(step: &Step, props: &Props) -> Html {
     let mut changed = Vec::new();
     let mut unchanged = Vec::new();
     for Variable { name, before, after } in &step.variables {
         let old = before.as_deref().unwrap_or(NONE);
         if before == after {
-            unchanged.push(value(name, old));
+            unchanged.push(value_row(name, old));
         } else {
-            changed.push(value(name, &format!("{old} → {}", after.as_deref().unwrap_or(NONE))));
+            changed.push(value_row(name, &format!("{old} → {}", after.as_deref().unwrap_or(NONE))));
         }
     }
     let mut parts = vec![
         origin(step, props),
         section(words::CHANGED, changed),
         section(words::EFFECTS, sentences(&step.effects)),
-        section(words::SENT, sent(step, props)),
+        section(words::SENT, sent_messages(step, props)),
     ];
     if !step.input.fields.is_empty() {
-        parts.push(section(words::RECEIVED, step.input.fields.iter().map(|(name, text)| value(name, text)).collect()));
+        parts.push(section(
+            words::RECEIVED,
+            step.input.fields.iter().map(|(name, text)| value_row(name, text)).collect(),
+        ));
     }
     parts.push(props.context.clone());
     parts.push(section(words::UNCHANGED, unchanged));
     block("step-body", parts)
 }
 
-fn value(name: &str, text: &str) -> Html {
+fn value_row(name: &str, text: &str) -> Html {
     block("step-value", vec![paragraph("quiet", name), paragraph("", text)])
 }
 
@@ -279,7 +288,7 @@ fn sentences(texts: &[String]) -> Vec<Html> {
     texts.iter().map(|text| paragraph("", text)).collect()
 }
 
-fn sent(step: &Step, props: &Props) -> Vec<Html> {
+fn sent_messages(step: &Step, props: &Props) -> Vec<Html> {
     let mut items = Vec::new();
     if step.is_byzantine {
         items.push(paragraph("quiet", words::BYZANTINE));

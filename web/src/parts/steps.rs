@@ -19,26 +19,27 @@ pub fn steps(steps: &[StepSummary], on: &Callback<Action>) -> Html {
     }
     html! {
         <details class="steps"><summary data-testid="steps">{ words::steps(steps.len()) }</summary>
-            <ol>{ for steps.iter().map(|step| html! { <li>{ when(step, on) }<span>{ &step.sentence }</span></li> }) }</ol>
+            <ol>{ for steps.iter().map(|step| html! { <li>{ step_time(step, on) }<span>{ &step.sentence }</span></li> }) }</ol>
         </details>
     }
 }
 
 /// Renders a text with clickable times and glossary tooltips.
 pub fn with_moments(text: &str, on: &Callback<Action>) -> Html {
-    html! { <>{ for pieces(text).into_iter().map(|(piece, time)| match time {
+    let parts = pieces(text).into_iter().map(|(piece, time)| match time {
         Some(time) => moment(piece, time, on),
         None => explained(piece),
-    }) }</> }
+    });
+    html! { <>{ for parts }</> }
 }
 
 fn moment(text: &str, time: Micros, on: &Callback<Action>) -> Html {
-    let go = emits(on, Action::Seek(time));
-    html! { <button class="moment" data-testid="moment" title={words::GO_THERE} onclick={go}>{ text.to_owned() }</button> }
+    let seek = emits(on, Action::Seek(time));
+    html! { <button class="moment" data-testid="moment" title={words::GO_THERE} onclick={seek}>{ text.to_owned() }</button> }
 }
 
 /// Renders a step's time as a link. A step that still waits for its condition has no time.
-fn when(step: &StepSummary, on: &Callback<Action>) -> Html {
+fn step_time(step: &StepSummary, on: &Callback<Action>) -> Html {
     match step.at {
         Some(at) => moment(&time_text(at), Micros::from(at), on),
         None => html! { <span>{ words::THEN }</span> },
@@ -52,18 +53,19 @@ fn time_text(time: Time) -> String {
 /// Splits a text at its links. A time in brackets, such as `[1.7 s]`, links to that moment of the run.
 fn pieces(text: &str) -> Vec<(&str, Option<Micros>)> {
     let mut pieces = Vec::new();
-    let mut from = 0;
+    let mut plain_start = 0;
     for (start, _) in text.match_indices('[') {
         let link = &text[start + 1..];
         if let Some((time, after)) = link.find(['[', ']']).map(|end| link.split_at(end))
             && after.starts_with(']')
             && let Ok(span) = parse_duration(&time.replace(' ', ""))
         {
-            pieces.extend([(&text[from..start], None), (time, Some(Micros(span.0 as f64)))]);
-            from = start + time.len() + 2;
+            pieces.push((&text[plain_start..start], None));
+            pieces.push((time, Some(Micros(span.0 as f64))));
+            plain_start = start + time.len() + "[]".len();
         }
     }
-    pieces.push((&text[from..], None));
+    pieces.push((&text[plain_start..], None));
     pieces
 }
 
@@ -89,16 +91,16 @@ mod tests {
 
     #[test]
     fn steps_and_linked_times_precede_run_end() {
-        for built in scenarios::all() {
-            let scenario = Scenario::from_toml(built.toml).expect("it can be read");
+        for built_in in scenarios::all() {
+            let scenario = Scenario::from_toml(built_in.toml).expect("it can be read");
             let until = Micros::from(scenario.until);
-            let named = core::iter::once(&*scenario.about)
-                .chain(built.tries.iter().copied())
+            let linked_times = core::iter::once(&*scenario.about)
+                .chain(built_in.tries.iter().copied())
                 .flat_map(pieces)
                 .filter_map(|(_, time)| time);
             let steps = scenario.steps.iter().map(|step| Micros::from(step.at));
-            for time in steps.chain(named) {
-                assert!(time < until, "{}: {time:?}, and it ends at {until:?}", built.title);
+            for time in steps.chain(linked_times) {
+                assert!(time < until, "{}: {time:?}, and it ends at {until:?}", built_in.title);
             }
         }
     }
@@ -109,8 +111,8 @@ mod tests {
             "protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1s\"\npropose = { set = { key = \"x\", value = \"1\" } }";
         let scenario = Scenario::from_toml(scenario).expect("it can be read");
         assert_eq!(scenario.step_summaries()[0].sentence, "Send “set x = 1”.");
-        let waits = "protocol = \"raft\"\nnodes = 3\n[[step]]\nwhen = \"a node leads\"\ncrash = \"leader\"";
-        let scenario = Scenario::from_toml(waits).expect("it can be read");
+        let conditional = "protocol = \"raft\"\nnodes = 3\n[[step]]\nwhen = \"a node leads\"\ncrash = \"leader\"";
+        let scenario = Scenario::from_toml(conditional).expect("it can be read");
         assert_eq!(scenario.step_summaries()[0].sentence, "When one node leads: crash the leader.");
     }
 }

@@ -138,9 +138,19 @@ impl Response {
     /// Whether the response concerns a simulated run rather than the source itself.
     #[must_use]
     pub fn is_of_a_run(&self) -> bool {
-        use Response::{Acted, Choices, Expectations, Failed, Finished, Opened, Records, Rejected, Skipped};
-        matches!(self, Opened { .. } | Records { .. } | Acted { .. } | Rejected { .. } | Failed { .. } | Skipped { .. })
-            || matches!(self, Expectations(_) | Self::Steps(_) | Choices(_) | Finished { .. })
+        matches!(
+            self,
+            Self::Opened { .. }
+                | Self::Records { .. }
+                | Self::Acted { .. }
+                | Self::Rejected { .. }
+                | Self::Failed { .. }
+                | Self::Skipped { .. }
+                | Self::Expectations(_)
+                | Self::Steps(_)
+                | Self::Choices(_)
+                | Self::Finished { .. }
+        )
     }
 }
 
@@ -199,16 +209,15 @@ impl Capabilities {
         members: true,
         demo_writes: true,
     };
+
     /// The capabilities that the running protocol supports.
     #[must_use]
     pub fn within(self, view: &View) -> Self {
         let protocol = view.protocol_name();
-        let Self { snapshot, transfer, reads, members, .. } = self;
         Self {
-            snapshot: snapshot && protocol.supports(Feature::ManualSnapshots),
-            transfer: transfer && protocol.supports(Feature::Transfers),
-            reads: reads && protocol.supports(Feature::IndexReads),
-            members,
+            snapshot: self.snapshot && protocol.supports(Feature::ManualSnapshots),
+            transfer: self.transfer && protocol.supports(Feature::Transfers),
+            reads: self.reads && protocol.supports(Feature::IndexReads),
             ..self
         }
     }

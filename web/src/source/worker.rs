@@ -3,6 +3,9 @@
 //! The worker loads the same wasm module, whose `start` detects the worker scope and serves an engine. Requests and
 //! responses are encoded with postcard. If no worker can be started, the engine runs on the main thread.
 
+use std::cell::RefCell;
+use std::rc::Rc;
+
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::prelude::*;
 use web_sys::{DedicatedWorkerGlobalScope, MessageEvent, Worker};
@@ -25,52 +28,53 @@ pub struct Props {
 pub struct WorkerSource {
     worker: Worker,
     /// Requests queued until the worker is ready. `None` afterwards.
-    waiting: std::rc::Rc<std::cell::RefCell<Option<Vec<Request>>>>,
+    queue: Rc<RefCell<Option<Vec<Request>>>>,
     _on_message: Closure<dyn FnMut(MessageEvent)>,
     _on_error: Closure<dyn FnMut()>,
 }
 
 /// A simulation in a worker, or in this thread if there is no worker.
 #[must_use]
-pub fn open(props: &Props, answer: Callback<Response>) -> Box<dyn Source> {
+pub fn open(props: &Props, on_response: Callback<Response>) -> Box<dyn Source> {
     match props.worker.clone() {
-        Some(worker) => Box::new(WorkerSource::open(worker, answer)),
-        None => Box::new(LocalSource::open(answer)),
+        Some(worker) => Box::new(WorkerSource::open(worker, on_response)),
+        None => Box::new(LocalSource::open(on_response)),
     }
 }
 
 impl WorkerSource {
-    fn open(worker: Worker, answer: Callback<Response>) -> Self {
-        let waiting = std::rc::Rc::new(std::cell::RefCell::new(Some(Vec::new())));
+    fn open(worker: Worker, on_response: Callback<Response>) -> Self {
+        let queue = Rc::new(RefCell::new(Some(Vec::new())));
         let on_error = {
-            let answer = answer.clone();
-            Closure::<dyn FnMut()>::new(move || answer.emit(Response::Failed { reason: notice::NO_WORKER.into() }))
+            let on_response = on_response.clone();
+            Closure::<dyn FnMut()>::new(move || on_response.emit(Response::Failed { reason: notice::NO_WORKER.into() }))
         };
         worker.set_onerror(Some(on_error.as_ref().unchecked_ref()));
+
         let on_message = {
-            let waiting = waiting.clone();
+            let queue = queue.clone();
             let worker = worker.clone();
             Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
                 let data = event.data();
                 if data.is_string() {
                     // The worker is ready, so send the queued requests.
-                    for request in waiting.borrow_mut().take().into_iter().flatten() {
+                    for request in queue.borrow_mut().take().unwrap_or_default() {
                         send(&worker, &request);
                     }
-                } else if let Some(batch) = decode(&data) {
-                    answer.emit(batch);
+                } else if let Some(response) = decode(&data) {
+                    on_response.emit(response);
                 }
             })
         };
         worker.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
-        Self { worker, waiting, _on_message: on_message, _on_error: on_error }
+        Self { worker, queue, _on_message: on_message, _on_error: on_error }
     }
 }
 
 impl Source for WorkerSource {
     fn request(&mut self, request: Request) {
-        match self.waiting.borrow_mut().as_mut() {
-            Some(waiting) => waiting.push(request),
+        match self.queue.borrow_mut().as_mut() {
+            Some(queue) => queue.push(request),
             None => send(&self.worker, &request),
         }
     }
@@ -93,9 +97,12 @@ fn send(worker: &Worker, request: &Request) {
     }
 }
 
+fn bytes_of(data: &JsValue) -> Option<Vec<u8>> {
+    Some(data.dyn_ref::<js_sys::Uint8Array>()?.to_vec())
+}
+
 fn decode(data: &JsValue) -> Option<Response> {
-    let bytes = data.dyn_ref::<js_sys::Uint8Array>()?.to_vec();
-    postcard::from_bytes(&bytes).ok()
+    postcard::from_bytes(&bytes_of(data)?).ok()
 }
 
 /// Serves an engine if this is a worker. Returns false in a page.
@@ -105,10 +112,10 @@ pub fn serve() -> bool {
     let mut engine = Engine::default();
     let page = scope.clone();
     let on_message = Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
-        let Some(bytes) = event.data().dyn_ref::<js_sys::Uint8Array>().map(js_sys::Uint8Array::to_vec) else { return };
+        let Some(bytes) = bytes_of(&event.data()) else { return };
         let Ok(request) = postcard::from_bytes::<Request>(&bytes) else { return };
-        engine.handle(request, &mut |answer| {
-            if let Ok(bytes) = postcard::to_allocvec(&answer) {
+        engine.handle(request, &mut |response| {
+            if let Ok(bytes) = postcard::to_allocvec(&response) {
                 // If the page is gone, the worker will end in a moment too.
                 let _ = page.post_message(&js_sys::Uint8Array::from(bytes.as_slice()));
             }
