@@ -24,6 +24,12 @@ use crate::{link, sweep};
 
 const FRAME_MS: f64 = 50.0;
 
+// Indices into `PROTOCOLS`.
+const RAFT: usize = 0;
+const PAXOS: usize = 1;
+const PBFT: usize = 2;
+const HOTSTUFF: usize = 3;
+
 /// The picture's size in windows of 1440×900, 1280×720 and 390×844.
 const PICTURES: [Size; 3] =
     [Size { width: 1022.0, height: 700.0 }, Size { width: 909.0, height: 520.0 }, Size { width: 390.0, height: 452.0 }];
@@ -32,7 +38,7 @@ const PICTURES: [Size; 3] =
 fn visit(protocol: usize) -> Page {
     let mut page = Page::empty();
     page.navigate("");
-    if protocol > 0 {
+    if protocol != RAFT {
         page.run(Action::Home(HomeAction::Start(PROTOCOLS[protocol].0)));
     }
     page
@@ -48,35 +54,32 @@ impl Page {
     }
 }
 
-/// Plays until `holds` is true, and returns the milliseconds played. Panics after a minute, or if the score
+/// Plays until `is_done` is true, and returns the milliseconds played. Panics after a minute, or if the score
 /// differs from the acknowledged writes by more than the outstanding one.
-fn play_until(page: &mut Page, holds: impl Fn(&Page) -> bool) -> f64 {
-    let mut played = 0.0;
-    while !holds(page) {
+fn play_until(page: &mut Page, is_done: impl Fn(&Page) -> bool) -> f64 {
+    let mut played_ms = 0.0;
+    while !is_done(page) {
         page.run(Action::Frame(FRAME_MS));
-        played += FRAME_MS;
+        played_ms += FRAME_MS;
         let Home { view, committed, .. } = page.home();
-        let is_counted = matches!(committed.checked_sub(acknowledged(view)), Some(0 | 1));
+        let is_counted = matches!(committed.checked_sub(acknowledged_writes(view)), Some(0 | 1));
         assert!(is_counted || !view.violations.is_empty(), "{}: {committed} writes", view.name);
-        assert!(played < 60_000.0, "{}: {}", page.home().view.name, page.home().narration());
+        assert!(played_ms < 60_000.0, "{}: {}", page.home().view.name, page.home().narration());
     }
-    played
+    played_ms
 }
 
 fn picture(page: &Page, size: Size) -> Vec<Shape> {
     let details = details(Pace::Smooth);
-    let cluster = ClusterPicture::new(
-        &page.home().view,
-        Layout::scrollable(space(size), &details.cast(&page.home().view)),
-        details,
-        false,
-    );
-    [cluster.background(&page.home().view, None), cluster.nodes(&Highlights::default())].concat()
+    let view = &page.home().view;
+    let layout = Layout::scrollable(space(size), &details.cast(view));
+    let cluster = ClusterPicture::new(view, layout, details, false);
+    [cluster.background(view, None), cluster.nodes(&Highlights::default())].concat()
 }
 
 #[test]
 fn write_commits_within_four_seconds() {
-    let mut page = visit(0);
+    let mut page = visit(RAFT);
     assert!(!page.home().view.messages.is_empty() && page.home().committed == 2, "the third write is in flight");
     assert!(play_until(&mut page, |page| page.home().committed == 3) < 4_000.0);
 }
@@ -84,18 +87,19 @@ fn write_commits_within_four_seconds() {
 /// The time depends on the moment of the click, so this tries one every 250 ms.
 #[test]
 fn crashed_leader_is_replaced_within_eight_seconds() {
-    let mut slowest: f64 = 0.0;
+    let mut slowest_ms: f64 = 0.0;
     for click in (0..120).step_by(sweep::stride()) {
-        let mut page = visit(0);
+        let mut page = visit(RAFT);
         for _ in 0..click * 5 {
             page.run(Action::Frame(FRAME_MS));
         }
-        let old = page.home().view.leader().expect("a healthy cluster has a leader");
+        let old_leader = page.home().view.leader().expect("a healthy cluster has a leader");
         page.inject(Fault::CrashLeader);
-        slowest =
-            slowest.max(play_until(&mut page, |page| page.home().view.leader().is_some_and(|leader| leader != old)));
+        let has_new_leader = |page: &Page| page.home().view.leader().is_some_and(|leader| leader != old_leader);
+        let failover_ms = play_until(&mut page, has_new_leader);
+        slowest_ms = slowest_ms.max(failover_ms);
     }
-    assert!(slowest < 7_500.0, "{slowest} ms");
+    assert!(slowest_ms < 7_500.0, "{slowest_ms} ms");
 }
 
 #[test]
@@ -110,18 +114,10 @@ fn every_protocol_commits_through_each_fault() {
             play_until(&mut page, |page| page.home().committed > before + 1);
             for size in PICTURES {
                 let shapes = picture(&page, size);
-                assert_eq!(
-                    faults(&shapes, size, &[]),
-                    [""; 0],
-                    "{} after {fault:?} in {size:?}",
-                    page.home().view.name
-                );
-                assert_eq!(
-                    count_logs(&shapes),
-                    page.home().view.nodes.len(),
-                    "{} after {fault:?} in {size:?}",
-                    page.home().view.name
-                );
+                let view = &page.home().view;
+                let case = format!("{} after {fault:?} in {size:?}", view.name);
+                assert_eq!(faults(&shapes, size, &[]), [""; 0], "{case}");
+                assert_eq!(count_logs(&shapes), view.nodes.len(), "{case}");
             }
         }
         assert_eq!(page.home().view.violations, []);
@@ -129,8 +125,14 @@ fn every_protocol_commits_through_each_fault() {
 }
 
 fn count_logs(shapes: &[Shape]) -> usize {
-    let is_log = |shape: &Shape| shape.hooks.as_ref().is_some_and(|hooks| hooks.class == "log-tail");
-    shapes.iter().map(|shape| usize::from(is_log(shape)) + count_logs(shape.children())).sum()
+    let mut total = 0;
+    for shape in shapes {
+        if shape.hooks.as_ref().is_some_and(|hooks| hooks.class == "log-tail") {
+            total += 1;
+        }
+        total += count_logs(shape.children());
+    }
+    total
 }
 
 #[test]
@@ -143,16 +145,16 @@ fn moving_labels_are_rarely_covered() {
             }
             let [wide, laptop, phone] = PICTURES;
             let low_phone = Size { height: 340.0, ..phone };
-            let mut counts =
+            let mut coverages =
                 [wide, laptop, phone, low_phone].map(|size| LabelCoverage::new(space(size), details(Pace::Smooth)));
             for _ in 0..200 {
                 page.run(Action::Frame(100.0));
-                for count in &mut counts {
-                    count.add_frame(&page.home().view, page.model.run().cursor.time);
+                for coverage in &mut coverages {
+                    coverage.add_frame(&page.home().view, page.model.run().cursor.time);
                 }
             }
-            for count in counts {
-                count.assert_rare(&format!("{}, cut: {is_cut}", page.home().view.name));
+            for coverage in coverages {
+                coverage.assert_rare(&format!("{}, cut: {is_cut}", page.home().view.name));
             }
         }
     }
@@ -160,32 +162,35 @@ fn moving_labels_are_rarely_covered() {
 
 #[test]
 fn two_leaders_and_their_resolution_are_narrated() {
-    let says = |text: &'static str| move |page: &Page| page.home().narration().contains(text);
+    let narrates = |text: &'static str| move |page: &Page| page.home().narration().contains(text);
     // After 20 writes, the old leader needs a snapshot.
-    for (protocol, writes) in [(0, 1), (0, 20), (1, 1), (2, 1)] {
+    for (protocol, writes) in [(RAFT, 1), (RAFT, 20), (PAXOS, 1), (PBFT, 1)] {
         let mut page = visit(protocol);
         page.inject(Fault::TogglePartition);
-        play_until(&mut page, says(if protocol == 0 { "both act as leader. n1 has missed term" } else { "writes" }));
+        play_until(
+            &mut page,
+            narrates(if protocol == RAFT { "both act as leader. n1 has missed term" } else { "writes" }),
+        );
         for _ in 0..writes {
             let before = page.home().committed;
             play_until(&mut page, |page| page.home().committed > before);
         }
-        let had_two_leaders = says("both act as")(&page);
+        let had_two_leaders = narrates("both act as")(&page);
         page.inject(Fault::TogglePartition);
         if had_two_leaders {
-            play_until(&mut page, says("has stepped down"));
+            play_until(&mut page, narrates("has stepped down"));
         }
-        if protocol == 0 {
+        if protocol == RAFT {
             assert!(had_two_leaders);
-            play_until(&mut page, says("x=3 from term 1 was never committed"));
+            play_until(&mut page, narrates("x=3 from term 1 was never committed"));
         }
-        play_until(&mut page, says("knows it"));
+        play_until(&mut page, narrates("knows it"));
     }
 }
 
 #[test]
 fn minority_commits_nothing_and_says_why() {
-    let mut page = visit(0);
+    let mut page = visit(RAFT);
     for node in 1..=3 {
         page.inject(Fault::Toggle(NodeId(node)));
     }
@@ -200,7 +205,7 @@ fn minority_commits_nothing_and_says_why() {
 
 #[test]
 fn old_run_is_replaced_with_its_faults() {
-    for (protocol, fault) in [(0, Fault::Toggle(NodeId(2))), (1, Fault::TogglePartition), (2, Fault::Lie)] {
+    for (protocol, fault) in [(RAFT, Fault::Toggle(NodeId(2))), (PAXOS, Fault::TogglePartition), (PBFT, Fault::Lie)] {
         let faults = |view: &View| {
             let nodes: Vec<_> = view.nodes.values().map(|node| (node.liveness, node.is_byzantine)).collect();
             (nodes, view.cut.clone())
@@ -221,26 +226,26 @@ fn old_run_is_replaced_with_its_faults() {
     }
 }
 
-fn acknowledged(view: &View) -> u64 {
+fn acknowledged_writes(view: &View) -> u64 {
     let operations = view.clients.values().flat_map(|client| &client.operations);
     operations.filter(|operation| operation.completion.is_some()).count() as u64
 }
 
 #[test]
 fn rewinding_restores_score_and_narration() {
-    let mut page = visit(0);
+    let mut page = visit(RAFT);
     let time = page.model.run().cursor.time;
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().committed > 3);
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().narration().contains("stepped down"));
-    let reached = page.model.run().cursor.place();
+    let furthest_place = page.model.run().cursor.place();
     page.run(Action::Seek(time - Micros(1.0)));
     assert!(page.home().view.cut.is_empty());
     assert_eq!(page.home().committed, 2);
     assert!(page.home().narration().contains("y=2 is committed"));
     page.run(Action::Seek(MAX_AGE));
-    assert_eq!(page.model.run().cursor.place(), reached);
+    assert_eq!(page.model.run().cursor.place(), furthest_place);
 }
 
 #[test]
@@ -265,7 +270,11 @@ fn link_and_laboratory_continue_the_run() {
                 view.name
             );
             laboratory.run(Action::Seek(laboratory.model.run().cursor.time + Micros(2_000_000.0)));
-            assert!(acknowledged(&laboratory.model.run().cursor.view) > acknowledged(&view) + 1, "{}", view.name);
+            assert!(
+                acknowledged_writes(&laboratory.model.run().cursor.view) > acknowledged_writes(&view) + 1,
+                "{}",
+                view.name
+            );
         }
     }
 }
@@ -273,7 +282,7 @@ fn link_and_laboratory_continue_the_run() {
 #[test]
 fn first_screen_resumes_only_its_own_run() {
     for (command, is_resumed) in [(Command::Crash(NodeId(2)), true), (Command::Pause(NodeId(2)), false)] {
-        let mut page = visit(2);
+        let mut page = visit(PBFT);
         page.navigate("#laboratory");
         page.run(Action::Act(command));
         let scenario = page.model.run().scenario.clone();
@@ -285,8 +294,8 @@ fn first_screen_resumes_only_its_own_run() {
 
 #[test]
 fn one_liar_is_tolerated_and_two_are_not() {
-    assert_eq!(Fault::Lie.commands(&visit(0).home().view), []);
-    for protocol in [2, 3] {
+    assert_eq!(Fault::Lie.commands(&visit(RAFT).home().view), []);
+    for protocol in [PBFT, HOTSTUFF] {
         let mut page = visit(protocol);
         page.inject(Fault::Lie);
         assert!(page.home().narration().contains("now lies"));
@@ -296,7 +305,7 @@ fn one_liar_is_tolerated_and_two_are_not() {
         page.inject(Fault::Lie);
         assert_eq!(Fault::Lie.commands(&page.home().view), []);
         // Whether HotStuff forks depends on the order of its leaders.
-        let outcomes = if protocol == 2 { &["is violated"][..] } else { &["is violated", "no guarantee holds"] };
+        let outcomes = if protocol == PBFT { &["is violated"][..] } else { &["is violated", "no guarantee holds"] };
         play_until(&mut page, |page| outcomes.iter().any(|text| page.home().narration().contains(text)));
     }
 }
@@ -341,7 +350,7 @@ fn still_images_are_up_to_date() {
             theme: Theme::Auto,
             ..FrameOptions::default()
         };
-        let svg = still_image(picture(&visit(0), size), &options, "A Raft cluster of five servers, and two clients");
+        let svg = still_image(picture(&visit(RAFT), size), &options, "A Raft cluster of five servers, and two clients");
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("still").join(file);
         if std::env::var_os("BLESS").is_some() {
             std::fs::write(&path, &svg).expect(file);

@@ -19,21 +19,21 @@ use crate::{sweep, words};
 
 /// The environment of a search. A slice count replaces the clock.
 #[derive(Clone, Copy)]
-struct World {
+struct SearchEnvironment {
     /// The number of slices after which each timer fires.
-    slices: usize,
+    slices_per_timer: usize,
     fetch: fn(&str) -> Option<String>,
 }
 
-const HURRIED: World = World { slices: 1, fetch: from_disk };
-const PATIENT: World = World { slices: 6, fetch: from_disk };
+const FAST_TIMERS: SearchEnvironment = SearchEnvironment { slices_per_timer: 1, fetch: from_disk };
+const SLOW_TIMERS: SearchEnvironment = SearchEnvironment { slices_per_timer: 6, fetch: from_disk };
 
 fn from_disk(address: &str) -> Option<String> {
     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(address)).ok()
 }
 
 /// Opens the laboratory with a `#without=` link, as the documentation does.
-fn without(rule: Rule) -> Page {
+fn open_without(rule: Rule) -> Page {
     let opened = link::linked_run(&format!("#without={}", rule.name())).expect("it opens");
     let mut page = Page::open();
     page.run(Action::Open { scenario: opened.scenario, at: None });
@@ -42,7 +42,7 @@ fn without(rule: Rule) -> Page {
 }
 
 /// Applies an action and all its effects. Returns the search's status messages.
-fn run(page: &mut Page, action: SearchAction, world: World) -> Vec<String> {
+fn run_search(page: &mut Page, action: SearchAction, environment: SearchEnvironment) -> Vec<String> {
     let mut actions = VecDeque::from([Action::Break(action)]);
     let mut timers = VecDeque::new();
     let mut slices = 0;
@@ -52,19 +52,23 @@ fn run(page: &mut Page, action: SearchAction, world: World) -> Vec<String> {
             match effect {
                 Effect::Break(number, SearchTask::Wake(ms)) => timers.push_back(SearchAction::Elapsed(number, ms)),
                 Effect::Break(number, SearchTask::Fetch(address)) => {
-                    actions.push_back(Action::Break(SearchAction::Fetched(number, (world.fetch)(&address))));
+                    actions.push_back(Action::Break(SearchAction::Fetched(number, (environment.fetch)(&address))));
                 }
                 Effect::Send(request) => {
                     slices += 1;
-                    if slices % world.slices == 0 {
-                        actions.extend(timers.pop_front().map(Action::Break));
+                    if slices % environment.slices_per_timer == 0
+                        && let Some(timer) = timers.pop_front()
+                    {
+                        actions.push_back(Action::Break(timer));
                     }
                     page.engine.handle(request, &mut |response| actions.push_back(Action::Response(response)));
                 }
                 _ => {}
             }
         }
-        messages.extend(page.model.laboratory.active_search().map(words::rules::search));
+        if let Some(search) = page.model.laboratory.active_search() {
+            messages.push(words::rules::search(search));
+        }
     }
     messages
 }
@@ -76,7 +80,7 @@ fn go_to_violation(page: &mut Page) {
 }
 
 /// Plays until the page pauses, for at most a minute. Returns the cursor's time after each frame of 100 ms.
-fn play_out(page: &mut Page) -> Vec<Micros> {
+fn play_until_paused(page: &mut Page) -> Vec<Micros> {
     let mut times = Vec::new();
     while page.model.player().playback.playing {
         assert!(times.len() < 600, "it still plays after a minute");
@@ -91,14 +95,11 @@ fn caption_times(pin: &PinnedViolation) -> Vec<Micros> {
 }
 
 /// Checks that the page plays a pinned run and that the violation occurs at the pinned time.
-fn plays_its_pin(page: &mut Page, rule: Rule) -> PinnedViolation {
+fn assert_plays_pinned_violation(page: &mut Page, rule: Rule) -> PinnedViolation {
     let name = rule.name();
-    let pin = page
-        .model
-        .laboratory
-        .pin()
-        .unwrap_or_else(|| panic!("{name}: {:?}", page.model.laboratory.active_search()))
-        .clone();
+    let Some(pin) = page.model.laboratory.pin().cloned() else {
+        panic!("{name}: {:?}", page.model.laboratory.active_search())
+    };
     let at = Micros::from(pin.found.at);
     assert!(
         page.model.player().playback.playing && page.model.run().cursor.time < at,
@@ -121,9 +122,9 @@ fn main_rules_show_small_counterexamples() {
     for rule in WITH_SHORT_WITNESS {
         let name = rule.name();
         assert_eq!(rule.kind(), RuleKind::Safety, "{name}");
-        let mut page = without(rule);
-        run(&mut page, SearchAction::Find, HURRIED);
-        let pin = plays_its_pin(&mut page, rule);
+        let mut page = open_without(rule);
+        run_search(&mut page, SearchAction::Find, FAST_TIMERS);
+        let pin = assert_plays_pinned_violation(&mut page, rule);
         assert!(words::rules::origin(&pin).contains("hand-written"), "{name}");
         for kind in [CaptionKind::Rule, CaptionKind::Violation, CaptionKind::Client] {
             assert_eq!(pin.found.captions.iter().filter(|caption| caption.kind == kind).count(), 1, "{name}: {kind:?}");
@@ -135,9 +136,9 @@ fn main_rules_show_small_counterexamples() {
         assert!(texts.contains("x=1") && texts.contains("x=2"), "{name}: {texts}");
 
         // Count well past the last caption, because the user can play on.
-        let mut whole = Run::new(pin.scenario.parsed().expect("a scenario")).expect("it can run");
-        whole.run_until(quorumscope_core::types::Time(3_000_000));
-        let view = whole.simulation().view();
+        let mut full_run = Run::new(pin.scenario.parsed().expect("a scenario")).expect("it can run");
+        full_run.run_until(quorumscope_core::types::Time(3_000_000));
+        let view = full_run.simulation().view();
         let requests: usize = view.clients.values().map(|client| client.operations.len()).sum();
         assert!(view.nodes.len() <= 5 && requests <= 3, "{name}: {} nodes, {requests} requests", view.nodes.len());
     }
@@ -147,11 +148,11 @@ fn main_rules_show_small_counterexamples() {
 #[test]
 fn playback_holds_at_each_caption_and_pauses_at_last() {
     for rule in [Rule::OneVotePerTerm, Rule::ReadIndexConfirmsLeadership] {
-        let mut page = without(rule);
-        run(&mut page, SearchAction::Witness(rule), PATIENT);
+        let mut page = open_without(rule);
+        run_search(&mut page, SearchAction::Witness(rule), SLOW_TIMERS);
         let captions = caption_times(page.model.laboratory.pin().expect("a run"));
         assert!(page.model.run().cursor.time < captions[0]);
-        let frames = play_out(&mut page);
+        let frames = play_until_paused(&mut page);
         assert!(frames.is_sorted() && frames.last() == captions.last(), "{frames:?}");
         for at in captions.iter().filter(|at| Some(*at) != captions.last()) {
             assert!(frames.iter().filter(|time| *time == at).count() >= 20, "it holds at {at:?}");
@@ -164,27 +165,29 @@ fn playback_holds_at_each_caption_and_pauses_at_last() {
 #[test]
 fn every_witness_plays_with_its_violation_pinned() {
     for rule in Rule::ALL {
-        let file =
-            format!("witness/{}.toml", rule.name().replace("raft.", "").replace("session.", "").replace('.', "-"));
-        assert_eq!(witness_address(rule), from_disk(&file).map(|_| file));
+        let stem = rule.name().replace("raft.", "").replace("session.", "").replace('.', "-");
+        let file = format!("witness/{stem}.toml");
+        let expected_address = if from_disk(&file).is_some() { Some(file) } else { None };
+        assert_eq!(witness_address(rule), expected_address);
     }
     for rule in Rule::ALL.into_iter().filter(|rule| witness_address(*rule).is_some()).step_by(sweep::stride()) {
-        let mut page = without(rule);
-        run(&mut page, SearchAction::Witness(rule), PATIENT);
-        assert_eq!(plays_its_pin(&mut page, rule).origin, PinOrigin::Witness { runs: 0 });
+        let mut page = open_without(rule);
+        run_search(&mut page, SearchAction::Witness(rule), SLOW_TIMERS);
+        assert_eq!(assert_plays_pinned_violation(&mut page, rule).origin, PinOrigin::Witness { runs: 0 });
     }
 }
 
 #[test]
 fn search_finds_counterexample_or_reports_no_witness() {
-    for rule in Rule::ALL.into_iter().step_by(if sweep::is_whole() { 1 } else { 59 }) {
-        let mut page = without(rule);
-        let messages = run(&mut page, SearchAction::Search, HURRIED);
+    let stride = if sweep::is_whole() { 1 } else { 59 };
+    for rule in Rule::ALL.into_iter().step_by(stride) {
+        let mut page = open_without(rule);
+        let messages = run_search(&mut page, SearchAction::Search, FAST_TIMERS);
         if page.model.laboratory.pin().is_none() && witness_address(rule).is_none() {
-            assert!(messages.last().is_some_and(|messages| messages.contains("No witness exists")), "{messages:?}");
+            assert!(messages.last().is_some_and(|last| last.contains("No witness exists")), "{messages:?}");
             continue;
         }
-        let pin = plays_its_pin(&mut page, rule);
+        let pin = assert_plays_pinned_violation(&mut page, rule);
         let is_witness = matches!(pin.origin, PinOrigin::Witness { .. });
         assert_eq!(words::rules::origin(&pin).contains("witness"), is_witness, "{}", rule.name());
     }
@@ -192,9 +195,10 @@ fn search_finds_counterexample_or_reports_no_witness() {
 
 #[test]
 fn search_reports_progress_and_pauses_at_last_caption() {
-    let mut page = without(Rule::UpToDateCheck);
+    let mut page = open_without(Rule::UpToDateCheck);
     let before = page.model.run().scenario.clone();
-    let messages = run(&mut page, SearchAction::Search, World { slices: 2, ..PATIENT });
+    let messages =
+        run_search(&mut page, SearchAction::Search, SearchEnvironment { slices_per_timer: 2, ..SLOW_TIMERS });
     assert!(
         messages[0].starts_with("Trying") && messages.last().is_some_and(|last| last.contains("Shrinking")),
         "{messages:?}"
@@ -204,9 +208,15 @@ fn search_reports_progress_and_pauses_at_last_caption() {
     let detail = words::rules::detail(&pin.found, ProtocolName::Raft);
     assert!(detail.contains(" leads term ") && detail.contains(" in term "), "{detail}");
     assert!(pin.found.captions.iter().any(|caption| caption.text.contains(", although ")), "{pin:?}");
-    assert_eq!(play_out(&mut page).last(), caption_times(&pin).last());
+    assert_eq!(play_until_paused(&mut page).last(), caption_times(&pin).last());
     assert!(
-        page.model.run().cursor.view.violations.iter().any(|found| found.property == property::LEADER_COMPLETENESS)
+        page.model
+            .run()
+            .cursor
+            .view
+            .violations
+            .iter()
+            .any(|violation| violation.property == property::LEADER_COMPLETENESS)
     );
 
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, true)));
@@ -221,8 +231,8 @@ fn search_reports_progress_and_pauses_at_last_caption() {
 /// Toggling a rule is an edit that keeps the cursor time and appears in share links.
 #[test]
 fn edit_that_prevents_violation_removes_pin() {
-    let mut page = without(Rule::named("raft.one-vote-per-term").expect("a rule"));
-    run(&mut page, SearchAction::Find, HURRIED);
+    let mut page = open_without(Rule::named("raft.one-vote-per-term").expect("a rule"));
+    run_search(&mut page, SearchAction::Find, FAST_TIMERS);
     go_to_violation(&mut page);
     page.run(Action::Edit(EditAction::Slide(Setting::Latency, 200_000)));
     assert!(page.model.run().cursor.view.violations.is_empty() && page.model.laboratory.pin().is_none());
@@ -248,12 +258,12 @@ fn rule_toggle_is_undoable_and_shareable() {
 /// A witness can be compared with the run that has its rule enabled, and toggling a rule ends the comparison.
 #[test]
 fn rule_toggle_ends_witness_comparison() {
-    let mut page = without(Rule::UpToDateCheck);
-    run(&mut page, SearchAction::Witness(Rule::UpToDateCheck), PATIENT);
+    let mut page = open_without(Rule::UpToDateCheck);
+    run_search(&mut page, SearchAction::Witness(Rule::UpToDateCheck), SLOW_TIMERS);
     go_to_violation(&mut page);
     page.run(Action::Pair(PairAction::Open(CompareWith::Rule(Rule::UpToDateCheck))));
-    let broken = page.model.player().both().expect("a pair").map(|run| !run.cursor.view.violations.is_empty());
-    assert_eq!(broken, [false, true]);
+    let has_violation = page.model.player().both().expect("a pair").map(|run| !run.cursor.view.violations.is_empty());
+    assert_eq!(has_violation, [false, true]);
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, true)));
     assert!(page.model.player().pair().is_none() && page.model.run().scenario.off().is_empty());
     assert!(page.model.run().goal.is_none() && page.model.run().cursor.view.violations.is_empty());
@@ -264,7 +274,7 @@ fn search_stops_on_cancel_or_rule_change() {
     for end in
         [Action::Break(SearchAction::Cancel), Action::Undo, Action::Break(SearchAction::Switch(Rule::VoteLease, true))]
     {
-        let mut page = without(Rule::VoteLease);
+        let mut page = open_without(Rule::VoteLease);
         page.model.update(Action::Break(SearchAction::Find));
         let slice =
             Action::Response(Response::Searched(1, SearchReply { runs: 3, from: 0, progress: SearchProgress::Trying }));
@@ -277,7 +287,7 @@ fn search_stops_on_cancel_or_rule_change() {
 #[test]
 fn search_with_all_rules_reports_no_violation() {
     let mut page = Page::open();
-    let messages = run(&mut page, SearchAction::Find, HURRIED);
+    let messages = run_search(&mut page, SearchAction::Find, FAST_TIMERS);
     assert!(
         messages.last().is_some_and(|last| last.contains("found no violation") && last.contains("prove nothing")),
         "{messages:?}"
@@ -289,9 +299,13 @@ fn search_with_all_rules_reports_no_violation() {
 fn failed_witness_fetch_keeps_current_run() {
     let fetches: [fn(&str) -> Option<String>; 2] = [|_| None, |_| Some("<!doctype html>".into())];
     for fetch in fetches {
-        let mut page = without(Rule::LeaseFromSend);
+        let mut page = open_without(Rule::LeaseFromSend);
         let before = page.model.run().scenario.clone();
-        let messages = run(&mut page, SearchAction::Witness(Rule::LeaseFromSend), World { fetch, ..HURRIED });
+        let messages = run_search(
+            &mut page,
+            SearchAction::Witness(Rule::LeaseFromSend),
+            SearchEnvironment { fetch, ..FAST_TIMERS },
+        );
         assert!(messages.last().is_some_and(|last| last.contains("could not be loaded")), "{messages:?}");
         assert_eq!(page.model.run().scenario, before);
     }
@@ -310,7 +324,7 @@ fn live_and_recorded_runs_ignore_rule_switches() {
 
 #[test]
 fn rule_link_selects_protocol_and_rejects_unknown_rule() {
-    assert_eq!(without(Rule::PaxosPersistPromise).model.run().cursor.view.protocol_name(), ProtocolName::Paxos);
+    assert_eq!(open_without(Rule::PaxosPersistPromise).model.run().cursor.view.protocol_name(), ProtocolName::Paxos);
     let rejected = link::linked_run("#without=raft.nothing").expect_err("there is no such rule");
     assert!(rejected.contains("Unknown rule “raft.nothing”"), "{rejected}");
     for (reason, expected) in
@@ -322,9 +336,9 @@ fn rule_link_selects_protocol_and_rejects_unknown_rule() {
 
 #[test]
 fn shared_counterexample_pauses_at_violation() {
-    let mut page = without(Rule::OneVotePerTerm);
-    run(&mut page, SearchAction::Witness(Rule::OneVotePerTerm), PATIENT);
-    let found = page.model.laboratory.pin().expect("a run").found.clone();
+    let mut page = open_without(Rule::OneVotePerTerm);
+    run_search(&mut page, SearchAction::Witness(Rule::OneVotePerTerm), SLOW_TIMERS);
+    let counterexample = page.model.laboratory.pin().expect("a run").found.clone();
     let link = link::make(&page.model, false).expect("a link");
 
     let mut page = Page::open();
@@ -334,9 +348,15 @@ fn shared_counterexample_pauses_at_violation() {
         page.run(Action::Frame(100.0));
     }
     let pin = page.model.laboratory.pin().expect("a pin");
-    assert_eq!((pin.origin, &pin.found.detail, pin.found.node), (PinOrigin::Expected, &found.detail, found.node));
-    assert_eq!((page.model.player().playback.playing, page.model.run().cursor.time), (false, Micros::from(found.at)));
-    assert_eq!(pin.found.captions, found.captions);
+    assert_eq!(
+        (pin.origin, &pin.found.detail, pin.found.node),
+        (PinOrigin::Expected, &counterexample.detail, counterexample.node)
+    );
+    assert_eq!(
+        (page.model.player().playback.playing, page.model.run().cursor.time),
+        (false, Micros::from(counterexample.at))
+    );
+    assert_eq!(pin.found.captions, counterexample.captions);
 }
 
 #[test]
@@ -348,26 +368,31 @@ fn counterexamples_of_reads_show_the_stale_read() {
         "raft.lease-from-send",
         "paxos.read-after-recovery",
     ];
-    let is_missed = |name: &&str| {
+    let mut missed_rules = Vec::new();
+    for name in rules {
         let rule = Rule::named(name).expect(name);
-        let mut page = without(rule);
-        run(&mut page, SearchAction::Witness(rule), PATIENT);
+        let mut page = open_without(rule);
+        run_search(&mut page, SearchAction::Witness(rule), SLOW_TIMERS);
         page.seek(Micros::from(page.model.laboratory.pin().expect(name).found.at));
-        quorumscope_figure::scene::stale_read::find(&page.model.run().cursor.view).is_none_or(|stale| stale.is_allowed)
-    };
-    assert_eq!(Vec::from_iter(rules.into_iter().filter(is_missed)), [""; 0]);
+        let stale_read = quorumscope_figure::scene::stale_read::find(&page.model.run().cursor.view);
+        if stale_read.is_none_or(|read| read.is_allowed) {
+            missed_rules.push(name);
+        }
+    }
+    assert!(missed_rules.is_empty(), "{missed_rules:?}");
 }
 
 #[test]
 fn shared_counterexample_pins_unrecorded_violation() {
-    for (name, broken) in
+    for (name, violated_property) in
         [("raft.read-index-confirms-leadership", property::LINEARIZABILITY), ("raft.check-quorum", property::LIVENESS)]
     {
         let rule = Rule::named(name).expect("a rule");
-        let mut page = without(rule);
-        run(&mut page, SearchAction::Witness(rule), PATIENT);
-        let (scenario, at) =
-            page.model.laboratory.pin().map(|pin| (pin.scenario.clone(), pin.found.at)).expect("a run");
+        let mut page = open_without(rule);
+        run_search(&mut page, SearchAction::Witness(rule), SLOW_TIMERS);
+        let pin = page.model.laboratory.pin().expect("a run");
+        let scenario = pin.scenario.clone();
+        let at = pin.found.at;
 
         let mut page = Page::open();
         page.run(Action::Open { scenario, at: Some(Micros::from(at) - Micros(1_000.0)) });
@@ -376,9 +401,9 @@ fn shared_counterexample_pins_unrecorded_violation() {
         for _ in 0..20 {
             page.run(Action::Frame(100.0));
         }
-        let found = &page.model.laboratory.pin().expect(name).found;
-        assert_eq!((found.property.as_str(), found.at), (broken, at));
-        assert_eq!(words::rules::detail(found, ProtocolName::Raft), "");
+        let counterexample = &page.model.laboratory.pin().expect(name).found;
+        assert_eq!((counterexample.property.as_str(), counterexample.at), (violated_property, at));
+        assert_eq!(words::rules::detail(counterexample, ProtocolName::Raft), "");
         assert_eq!(
             (page.model.player().playback.playing, page.model.run().cursor.time),
             (false, Micros::from(at)),

@@ -19,7 +19,7 @@ fn game(page: &Page) -> &Game {
     page.model.game().expect("a challenge is open")
 }
 
-fn play(page: &mut Page, id: &str, nodes: &[u32]) {
+fn make_move(page: &mut Page, id: &str, nodes: &[u32]) {
     for node in nodes {
         page.run(Action::Choose(NodeId(*node)));
     }
@@ -28,7 +28,7 @@ fn play(page: &mut Page, id: &str, nodes: &[u32]) {
     send(page, ChallengeAction::Move(Move::new(kind.expect(id), nodes)));
 }
 
-fn play_to_rest(page: &mut Page) {
+fn play_until_paused(page: &mut Page) {
     for _ in 0..1_000 {
         page.run(Action::Frame(50.0));
     }
@@ -38,10 +38,10 @@ fn play_to_rest(page: &mut Page) {
 #[test]
 fn turn_plays_to_its_end_before_it_is_judged() {
     let mut page = open("two-leaders", "partition.n1");
-    play(&mut page, "timeout", &[2]);
+    make_move(&mut page, "timeout", &[2]);
     assert!(page.model.player().playback.playing && page.model.player().selected_nodes().is_empty());
     assert_eq!(page.challenge().finished_turns(), 1);
-    play_to_rest(&mut page);
+    play_until_paused(&mut page);
     assert_eq!(page.challenge().finished_turns(), 2);
     assert_eq!(page.model.run().cursor.time, end_of(game(&page).attempt.last()));
     assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(2)));
@@ -56,11 +56,11 @@ fn turn_plays_to_its_end_before_it_is_judged() {
 fn undo_and_restart_restore_the_picture() {
     let mut page = open("two-leaders", "");
     let start = page.model.run().cursor.view.clone();
-    play(&mut page, "partition", &[1]);
+    make_move(&mut page, "partition", &[1]);
     send(&mut page, ChallengeAction::Skip);
     let after_one = page.model.run().cursor.view.clone();
     assert!(*after_one != *start);
-    play(&mut page, "timeout", &[2]);
+    make_move(&mut page, "timeout", &[2]);
     send(&mut page, ChallengeAction::Undo);
     assert!(*page.model.run().cursor.view == *after_one);
     send(&mut page, ChallengeAction::Restart);
@@ -71,11 +71,11 @@ fn undo_and_restart_restore_the_picture() {
 #[test]
 fn rejected_move_costs_nothing() {
     let mut page = open("elect-n5", "");
-    play(&mut page, "timeout", &[]);
+    make_move(&mut page, "timeout", &[]);
     // The reason outlasts a new selection.
     page.run(Action::Choose(NodeId(1)));
     assert_eq!(game(&page).rejection.as_deref(), Some("Select one node for this move."));
-    play(&mut page, "timeout", &[]);
+    make_move(&mut page, "timeout", &[]);
     assert!(game(&page).rejection.as_ref().is_some_and(|reason| reason.starts_with("n1 is crashed")));
     assert!(game(&page).attempt.moves.is_empty());
 }
@@ -84,7 +84,7 @@ fn rejected_move_costs_nothing() {
 fn watching_is_not_solving() {
     let mut page = open("two-leaders", "timeout.n3");
     send(&mut page, ChallengeAction::Watch);
-    play_to_rest(&mut page);
+    play_until_paused(&mut page);
     assert_eq!(game(&page).attempt.turns[page.challenge().finished_turns()].status, Status::Solved);
     assert_eq!(page.model.preferences.solved, "");
     assert_eq!(crate::link::make(&page.model, false).as_deref(), Some("#challenge=two-leaders/timeout.n3"));
@@ -111,8 +111,8 @@ fn another_run_closes_the_challenge() {
 fn collect_moves(page: &mut Page, action: Action, moves: &mut Vec<Move>) {
     page.run(action);
     for item in page.model.menu(false).expect("a menu").items {
-        if let Action::Challenge(ChallengeAction::Move(next)) = item.action {
-            moves.push(next);
+        if let Action::Challenge(ChallengeAction::Move(candidate)) = item.action {
+            moves.push(candidate);
         } else if item.id != "menu-back" {
             collect_moves(page, item.action, moves);
         }
@@ -123,20 +123,24 @@ fn collect_moves(page: &mut Page, action: Action, moves: &mut Vec<Move>) {
 #[test]
 fn menus_have_exactly_the_offers() {
     let mut page = open("across-the-view-change", "ann.n3/step/step/hold.n1.n3.2/crash.n4/cut.n2.n3");
-    let mut shown = Vec::new();
+    let mut menu_moves = Vec::new();
     for node in 1..=4 {
-        collect_moves(&mut page, Action::Choose(NodeId(node)), &mut shown);
+        collect_moves(&mut page, Action::Choose(NodeId(node)), &mut menu_moves);
     }
     let Game { challenge, attempt, .. } = game(&page);
-    assert!(shown.iter().all(|next| attempt.offers.contains(next)));
-    let in_panel = attempt.offers.iter().filter(|next| !shown.contains(next)).map(|next| challenge.label(next));
-    assert_eq!(in_panel.collect::<Vec<_>>(), ["Next hop", "Run until quiet", "Heal all links"]);
+    assert!(menu_moves.iter().all(|candidate| attempt.offers.contains(candidate)));
+    let panel_labels = attempt
+        .offers
+        .iter()
+        .filter(|candidate| !menu_moves.contains(candidate))
+        .map(|candidate| challenge.label(candidate));
+    assert_eq!(panel_labels.collect::<Vec<_>>(), ["Next hop", "Run until quiet", "Heal all links"]);
 }
 
 #[test]
 fn failure_stays_until_the_next_move() {
     let mut page = open("late-append", "ann.n2/run/step/step");
     assert_eq!(page.challenge().turn_outcome().as_deref(), Some("n2 rejected the request: it is not the leader."));
-    play(&mut page, "crash", &[3]);
+    make_move(&mut page, "crash", &[3]);
     assert_eq!(page.model.run().cursor.view.failures, []);
 }

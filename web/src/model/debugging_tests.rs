@@ -19,11 +19,11 @@ fn open(toml: &str) -> Page {
     page
 }
 
-fn built_in(id: &str) -> Page {
+fn open_built_in(id: &str) -> Page {
     open(scenarios::by_id(id).expect("a built-in scenario").toml)
 }
 
-fn debug(page: &mut Page, action: DebugAction) -> ListView {
+fn list_after(page: &mut Page, action: DebugAction) -> ListView {
     page.run(Action::Sheet(Some(Sheet::Events)));
     page.run(Action::Debug(action));
     page.model.player().debugger.list.as_ref().expect("the list is open").view.clone()
@@ -32,11 +32,11 @@ fn debug(page: &mut Page, action: DebugAction) -> ListView {
 #[test]
 fn selected_event_is_explained_at_its_time() {
     let mut page = Page::open();
-    let list = debug(&mut page, DebugAction::Filter("became leader".into()));
+    let list = list_after(&mut page, DebugAction::Filter("became leader".into()));
     let [elected] = &list.rows[..] else { panic!("{:?}", list.rows) };
     assert_eq!((list.passed, page.model.run().cursor.view.leader()), (0, None));
     assert_eq!(*page.model.player().debugger.hits().expect("one hit"), [elected.at]);
-    let after = debug(&mut page, DebugAction::Go(elected.position));
+    let after = list_after(&mut page, DebugAction::Go(elected.position));
     assert_eq!((after.passed, after.selected, page.model.run().cursor.time), (1, Some(0), Micros::from(elected.at)));
     assert_eq!(page.model.run().insight.why[0].at, Some(elected.at));
 }
@@ -44,15 +44,15 @@ fn selected_event_is_explained_at_its_time() {
 #[test]
 fn moves_visit_simultaneous_messages() {
     for (scenario, query) in [("leader-lost", "vote request"), ("pbft-normal-case", "prepare")] {
-        let mut page = built_in(scenario);
-        debug(&mut page, DebugAction::Messages(true));
-        let total = debug(&mut page, DebugAction::Filter(query.into())).total;
+        let mut page = open_built_in(scenario);
+        list_after(&mut page, DebugAction::Messages(true));
+        let total = list_after(&mut page, DebugAction::Filter(query.into())).total;
         assert!(total > 3, "{scenario}");
-        debug(&mut page, DebugAction::Move(isize::MIN));
+        list_after(&mut page, DebugAction::Move(isize::MIN));
         for row in 1..total {
-            assert_eq!(debug(&mut page, DebugAction::Move(1)).selected, Some(row));
+            assert_eq!(list_after(&mut page, DebugAction::Move(1)).selected, Some(row));
         }
-        assert_eq!(debug(&mut page, DebugAction::Move(-1)).selected, Some(total - 2));
+        assert_eq!(list_after(&mut page, DebugAction::Move(-1)).selected, Some(total - 2));
     }
 }
 
@@ -60,16 +60,16 @@ fn moves_visit_simultaneous_messages() {
 fn long_list_is_complete_and_survives_dropped_records() {
     let mut page = open("protocol = 'raft'\nnodes = 5\nuntil = '30s'");
     page.seek(Micros(30_000_000.0));
-    let mut list = debug(&mut page, DebugAction::Messages(true));
+    let mut list = list_after(&mut page, DebugAction::Messages(true));
     assert!(list.unindexed > 0);
     while list.unindexed > 0 {
-        list = debug(&mut page, DebugAction::Index);
+        list = list_after(&mut page, DebugAction::Index);
     }
     assert_eq!((list.rows[0].at, list.rows.len(), list.passed), (Time(0), RENDERED_ROWS, list.total));
 
-    let before = debug(&mut page, DebugAction::Scroll(list.total / 2));
+    let before = list_after(&mut page, DebugAction::Scroll(list.total / 2));
     page.model.player_mut().run_mut().cursor.drop_oldest(1_000, Micros::ZERO);
-    let after = debug(&mut page, DebugAction::Go(before.rows[0].position));
+    let after = list_after(&mut page, DebugAction::Go(before.rows[0].position));
     assert!(after.is_truncated && !before.is_truncated);
     assert_eq!(*after.rows, *before.rows);
     assert_eq!((after.first + after.removed, after.selected), (before.first, Some(after.first)));
@@ -78,11 +78,11 @@ fn long_list_is_complete_and_survives_dropped_records() {
 #[test]
 fn list_forgets_events_of_undone_edit() {
     let mut page = Page::open();
-    debug(&mut page, DebugAction::Filter("crashed".into()));
+    list_after(&mut page, DebugAction::Filter("crashed".into()));
     page.run(Action::Act(Command::Crash(NodeId(2))));
-    assert_eq!(debug(&mut page, DebugAction::Index).rows[0].text, "n2 crashed");
+    assert_eq!(list_after(&mut page, DebugAction::Index).rows[0].text, "n2 crashed");
     page.run(Action::Undo);
-    let list = debug(&mut page, DebugAction::Index);
+    let list = list_after(&mut page, DebugAction::Index);
     assert_eq!((list.total, list.rows.len()), (0, 0));
 }
 
@@ -99,25 +99,26 @@ fn idle_client_lists_one_session_attempt() {
 
 #[test]
 fn timeline_fits_duel_and_grows_with_cursor() {
-    let mut page = built_in("paxos-duelling-proposers");
+    let mut page = open_built_in("paxos-duelling-proposers");
     let fitted = page.model.player().shown();
     let [first, .., last] = page.model.run().cursor.marks.marks[..] else { panic!("the duel has marks") };
-    assert!(
-        Micros::from(last.at) - Micros::from(first.at) > fitted.1 / 3.0 && Micros::from(last.at) < fitted.1,
-        "{fitted:?}"
-    );
-    page.run(Action::Seek(fitted.1));
+    let (_, fitted_end) = fitted;
+    let duel_duration = Micros::from(last.at) - Micros::from(first.at);
+    assert!(duel_duration > fitted_end / 3.0, "{fitted:?}");
+    assert!(Micros::from(last.at) < fitted_end, "{fitted:?}");
+    page.run(Action::Seek(fitted_end));
     assert_eq!(page.model.player().shown(), fitted);
     page.run(Action::Seek(Micros(1_000_000.0)));
     page.run(Action::Seek(Micros::ZERO));
-    assert!(page.model.player().shown().1 >= Micros(1_000_000.0));
+    let (_, grown_end) = page.model.player().shown();
+    assert!(grown_end >= Micros(1_000_000.0));
     page.run(Action::Zoom(ZoomAction::Fit));
     assert_eq!(page.model.player().shown(), fitted);
 }
 
 #[test]
 fn zoom_keeps_time_under_pointer() {
-    let mut page = built_in("leader-lost");
+    let mut page = open_built_in("leader-lost");
     page.run(Action::Views(Views::Lanes));
     let windows = |page: &Page| [page.model.player().shown(), page.model.run().cursor.window];
     let before = windows(&page);
@@ -160,8 +161,11 @@ fn completion_depends_on_table_and_protocol() {
         ("pbft", "[[step]]\nafter = { sent = | }", "\"prepare\"", "\"heartbeat\""),
     ] {
         let (before, after) = text.split_once('|').expect("a caret");
-        let found = completions(&format!("protocol = '{protocol}'\nnodes = 4\n{before}"), after);
-        assert!(found.contains(&offered.into()) && !found.contains(&omitted.into()), "{text}: {found:?}");
+        let suggestions = completions(&format!("protocol = '{protocol}'\nnodes = 4\n{before}"), after);
+        assert!(
+            suggestions.contains(&offered.into()) && !suggestions.contains(&omitted.into()),
+            "{text}: {suggestions:?}"
+        );
     }
     assert!(completions("protocol = ", "").contains(&"\"pbft\"".into()));
     assert!(completions("# ", "").is_empty() && completions("about = 'a ", "'").is_empty());

@@ -1,4 +1,4 @@
-//! Leads through a paper's run, stage by stage.
+//! Guides the user through a paper's run, stage by stage.
 //!
 //! Playback pauses at each stage. The captions describe the run as it ships, so any edit hides them.
 
@@ -52,8 +52,9 @@ impl Laboratory {
     /// The stages of the open run. Empty unless it is an unedited run from a paper.
     #[must_use]
     pub fn stages(&self) -> &'static [Stage] {
-        match (self.paper_run(), &self.player.run().guide) {
-            (Some(run), Some(guide)) if guide.original == self.player.run().scenario => run.stages,
+        let run = self.player.run();
+        match (self.paper_run(), &run.guide) {
+            (Some(paper_run), Some(guide)) if guide.original == run.scenario => paper_run.stages,
             _ => &[],
         }
     }
@@ -70,20 +71,25 @@ impl Laboratory {
     /// The index of the stage at the cursor. Between stages there is none, because no caption describes the picture.
     #[must_use]
     pub fn current_stage(&self) -> Option<usize> {
-        let index = self.stages().iter().position(|stage| stage.time() == self.player.run().cursor.time)?;
+        let cursor = &self.player.run().cursor;
+        let index = self.stages().iter().position(|stage| stage.time() == cursor.time)?;
+
         // Stepping can stop between two events of the stage's instant.
-        (self.player.run().cursor.position
-            == self.player.run().cursor.timeline.position_at(instant(self.player.run().cursor.time)))
-        .then_some(index)
+        let stage_position = cursor.timeline.position_at(instant(cursor.time));
+        if cursor.position == stage_position { Some(index) } else { None }
     }
 
     /// The id of the paper's run, if the page shows exactly what that run's short link opens.
     #[must_use]
     pub fn short_link_id(&self) -> Option<&'static str> {
         let run = self.paper_run()?;
-        let is_at_opening = run.stages.get(self.current_stage()?)?.at_ms == run.scenario.at;
+        let stage = run.stages.get(self.current_stage()?)?;
+        let is_at_opening = stage.at_ms == run.scenario.at;
         let has_extras = !self.player.note.is_empty() || !self.player.stepper_link().is_empty();
-        (is_at_opening && self.player.views == Views::named(run.view) && !has_extras).then_some(run.scenario.id)
+        if !is_at_opening || self.player.views != Views::named(run.view) || has_extras {
+            return None;
+        }
+        Some(run.scenario.id)
     }
 
     pub(super) fn on_guide_action(&mut self, action: GuideAction) -> Vec<Effect> {
@@ -93,15 +99,18 @@ impl Laboratory {
         if self.player.is_computing() {
             return Vec::new();
         }
+
         self.player.halt();
         self.player.select(None);
         let effects = self.player.seek(stage.time());
         if action == GuideAction::Explain(index)
             && let Some((rule, node)) = stage.rule
-            && let Some(position) =
-                self.first_rejection(index).or_else(|| self.player.run().cursor.latest_step_with(rule, node))
         {
-            self.player.go_to_rule(position, rule);
+            let position =
+                self.first_rejection(index).or_else(|| self.player.run().cursor.latest_step_with(rule, node));
+            if let Some(position) = position {
+                self.player.go_to_rule(position, rule);
+            }
         }
         effects
     }
@@ -109,24 +118,35 @@ impl Laboratory {
     /// The first step since the previous stage in which the rule of the stage with this index rejects something.
     fn first_rejection(&self, index: usize) -> Option<u64> {
         let (name, node) = self.stages().get(index)?.rule?;
-        let rule = self.player.paper()?.rule(name).filter(|rule| rule.kind == PaperRuleKind::Check)?;
-        let previous = self.stages().get(index.checked_sub(1)?)?;
-        let timeline = &self.player.run().cursor.timeline;
-        let mut positions = timeline.position_at(instant(previous.time()))..self.player.run().cursor.position;
-        positions
-            .find(|position| timeline.record(*position).is_some_and(|record| is_hit(record, Some(rule), Some(node))))
+        let rule = self.player.paper()?.rule(name)?;
+        if rule.kind != PaperRuleKind::Check {
+            return None;
+        }
+
+        let previous_stage = self.stages().get(index.checked_sub(1)?)?;
+        let cursor = &self.player.run().cursor;
+        let start = cursor.timeline.position_at(instant(previous_stage.time()));
+        for position in start..cursor.position {
+            if let Some(record) = cursor.timeline.record(position)
+                && is_hit(record, Some(rule), Some(node))
+            {
+                return Some(position);
+            }
+        }
+        None
     }
 
     /// Limits a frame that would move the cursor to `time`, and pauses if it reaches a stage.
     pub(super) fn pause_at_stage(&mut self, time: Micros) -> Micros {
-        let next = self.stages().iter().map(Stage::time).find(|at| *at > self.player.run().cursor.time);
-        match next {
-            Some(next) if next <= time.min(self.player.run().cursor.known) => {
-                self.player.halt();
-                next
-            }
-            Some(_) | None => time,
+        let cursor = &self.player.run().cursor;
+        let next_stage_time = self.stages().iter().map(Stage::time).find(|at| *at > cursor.time);
+        if let Some(stage_time) = next_stage_time
+            && stage_time <= time.min(cursor.known)
+        {
+            self.player.halt();
+            return stage_time;
         }
+        time
     }
 }
 
@@ -161,21 +181,19 @@ mod tests {
     fn stages_lead_to_their_steps() {
         for run in &papers::PAPER_RUNS {
             let mut page = open(run.scenario.id);
-            let mut previous = Micros::ZERO;
+            let mut previous_time = Micros::ZERO;
             for (index, stage) in run.stages.iter().enumerate() {
                 page.run(Action::Guide(GuideAction::Explain(index)));
                 let stepper = &page.model.player().stepper;
-                let shown = stepper
-                    .step
-                    .as_ref()
-                    .zip(stepper.row)
-                    .map(|(step, row)| (step.rules[row].rule.name.as_str(), step.node));
-                assert_eq!(shown, stage.rule, "{stage:?}");
-                assert!(
-                    previous < page.model.run().cursor.time && page.model.run().cursor.time <= stage.time(),
-                    "{stage:?}"
-                );
-                previous = stage.time();
+                let selected_rule = match (&stepper.step, stepper.row) {
+                    (Some(step), Some(row)) => Some((step.rules[row].rule.name.as_str(), step.node)),
+                    _ => None,
+                };
+                assert_eq!(selected_rule, stage.rule, "{stage:?}");
+
+                let time = page.model.run().cursor.time;
+                assert!(previous_time < time && time <= stage.time(), "{stage:?}");
+                previous_time = stage.time();
             }
         }
     }
@@ -199,7 +217,8 @@ mod tests {
         page.run(Action::Act(Command::Timeout(NodeId(5))));
         page.seek(Micros(500_000.0));
         assert!(page.model.laboratory.stages().is_empty());
-        assert!(page.model.run().verdicts().contains(&Some(false)) && !page.model.laboratory.has_failed_check());
+        assert!(page.model.run().verdicts().contains(&Some(false)));
+        assert!(!page.model.laboratory.has_failed_check());
         page.run(Action::Undo);
         assert_eq!(page.model.laboratory.current_stage(), Some(0));
     }

@@ -15,13 +15,13 @@ const FRAME_MS: f64 = 16.0;
 
 /// Plays until the page pauses by itself. Returns the viewing time in milliseconds.
 fn watch(page: &mut Page) -> f64 {
-    let mut watched = 0.0;
+    let mut viewing_ms = 0.0;
     while page.model.player().playback.playing {
         page.run(Action::Frame(FRAME_MS));
-        watched += FRAME_MS;
-        assert!(watched < 120_000.0, "it never ends: {}", page.model.name());
+        viewing_ms += FRAME_MS;
+        assert!(viewing_ms < 120_000.0, "it never ends: {}", page.model.name());
     }
-    watched
+    viewing_ms
 }
 
 fn learn(page: &mut Page, action: LessonAction) {
@@ -34,13 +34,17 @@ fn open(id: &str, number: usize) -> Page {
     page
 }
 
-fn place(page: &Page) -> (&'static str, usize, Phase) {
+fn lesson_position(page: &Page) -> (&'static str, usize, Phase) {
     let learning = page.model.lesson().expect("a lesson is open");
     (learning.lesson.id().unwrap_or_default(), learning.page, learning.phase)
 }
 
+fn phase(page: &Page) -> Phase {
+    page.model.lesson().expect("a lesson is open").phase
+}
+
 /// The progress that the list shows for a lesson.
-fn listed(page: &Page, lesson: &lessons::Lesson) -> String {
+fn progress_label(page: &Page, lesson: &lessons::Lesson) -> String {
     words::learn::progress(&lesson::progress::results(&page.model.preferences.progress, lesson))
 }
 
@@ -58,11 +62,15 @@ fn list_counts_only_seen_pages_and_correct_predictions() {
         (0, Some(true), "✓ all 3 correct"),
     ] {
         learn(&mut page, LessonAction::Open(lesson.clone(), number));
-        let choice =
-            is_correct.map(|is_correct| if is_correct { answers[number] } else { usize::from(answers[number] == 0) });
-        learn(&mut page, choice.map_or(LessonAction::Forward, LessonAction::Predict));
+        let action = match is_correct {
+            None => LessonAction::Forward,
+            Some(true) => LessonAction::Predict(answers[number]),
+            Some(false) if answers[number] == 0 => LessonAction::Predict(1),
+            Some(false) => LessonAction::Predict(0),
+        };
+        learn(&mut page, action);
         learn(&mut page, LessonAction::Forward);
-        assert_eq!(listed(&page, &lesson), expected);
+        assert_eq!(progress_label(&page, &lesson), expected);
     }
 }
 
@@ -74,7 +82,7 @@ fn forward_key_completes_all_lessons() {
     for lesson in lessons::all() {
         for (number, checked) in lesson.check().enumerate() {
             let id = lesson.id().expect("it is built in");
-            assert_eq!(place(&page), (id, number, Phase::Asked));
+            assert_eq!(lesson_position(&page), (id, number, Phase::Asked));
             learn(&mut page, LessonAction::Forward);
             assert!(
                 page.model.player().playback.playing || lesson.slides[number].start == checked.end,
@@ -83,7 +91,7 @@ fn forward_key_completes_all_lessons() {
             if page.model.player().playback.playing {
                 learn(&mut page, LessonAction::Forward);
             }
-            assert_eq!(place(&page), (id, number, Phase::Answered(checked.answer)));
+            assert_eq!(lesson_position(&page), (id, number, Phase::Answered(checked.answer)));
             assert_eq!(
                 (page.model.run().cursor.time, page.model.player().playback.playing),
                 (Micros::from(checked.end), false),
@@ -92,7 +100,7 @@ fn forward_key_completes_all_lessons() {
             learn(&mut page, LessonAction::Forward);
         }
         let pages = lesson.slides.len();
-        assert_eq!(listed(&page, &lesson), format!("{pages} of {pages} pages watched"));
+        assert_eq!(progress_label(&page, &lesson), format!("{pages} of {pages} pages watched"));
     }
     assert!(page.model.lesson().is_some_and(|learning| learning.listing));
 }
@@ -104,11 +112,18 @@ fn first_election_completes_with_readable_captions() {
     let mut captions = Vec::new();
     while page.model.player().playback.playing {
         page.run(Action::Frame(FRAME_MS));
-        captions.extend(page.lesson().caption().map(str::to_owned));
+        if let Some(caption) = page.lesson().caption() {
+            captions.push(caption.to_owned());
+        }
     }
-    let shown: Vec<_> = captions.chunk_by(|one, other| one == other).collect();
-    assert!(shown.len() > 1 && shown.iter().rev().skip(1).all(|frames| frames.len() as f64 * FRAME_MS > 1_800.0));
-    assert_eq!(place(&page).2, Phase::Answered(Some(3)));
+
+    // Each caption but the last stays long enough to be read.
+    let frames_by_caption: Vec<_> = captions.chunk_by(|left, right| left == right).collect();
+    assert!(frames_by_caption.len() > 1);
+    for frames in &frames_by_caption[..frames_by_caption.len() - 1] {
+        assert!(frames.len() as f64 * FRAME_MS > 1_800.0);
+    }
+    assert_eq!(phase(&page), Phase::Answered(Some(3)));
     assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(4)));
 }
 
@@ -117,15 +132,15 @@ fn back_returns_to_question_then_previous_page() {
     let mut page = open("log-replication", 0);
     let start = page.model.run().cursor.time;
     learn(&mut page, LessonAction::Predict(7));
-    assert_eq!(place(&page).2, Phase::Asked, "there is no such choice");
+    assert_eq!(phase(&page), Phase::Asked, "there is no such choice");
     learn(&mut page, LessonAction::Predict(0));
     learn(&mut page, LessonAction::Predict(1));
     watch(&mut page);
     assert_eq!(page.model.lesson().and_then(|learning| learning.chosen), Some(0), "a prediction stands");
     learn(&mut page, LessonAction::Back);
-    assert_eq!((place(&page), page.model.run().cursor.time), (("log-replication", 0, Phase::Asked), start));
+    assert_eq!((lesson_position(&page), page.model.run().cursor.time), (("log-replication", 0, Phase::Asked), start));
     learn(&mut page, LessonAction::Back);
-    assert_eq!(place(&page), ("first-election", 3, Phase::Asked));
+    assert_eq!(lesson_position(&page), ("first-election", 3, Phase::Asked));
 }
 
 #[test]
@@ -140,7 +155,7 @@ fn resume_opens_next_unanswered_page() {
         let mut page = Page::open();
         page.model.preferences.progress = progress.into();
         page.navigate("#learn");
-        assert_eq!(place(&page), (id, number, Phase::Asked), "{progress}");
+        assert_eq!(lesson_position(&page), (id, number, Phase::Asked), "{progress}");
     }
 }
 
@@ -167,10 +182,13 @@ fn skip_takes_effect_although_the_run_is_still_opening() {
             page.run(Action::Response(response));
         }
 
-        let mut watched = open("pbft-normal-case", number);
-        learn(&mut watched, LessonAction::Forward);
-        watch(&mut watched);
-        assert_eq!((place(&page), page.model.run().cursor.time), (place(&watched), watched.model.run().cursor.time));
+        let mut reference = open("pbft-normal-case", number);
+        learn(&mut reference, LessonAction::Forward);
+        watch(&mut reference);
+        assert_eq!(
+            (lesson_position(&page), page.model.run().cursor.time),
+            (lesson_position(&reference), reference.model.run().cursor.time)
+        );
     }
 }
 
@@ -195,7 +213,7 @@ fn unanswered_question_ends_at_last_deadline() {
     learn(&mut page, LessonAction::Open(lessons::Lesson::read(text).expect("it is a lesson").into(), 0));
     learn(&mut page, LessonAction::Predict(0));
     learn(&mut page, LessonAction::Forward);
-    assert_eq!((place(&page).2, page.model.run().cursor.time), (Phase::Answered(None), Micros(9e6)));
+    assert_eq!((phase(&page), page.model.run().cursor.time), (Phase::Answered(None), Micros(9e6)));
 }
 
 #[test]
@@ -203,30 +221,33 @@ fn election_playback_takes_about_four_seconds() {
     for id in ["first-election", "leader-lost", "log-replication", "check-quorum", "wide-area"] {
         let mut page = Page::open();
         page.run(Action::Open {
-            scenario: scenarios::by_id(id).expect("it is there").toml.into(),
+            scenario: scenarios::by_id(id).expect("a built-in scenario").toml.into(),
             at: Some(Micros::ZERO),
         });
         let deadline = page.model.run().cursor.first_deadline().expect("a timer ends");
         page.run(Action::Seek(deadline - Micros(1_000.0)));
         page.run(Action::TogglePlay);
-        let mut watched = 0.0;
+        let mut viewing_ms = 0.0;
         while page.model.run().cursor.view.leader().is_none() {
             page.run(Action::Frame(FRAME_MS));
-            watched += FRAME_MS;
+            viewing_ms += FRAME_MS;
         }
         // The first scenario has no pre-vote, which saves a round trip.
-        let least_ms = if id == "first-election" { 2_000.0 } else { 2_500.0 };
-        assert!((least_ms..7_000.0).contains(&watched), "{id}: {watched} ms");
+        let min_ms = if id == "first-election" { 2_000.0 } else { 2_500.0 };
+        assert!((min_ms..7_000.0).contains(&viewing_ms), "{id}: {viewing_ms} ms");
     }
 }
 
 #[test]
 fn playback_fast_forwards_only_idle_periods() {
     let mut page = Page::open();
-    page.run(Action::Open { scenario: scenarios::by_id("leader-lost").expect("it is there").toml.into(), at: None });
+    page.run(Action::Open {
+        scenario: scenarios::by_id("leader-lost").expect("a built-in scenario").toml.into(),
+        at: None,
+    });
     page.run(Action::TogglePlay);
-    let mut quick = 0.0;
-    let mut watched = 0.0;
+    let mut fast_forwarded_us = 0.0;
+    let mut viewing_ms = 0.0;
     let leaders = |page: &Page| {
         let marks = page.model.run().cursor.marks.marks.iter().filter(|mark| mark.kind == MarkKind::Leader);
         marks.filter(|mark| Micros::from(mark.at) <= page.model.run().cursor.time).count()
@@ -234,18 +255,18 @@ fn playback_fast_forwards_only_idle_periods() {
     while leaders(&page) < 2 {
         let before = page.model.run().cursor.time;
         page.run(Action::Frame(FRAME_MS));
-        watched += FRAME_MS;
-        let passed = page.model.run().cursor.time - before;
+        viewing_ms += FRAME_MS;
+        let elapsed = page.model.run().cursor.time - before;
         if page.model.player().is_fast_forwarding() {
-            quick += passed.0;
-            let lines = Micros::from(page.model.run().cursor.latest.at);
-            assert!(lines <= before, "nothing happens while time hurries: {before:?}");
+            fast_forwarded_us += elapsed.0;
+            let latest_event_time = Micros::from(page.model.run().cursor.latest.at);
+            assert!(latest_event_time <= before, "fast-forwarding skips no event: {before:?}");
         } else {
-            assert!(passed <= page.model.player().playback.speed.span(FRAME_MS) * 1.01);
+            assert!(elapsed <= page.model.player().playback.speed.span(FRAME_MS) * 1.01);
         }
     }
-    assert!(quick > 50_000.0, "{quick} µs");
-    assert!(watched < 20_000.0, "from the crash to the next leader: {watched} ms");
+    assert!(fast_forwarded_us > 50_000.0, "{fast_forwarded_us} µs");
+    assert!(viewing_ms < 20_000.0, "from the crash to the next leader: {viewing_ms} ms");
 }
 
 #[test]
@@ -261,38 +282,40 @@ fn playback_keeps_normal_speed_after_last_event() {
 
 #[test]
 fn scenarios_open_at_key_moment_with_hint() {
-    for built in scenarios::embeddable().filter(|built| built.at > 0).step_by(crate::sweep::stride()) {
+    for built_in in scenarios::embeddable().filter(|built_in| built_in.at > 0).step_by(crate::sweep::stride()) {
         let mut page = Page::open();
-        page.run(Action::Open { scenario: Document::from(built.toml).prolonged(), at: None });
-        let before = Micros::from_millis(f64::from(built.at)) - page.model.run().cursor.time;
+        page.run(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });
+        let before = Micros::from_millis(f64::from(built_in.at)) - page.model.run().cursor.time;
         assert!(
             before > Micros::ZERO && before <= page.model.player().playback.speed.span(1_000.0),
             "{}: {before:?}",
-            built.title
+            built_in.title
         );
-        assert_eq!(page.model.laboratory.first_suggestion(), Some(built.tries[0]));
+        assert_eq!(page.model.laboratory.first_suggestion(), Some(built_in.tries[0]));
         page.run(Action::StepForward);
-        assert_eq!(page.model.laboratory.first_suggestion(), None, "{}", built.title);
+        assert_eq!(page.model.laboratory.first_suggestion(), None, "{}", built_in.title);
     }
 }
 
 /// The minutes that a newcomer needs to read, predict and watch some lessons.
-fn minutes(ids: &[&str]) -> f64 {
+fn study_minutes(ids: &[&str]) -> f64 {
     /// The speed of a reader who is new to the subject, and perhaps to the language.
-    const WORDS_A_MINUTE: f64 = 130.0;
+    const WORDS_PER_MINUTE: f64 = 130.0;
     /// The time to decide and to turn the page.
-    const THINKS_MS: f64 = 6_000.0;
+    const THINKING_MS: f64 = 6_000.0;
     let mut minutes = 0.0;
     for id in ids {
-        for (number, shown) in lessons::by_id(id).expect("it is built in").file.pages.iter().enumerate() {
-            let choices = shown.choices.iter().map(|choice| &choice.statement);
-            let words = [&shown.text.text, &shown.question.text, &shown.explanation.text].into_iter().chain(choices);
-            minutes += words.map(|text| text.split(' ').count()).sum::<usize>() as f64 / WORDS_A_MINUTE;
+        for (number, lesson_page) in lessons::by_id(id).expect("it is built in").file.pages.iter().enumerate() {
+            let choices = lesson_page.choices.iter().map(|choice| &choice.statement);
+            let words = [&lesson_page.text.text, &lesson_page.question.text, &lesson_page.explanation.text]
+                .into_iter()
+                .chain(choices);
+            minutes += words.map(|text| text.split(' ').count()).sum::<usize>() as f64 / WORDS_PER_MINUTE;
             let mut page = open(id, number);
             learn(&mut page, LessonAction::Predict(0));
-            let watched = watch(&mut page);
-            assert!(watched < 40_000.0, "{id} page {number}: {watched} ms");
-            minutes += (watched + THINKS_MS) / 60_000.0;
+            let viewing_ms = watch(&mut page);
+            assert!(viewing_ms < 40_000.0, "{id} page {number}: {viewing_ms} ms");
+            minutes += (viewing_ms + THINKING_MS) / 60_000.0;
         }
     }
     minutes
@@ -300,12 +323,12 @@ fn minutes(ids: &[&str]) -> f64 {
 
 #[test]
 fn raft_lessons_take_under_ten_minutes() {
-    let minutes = minutes(&["first-election", "log-replication"]);
+    let minutes = study_minutes(&["first-election", "log-replication"]);
     assert!(minutes < 10.0, "{minutes} minutes");
 }
 
 #[test]
 fn paxos_and_pbft_lessons_take_under_fifteen_minutes() {
-    let minutes = minutes(&["why-agree", "paxos-single-decree", "pbft-normal-case"]);
+    let minutes = study_minutes(&["why-agree", "paxos-single-decree", "pbft-normal-case"]);
     assert!(minutes < 15.0, "{minutes} minutes");
 }

@@ -20,25 +20,25 @@ fn open(protocol: &str) -> (Page, (RecordId, u32)) {
         page.seek(Micros::from_millis(f64::from(time_ms)));
         let is_between_nodes =
             |message: &MessageView| matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
-        if let Some((&key, _)) =
-            page.model.run().cursor.view.messages.iter().find(|(_, message)| is_between_nodes(message))
-        {
+        let messages = &page.model.run().cursor.view.messages;
+        if let Some((&key, _)) = messages.iter().find(|(_, message)| is_between_nodes(message)) {
             return (page, key);
         }
     }
     panic!("{protocol} sends no message");
 }
 
-fn items(page: &Page) -> Vec<MenuItem> {
+fn menu_items(page: &Page) -> Vec<MenuItem> {
     page.model.menu(false).map(|menu| menu.items).unwrap_or_default()
 }
 
-fn ids(page: &Page) -> Vec<&'static str> {
-    items(page).iter().map(|item| item.id).collect()
+fn item_ids(page: &Page) -> Vec<&'static str> {
+    menu_items(page).iter().map(|item| item.id).collect()
 }
 
 fn press(page: &mut Page, id: &str) {
-    page.run(items(page).into_iter().find(|item| item.id == id).expect(id).action);
+    let item = menu_items(page).into_iter().find(|item| item.id == id).expect(id);
+    page.run(item.action);
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn simulator_accepts_every_offered_command() {
         let mut offered = page.model.node_items(NODE, MenuPage::More);
         for selection in [Selection::Node(NODE), Selection::Link(NODE, NodeId(3)), Selection::Message(id, copy)] {
             page.run(Action::Select(Some(selection)));
-            offered.extend(items(&page));
+            offered.extend(menu_items(&page));
         }
         let has_attacks = offered.iter().any(|item| item.id == "menu-attacks");
         assert_eq!(has_attacks, !["raft", "paxos"].contains(&protocol), "{protocol}");
@@ -68,26 +68,30 @@ fn simulator_accepts_every_offered_command() {
 fn held_message_stays_parked_until_released() {
     for protocol in PROTOCOLS {
         let (mut page, key) = open(protocol);
-        let parked = |page: &Page| {
+        let (id, copy) = key;
+        let parked_progress = |page: &Page| {
             let message = page.model.run().cursor.view.messages.get(&key)?;
-            message.held.then(|| progress(message, page.model.run().cursor.time, Pace::Smooth))
+            if !message.held {
+                return None;
+            }
+            Some(progress(message, page.model.run().cursor.time, Pace::Smooth))
         };
-        let select = Action::Select(Some(Selection::Message(key.0, key.1)));
+        let select = Action::Select(Some(Selection::Message(id, copy)));
         page.run(Action::TogglePlay);
         page.run(select.clone());
         press(&mut page, "menu-hold");
-        let position = parked(&page).expect(protocol);
+        let position = parked_progress(&page).expect(protocol);
         let later = page.model.run().cursor.time + Micros(80_000.0);
         page.seek(Micros::ZERO);
-        assert_eq!(parked(&page), None, "{protocol}");
+        assert_eq!(parked_progress(&page), None, "{protocol}");
         page.seek(later);
-        assert_eq!(parked(&page), Some(position), "{protocol}");
+        assert_eq!(parked_progress(&page), Some(position), "{protocol}");
 
         page.run(Action::Open { scenario: page.model.run().scenario.text().into(), at: Some(later) });
         page.run(select);
         for release in ["menu-deliver", "menu-drop"] {
-            assert_eq!(parked(&page), Some(position), "{protocol}");
-            assert_eq!(ids(&page), ["menu-drop", "menu-deliver", "menu-duplicate"]);
+            assert_eq!(parked_progress(&page), Some(position), "{protocol}");
+            assert_eq!(item_ids(&page), ["menu-drop", "menu-deliver", "menu-duplicate"]);
             press(&mut page, release);
             assert!(!page.model.run().cursor.view.messages.contains_key(&key), "{protocol}, {release}");
             page.run(Action::Undo);
@@ -97,11 +101,11 @@ fn held_message_stays_parked_until_released() {
 
 #[test]
 fn paused_receiver_is_offered_no_delivery() {
-    let (mut page, key) = open("raft");
-    let Endpoint::Node(receiver) = page.model.run().cursor.view.messages[&key].to else { panic!("not a node") };
+    let (mut page, (id, copy)) = open("raft");
+    let Endpoint::Node(receiver) = page.model.run().cursor.view.messages[&(id, copy)].to else { panic!("not a node") };
     page.run(Action::Act(Command::Pause(receiver)));
-    page.run(Action::Select(Some(Selection::Message(key.0, key.1))));
-    assert_eq!(ids(&page), ["menu-drop", "menu-hold", "menu-duplicate"]);
+    page.run(Action::Select(Some(Selection::Message(id, copy))));
+    assert_eq!(item_ids(&page), ["menu-drop", "menu-hold", "menu-duplicate"]);
 }
 
 #[test]
@@ -109,13 +113,13 @@ fn menu_is_limited_to_source_capabilities() {
     let (mut page, (id, copy)) = open("pbft");
     page.run(Action::Act(Command::Pause(NODE)));
     let daemons = Capabilities { crash: true, ..Capabilities::LIVE };
-    for (origin, of_node) in [
+    for (origin, node_item_ids) in [
         (Origin::Trace("run.qs-trace".into()), &["menu-messages"][..]),
         (Origin::Live(daemons), &["menu-crash", "menu-more"]),
     ] {
         page.model.player_mut().run_mut().origin = origin;
         page.model.player_mut().select(Some(Selection::Node(NODE)));
-        assert_eq!(ids(&page), of_node);
+        assert_eq!(item_ids(&page), node_item_ids);
         for selection in [Selection::Link(NODE, NodeId(3)), Selection::Message(id, copy)] {
             page.model.player_mut().select(Some(selection));
             assert_eq!(page.model.menu(false), None);
@@ -127,10 +131,10 @@ fn menu_is_limited_to_source_capabilities() {
 fn challenge_menu_has_only_permitted_moves() {
     let mut page = Page::open();
     page.run(Action::Challenge(ChallengeAction::Open(by_id("two-leaders").expect("built in"), String::new())));
-    assert_eq!(items(&page), []);
+    assert_eq!(menu_items(&page), []);
     page.run(Action::Choose(NODE));
-    let has_timeout = |page: &Page| items(page).iter().any(|item| item.label.starts_with("Time out n2"));
-    assert!(has_timeout(&page), "{:?}", items(&page));
+    let has_timeout = |page: &Page| menu_items(page).iter().any(|item| item.label.starts_with("Time out n2"));
+    assert!(has_timeout(&page), "{:?}", menu_items(&page));
     page.run(Action::Choose(NodeId(3)));
     assert!(!has_timeout(&page), "a timeout takes one node");
     press(&mut page, "menu-move");
@@ -146,13 +150,14 @@ fn drop_removes_only_the_selected_copy() {
         }
         page.run(Action::Act(Command::Duplicate(id)));
         let copies = |page: &Page| {
-            Vec::from_iter(page.model.run().cursor.view.messages.keys().filter(|key| key.0 == id).map(|key| key.1))
+            let keys = page.model.run().cursor.view.messages.keys();
+            keys.filter(|(message, _)| *message == id).map(|(_, copy)| *copy).collect::<Vec<_>>()
         };
         let view = &page.model.run().cursor.view;
         let (_, first) = view.resolve_copy(id, view.at).expect("it is in flight");
         let later = copies(&page).into_iter().find(|copy| *copy != first).expect("two copies");
         page.run(Action::Select(Some(Selection::Message(id, later))));
-        assert_eq!(ids(&page), ["menu-first-copy"]);
+        assert_eq!(item_ids(&page), ["menu-first-copy"]);
         press(&mut page, "menu-first-copy");
         press(&mut page, "menu-drop");
         assert_eq!(copies(&page), [later], "held: {is_held}");

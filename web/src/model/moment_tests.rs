@@ -24,9 +24,9 @@ struct ManualPage {
 
 impl ManualPage {
     fn open(scenario: &str, at: Micros) -> Self {
-        let mut slow = Self { page: Page::open(), responses: VecDeque::new() };
-        slow.request(scenario, at);
-        slow
+        let mut manual_page = Self { page: Page::open(), responses: VecDeque::new() };
+        manual_page.request(scenario, at);
+        manual_page
     }
 
     fn request(&mut self, scenario: &str, at: Micros) {
@@ -46,35 +46,39 @@ impl ManualPage {
 
 #[test]
 fn requested_run_stays_hidden_until_computed() {
-    let built = scenarios::by_id("leader-lost").expect("it is there");
-    let mut slow = ManualPage::open(built.toml, Micros(1_100_000.0));
-    assert_eq!(slow.page.model.name(), scenarios::first().title, "another run is still seen");
-    let mut heard = 0;
-    while slow.page.model.run().cursor.view.name != built.title {
-        let computing = slow.page.model.player().computing().expect("it is not seen yet");
-        assert_eq!((computing.name.as_str(), computing.until), (built.title, Micros(1_100_000.0)));
-        assert!(slow.deliver_one(), "it never came");
-        heard += 1;
+    let built_in = scenarios::by_id("leader-lost").expect("a built-in scenario");
+    let mut manual_page = ManualPage::open(built_in.toml, Micros(1_100_000.0));
+    assert_eq!(manual_page.page.model.name(), scenarios::first().title, "another run is still seen");
+    let mut response_count = 0;
+    while manual_page.page.model.run().cursor.view.name != built_in.title {
+        let computing = manual_page.page.model.player().computing().expect("the run is still being computed");
+        assert_eq!((computing.name.as_str(), computing.until), (built_in.title, Micros(1_100_000.0)));
+        assert!(manual_page.deliver_one(), "the run never appeared");
+        response_count += 1;
     }
-    assert!(heard > 4, "it took more than one answer");
-    assert_eq!((slow.page.model.player().computing(), slow.page.model.run().cursor.time), (None, Micros(1_100_000.0)));
+    assert!(response_count > 4, "the run needs several responses");
+    assert_eq!(
+        (manual_page.page.model.player().computing(), manual_page.page.model.run().cursor.time),
+        (None, Micros(1_100_000.0))
+    );
 }
 
 #[test]
 fn later_of_two_requested_runs_is_shown() {
-    let toml = |id| scenarios::by_id(id).expect("it is there").toml;
-    let mut slow = ManualPage::open(toml("leader-lost"), Micros(1_100_000.0));
-    slow.request(toml("lossy"), Micros(700_000.0));
-    while slow.deliver_one() {}
-    let model = &slow.page.model;
+    let toml = |id| scenarios::by_id(id).expect("a built-in scenario").toml;
+    let mut manual_page = ManualPage::open(toml("leader-lost"), Micros(1_100_000.0));
+    manual_page.request(toml("lossy"), Micros(700_000.0));
+    while manual_page.deliver_one() {}
+    let model = &manual_page.page.model;
     assert_eq!((model.run().cursor.view.name.as_str(), model.run().cursor.time), ("Lossy network", Micros(700_000.0)));
     assert_eq!(model.player().computing(), None);
 }
 
 #[test]
 fn commands_are_ignored_while_computing() {
-    let mut slow = ManualPage::open(scenarios::by_id("leader-lost").expect("it is there").toml, Micros(1_100_000.0));
-    assert!(slow.page.model.update(Action::Act(Command::Crash(NodeId(1)))).is_empty());
+    let mut manual_page =
+        ManualPage::open(scenarios::by_id("leader-lost").expect("a built-in scenario").toml, Micros(1_100_000.0));
+    assert!(manual_page.page.model.update(Action::Act(Command::Crash(NodeId(1)))).is_empty());
 }
 
 #[test]
@@ -92,7 +96,7 @@ fn undo_to_another_run_resets_ui_state() {
 
 #[test]
 fn opening_past_the_end_clamps_cursor() {
-    let toml = scenarios::by_id("leader-lost").expect("it is there").toml;
+    let toml = scenarios::by_id("leader-lost").expect("a built-in scenario").toml;
     let end = Micros::from(Scenario::from_toml(toml).expect("it is a scenario").until);
     let mut page = Page::open();
     page.run(Action::Open { scenario: toml.into(), at: Some(end + Micros(1_000_000.0)) });
@@ -101,31 +105,34 @@ fn opening_past_the_end_clamps_cursor() {
 
 #[test]
 fn expectation_verdict_appears_once_settled() {
-    let mut seen = (0, 0, 0);
-    for built in scenarios::all() {
-        let mut page = opened(built.id, Micros::ZERO);
+    let mut settled_count = 0;
+    let mut held_count = 0;
+    let mut hidden_count = 0;
+    for built_in in scenarios::all() {
+        let mut page = opened(built_in.id, Micros::ZERO);
         page.seek(Micros(4_500_000.0));
-        let settled: Vec<(usize, Micros, Option<bool>)> = page
-            .model
-            .run()
-            .expectations
-            .iter()
-            .enumerate()
-            .filter_map(|(place, expected)| Some((place, Micros::from(expected.settled?), expected.held)))
-            .collect();
-        seen.0 += settled.len();
-        for (place, at, held) in settled {
+        let expectations = page.model.run().expectations.clone();
+        for (index, expectation) in expectations.iter().enumerate() {
+            let Some(settled_at) = expectation.settled else { continue };
+            let at = Micros::from(settled_at);
+            let held = expectation.held;
+            settled_count += 1;
+
             page.run(Action::Seek(at));
-            assert_eq!(page.model.run().verdicts()[place], held, "{}", built.id);
-            seen.1 += usize::from(held == Some(true));
+            assert_eq!(page.model.run().verdicts()[index], held, "{}", built_in.id);
+            if held == Some(true) {
+                held_count += 1;
+            }
+
             page.run(Action::Seek(at - Micros(1.0)));
             if at > Micros::ZERO {
-                assert_eq!(page.model.run().verdicts()[place], None, "{}: no verdict before {at:?}", built.id);
-                seen.2 += 1;
+                assert_eq!(page.model.run().verdicts()[index], None, "{}: no verdict before {at:?}", built_in.id);
+                hidden_count += 1;
             }
         }
     }
-    assert!(seen.0 > 20 && seen.1 > 20 && seen.2 > 20, "{seen:?}");
+    let counts = [settled_count, held_count, hidden_count];
+    assert!(counts.iter().all(|count| *count > 20), "{counts:?}");
 }
 
 #[test]
@@ -133,22 +140,23 @@ fn future_message_is_unsent_and_unexplained() {
     let mut page = opened("pbft-silent-primary", Micros(20_000.0));
     page.run(Action::Views(Views::Lanes));
     let flights = page.model.run().cursor.lanes.flights.clone();
-    let waits = |flight: &&Flight| {
+    let waits_for_disk = |flight: &&Flight| {
         page.model.run().cursor.view.nodes.values().any(|node| node.waiting.contains_key(&flight.key.0))
     };
-    let written = flights.iter().find(waits).expect("one waits for its sender's disk").key;
-    let later = flights.last().filter(|flight| flight.departed.0 > 20_000).expect("one leaves later");
-    page.run(Action::Select(Some(Selection::Message(written.0, written.1))));
+    let (waiting_id, waiting_copy) = flights.iter().find(waits_for_disk).expect("one waits for its sender's disk").key;
+    let later_flight = flights.last().filter(|flight| flight.departed.0 > 20_000).expect("one leaves later");
+    page.run(Action::Select(Some(Selection::Message(waiting_id, waiting_copy))));
     assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Disk));
-    page.run(Action::Select(Some(Selection::Message(later.key.0, later.key.1))));
-    assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Until(later.departed)));
+    page.run(Action::Select(Some(Selection::Message(later_flight.key.0, later_flight.key.1))));
+    assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Until(later_flight.departed)));
     assert!(page.model.run().insight.why.is_empty() && page.model.run().insight.chain.is_empty());
-    page.run(Action::Seek(Micros::from(later.departed)));
+    page.run(Action::Seek(Micros::from(later_flight.departed)));
     assert_eq!(page.model.run().insight.unsent, None);
-    assert!(page.model.run().cursor.view.messages.contains_key(&later.key));
+    assert!(page.model.run().cursor.view.messages.contains_key(&later_flight.key));
     page.run(Action::Seek(Micros(1_000_000.0)));
     assert!(
-        page.model.run().insight.unsent.is_none() && !page.model.run().cursor.view.messages.contains_key(&later.key)
+        page.model.run().insight.unsent.is_none()
+            && !page.model.run().cursor.view.messages.contains_key(&later_flight.key)
     );
 }
 
@@ -161,7 +169,7 @@ fn reopening_same_scenario_adds_no_undo_entry() {
     page.run(Action::Open { scenario: crate::link::LinkContent::of(scenarios::first()).scenario, at: None });
     assert!(page.model.player().can_undo());
     page.run(Action::Undo);
-    assert!(page.model.run().scenario.text().contains("crash"), "what was done by hand is back");
+    assert!(page.model.run().scenario.text().contains("crash"), "undo restores the manual crash");
 }
 
 #[test]
@@ -179,7 +187,7 @@ fn hybrid_fallback_hint_is_not_view_change() {
         }
         page.run(Action::StepForward);
     }
-    assert!(!hints.is_empty(), "it happens");
+    assert!(!hints.is_empty(), "the run has a leaderless period");
     assert!(hints.iter().all(|line| line.starts_with("Two-round mode has ended and PBFT has not begun")), "{hints:?}");
 }
 
@@ -187,11 +195,11 @@ fn hybrid_fallback_hint_is_not_view_change() {
 fn byzantine_fault_has_distinct_timeline_mark() {
     let mut page = opened("hybrid-under-attack", Micros(1_400_000.0));
     page.seek(Micros(1_600_000.0));
-    let kind = |page: &Page| {
+    let mark_kinds = |page: &Page| {
         let marks = page.model.run().cursor.marks.marks.iter().filter(|mark| mark.at.0 == 1_500_000);
         marks.map(|mark| mark.kind).collect::<Vec<_>>()
     };
-    assert!(kind(&page).contains(&MarkKind::Lie), "{:?}", kind(&page));
+    assert!(mark_kinds(&page).contains(&MarkKind::Lie), "{:?}", mark_kinds(&page));
     page.run(Action::Act(Command::Pause(NodeId(3))));
     let marks = &page.model.run().cursor.marks.marks;
     assert!(marks.iter().any(|mark| mark.node == Some(NodeId(3)) && mark.kind == MarkKind::Fault), "{marks:?}");
@@ -201,8 +209,8 @@ fn byzantine_fault_has_distinct_timeline_mark() {
 fn truncated_export_keeps_newest_records_after_gap() {
     let mut page = opened("leader-lost", Micros(500_000.0));
     let cursor = &mut page.model.player_mut().run_mut().cursor;
-    let all = cursor.records(u64::MAX);
-    assert_eq!(cursor.records(10), all, "without a state to begin with a file has to be whole");
+    let all_records = cursor.records(u64::MAX);
+    assert_eq!(cursor.records(10), all_records, "without a full state, no record can be dropped");
     let state = NodeState {
         incarnation: Incarnation(1),
         up: true,
@@ -213,33 +221,33 @@ fn truncated_export_keeps_newest_records_after_gap() {
         snapshot: None,
         new_disk: false,
     };
-    let last = all.last().expect("something has happened").clone();
+    let last = all_records.last().expect("something has happened").clone();
     let full_state = Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..last.clone() };
     cursor.push(vec![full_state.clone(), last.clone()], last.at);
-    let kept = cursor.records(10);
-    assert!(matches!(&kept[0].body, Body::Began(began) if began.nodes.len() == 5), "{kept:?}");
-    assert_eq!(kept[1].body, Body::Gap { missing: Some(all.len() as u64) });
-    assert_eq!(kept[2..], [full_state, last]);
+    let exported = cursor.records(10);
+    assert!(matches!(&exported[0].body, Body::Began(began) if began.nodes.len() == 5), "{exported:?}");
+    assert_eq!(exported[1].body, Body::Gap { missing: Some(all_records.len() as u64) });
+    assert_eq!(exported[2..], [full_state, last]);
 }
 
 /// PBFT opens in the round view unless the user has chosen other views.
 #[test]
 fn pbft_defaults_to_round_view() {
     let mut model = Model::new(Capabilities::SIMULATION, Pace::Smooth);
-    let mut after = |chosen: Option<Views>, id: &str| {
-        let built = scenarios::all().find(|built| built.id == id).expect(id);
+    let mut views_after_opening = |chosen: Option<Views>, id: &str| {
+        let built_in = scenarios::all().find(|built_in| built_in.id == id).expect(id);
         model.player_mut().views = chosen.unwrap_or(model.player().views);
-        model.update(Action::Open { scenario: built.toml.into(), at: None });
+        model.update(Action::Open { scenario: built_in.toml.into(), at: None });
         // Simulate the source's `Opened` response.
-        model.player_mut().run_mut().scenario = built.toml.into();
+        model.player_mut().run_mut().scenario = built_in.toml.into();
         model.player().views
     };
-    assert_eq!(after(None, "pbft-normal-case"), Views::Round);
-    assert_eq!(after(None, "leader-lost"), Views::Both);
-    assert_eq!(after(Some(Views::Log), "pbft-normal-case"), Views::Log);
+    assert_eq!(views_after_opening(None, "pbft-normal-case"), Views::Round);
+    assert_eq!(views_after_opening(None, "leader-lost"), Views::Both);
+    assert_eq!(views_after_opening(Some(Views::Log), "pbft-normal-case"), Views::Log);
 }
 
-fn played(id: &str) -> Page {
+fn opened_at_300_ms(id: &str) -> Page {
     let mut page = Page::open();
     page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: Some(Micros(300_000.0)) });
     page
@@ -248,7 +256,7 @@ fn played(id: &str) -> Page {
 #[test]
 fn single_decree_paxos_timeline_is_leaderless() {
     for (id, leaderless) in [("paxos-single-decree", true), ("paxos-stable-leader", false)] {
-        let marks = played(id).model.run().cursor.marks.clone();
+        let marks = opened_at_300_ms(id).model.run().cursor.marks.clone();
         assert!(marks.marks.iter().any(|mark| mark.kind == MarkKind::Leader), "{id}");
         assert_eq!(marks.leaderless, leaderless, "{id}");
     }
@@ -257,7 +265,7 @@ fn single_decree_paxos_timeline_is_leaderless() {
 #[test]
 fn lecture_mode_keeps_hotstuff_chain_visible() {
     for (id, shown) in [("hotstuff-chain", Views::Both), ("paxos-single-decree", Views::Ring)] {
-        let mut model = played(id).model;
+        let mut model = opened_at_300_ms(id).model;
         model.preferences.has_two = false;
         assert_eq!(model.shown_views(), Views::Ring, "{id}");
         model.update(Action::Lecture(true));

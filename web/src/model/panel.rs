@@ -14,10 +14,12 @@ impl Model {
         {
             self.player_mut().sheet = Some(self.panel_for(*selection));
         }
-        if matches!(
+
+        let needs_full_width = matches!(
             action,
             Action::Pair(PairAction::Open(_)) | Action::Break(SearchAction::Find) | Action::Lecture(true)
-        ) {
+        );
+        if needs_full_width {
             self.player_mut().sheet = None;
         }
     }
@@ -41,16 +43,22 @@ impl Model {
             Selection::Node(_) | Selection::Link(..) | Selection::Message(..) => true,
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => false,
         };
-        // A user who wants an action from the menu must not lose the editor, or half of a small picture.
-        !has_menu || (self.preferences.is_wide && !self.laboratory.is_editing())
+        if !has_menu {
+            return true;
+        }
+        // The user may only want the menu, so the inspector must not replace the editor or shrink a small picture.
+        self.preferences.is_wide && !self.laboratory.is_editing()
     }
 
     /// Whether the side panel explains the selection.
     #[must_use]
     pub fn shows_selection(&self) -> bool {
-        matches!(self.player().sheet, Some(Sheet::Inspector | Sheet::Events))
-            || self.player().sheet == Some(Sheet::Debugger)
-                && matches!(self.player().selection, Some(Selection::Message(..)))
+        let player = self.player();
+        match player.sheet {
+            Some(Sheet::Inspector | Sheet::Events) => true,
+            Some(Sheet::Debugger) => matches!(player.selection, Some(Selection::Message(..))),
+            Some(Sheet::About | Sheet::Editor) | None => false,
+        }
     }
 
     /// Closes a panel that the screen or its run does not have.

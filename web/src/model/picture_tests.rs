@@ -16,7 +16,7 @@ use crate::source::Capabilities;
 use crate::words::{failures, hints::Device};
 use crate::{scenarios, sweep};
 
-fn challenge(id: &str, moves: &str) -> Page {
+fn open_challenge(id: &str, moves: &str) -> Page {
     let mut page = Page::open();
     page.run(Action::Challenge(ChallengeAction::Open(challenges::by_id(id).expect(id), moves.into())));
     assert!(page.model.player().notice.is_none(), "{id}/{moves}");
@@ -33,20 +33,20 @@ fn picture(view: &View, details: Details) -> Vec<Shape> {
 
 /// All texts and test ids in `shapes`, one per line.
 fn contents(shapes: &[Shape]) -> String {
-    let mut all = String::new();
+    let mut lines = String::new();
     for shape in shapes {
         if let Geometry::Text(_, text, _) = &shape.geometry {
-            all.extend([text, "\n"]);
+            lines.extend([text, "\n"]);
         }
         if let Some(id) = shape.hooks.as_ref().and_then(|hooks| hooks.test.as_deref()) {
-            all.extend([id, "\n"]);
+            lines.extend([id, "\n"]);
         }
-        all += &contents(shape.children());
+        lines += &contents(shape.children());
     }
-    all
+    lines
 }
 
-fn prepared(name: &str) -> Figure {
+fn prepared_figure(name: &str) -> Figure {
     let mut figure = Figure::new(Script::read(name, &Overrides::default()).expect(name)).expect(name);
     while !figure.prepare(figure.script().end) {}
     figure
@@ -71,22 +71,25 @@ fn failed_move_names_its_reason() {
         ("correct-quorum", "ann.n2", "n2 cannot respond: too few votes for seat=Ann."),
         ("view-change", "cut.n4/ann.n4", "n4 got no quorum: only 1 of 4 votes."),
     ] {
-        let outcome = challenge(id, moves).challenge().turn_outcome().unwrap_or_default();
+        let outcome = open_challenge(id, moves).challenge().turn_outcome().unwrap_or_default();
         assert!(outcome.contains(reason), "{id}/{moves}: {outcome}");
     }
 }
 
 #[test]
 fn every_wrong_attempt_leaves_an_explanation() {
-    for built in challenges::all() {
-        for moves in &built.wrong {
-            let link = challenges::link::make(&built, moves);
-            let page = challenge(built.id().expect("an id"), link.split_once('/').expect("moves").1);
+    for built_in in challenges::all() {
+        for moves in &built_in.wrong {
+            let link = challenges::link::make(&built_in, moves);
+            let page = open_challenge(built_in.id().expect("an id"), link.split_once('/').expect("moves").1);
             assert!(page.challenge().turn_outcome().is_some(), "{link}");
             let model = &page.model;
-            let drawn = contents(&picture(&model.run().cursor.view, built.show.details));
-            assert!(model.run().cursor.view.failures.iter().all(|failure| drawn.contains(&failure.reason)), "{link}");
-            assert!(!drawn.contains("Stale read"), "{link}");
+            let picture_text = contents(&picture(&model.run().cursor.view, built_in.show.details));
+            assert!(
+                model.run().cursor.view.failures.iter().all(|failure| picture_text.contains(&failure.reason)),
+                "{link}"
+            );
+            assert!(!picture_text.contains("Stale read"), "{link}");
         }
     }
 }
@@ -94,7 +97,7 @@ fn every_wrong_attempt_leaves_an_explanation() {
 #[test]
 fn missing_entry_is_highlighted_until_the_next_move() {
     for (moves, count) in [("timeout.n5", 2), ("timeout.n5/partition.n4", 0), ("timeout.n2", 0)] {
-        let view = challenge("elect-n5", moves).model.run().cursor.view.clone();
+        let view = open_challenge("elect-n5", moves).model.run().cursor.view.clone();
         let tails = picture(&view, Details { entries: true, ..Details::default() });
         for shapes in [tails, logs::draw(&view, Size::default(), None, None)] {
             assert_eq!(contents(&shapes).matches("decisive-entry").count(), count, "{moves}");
@@ -119,21 +122,21 @@ fn rejections_are_explained_outside_challenges() {
 
 #[test]
 fn stale_read_shows_two_intervals() {
-    let view = challenge("stale-read", "partition.n1/timeout.n2/write.n2/read.n1").model.run().cursor.view.clone();
-    let drawn = contents(&picture(&view, Details::default()));
+    let view = open_challenge("stale-read", "partition.n1/timeout.n2/write.n2/read.n1").model.run().cursor.view.clone();
+    let picture_text = contents(&picture(&view, Details::default()));
     for text in ["violation-banner", "linearizability is violated", "Ann wrote x=new", "then Bob read x=old"] {
-        assert!(drawn.contains(text), "{text}: {drawn}");
+        assert!(picture_text.contains(text), "{text}: {picture_text}");
     }
-    assert_eq!(drawn.matches("interval").count(), 2);
+    assert_eq!(picture_text.matches("interval").count(), 2);
     for (name, title) in [
         ("stale-read/1", Some("this read mode allows it")),
         ("stale-read/2", None),
         ("stale-read/3", Some("linearizability is violated")),
     ] {
-        let mut figure = prepared(name);
+        let mut figure = prepared_figure(name);
         let Script { end, details, .. } = *figure.script();
-        let drawn = contents(&picture(figure.view(end), details));
-        assert_eq!(drawn.lines().find_map(|line| line.strip_prefix("Stale read: ")), title, "{name}");
+        let picture_text = contents(&picture(figure.view(end), details));
+        assert_eq!(picture_text.lines().find_map(|line| line.strip_prefix("Stale read: ")), title, "{name}");
     }
 }
 
@@ -144,10 +147,11 @@ fn hints_name_no_shape_of_a_single_view() {
         assert!(!mentions(text, &["dot", "arc", "ring", "bar", "arrow", "mask", "grid", "dashed"]), "{text}");
         assert!(!text.contains("on the right") && !text.contains("on the left"), "{text}");
     };
-    for suggestion in scenarios::all().flat_map(|built| built.tries) {
+    for suggestion in scenarios::all().flat_map(|built_in| built_in.tries) {
         check(suggestion);
     }
-    for id in scenarios::all().map(|built| built.id).step_by(sweep::stride()).chain(["paxos-duelling-proposers"]) {
+    for id in scenarios::all().map(|built_in| built_in.id).step_by(sweep::stride()).chain(["paxos-duelling-proposers"])
+    {
         let mut page = Page::open();
         page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: None });
         let cursor = &mut page.model.player_mut().run_mut().cursor;
@@ -165,16 +169,18 @@ fn lesson_pages_mention_only_what_they_draw() {
     for lesson in lessons::all() {
         for (number, (page, slide)) in (1..).zip(lesson.file.pages.iter().zip(&lesson.slides)) {
             let name = format!("{}/{number}", lesson.id().expect("an id"));
-            let mut figure = prepared(&name);
+            let mut figure = prepared_figure(&name);
             let show = &slide.show;
             let has_cluster = show.picture == Panel::Cluster && show.small != lessons::Panels::Table;
             let has_table = show.below == Some(Panel::Logs) && show.small != lessons::Panels::Picture;
             let has_cut = !figure.view(slide.until).cut.is_empty();
-            for (at, text) in slide.captions.iter().chain([&(slide.start, page.text.text.clone())]) {
+            let opening_text = (slide.start, page.text.text.clone());
+            for (at, text) in slide.captions.iter().chain([&opening_text]) {
                 let view = figure.view(*at);
-                let shortest = motion::timers(view, Micros::from(*at)).map(|(_, left)| left).reduce(f64::min);
+                let shortest_timer =
+                    motion::timers(view, Micros::from(*at)).map(|(_, remaining)| remaining).reduce(f64::min);
                 for (nouns, is_drawn) in [
-                    (&["arc", "timer"][..], has_cluster && show.details.timers && shortest.is_some()),
+                    (&["arc", "timer"][..], has_cluster && show.details.timers && shortest_timer.is_some()),
                     (&["crown"], show.details.roles && view.leader().is_some()),
                     (&["row", "dashed"], has_table),
                     (&["log"], has_table || show.details.entries),
@@ -182,7 +188,10 @@ fn lesson_pages_mention_only_what_they_draw() {
                 ] {
                     assert!(is_drawn || !mentions(text, nouns), "{name} draws none of {nouns:?}: {text}");
                 }
-                assert!(!text.contains("about to expire") || shortest.is_some_and(|left| left < 0.25), "{name}");
+                assert!(
+                    !text.contains("about to expire") || shortest_timer.is_some_and(|remaining| remaining < 0.25),
+                    "{name}"
+                );
             }
         }
     }

@@ -21,6 +21,7 @@ impl Player {
         if self.run_mut().is_stale(&response) {
             return Vec::new();
         }
+
         match &response {
             Response::Acted { .. } => self.history.confirm_command(),
             Response::Rejected { reason } => {
@@ -59,6 +60,7 @@ impl Player {
             | Response::Searched(..)
             | Response::Streamed { .. } => {}
         }
+
         let has_records = matches!(response, Response::Records { .. });
         let linger = self.linger();
         let effects = self.run_mut().on_response(response, linger);

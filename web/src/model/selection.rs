@@ -38,13 +38,13 @@ pub enum Views {
 impl Views {
     /// Returns the next view in the cycle. Skips the board if the run has none, and `Both` if two views do not fit.
     #[must_use]
-    pub fn next(self, has_board: bool, has_two: bool) -> Self {
+    pub fn next(self, has_board: bool, fits_two_views: bool) -> Self {
         match self {
             Self::Both => Self::Ring,
             Self::Ring => Self::lanes(has_board),
             Self::Lanes | Self::Round => Self::Log,
             Self::Log if has_board => Self::Board,
-            Self::Log | Self::Board if has_two => Self::Both,
+            Self::Log | Self::Board if fits_two_views => Self::Both,
             Self::Log | Self::Board => Self::Ring,
         }
     }

@@ -85,6 +85,11 @@ impl Page {
         self.model.run().cursor.view.nodes[&NodeId(node)].liveness
     }
 
+    fn first_node_in_leader_role(&self) -> Option<NodeId> {
+        let nodes = &self.model.run().cursor.view.nodes;
+        nodes.iter().find(|(_, node)| node.status.role == Role::Leader).map(|(id, _)| *id)
+    }
+
     fn mark_times(&self) -> Vec<u64> {
         self.model.run().cursor.marks.marks.iter().map(|mark| mark.at.0).collect()
     }
@@ -94,10 +99,9 @@ impl Page {
 fn first_visit_pauses_before_first_timeout() {
     let page = Page::open();
     let deadline = page.model.run().cursor.first_deadline().expect("a timer ends in the first second and a half");
-    assert!(
-        (deadline - page.model.run().cursor.time - page.model.player().playback.speed.span(BEFORE_MS)).abs()
-            < Micros(1.0)
-    );
+    let time_to_deadline = deadline - page.model.run().cursor.time;
+    let expected = page.model.player().playback.speed.span(BEFORE_MS);
+    assert!((time_to_deadline - expected).abs() < Micros(1.0));
     assert!(!page.model.player().playback.playing);
     assert_eq!(page.model.run().cursor.view.nodes.len(), 5);
 }
@@ -123,9 +127,9 @@ fn past_edit_replaces_future_and_is_undoable() {
     page.run(Action::Act(Command::Crash(NodeId(1))));
     assert_eq!(page.liveness(1), Liveness::Crashed);
     assert_ne!(page.mark_times(), before);
-    assert!(
-        page.model.player().notice.as_ref().is_some_and(|notice| notice.undo) || before.iter().all(|at| *at <= 300_000)
-    );
+    let offers_undo = page.model.player().notice.as_ref().is_some_and(|notice| notice.undo);
+    let had_later_marks = before.iter().any(|at| *at > 300_000);
+    assert!(offers_undo || !had_later_marks);
     page.run(Action::Undo);
     assert_eq!(page.liveness(1), Liveness::Up);
     assert_eq!(page.mark_times()[..before.len()], before);
@@ -169,10 +173,12 @@ fn jump_moves_to_adjacent_mark() {
 fn jump_past_known_records_extends_run() {
     let mut page = opened("members", Micros(100_000.0));
     for _ in 0..20 {
-        let before = (page.model.run().cursor.position, page.model.run().cursor.time);
+        let old_position = page.model.run().cursor.position;
+        let old_time = page.model.run().cursor.time;
         page.run(Action::NextMark);
-        let after = (page.model.run().cursor.position, page.model.run().cursor.time);
-        assert!(after.0 > before.0 && after.1 >= before.1, "{before:?}, {after:?}");
+        let cursor = &page.model.run().cursor;
+        assert!(cursor.position > old_position, "{old_position}, {}", cursor.position);
+        assert!(cursor.time >= old_time, "{old_time:?}, {:?}", cursor.time);
     }
     assert!(page.model.run().cursor.time > Micros(2_000_000.0));
 }
@@ -191,39 +197,39 @@ fn partition_tool_splits_and_heals() {
 
 #[test]
 fn built_in_scenarios_open_with_their_titles() {
-    for built in scenarios::all().step_by(crate::sweep::stride()) {
+    for built_in in scenarios::all().step_by(crate::sweep::stride()) {
         let mut page = Page::open();
-        page.run(Action::Open { scenario: built.toml.into(), at: Some(Micros(1_500_000.0)) });
-        assert_eq!(page.model.run().cursor.view.name, built.title);
-        assert_eq!(page.model.player().notice, None, "{}", built.id);
+        page.run(Action::Open { scenario: built_in.toml.into(), at: Some(Micros(1_500_000.0)) });
+        assert_eq!(page.model.run().cursor.view.name, built_in.title);
+        assert_eq!(page.model.player().notice, None, "{}", built_in.id);
     }
 }
 
 #[test]
 fn built_in_scenarios_survive_reseeding_and_crashes() {
-    for built in scenarios::all() {
+    for built_in in scenarios::all() {
         for seed in crate::sweep::seeds(1..13) {
-            for crash in [None, Some(Micros(430_000.0)), Some(Micros(1_000_000.0))] {
-                let mut scenario = Scenario { seed, ..Scenario::from_toml(built.toml).expect("it is a scenario") };
+            for crash_time in [None, Some(Micros(430_000.0)), Some(Micros(1_000_000.0))] {
+                let mut scenario = Scenario { seed, ..Scenario::from_toml(built_in.toml).expect("it is a scenario") };
                 // Ed25519 would take most of this test's time, so only the first seed uses it.
                 if seed > 1 && scenario.protocol.signs() {
                     scenario.signer = quorumscope_lab::keys::Scheme::Cheap;
                 }
-                let until = Micros::from(scenario.until);
+                let end = Micros::from(scenario.until);
                 let mut page = Page::open();
-                page.run(Action::Open { scenario: scenario.into(), at: crash });
-                let view = page.model.run().cursor.view.clone();
-                let leader = view.nodes.iter().find(|(_, node)| node.status.role == Role::Leader).map(|(id, _)| *id);
-                if let (Some(_), Some(leader)) = (crash, leader) {
+                page.run(Action::Open { scenario: scenario.into(), at: crash_time });
+                if crash_time.is_some()
+                    && let Some(leader) = page.first_node_in_leader_role()
+                {
                     page.run(Action::Act(Command::Crash(leader)));
                 }
                 page.run(Action::Seek(page.model.run().cursor.known));
                 while !page.model.run().finished {
                     page.run(Action::Seek(page.model.run().cursor.known));
                 }
-                let bad = page.model.player().notice.as_ref().filter(|notice| notice.bad);
-                assert_eq!(bad, None, "{} with seed {seed}, a crash at {crash:?}", built.id);
-                assert!(page.model.run().cursor.known >= until, "{} with seed {seed}", built.id);
+                let error = page.model.player().notice.as_ref().filter(|notice| notice.bad);
+                assert_eq!(error, None, "{} with seed {seed}, a crash at {crash_time:?}", built_in.id);
+                assert!(page.model.run().cursor.known >= end, "{} with seed {seed}", built_in.id);
             }
         }
     }
@@ -233,12 +239,11 @@ fn built_in_scenarios_survive_reseeding_and_crashes() {
 fn skipped_step_is_reported_when_passed() {
     let mut page = Page::open();
     page.run(Action::Open {
-        scenario: scenarios::by_id("leader-lost").expect("it is there").toml.into(),
+        scenario: scenarios::by_id("leader-lost").expect("a built-in scenario").toml.into(),
         at: Some(Micros(410_000.0)),
     });
-    let view = page.model.run().cursor.view.clone();
-    let leader = view.nodes.iter().find(|(_, node)| node.status.role == Role::Leader).map(|(id, _)| *id);
-    page.run(Action::Act(Command::Crash(leader.expect("somebody leads"))));
+    let leader = page.first_node_in_leader_role();
+    page.run(Action::Act(Command::Crash(leader.expect("a leader"))));
     page.run(Action::Notice(None));
     page.run(Action::Seek(Micros(415_000.0)));
     assert_eq!(page.model.player().notice, None);
@@ -262,7 +267,7 @@ fn operation_is_pending_until_session_opens() {
 }
 
 /// A live cluster whose first record is at 50 s.
-fn live() -> Model {
+fn live_model() -> Model {
     let mut model = Model::new(Capabilities::LIVE, Pace::Smooth);
     let offers = Capabilities { crash: true, ..Capabilities::LIVE };
     model.update(Action::Response(Response::Attached { offers }));
@@ -282,7 +287,7 @@ fn live() -> Model {
 
 #[test]
 fn live_timeline_starts_at_first_record() {
-    let mut model = live();
+    let mut model = live_model();
     assert_eq!(model.player().shown(), (Micros(50_000_000.0), Micros(53_000_000.0)));
     model.update(Action::Seek(Micros::ZERO));
     assert_eq!((model.run().cursor.time, model.run().cursor.position), (Micros(50_000_000.0), 1));
@@ -290,30 +295,30 @@ fn live_timeline_starts_at_first_record() {
 
 #[test]
 fn live_command_while_rewound_shows_notice() {
-    let mut model = live();
+    let mut model = live_model();
     model.update(Action::Seek(Micros(51_000_000.0)));
     model.update(Action::Act(Command::Crash(NodeId(2))));
     model.update(Action::Response(Response::Acted { at: Time(53_000_000), scenario: String::new() }));
-    let notice = model.player().notice.clone().expect("it was done");
+    let notice = model.player().notice.clone().expect("a notice confirms the command");
     assert!(notice.text.contains("n2 was crashed now") && notice.text.contains("51.000 s"), "{notice:?}");
     model.update(Action::ToEnd);
     assert_eq!(
         (model.player().playback.following, model.player().notice.clone()),
         (true, None),
-        "the past is not looked at any more"
+        "the view follows the stream again"
     );
 }
 
 #[test]
 fn disconnect_resets_live_capabilities() {
-    let mut model = live();
+    let mut model = live_model();
     model.update(Action::Response(Response::Detached { reason: "gone".into() }));
     assert_eq!((model.run().is_disconnected(), model.run().offers()), (true, Capabilities::LIVE));
 }
 
 pub(super) fn opened(id: &str, at: Micros) -> Page {
     let mut page = Page::open();
-    let scenario = scenarios::by_id(id).expect("it is there").toml.into();
+    let scenario = scenarios::by_id(id).expect("a built-in scenario").toml.into();
     page.run(Action::Open { scenario, at: Some(at) });
     page
 }
@@ -347,7 +352,7 @@ fn selected_node_state_follows_cursor() {
 #[test]
 fn manual_membership_change_is_undoable() {
     let mut page = opened("members", Micros(900_000.0));
-    let leader = page.model.run().cursor.view.leader().expect("somebody leads");
+    let leader = page.model.run().cursor.view.leader().expect("a leader");
     let change = MembershipChange { observe: vec![NodeId(5)], ..MembershipChange::default() };
     page.run(Action::Act(Command::Reconfigure { node: leader, change }));
     page.run(Action::Seek(Micros(990_000.0)));
@@ -361,10 +366,10 @@ fn manual_membership_change_is_undoable() {
 fn manual_edge_subscription_is_undoable() {
     let mut page = Page::open();
     page.run(Action::Open {
-        scenario: scenarios::by_id("members").expect("it is there").toml.into(),
+        scenario: scenarios::by_id("members").expect("a built-in scenario").toml.into(),
         at: Some(Micros(900_000.0)),
     });
-    let leader = page.model.run().cursor.view.leader().expect("somebody leads");
+    let leader = page.model.run().cursor.view.leader().expect("a leader");
     assert!(page.model.run().subscribed.is_empty());
     let keys = vec!["cart/1".to_owned(), "user".to_owned()];
     page.run(Action::Act(Command::Subscribe { node: leader, edges: vec![NodeId(4)], keys }));
@@ -403,7 +408,7 @@ fn hybrid_board_matches_event_at_marks() {
         let Some(Board::Grids(grids)) = board(&page.model.run().cursor.view, 8) else { panic!("the hybrid has grids") };
         grids.into_iter().find(|grid| grid.node == node).expect("a grid each").description
     };
-    let mut seen = std::collections::BTreeMap::new();
+    let mut counts_by_kind = std::collections::BTreeMap::new();
     page.run(Action::Seek(Micros::ZERO));
     while page.model.run().cursor.time < Micros(20_000_000.0) {
         let before = page.model.run().cursor.position;
@@ -411,28 +416,32 @@ fn hybrid_board_matches_event_at_marks() {
         let position = page.model.run().cursor.position;
         assert!(position > before);
         for mark in marks.iter().filter(|mark| mark.position > before && mark.position <= position) {
-            let Some(node) = mark.node.filter(|node| !page.model.run().cursor.view.nodes[node].is_byzantine) else {
+            let Some(node) = mark.node else { continue };
+            if page.model.run().cursor.view.nodes[&node].is_byzantine {
                 continue;
-            };
-            let words = description(&page, node);
+            }
+            let text = description(&page, node);
             match mark.kind {
-                MarkKind::Switch => assert!(words.starts_with("PBFT:"), "{words}"),
-                MarkKind::Return => assert!(!words.contains("PBFT") && !words.contains("stopped"), "{words}"),
-                MarkKind::Epoch => assert!(words.starts_with("epoch 1"), "{words}"),
+                MarkKind::Switch => assert!(text.starts_with("PBFT:"), "{text}"),
+                MarkKind::Return => assert!(!text.contains("PBFT") && !text.contains("stopped"), "{text}"),
+                MarkKind::Epoch => assert!(text.starts_with("epoch 1"), "{text}"),
                 _ => continue,
             }
-            *seen.entry(mark.kind).or_insert(0) += 1;
+            *counts_by_kind.entry(mark.kind).or_insert(0) += 1;
         }
     }
-    assert_eq!(seen.len(), 3, "{seen:?}");
+    assert_eq!(counts_by_kind.len(), 3, "{counts_by_kind:?}");
     let position = page.model.run().cursor.position;
     let time = page.model.run().cursor.time;
     page.run(Action::PreviousMark);
-    assert!(page.model.run().cursor.position < position && page.model.run().cursor.time <= time, "it goes on back");
-    let switch = marks.iter().find(|mark| mark.kind == MarkKind::Switch).expect("there is one");
+    assert!(
+        page.model.run().cursor.position < position && page.model.run().cursor.time <= time,
+        "the cursor moves back"
+    );
+    let switch = marks.iter().find(|mark| mark.kind == MarkKind::Switch).expect("a switch mark");
     page.model.player_mut().run_mut().cursor.go_to(switch.position, Micros::ZERO);
-    let early = description(&page, switch.node.expect("a node has switched"));
-    assert!(early.starts_with("switching"), "the note stands before the status in its event: {early}");
+    let early_text = description(&page, switch.node.expect("a node has switched"));
+    assert!(early_text.starts_with("switching"), "within one event, the note precedes the status: {early_text}");
 }
 
 #[test]
@@ -447,7 +456,8 @@ fn end_key_waits_for_records_in_flight() {
         let mut model = Model::new(Capabilities::SIMULATION, Pace::Smooth);
         let mut actions: Vec<_> = responses.iter().cloned().map(Action::Response).collect();
         actions.insert(delivered, Action::ToEnd);
-        for action in [open()].into_iter().chain(actions) {
+        model.update(open());
+        for action in actions {
             model.update(action);
         }
         assert_eq!(model.run().cursor.time, Micros::from(until), "End after {delivered} responses");

@@ -47,18 +47,23 @@ fn spaces() -> impl Iterator<Item = Space> {
 }
 
 /// The picture sizes of a lesson in the same three windows.
-const LESSONS: [(f64, f64); 3] = [(795.0, 638.0), (488.0, 368.0), (390.0, 354.0)];
+const LESSON_PICTURES: [(f64, f64); 3] = [(795.0, 638.0), (488.0, 368.0), (390.0, 354.0)];
 
 fn figure(source: &str) -> Figure {
     Figure::new(Script::read(source, &Overrides::default()).expect(source)).expect(source)
 }
 
 /// Counts the text shapes with this class.
-fn count(shapes: &[Shape], class: &str) -> usize {
-    let has = |shape: &Shape| {
-        matches!(shape.geometry, Geometry::Text(..)) && shape.hooks.as_ref().is_some_and(|hooks| hooks.class == class)
-    };
-    shapes.iter().map(|shape| usize::from(has(shape)) + count(shape.children(), class)).sum()
+fn count_texts(shapes: &[Shape], class: &str) -> usize {
+    let mut total = 0;
+    for shape in shapes {
+        let is_text = matches!(shape.geometry, Geometry::Text(..));
+        if is_text && shape.hooks.as_ref().is_some_and(|hooks| hooks.class == class) {
+            total += 1;
+        }
+        total += count_texts(shape.children(), class);
+    }
+    total
 }
 
 /// Whether a message is drawn as a plain dot.
@@ -66,7 +71,7 @@ fn is_dot(message: &Shape) -> bool {
     message.children().iter().any(|part| matches!(part.geometry, Geometry::Circle(..)))
 }
 
-fn messages(cluster: &ClusterPicture, view: &View, time: Micros) -> Vec<Shape> {
+fn message_shapes(cluster: &ClusterPicture, view: &View, time: Micros) -> Vec<Shape> {
     cluster.messages(
         view,
         TrafficFrame { time, pace: Pace::Smooth, losses: &[], linger: Micros::ZERO, selection: None },
@@ -93,14 +98,16 @@ impl LabelCoverage {
         }
         let layout = Layout::scrollable(self.space, &self.details.cast(view));
         let cluster = ClusterPicture::new(view, layout, self.details, false);
-        let mut shapes = messages(&cluster, view, time);
+        let mut shapes = message_shapes(&cluster, view, time);
         let count = shapes.len();
         shapes.extend(cluster.nodes(&Highlights::default()));
         // A shape can only be covered by those that are painted after it.
         let shares = (0..count).filter_map(|index| coverage(&shapes[index..=index], &shapes[index + 1..]));
         if let Some(worst) = shares.reduce(f64::max) {
             self.labelled += 1;
-            self.covered += u32::from(worst >= 0.3);
+            if worst >= 0.3 {
+                self.covered += 1;
+            }
         }
     }
 
@@ -114,46 +121,47 @@ impl LabelCoverage {
 }
 
 /// Returns all layout defects in the cluster picture of a view.
-fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
+fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
     let cluster = ClusterPicture::new(view, Layout::scrollable(space, &details.cast(view)), details, false);
     let space = cluster.layout.space;
     let layout = &cluster.layout;
     let time = Micros::from(time);
     let mut shapes = cluster.background(view, None);
-    let messages = messages(&cluster, view, time);
-    let dots_are_behind =
-        !messages.iter().skip_while(|message| count(message.children(), "message-name") == 0).any(is_dot);
+    let messages = message_shapes(&cluster, view, time);
+    let mut from_first_label =
+        messages.iter().skip_while(|message| count_texts(message.children(), "message-name") == 0);
+    let dots_are_behind = !from_first_label.any(is_dot);
     shapes.extend(messages);
     shapes.extend(cluster.nodes(&Highlights::default()));
     shapes.extend(cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0));
     let legend = Bounds::new(Point::default(), space.size.width, space.reserved.0);
     let mut flaws = faults(&shapes, space.size, &[legend]);
-    let mut demand = |holds: bool, flaw: String| {
+    let mut require = |holds: bool, flaw: String| {
         if !holds {
             flaws.push(flaw);
         }
     };
-    demand(dots_are_behind, "a heartbeat can cover a named message".into());
-    demand(count(&shapes, "name") == view.nodes.len(), "a name is missing".into());
-    demand(!details.roles || count(&shapes, "role") >= view.nodes.len(), "a role is missing".into());
+    require(dots_are_behind, "a heartbeat can cover a named message".into());
+    require(count_texts(&shapes, "name") == view.nodes.len(), "a name is missing".into());
+    require(!details.roles || count_texts(&shapes, "role") >= view.nodes.len(), "a role is missing".into());
     let notes: usize = view.nodes.values().map(|node| view.notes(node).len()).sum();
-    demand(count(&shapes, "role note") >= notes || !layout.sides.is_empty(), "a note is missing".into());
+    require(count_texts(&shapes, "role note") >= notes || !layout.sides.is_empty(), "a note is missing".into());
     let running = view.nodes.values().filter(|node| node.liveness == Liveness::Up).count();
-    demand(!details.terms || count(&shapes, "term") >= running, "a term is missing".into());
-    demand(layout.radius >= 22.0, format!("the radius is {:.0}", layout.radius));
+    require(!details.terms || count_texts(&shapes, "term") >= running, "a term is missing".into());
+    require(layout.radius >= 22.0, format!("the radius is {:.0}", layout.radius));
     for (index, side) in layout.sides.iter().enumerate() {
         let mut others = layout.sides[..index].iter();
-        demand(others.all(|other| !other.bounds.grown(20.0).overlaps(side.bounds)), "two sides have no gap".into());
-        demand(side.bounds.is_within(space.size) && !side.bounds.overlaps(legend), "a side is cut off".into());
+        require(others.all(|other| !other.bounds.grown(20.0).overlaps(side.bounds)), "two sides have no gap".into());
+        require(side.bounds.is_within(space.size) && !side.bounds.overlaps(legend), "a side is cut off".into());
     }
     // Without timers and selections, only the leader's thick outline reaches beyond a node.
     let rim = if details.timers || details.controls { RIM } else { 2.5 };
     for (node, at) in layout.nodes() {
         let home = layout.home(node).0;
         let disc = Bounds::new(at, 0.0, 0.0).grown(layout.radius + RIM);
-        demand(home.with(disc) == home, format!("{node} leaves its side"));
+        require(home.with(disc) == home, format!("{node} leaves its side"));
         let mut others = layout.nodes().filter(|(other, _)| *other != node);
-        demand(
+        require(
             others.all(|(_, other)| other.distance(at) > 2.0 * (layout.radius + rim)),
             format!("{node} touches a node"),
         );
@@ -161,31 +169,37 @@ fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String>
             let picture = Bounds::new(Point::default(), space.size.width, space.size.height);
             let around = Surroundings::new(layout, Selection::Node(node), None, picture).expect("the node is drawn");
             let menu = around.place(&grid_sizes(4, 68.0));
-            demand(layout.nodes().all(|(_, at)| menu.distance(at) > 0.0), format!("the menu of {node} hides a node"));
+            require(layout.nodes().all(|(_, at)| menu.distance(at) > 0.0), format!("the menu of {node} hides a node"));
         }
     }
     flaws
 }
 
-fn flaws_in_all_windows(case: &str, view: &View, time: Time) -> impl Iterator<Item = String> {
-    spaces().flat_map(move |space| {
-        flaws(view, time, space, Details::default())
-            .into_iter()
-            .map(move |flaw| format!("{case}, {} wide: {flaw}", space.size.width))
-    })
+fn flaws_in_all_windows(case: &str, view: &View, time: Time) -> Vec<String> {
+    let mut reports = Vec::new();
+    for space in spaces() {
+        for flaw in cluster_flaws(view, time, space, Details::default()) {
+            reports.push(format!("{case}, {} wide: {flaw}", space.size.width));
+        }
+    }
+    reports
 }
 
 /// Returns the display settings of the lesson page `name`, given as `ID/PAGE`.
-fn show(name: &str) -> Option<PageDisplay> {
+fn lesson_display(name: &str) -> Option<PageDisplay> {
     let (id, page) = name.split_once('/')?;
     let page: usize = page.parse().expect(name);
     Some(lessons::by_id(id).expect(name).slides[page - 1].show.clone())
 }
 
 /// Returns the size left for a lesson's picture above the log or the board.
-fn above(show: &PageDisplay, viewport: Viewport, view: &View, (width, height): Pixels) -> Size {
-    let table = (viewport.panels(show) == Panels::Both).then(|| viewport.table_size(show, view, width));
-    Size { width, height: height - table.map_or(0.0, |table| table.height * width / table.width) }
+fn size_above_table(show: &PageDisplay, viewport: Viewport, view: &View, (width, height): Pixels) -> Size {
+    if viewport.panels(show) != Panels::Both {
+        return Size { width, height };
+    }
+    let table = viewport.table_size(show, view, width);
+    let scaled_table_height = table.height * width / table.width;
+    Size { width, height: height - scaled_table_height }
 }
 
 /// The times of a script's captions and steps, its start and its end, and those of these events.
@@ -201,19 +215,21 @@ fn key_moments(script: &Script, events: impl Iterator<Item = Time>) -> Vec<Time>
 }
 
 /// Returns the names, titles and phase headings that are truncated with an ellipsis.
-fn shortened(shapes: &[Shape], within: bool) -> Vec<String> {
-    let of = |shape: &Shape| {
-        let is_head = shape.hooks.as_ref().is_some_and(|hooks| {
+fn truncated_headings(shapes: &[Shape], is_in_heading: bool) -> Vec<String> {
+    let mut reports = Vec::new();
+    for shape in shapes {
+        let has_heading_hook = shape.hooks.as_ref().is_some_and(|hooks| {
             hooks.class == "name" || matches!(hooks.test.as_deref(), Some("phase" | "step" | "round-title"))
         });
+        let is_heading = is_in_heading || has_heading_hook;
         match &shape.geometry {
-            Geometry::Text(_, text, _) if (within || is_head) && text.ends_with('…') => {
-                vec![format!("{text:?} is cut short")]
+            Geometry::Text(_, text, _) if is_heading && text.ends_with('…') => {
+                reports.push(format!("{text:?} is cut short"));
             }
-            _ => shortened(shape.children(), within || is_head),
+            _ => reports.extend(truncated_headings(shape.children(), is_heading)),
         }
-    };
-    shapes.iter().flat_map(of).collect()
+    }
+    reports
 }
 
 /// Returns all layout defects in the round and lanes pictures, on the three stages and in an embedded figure on a
@@ -221,24 +237,35 @@ fn shortened(shapes: &[Shape], within: bool) -> Vec<String> {
 fn flaws_of_lanes(
     view: &View,
     chart: &Chart,
-    (in_time, span): (&Lanes, (Micros, Micros)),
+    (time_lanes, span): (&Lanes, (Micros, Micros)),
     time: Micros,
 ) -> Vec<String> {
     let size = |(width, height)| Size { width, height };
     let stages = STAGES.map(|(_, lecture, picture)| (size(picture), lecture));
-    let of_lessons = STAGES.into_iter().zip(LESSONS).map(|((_, lecture, _), picture)| (size(picture), lecture));
-    let rounds = stages.into_iter().chain(of_lessons).map(|(stage, lecture)| drawing(stage, true, lecture));
-    let rounds = rounds.chain([(size((390.0, 340.0)), 0.0)]);
-    let rounds =
-        rounds.map(|(size, reserved)| ("round", size, round::draw(view, chart, size, reserved, time, Pace::Smooth)));
-    let frames = stages.map(|(stage, lecture)| LanesLayout::new(drawing(stage, false, lecture).0, view, span));
-    let frames = frames.into_iter().chain([LanesLayout::compact(size((390.0, 220.0)), view, span)]);
-    let diagrams = frames.map(|frame| ("lanes", frame.size, lanes::draw(view, in_time, &frame, Some(time))));
-    let found = |(name, size, shapes): (&str, Size, Vec<Shape>)| {
-        let all = [faults(&shapes, size, &[]), shortened(&shapes, false)].concat();
-        all.iter().map(|flaw| format!("{name} in {:.0}x{:.0}: {flaw}", size.width, size.height)).collect::<Vec<_>>()
+    let lesson_stages =
+        STAGES.into_iter().zip(LESSON_PICTURES).map(|((_, lecture, _), picture)| (size(picture), lecture));
+    let mut reports = Vec::new();
+    let mut check = |name: &str, size: Size, shapes: &[Shape]| {
+        for flaw in [faults(shapes, size, &[]), truncated_headings(shapes, false)].concat() {
+            reports.push(format!("{name} in {:.0}x{:.0}: {flaw}", size.width, size.height));
+        }
     };
-    rounds.chain(diagrams).flat_map(found).collect()
+
+    for (stage, lecture) in stages.into_iter().chain(lesson_stages) {
+        let (picture, reserved) = drawing(stage, true, lecture);
+        check("round", picture, &round::draw(view, chart, picture, reserved, time, Pace::Smooth));
+    }
+    let embedded_round = size((390.0, 340.0));
+    check("round", embedded_round, &round::draw(view, chart, embedded_round, 0.0, time, Pace::Smooth));
+
+    for (stage, lecture) in stages {
+        let (picture, _) = drawing(stage, false, lecture);
+        let layout = LanesLayout::new(picture, view, span);
+        check("lanes", layout.size, &lanes::draw(view, time_lanes, &layout, Some(time)));
+    }
+    let embedded_lanes = LanesLayout::compact(size((390.0, 220.0)), view, span);
+    check("lanes", embedded_lanes.size, &lanes::draw(view, time_lanes, &embedded_lanes, Some(time)));
+    reports
 }
 
 #[test]
@@ -257,9 +284,10 @@ fn round_and_lane_labels_are_never_obscured() {
             let time = Micros::from(at);
             let span = window(Micros::from(at), Micros(120_000.0), Micros::ZERO);
             chart = charts.follow(&timeline, at).unwrap_or(chart);
-            let in_time = timeline.lanes(Time(span.0.whole()), Time(span.1.whole()));
-            let found = flaws_of_lanes(timeline.view_at(timeline.position_at(at)), &chart, (&in_time, span), time);
-            flaws.extend(found.iter().map(|flaw| format!("{name} at {}us, {flaw}", at.0)));
+            let time_lanes = timeline.lanes(Time(span.0.whole()), Time(span.1.whole()));
+            let new_flaws =
+                flaws_of_lanes(timeline.view_at(timeline.position_at(at)), &chart, (&time_lanes, span), time);
+            flaws.extend(new_flaws.iter().map(|flaw| format!("{name} at {}us, {flaw}", at.0)));
         }
     }
     assert!(flaws.is_empty(), "{} flaws:\n{}", flaws.len(), flaws.join("\n"));
@@ -271,20 +299,20 @@ fn cluster_labels_are_never_obscured() {
     for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
         let mut figure = figure(&name);
         let script = figure.script().clone();
-        let show = show(&name);
+        let show = lesson_display(&name);
         while !figure.prepare(script.end) {}
         for at in key_moments(&script, figure.events().iter().map(|event| event.at)) {
             flaws.extend(flaws_in_all_windows(&format!("{name} at {}us", at.0), figure.view(at), at));
-            for ((window, lecture, _), picture) in STAGES.into_iter().zip(LESSONS) {
+            for ((window, lecture, _), picture) in STAGES.into_iter().zip(LESSON_PICTURES) {
                 let Some(show) = &show else { continue };
                 let viewport = Viewport::new(Size { width: window.0, height: window.1 }, lecture);
                 if viewport.panels(show) == Panels::Table {
                     continue;
                 }
                 let details = viewport.details(show);
-                let space = viewport.space(above(show, viewport, figure.view(at), picture), details);
-                let found = self::flaws(figure.view(at), at, space, details).into_iter();
-                flaws.extend(found.map(|flaw| format!("{name} at {}us, lesson {} wide: {flaw}", at.0, picture.0)));
+                let space = viewport.space(size_above_table(show, viewport, figure.view(at), picture), details);
+                let new_flaws = cluster_flaws(figure.view(at), at, space, details).into_iter();
+                flaws.extend(new_flaws.map(|flaw| format!("{name} at {}us, lesson {} wide: {flaw}", at.0, picture.0)));
             }
         }
     }
@@ -304,11 +332,12 @@ fn labels_of_built_in_runs_are_rarely_covered() {
         let end = figure.script().end.min(Time(LONGEST_US));
         while !figure.prepare(end) {}
         for width in [1440.0, 1060.0] {
-            let mut count = LabelCoverage::new(viewport.space(Size { width, height: 500.0 }, details), details);
+            let mut label_coverage =
+                LabelCoverage::new(viewport.space(Size { width, height: 500.0 }, details), details);
             for time in (0..end.0).step_by(FRAME_US) {
-                count.add_frame(figure.view(Time(time)), Micros(time as f64));
+                label_coverage.add_frame(figure.view(Time(time)), Micros(time as f64));
             }
-            count.assert_rare(name);
+            label_coverage.assert_rare(name);
         }
     }
 }
@@ -346,10 +375,16 @@ fn partition_sides_never_overlap() {
             let mut view = figure.view(at).clone();
             // The bits are the nodes of one side. The last node is always on the other.
             for split in 1..1_u32 << (nodes - 1) {
-                let ends = || (0..nodes).map(|bit| (split >> bit & 1, Endpoint::Node(NodeId(bit + 1))));
-                let across =
-                    |(side, from)| ends().filter(move |(other, _)| *other != side).map(move |(_, to)| (from, to));
-                view.cut = ends().flat_map(across).collect();
+                let side = |bit: u32| (split >> bit) & 1;
+                let endpoint = |bit: u32| Endpoint::Node(NodeId(bit + 1));
+                view.cut.clear();
+                for from in 0..nodes {
+                    for to in 0..nodes {
+                        if side(from) != side(to) {
+                            view.cut.insert((endpoint(from), endpoint(to)));
+                        }
+                    }
+                }
                 assert_eq!(Details::default().cast(&view).groups.len(), 2);
                 flaws.extend(flaws_in_all_windows(&format!("{protocol}, {nodes} nodes, {split:b}"), &view, at));
             }
@@ -371,8 +406,11 @@ fn broadcast_messages_do_not_overlap_at_departure() {
     let view = figure.view(at);
     for space in spaces() {
         let layout = Layout::new(space, &Details::default().cast(view));
-        let shapes =
-            messages(&ClusterPicture::new(view, layout.clone(), Details::default(), false), view, Micros::from(at));
+        let shapes = message_shapes(
+            &ClusterPicture::new(view, layout.clone(), Details::default(), false),
+            view,
+            Micros::from(at),
+        );
         let labels = shapes.chunks(1).filter(|message| coverage(message, &[]).is_some());
         assert_eq!(labels.count(), 1, "a broadcast has one label");
         let mut places = Vec::new();
@@ -411,7 +449,7 @@ proptest! {
             let liveness = if *is_up { Liveness::Up } else { Liveness::Crashed };
             view.voters.push(id);
             view.nodes.insert(id, NodeView { liveness, durable_hard: Some(AnyHard::default()), ..NodeView::default() });
-            for (other, _) in nodes().filter(|(_, other)| is_partitioned && other.0 != *side) {
+            for (other, _) in nodes().filter(|(_, (other_side, _))| is_partitioned && other_side != side) {
                 view.cut.insert((Endpoint::Node(id), Endpoint::Node(other)));
             }
         }
@@ -423,9 +461,9 @@ proptest! {
         prop_assert!(layout.radius >= 22.0, "the radius is {}", layout.radius);
         for (node, at) in layout.nodes() {
             prop_assert!(Bounds::new(at, 0.0, 0.0).grown(layout.radius).is_within(layout.space.size));
-            prop_assert!(layout.nodes().all(|other| other.0 == node || other.1.distance(at) > 2.0 * layout.radius));
+            prop_assert!(layout.nodes().all(|(other, center)| other == node || center.distance(at) > 2.0 * layout.radius));
         }
         let shapes = ClusterPicture::new(&view, layout, details, false).nodes(&Highlights::default());
-        prop_assert_eq!(count(&shapes, "term"), sides.len());
+        prop_assert_eq!(count_texts(&shapes, "term"), sides.len());
     }
 }

@@ -145,13 +145,13 @@ impl Tab {
 }
 
 /// A run that is cheap to compute.
-fn tiny(seed: u64) -> Scenario {
+fn tiny_scenario(seed: u64) -> Scenario {
     let text = format!("name = 'Tiny {seed}'\nprotocol = 'raft'\nnodes = 3\nseed = {seed}\nuntil = '20ms'");
     Scenario::from_toml(&text).expect("a valid scenario")
 }
 
 fn tiny_link() -> String {
-    share::encode(&ShareLink::to(tiny(1)))
+    share::encode(&ShareLink::to(tiny_scenario(1)))
 }
 
 /// A lesson that is cheap to compute.
@@ -163,9 +163,9 @@ fn tiny_lesson() -> Lesson {
 }
 
 fn tiny_trace() -> Trace {
-    let mut run = Run::new(&tiny(9)).expect("it runs");
+    let mut run = Run::new(&tiny_scenario(9)).expect("it runs");
     run.run_to_end();
-    Trace { file: "tiny.qs-trace".into(), scenario: tiny(9).to_toml(), records: run.take_records() }
+    Trace { file: "tiny.qs-trace".into(), scenario: tiny_scenario(9).to_toml(), records: run.take_records() }
 }
 
 fn crash(node: u32) -> Action {
@@ -326,6 +326,10 @@ fn invalid_link_shows_one_reason_and_keeps_run() {
     assert!(tab.error().is_some_and(|error| error.contains("zab")), "{:?}", tab.error());
 }
 
+fn flip_coin(rng: &mut Rng) -> bool {
+    rng.below(2) == 0
+}
+
 fn choose<T: Clone>(rng: &mut Rng, items: &[T]) -> T {
     items[rng.below(items.len() as u64) as usize].clone()
 }
@@ -341,7 +345,7 @@ fn generate_edit(rng: &mut Rng) -> Action {
         4 | 5 => Action::Undo,
         6 => Action::Redo,
         7 | 8 => Action::Seek(Micros(rng.below(20_000) as f64)),
-        9 => Action::Open { scenario: tiny(rng.below(3)).into(), at: Some(Micros::ZERO) },
+        9 => Action::Open { scenario: tiny_scenario(rng.below(3)).into(), at: Some(Micros::ZERO) },
         10 => Action::Pair(PairAction::Open(CompareWith::Rule(rule))),
         11 => Action::Pair(choose(rng, &[PairAction::Inspect(side), PairAction::Keep(side)])),
         12 => Action::Views(choose(rng, &[Views::Both, Views::Lanes, Views::Log])),
@@ -385,21 +389,21 @@ fn make_excursion(tab: &mut Tab, rng: &mut Rng, lesson: &str) -> bool {
         };
         tab.follow(fragment);
         for _ in 0..rng.below(4) {
-            if rng.below(2) == 0 {
+            if flip_coin(rng) {
                 tab.settle();
             }
             tab.run(generate_distraction(rng));
         }
-        if rng.below(2) == 0 {
+        if flip_coin(rng) {
             tab.address.on_timer(&tab.model);
         }
     }
-    if rng.below(2) == 0 {
+    if flip_coin(rng) {
         tab.settle();
     }
 
     // The header's link would continue the first screen's run, if that has the visitor's faults.
-    let uses_back = rng.below(2) == 0 || tab.model.home().is_some_and(Home::has_visitor_faults);
+    let uses_back = flip_coin(rng) || tab.model.home().is_some_and(Home::has_visitor_faults);
     if uses_back {
         while !tab.model.is_laboratory() {
             tab.back();
@@ -424,15 +428,15 @@ fn assert_same(tab: &Tab, reference: &Tab, seed: u64) {
     let describe = |tab: &Tab| {
         let player = tab.model.player();
         let run = player.run();
-        (
-            (run.scenario.text().to_owned(), run.file().map(str::to_owned), run.cursor.place(), tab.liveness()),
-            player
-                .pair()
-                .map(|pair| (pair.inspected, pair.other.scenario.text().to_owned(), pair.other.cursor.place())),
-            (player.can_undo(), player.can_redo(), player.is_computing()),
-            (player.views, player.sheet, player.selection, player.note.clone(), player.playback.speed),
-            (tab.model.is_laboratory(), tab.model.blank, player.playback.playing),
-        )
+        let inspected_run =
+            (run.scenario.text().to_owned(), run.file().map(str::to_owned), run.cursor.place(), tab.liveness());
+        let other_run = player
+            .pair()
+            .map(|pair| (pair.inspected, pair.other.scenario.text().to_owned(), pair.other.cursor.place()));
+        let history = (player.can_undo(), player.can_redo(), player.is_computing());
+        let settings = (player.views, player.sheet, player.selection, player.note.clone(), player.playback.speed);
+        let screen = (tab.model.is_laboratory(), tab.model.blank, player.playback.playing);
+        (inspected_run, other_run, history, settings, screen)
     };
     assert_eq!(describe(tab), describe(reference), "seed {seed}");
     assert!(*tab.model.run().cursor.view == *reference.model.run().cursor.view, "seed {seed}");
@@ -443,10 +447,10 @@ fn assert_same(tab: &Tab, reference: &Tab, seed: u64) {
 #[test]
 fn laboratory_survives_generated_excursions() {
     let lesson = lessons::link::make(&tiny_lesson(), 0);
-    let mut by_back = 0;
-    let mut with_pair = 0;
-    let mut with_trace = 0;
-    let mut undone = 0;
+    let mut returns_by_back = 0;
+    let mut excursions_with_pair = 0;
+    let mut excursions_with_trace = 0;
+    let mut undo_steps = 0;
     for seed in sweep::seeds(0..1_000) {
         let mut rng = Rng::new(seed, 0);
         let mut tab = Tab::load(&tiny_link());
@@ -459,13 +463,20 @@ fn laboratory_survives_generated_excursions() {
             }
             reference.run(edit.clone());
             tab.run(edit);
-            if rng.below(2) == 0 {
+            if flip_coin(&mut rng) {
                 tab.settle();
             }
             if rng.below(4) == 0 {
-                by_back += u32::from(make_excursion(&mut tab, &mut rng, &lesson));
-                with_pair += u32::from(reference.model.player().pair().is_some());
-                with_trace += u32::from(reference.model.run().file().is_some());
+                let used_back = make_excursion(&mut tab, &mut rng, &lesson);
+                if used_back {
+                    returns_by_back += 1;
+                }
+                if reference.model.player().pair().is_some() {
+                    excursions_with_pair += 1;
+                }
+                if reference.model.run().file().is_some() {
+                    excursions_with_trace += 1;
+                }
             }
             tab.settle();
             assert_same(&tab, &reference, seed);
@@ -479,9 +490,9 @@ fn laboratory_survives_generated_excursions() {
             tab.run(action);
             tab.settle();
             assert_same(&tab, &reference, seed);
-            undone += 1;
+            undo_steps += 1;
         }
     }
-    let counts = [by_back, with_pair, with_trace, undone];
+    let counts = [returns_by_back, excursions_with_pair, excursions_with_trace, undo_steps];
     assert!(!sweep::is_whole() || counts.iter().all(|count| *count >= 100), "{counts:?}");
 }

@@ -56,7 +56,7 @@ impl Page {
         nodes.filter(|(_, node)| node.liveness == Liveness::Crashed).map(|(id, _)| *id).collect()
     }
 
-    fn edited(&self) -> &Scenario {
+    fn edited_scenario(&self) -> &Scenario {
         self.model.run().scenario.parsed().expect("the open scenario is valid")
     }
 }
@@ -77,11 +77,11 @@ fn valid_text_reruns_at_cursor_and_is_undoable() {
 fn invalid_text_keeps_run_and_all_edits() {
     let mut page = Page::editing();
     let before = page.model.run().scenario.clone();
-    let records = page.model.run().cursor.marks.clone();
+    let marks = page.model.run().cursor.marks.clone();
     page.replace_text("nodes = 3", "nodes = four");
     page.run(Action::Sheet(None));
     assert!(matches!(page.model.laboratory.editor.status(), TextStatus::Invalid(ScenarioError { line: Some(3), .. })));
-    assert!(page.model.run().scenario == before && page.model.run().cursor.marks == records);
+    assert!(page.model.run().scenario == before && page.model.run().cursor.marks == marks);
 
     page.edit(EditAction::Slide(Setting::Loss, 10_000));
     let running = (1..=3).map(NodeId).find(|node| !page.crashed_nodes().contains(node)).expect("only one has crashed");
@@ -90,7 +90,7 @@ fn invalid_text_keeps_run_and_all_edits() {
     page.replace_text("four", "4");
     page.edit(EditAction::Idle);
     assert_eq!(page.model.laboratory.editor.status(), TextStatus::Applied);
-    let Scenario { nodes, network, steps, .. } = page.edited();
+    let Scenario { nodes, network, steps, .. } = page.edited_scenario();
     assert_eq!((nodes.len(), network.drop_ppm, steps.len()), (4, 10_000, 4));
 }
 
@@ -143,25 +143,26 @@ fn fast_drag_skips_intermediate_runs() {
     assert_eq!((first.len(), second.len(), third.len()), (1, 0, 0));
     let Some(Effect::Send(request)) = first.into_iter().next() else { panic!("the first stop starts a run") };
     let mut responses = Vec::new();
-    let mut opened = Vec::new();
+    let mut effects = Vec::new();
     page.engine.handle(request, &mut |response| responses.push(response));
     for response in responses {
-        opened.extend(page.model.update(Action::Response(response)));
-        assert_eq!(page.edited().network.drop_ppm, 30_000, "the slider does not jump back");
+        effects.extend(page.model.update(Action::Response(response)));
+        assert_eq!(page.edited_scenario().network.drop_ppm, 30_000, "the slider does not jump back");
     }
-    assert!(matches!(&opened[..], [Effect::Send(Request::Open { scenario, .. })] if scenario.contains("drop = 0.03")));
+    assert!(matches!(&effects[..], [Effect::Send(Request::Open { scenario, .. })] if scenario.contains("drop = 0.03")));
 }
 
 #[test]
 fn every_slider_stop_gives_valid_scenario() {
     for protocol in ProtocolName::ALL {
         let scenario = Scenario::new(protocol, 4, 1);
-        let all = sliders(&scenario);
-        assert_eq!(all.len(), if protocol.signs() { 3 } else { 5 }, "{protocol:?}");
-        for (index, slider) in all.iter().enumerate() {
+        let protocol_sliders = sliders(&scenario);
+        assert_eq!(protocol_sliders.len(), if protocol.signs() { 3 } else { 5 }, "{protocol:?}");
+        for (index, slider) in protocol_sliders.iter().enumerate() {
             for stop in &slider.stops {
                 let changed = Scenario::from_toml(&slider.setting.applied(&scenario, *stop).to_toml());
-                assert_eq!(sliders(&changed.expect("the stop is valid"))[index].value, *stop, "{slider:?}");
+                let changed_sliders = sliders(&changed.expect("the stop is valid"));
+                assert_eq!(changed_sliders[index].value, *stop, "{slider:?}");
             }
         }
     }
@@ -181,7 +182,7 @@ fn moved_step_takes_waiting_step_along() {
     let mut page = Page::editing();
     assert_eq!(page.crashed_nodes().len(), 1);
     page.edit(EditAction::MoveStep(1, Time(800_000)));
-    let times: Vec<u64> = page.edited().steps.iter().map(|step| step.at.0).collect();
+    let times: Vec<u64> = page.edited_scenario().steps.iter().map(|step| step.at.0).collect();
     assert_eq!((times, page.model.laboratory.editor.step), (vec![500_000, 800_000, 800_000], Some(1)));
     assert_eq!((page.crashed_nodes(), page.model.run().cursor.time), (vec![], CURSOR));
 }
@@ -203,19 +204,23 @@ fn deleting_step_keeps_binding_that_is_in_use() {
     page.edit(EditAction::DeleteStep(0));
     assert!(page.model.run().cursor.view.cut.is_empty() && page.crashed_nodes().len() == 1);
     page.edit(EditAction::DeleteStep(1));
-    assert_eq!((page.edited().steps.len(), page.crashed_nodes()), (2, vec![]));
+    assert_eq!((page.edited_scenario().steps.len(), page.crashed_nodes()), (2, vec![]));
 }
 
 #[test]
 fn steps_and_expectations_name_nodes() {
     let page = Page::editing();
-    let [old] = page.crashed_nodes()[..] else { panic!("the old leader has crashed") };
-    let rest: Vec<String> = (1..=3).map(NodeId).filter(|node| *node != old).map(|node| node.to_string()).collect();
+    let [old_leader] = page.crashed_nodes()[..] else { panic!("the old leader has crashed") };
+    let followers: Vec<String> =
+        (1..=3).map(NodeId).filter(|node| *node != old_leader).map(|node| node.to_string()).collect();
     let sentences: Vec<&str> = page.model.run().steps.iter().map(|step| step.sentence.as_str()).collect();
-    let partition = format!("Partition {old} from {}.", rest.join(", "));
-    assert_eq!(sentences, [partition.as_str(), &format!("Crash {old}."), "When one node leads: heal the network."]);
+    let partition = format!("Partition {old_leader} from {}.", followers.join(", "));
+    assert_eq!(
+        sentences,
+        [partition.as_str(), &format!("Crash {old_leader}."), "When one node leads: heal the network."]
+    );
     assert!(page.model.run().steps[2].at.is_some_and(|at| at > Time(600_000)), "{:?}", page.model.run().steps);
-    assert_eq!(page.model.run().expectations[0].text, format!("At 550 ms: the role of {old} is leader."));
+    assert_eq!(page.model.run().expectations[0].text, format!("At 550 ms: the role of {old_leader} is leader."));
 }
 
 #[test]
@@ -226,9 +231,9 @@ fn steps_that_have_not_run_describe_selectors() {
 
 #[test]
 fn step_sentences_have_no_toml_syntax() {
-    for built in scenarios::all() {
-        for step in Scenario::from_toml(built.toml).expect("it is valid").step_summaries() {
-            assert!(!step.sentence.contains(['[', '{', '"']), "{}: {}", built.title, step.sentence);
+    for built_in in scenarios::all() {
+        for step in Scenario::from_toml(built_in.toml).expect("it is valid").step_summaries() {
+            assert!(!step.sentence.contains(['[', '{', '"']), "{}: {}", built_in.title, step.sentence);
         }
     }
 }

@@ -5,32 +5,45 @@
 
 use crate::lessons::Lesson;
 
+// The letter that stores each result.
+const UNSEEN: u8 = b'-';
+const WATCHED: u8 = b'w';
+const WRONG: u8 = b'x';
+const CORRECT: u8 = b'c';
+
 /// The learner's result on one page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum PageResult {
     /// The learner has not seen the answer.
-    Unseen = b'-',
+    Unseen = UNSEEN,
     /// The learner has seen the answer without predicting it.
-    Watched = b'w',
+    Watched = WATCHED,
     /// The latest prediction was wrong.
-    Wrong = b'x',
+    Wrong = WRONG,
     /// The latest prediction was correct.
-    Correct = b'c',
+    Correct = CORRECT,
 }
 
 /// Returns the result of each page of `lesson`. Unreadable text counts as unseen.
 #[must_use]
 pub fn results(progress: &str, lesson: &Lesson) -> Vec<PageResult> {
-    use PageResult::{Correct, Unseen, Watched, Wrong};
-    let stored = progress.split(' ').find_map(|item| item.strip_prefix(lesson.id()?)?.strip_prefix('='));
-    let stored = stored.unwrap_or_default();
-    let watched: usize = stored.parse().unwrap_or(0);
-    let result = |page: usize| {
-        let is_stored = |result: &PageResult| stored.as_bytes().get(page) == Some(&(*result as u8));
-        [Watched, Wrong, Correct].into_iter().find(is_stored).unwrap_or(if page < watched { Watched } else { Unseen })
+    let letters = stored_letters(progress, lesson).unwrap_or_default();
+    let watched_pages: usize = letters.parse().unwrap_or(0);
+    let result_of_page = |page: usize| match letters.as_bytes().get(page).copied() {
+        Some(WATCHED) => PageResult::Watched,
+        Some(WRONG) => PageResult::Wrong,
+        Some(CORRECT) => PageResult::Correct,
+        _ if page < watched_pages => PageResult::Watched,
+        _ => PageResult::Unseen,
     };
-    (0..lesson.slides.len()).map(result).collect()
+    (0..lesson.slides.len()).map(result_of_page).collect()
+}
+
+/// Returns the `RESULTS` part of the lesson's item, if `progress` has one.
+fn stored_letters<'a>(progress: &'a str, lesson: &Lesson) -> Option<&'a str> {
+    let id = lesson.id()?;
+    progress.split(' ').find_map(|item| item.strip_prefix(id)?.strip_prefix('='))
 }
 
 /// Returns `progress` with a new result for a page, or `None` for a custom lesson. Watching a page again keeps the
@@ -39,12 +52,23 @@ pub fn results(progress: &str, lesson: &Lesson) -> Vec<PageResult> {
 pub fn record(progress: &str, lesson: &Lesson, page: usize, result: PageResult) -> Option<String> {
     let id = lesson.id()?;
     let mut results = results(progress, lesson);
-    let stored = results.get_mut(page)?;
-    if result != PageResult::Watched || *stored == PageResult::Unseen {
-        *stored = result;
+    let page_result = results.get_mut(page)?;
+    if result != PageResult::Watched || *page_result == PageResult::Unseen {
+        *page_result = result;
     }
-    let others = progress.split_whitespace().filter(|item| item.split('=').next() != Some(id));
-    let mut text: String = others.flat_map(|item| [item, " "]).chain([id, "="]).collect();
-    text.extend(results.into_iter().map(|result| char::from(result as u8)));
+
+    // Keep the other lessons' items, and write this lesson's last.
+    let mut text = String::new();
+    for item in progress.split_whitespace() {
+        if item.split('=').next() != Some(id) {
+            text.push_str(item);
+            text.push(' ');
+        }
+    }
+    text.push_str(id);
+    text.push('=');
+    for result in results {
+        text.push(char::from(result as u8));
+    }
     Some(text)
 }

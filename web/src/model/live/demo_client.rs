@@ -19,10 +19,15 @@ pub(super) struct DemoClient {
 impl DemoClient {
     /// Lets `elapsed_ms` pass, and returns the next write if it is due.
     pub(super) fn poll(&mut self, is_idle: bool, elapsed_ms: f64) -> Option<Command> {
-        self.idle_ms = if is_idle && !self.is_stopped { self.idle_ms + elapsed_ms } else { 0.0 };
+        if !is_idle || self.is_stopped {
+            self.idle_ms = 0.0;
+            return None;
+        }
+        self.idle_ms += elapsed_ms;
         if self.idle_ms < PAUSE_MS {
             return None;
         }
+
         self.idle_ms = 0.0;
         self.writes += 1;
         let operation = Operation::Set { key: KEY.into(), value: self.writes.to_string() };

@@ -12,14 +12,16 @@ const SEGMENT_BYTES: u64 = MAX_BYTES / 16;
 /// The estimated fixed size of a record, including its share of the keyframes.
 const RECORD_BYTES: u64 = 400;
 /// The estimated ratio of the size of a record's contents to their size on the wire.
-const EXPANSION: u64 = 4;
+const WIRE_TO_MEMORY_RATIO: u64 = 4;
 
+/// The count and estimated size of consecutive records that are dropped together.
 #[derive(Default)]
 struct Segment {
     records: usize,
     bytes: u64,
 }
 
+/// Tracks the size and the latest time of the retained records.
 #[derive(Default)]
 pub(super) struct History {
     /// The full segments, oldest first.
@@ -33,10 +35,11 @@ impl History {
     /// Accounts for the next records, whose frames had `wire_bytes` in total.
     pub(super) fn push(&mut self, records: &mut [Record], wire_bytes: usize) {
         self.current.records += records.len();
-        self.current.bytes += RECORD_BYTES * records.len() as u64 + EXPANSION * wire_bytes as u64;
+        self.current.bytes += RECORD_BYTES * records.len() as u64 + WIRE_TO_MEMORY_RATIO * wire_bytes as u64;
         // Evaluations expand far more than other contents.
         for evaluation in records.iter().flat_map(|record| &record.evaluations) {
-            self.current.bytes += (size_of_val(evaluation) + size_of_val(evaluation.operands.as_slice())) as u64;
+            let operand_bytes = size_of_val(evaluation.operands.as_slice());
+            self.current.bytes += (size_of_val(evaluation) + operand_bytes) as u64;
         }
         if self.current.bytes >= SEGMENT_BYTES {
             self.segments.push_back(core::mem::take(&mut self.current));
@@ -65,14 +68,15 @@ impl History {
 
     /// Forgets the oldest records beyond `MAX_BYTES`, and returns their number.
     pub(super) fn evict(&mut self) -> usize {
-        let mut bytes = self.segments.iter().map(|segment| segment.bytes).sum::<u64>() + self.current.bytes;
-        let mut records = 0;
-        while bytes > MAX_BYTES
+        let full_segment_bytes: u64 = self.segments.iter().map(|segment| segment.bytes).sum();
+        let mut retained_bytes = full_segment_bytes + self.current.bytes;
+        let mut evicted_records = 0;
+        while retained_bytes > MAX_BYTES
             && let Some(oldest) = self.segments.pop_front()
         {
-            bytes -= oldest.bytes;
-            records += oldest.records;
+            retained_bytes -= oldest.bytes;
+            evicted_records += oldest.records;
         }
-        records
+        evicted_records
     }
 }

@@ -18,30 +18,32 @@ use crate::source::{Capabilities, Response};
 
 const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
 const FRAME_MS: u64 = 50;
+/// How long an episode must stay on the screen to be readable.
+const MIN_READABLE_MS: u64 = 1_500;
 const TEACHING: Capabilities = Capabilities { past: false, ..Capabilities::SIMULATION };
 const DAEMONS: Capabilities = Capabilities { pause: false, demo_writes: false, ..TEACHING };
 
 /// An episode as the user saw it.
 #[derive(Debug)]
-struct Seen {
+struct ShownEpisode {
     episode: Episode,
     screen_ms: u64,
     /// The kinds of the messages that were drawn in the middle of their flight.
     messages: Vec<MessageKind>,
 }
 
-struct Fixture {
+struct LiveFixture {
     model: Model,
     cluster: Simulation,
     now: Time,
     /// Whether the clients publish records. An application's clients do not.
     has_client_records: bool,
-    seen: Vec<Seen>,
+    episodes: Vec<ShownEpisode>,
     demo_writes: usize,
     max_lag: Micros,
 }
 
-impl Fixture {
+impl LiveFixture {
     /// Watches four nodes with the latencies of one machine. `client` holds the keys of their client.
     fn new(protocol: &str, offers: Capabilities, client: &str) -> Self {
         let config = match protocol {
@@ -59,7 +61,7 @@ impl Fixture {
             cluster: Simulation::new(scenario.setup()).expect("a valid setup"),
             now: Time(0),
             has_client_records: true,
-            seen: Vec::new(),
+            episodes: Vec::new(),
             demo_writes: 0,
             max_lag: Micros::ZERO,
         }
@@ -69,7 +71,7 @@ impl Fixture {
     fn settled(protocol: &str, offers: Capabilities) -> Self {
         let mut live = Self::new(protocol, offers, "");
         live.play(6_000);
-        live.seen.clear();
+        live.episodes.clear();
         live
     }
 
@@ -98,11 +100,14 @@ impl Fixture {
             if let Body::Departed { arrives, .. } = &mut record.body {
                 *arrives = None;
             }
-            let is_of_client = matches!(
+            let is_client_record = matches!(
                 record.body,
                 Body::RequestSent { .. } | Body::RequestCompleted { .. } | Body::ReplyReceived { .. }
             );
-            !matches!(record.body, Body::Decided { .. }) && (self.has_client_records || !is_of_client)
+            if is_client_record {
+                return self.has_client_records;
+            }
+            !matches!(record.body, Body::Decided { .. })
         });
         if let Some(known) = records.last().map(|record| record.at) {
             self.dispatch(Action::Response(Response::Streamed { records, known, wire_bytes: 0 }));
@@ -117,16 +122,16 @@ impl Fixture {
             let Some(Pacing::SlowMotion(episode)) = self.playback() else { continue };
             let cursor = &self.model.run().cursor;
             assert!((episode.start..=episode.end).contains(&instant(cursor.time)), "the caption fits the picture");
-            if self.seen.last().is_none_or(|seen| seen.episode != episode) {
-                self.seen.push(Seen { episode, screen_ms: 0, messages: Vec::new() });
+            if self.episodes.last().is_none_or(|replay| replay.episode != episode) {
+                self.episodes.push(ShownEpisode { episode, screen_ms: 0, messages: Vec::new() });
             }
-            let seen = self.seen.last_mut().expect("it was just pushed");
-            seen.screen_ms += FRAME_MS;
+            let replay = self.episodes.last_mut().expect("it was just pushed");
+            replay.screen_ms += FRAME_MS;
             for message in cursor.view.messages.values() {
                 let kind = view_model::message(&message.content).kind;
-                if (0.3..0.7).contains(&progress(message, cursor.time, Pace::Smooth)) && !seen.messages.contains(&kind)
-                {
-                    seen.messages.push(kind);
+                let is_mid_flight = (0.3..0.7).contains(&progress(message, cursor.time, Pace::Smooth));
+                if is_mid_flight && !replay.messages.contains(&kind) {
+                    replay.messages.push(kind);
                 }
             }
         }
@@ -150,10 +155,10 @@ impl Fixture {
 
     /// Returns the first matching episode, which must have been on the screen for 1.5 s.
     #[track_caller]
-    fn expect_readable(&self, is_match: impl Fn(&EpisodeKind) -> bool) -> &Seen {
-        let first = self.seen.iter().find(|seen| is_match(&seen.episode.kind));
-        let readable = first.filter(|seen| seen.screen_ms >= 1_500);
-        readable.unwrap_or_else(|| panic!("{}: {:?}", self.model.run().cursor.view.protocol, self.seen))
+    fn expect_readable(&self, is_match: impl Fn(&EpisodeKind) -> bool) -> &ShownEpisode {
+        let first = self.episodes.iter().find(|replay| is_match(&replay.episode.kind));
+        let readable = first.filter(|replay| replay.screen_ms >= MIN_READABLE_MS);
+        readable.unwrap_or_else(|| panic!("{}: {:?}", self.model.run().cursor.view.protocol, self.episodes))
     }
 }
 
@@ -173,15 +178,22 @@ fn is_write(kind: &EpisodeKind, key: &str, value: &str) -> bool {
 #[test]
 fn write_is_replayed_with_real_duration() {
     for protocol in PROTOCOLS {
-        let mut live = Fixture::settled(protocol, DAEMONS);
+        let mut live = LiveFixture::settled(protocol, DAEMONS);
         live.dispatch(Action::Act(write(1)));
         live.play(6_000);
-        let seen = live.expect_readable(|kind| is_write(kind, "x", "1"));
-        assert!(seen.messages.len() >= 4, "{protocol}: {seen:?}");
+        let replay = live.expect_readable(|kind| is_write(kind, "x", "1"));
+        assert!(replay.messages.len() >= 4, "{protocol}: {replay:?}");
         let operation = live.model.run().cursor.view.clients.values().find_map(|client| client.operations.last());
-        let period = operation.and_then(|operation| Some((operation.invoked_at, operation.completion.as_ref()?.0)));
-        assert_eq!(period, Some((seen.episode.start, seen.episode.end)));
-        assert_eq!((live.seen.len(), live.playback()), (1, Some(Pacing::RealTime)), "{protocol}: {:?}", live.seen);
+        let operation = operation.expect("the write");
+        let completion = operation.completion.as_ref().expect("the write has completed");
+        assert_eq!(operation.invoked_at, replay.episode.start);
+        assert_eq!(completion.0, replay.episode.end);
+        assert_eq!(
+            (live.episodes.len(), live.playback()),
+            (1, Some(Pacing::RealTime)),
+            "{protocol}: {:?}",
+            live.episodes
+        );
         assert!(!live.is_sampling(), "{protocol}");
     }
 }
@@ -189,41 +201,41 @@ fn write_is_replayed_with_real_duration() {
 #[test]
 fn leader_change_and_snapshot_are_readable() {
     for protocol in PROTOCOLS {
-        let mut live = Fixture::settled(protocol, DAEMONS);
+        let mut live = LiveFixture::settled(protocol, DAEMONS);
         live.has_client_records = false;
-        let old = live.leader();
-        live.dispatch(Action::Act(Command::Crash(old)));
+        let old_leader = live.leader();
+        live.dispatch(Action::Act(Command::Crash(old_leader)));
         for value in 0..40 {
             live.execute(&write(value));
             live.play(300);
         }
         let change = live.expect_readable(is_leader_change);
-        let winner = (protocol != "hotstuff").then(|| live.leader());
+        let winner = if protocol == "hotstuff" { None } else { Some(live.leader()) };
         assert_eq!(change.episode.kind, EpisodeKind::LeaderChange(winner));
         let is_vote = |kind: &MessageKind| {
             matches!(kind, MessageKind::VoteRequest | MessageKind::ViewChange | MessageKind::Own(_))
         };
         assert!(change.messages.iter().any(is_vote), "{protocol}: {change:?}");
 
-        let restarted = live.now;
-        live.dispatch(Action::Act(Command::Restart(old)));
+        let restart_time = live.now;
+        live.dispatch(Action::Act(Command::Restart(old_leader)));
         live.execute(&write(0));
         live.play(12_000);
-        let transfer = live.expect_readable(|kind| *kind == EpisodeKind::Snapshot(old));
+        let transfer = live.expect_readable(|kind| *kind == EpisodeKind::Snapshot(old_leader));
         assert!(transfer.messages.contains(&MessageKind::Snapshot), "{protocol}: {transfer:?}");
-        assert!(transfer.episode.start >= restarted, "{protocol}: the downtime is not part of the transfer");
+        assert!(transfer.episode.start >= restart_time, "{protocol}: the downtime is not part of the transfer");
     }
 }
 
 #[test]
 fn endless_load_is_sampled_and_hides_no_election() {
     for protocol in ["raft", "pbft"] {
-        let mut live = Fixture::new(protocol, DAEMONS, "operations = 'endless'\nthink = '50ms'");
+        let mut live = LiveFixture::new(protocol, DAEMONS, "operations = 'endless'\nthink = '50ms'");
         live.has_client_records = false;
         live.play(9_000);
         live.expect_readable(|kind| *kind == EpisodeKind::Request(None));
         assert!(live.is_sampling());
-        live.seen.clear();
+        live.episodes.clear();
         live.execute(&Command::Crash(live.leader()));
         live.play(5_000);
         live.expect_readable(is_leader_change);
@@ -233,14 +245,14 @@ fn endless_load_is_sampled_and_hides_no_election() {
 
 #[test]
 fn late_stream_gets_no_samples() {
-    let mut live = Fixture::new("raft", DAEMONS, "operations = 'endless'");
+    let mut live = LiveFixture::new("raft", DAEMONS, "operations = 'endless'");
     live.has_client_records = false;
     live.play(6_000);
     // The page's clock advances, and the stream does not.
     live.dispatch(Action::Frame(4_000.0));
-    live.seen.clear();
+    live.episodes.clear();
     live.play(3_000);
-    assert_eq!((live.seen.len(), live.playback()), (0, Some(Pacing::CatchingUp)));
+    assert_eq!((live.episodes.len(), live.playback()), (0, Some(Pacing::CatchingUp)));
     live.stream(4_000);
     live.play(5_000);
     live.expect_readable(|kind| *kind == EpisodeKind::Request(None));
@@ -248,35 +260,39 @@ fn late_stream_gets_no_samples() {
 
 #[test]
 fn endless_elections_keep_lag_bounded() {
-    let mut live = Fixture::settled("paxos", DAEMONS);
+    let mut live = LiveFixture::settled("paxos", DAEMONS);
     for node in (1..=4).cycle().take(60) {
         live.execute(&Command::Timeout(NodeId(node)));
         live.play(400);
     }
     live.play(8_000);
-    assert!(live.seen.len() > 8 && live.seen.iter().all(|seen| seen.screen_ms >= 1_500), "{:?}", live.seen);
+    assert!(
+        live.episodes.len() > 8 && live.episodes.iter().all(|replay| replay.screen_ms >= MIN_READABLE_MS),
+        "{:?}",
+        live.episodes
+    );
     assert!(live.max_lag <= pacer::MAX_LAG && live.lag() < Micros(500_000.0));
 }
 
 #[test]
 fn isolated_candidate_is_not_an_election() {
-    let mut live = Fixture::settled("raft", DAEMONS);
+    let mut live = LiveFixture::settled("raft", DAEMONS);
     let follower = NodeId(live.leader().0 % 4 + 1);
     let others = (1..=4).map(NodeId).filter(|node| *node != follower).collect();
     live.execute(&Command::Partition(vec![vec![follower], others]));
     live.play(3_000);
     live.execute(&Command::Heal);
     live.play(1_000);
-    assert!(live.seen.is_empty(), "{:?}", live.seen);
-    let crashed = live.now;
+    assert!(live.episodes.is_empty(), "{:?}", live.episodes);
+    let crash_time = live.now;
     live.execute(&Command::Crash(live.leader()));
     live.play(4_000);
-    assert!(live.expect_readable(is_leader_change).episode.start > crashed);
+    assert!(live.expect_readable(is_leader_change).episode.start > crash_time);
 }
 
 #[test]
 fn commands_get_prompt_feedback() {
-    let mut live = Fixture::settled("raft", TEACHING);
+    let mut live = LiveFixture::settled("raft", TEACHING);
     live.play(1_000);
     assert!(matches!(live.playback(), Some(Pacing::SlowMotion(_))), "the demo client's write");
     let leader = live.leader();
@@ -299,7 +315,7 @@ fn commands_get_prompt_feedback() {
 #[test]
 fn demo_client_writes_until_stopped() {
     for protocol in PROTOCOLS {
-        let mut live = Fixture::settled(protocol, TEACHING);
+        let mut live = LiveFixture::settled(protocol, TEACHING);
         live.play(10_000);
         live.expect_readable(|kind| is_write(kind, "tick", "2"));
         assert!(!live.is_sampling(), "{protocol}");
@@ -312,7 +328,7 @@ fn demo_client_writes_until_stopped() {
 
 #[test]
 fn demo_client_waits_without_quorum() {
-    let mut live = Fixture::settled("raft", TEACHING);
+    let mut live = LiveFixture::settled("raft", TEACHING);
     live.demo_writes = 0;
     live.execute(&Command::Crash(NodeId(1)));
     live.execute(&Command::Crash(NodeId(2)));
@@ -323,17 +339,17 @@ fn demo_client_waits_without_quorum() {
 #[test]
 fn daemons_and_classes_get_no_demo_writes() {
     for (offers, has_class) in [(DAEMONS, false), (Capabilities::LIVE, false), (TEACHING, true)] {
-        let mut live = Fixture::new("raft", offers, "");
+        let mut live = LiveFixture::new("raft", offers, "");
         live.model.preferences.has_class = has_class;
         live.play(10_000);
         assert_eq!(live.demo_writes, 0);
-        assert_eq!(live.seen.is_empty(), has_class, "the presenter sets the speed of a class");
+        assert_eq!(live.episodes.is_empty(), has_class, "the presenter sets the speed of a class");
     }
 }
 
 #[test]
 fn disconnect_during_replay_shows_the_last_record() {
-    let mut live = Fixture::settled("raft", DAEMONS);
+    let mut live = LiveFixture::settled("raft", DAEMONS);
     live.dispatch(Action::Act(write(1)));
     live.play(1_500);
     assert!(live.lag() > Micros(1_000_000.0));
@@ -343,30 +359,30 @@ fn disconnect_during_replay_shows_the_last_record() {
 
 #[test]
 fn view_change_does_not_start_at_an_old_suspicion() {
-    let mut live = Fixture::settled("pbft", DAEMONS);
+    let mut live = LiveFixture::settled("pbft", DAEMONS);
     live.execute(&Command::Timeout(NodeId(2)));
     live.play(10_000);
-    let crashed = live.now;
+    let crash_time = live.now;
     live.execute(&Command::Crash(NodeId(1)));
     live.execute(&write(1));
     live.play(10_000);
-    assert!(live.expect_readable(is_leader_change).episode.start >= crashed);
+    assert!(live.expect_readable(is_leader_change).episode.start >= crash_time);
 }
 
 #[test]
 fn hidden_page_skips_old_episodes() {
-    let mut live = Fixture::settled("raft", DAEMONS);
+    let mut live = LiveFixture::settled("raft", DAEMONS);
     live.execute(&Command::Crash(live.leader()));
     for _ in 0..20 {
         live.stream(1_000);
     }
     live.play(1_000);
-    assert!(live.seen.is_empty() && live.lag() < Micros(500_000.0), "{:?}", live.seen);
+    assert!(live.episodes.is_empty() && live.lag() < Micros(500_000.0), "{:?}", live.episodes);
 }
 
 #[test]
 fn simultaneous_records_still_show_messages() {
-    let mut live = Fixture::settled("pbft", DAEMONS);
+    let mut live = LiveFixture::settled("pbft", DAEMONS);
     live.execute(&write(1));
     live.now.0 += 100_000;
     live.cluster.run_until(live.now);
@@ -379,15 +395,18 @@ fn simultaneous_records_still_show_messages() {
     }
     live.dispatch(Action::Response(Response::Streamed { records, known: live.now, wire_bytes: 0 }));
     live.play(5_000);
-    let seen = live.expect_readable(|kind| matches!(kind, EpisodeKind::Request(_)));
-    assert!(seen.messages.contains(&MessageKind::Prepare) && seen.messages.contains(&MessageKind::Commit), "{seen:?}");
+    let replay = live.expect_readable(|kind| matches!(kind, EpisodeKind::Request(_)));
+    assert!(
+        replay.messages.contains(&MessageKind::Prepare) && replay.messages.contains(&MessageKind::Commit),
+        "{replay:?}"
+    );
 }
 
 /// The cursor keeps its moment, and a saved trace still has a header.
 #[test]
 fn large_values_evict_old_records() {
     const VALUE_BYTES: usize = 2 << 20;
-    let mut live = Fixture::settled("raft", DAEMONS);
+    let mut live = LiveFixture::settled("raft", DAEMONS);
     let node = live.model.run().cursor.view.nodes[&NodeId(1)].clone();
     let entry = Entry { payload: vec![0; VALUE_BYTES].into(), ..Entry::clone(&node.log[0]) };
     let state = NodeState {

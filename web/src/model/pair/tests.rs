@@ -13,7 +13,7 @@ use crate::model::selection::Selection;
 use crate::model::tests::Page;
 use crate::{link, scenarios};
 
-const THREE: &str = r#"name = "Three"
+const THREE_NODES: &str = r#"name = "Three"
 protocol = "raft"
 nodes = 3
 seed = 5
@@ -34,27 +34,27 @@ at = "900ms"
 read = { key = "x", how = "index" }
 "#;
 
-fn at(scenario: &str, time: Micros) -> Page {
+fn open_at(scenario: &str, time: Micros) -> Page {
     let mut page = Page::open();
     page.run(Action::Open { scenario: scenario.into(), at: Some(time) });
     page
 }
 
-fn does(page: &mut Page, pairing: PairAction) {
-    page.run(Action::Pair(pairing));
+fn send(page: &mut Page, action: PairAction) {
+    page.run(Action::Pair(action));
 }
 
 /// The run without a crash beside the run in which n1 crashes at 650 ms.
-fn crashed() -> Page {
-    let mut page = at(THREE, Micros(650_000.0));
+fn crash_comparison() -> Page {
+    let mut page = open_at(THREE_NODES, Micros(650_000.0));
     page.run(Action::Act(Command::Crash(NodeId(1))));
-    does(&mut page, PairAction::Open(CompareWith::Before));
+    send(&mut page, PairAction::Open(CompareWith::Before));
     page
 }
 
-fn under(protocol: ProtocolName) -> Page {
-    let mut page = at(THREE, Micros(500_000.0));
-    does(&mut page, PairAction::Open(CompareWith::Protocol(protocol)));
+fn protocol_comparison(protocol: ProtocolName) -> Page {
+    let mut page = open_at(THREE_NODES, Micros(500_000.0));
+    send(&mut page, PairAction::Open(CompareWith::Protocol(protocol)));
     page
 }
 
@@ -80,14 +80,14 @@ fn records(scenario: &Document) -> Vec<Record> {
 
 #[test]
 fn before_and_after_diverge_at_command() {
-    let mut page = crashed();
+    let mut page = crash_comparison();
     assert_eq!(pair(&page).setup.titles, ["Without “crash n1” at 650.0 ms", "With “crash n1” at 650.0 ms"]);
     let difference = pair(&page).difference.clone().expect("they differ");
     assert_eq!(difference.at, Time(650_000));
     assert_eq!(difference.sentences, [words::NOTHING, "n1 crashed. The data on its disk survives."]);
     page.run(Action::Seek(Micros(100_000.0)));
     assert_eq!(of_both(&page, |run| is_down(run, 1)), [false, false]);
-    does(&mut page, PairAction::ToDifference);
+    send(&mut page, PairAction::ToDifference);
     assert_eq!(
         of_both(&page, |run| (run.cursor.time, is_down(run, 1))),
         [(Micros(650_000.0), false), (Micros(650_000.0), true)]
@@ -96,24 +96,25 @@ fn before_and_after_diverge_at_command() {
 
 #[test]
 fn stepping_visits_both_runs_and_is_reversible() {
-    let mut page = crashed();
+    let mut page = crash_comparison();
     page.run(Action::Seek(Micros(630_000.0)));
     page.run(Action::StepForward);
-    let mut way = vec![of_both(&page, |run| run.cursor.position)];
+    let mut position_history = vec![of_both(&page, |run| run.cursor.position)];
     while page.model.run().cursor.time < Micros(760_000.0) {
         page.run(Action::StepForward);
-        let before = way[way.len() - 1];
-        let now = of_both(&page, |run| run.cursor.position);
-        let next = page.model.player().both().expect("a pair").map(|run| &run.cursor);
-        assert!(now != before && next[0].time == next[1].time);
-        assert!(
-            (0..2).all(|side| [before[side], moving::after_event(next[side], before[side] + 1)].contains(&now[side]))
-        );
-        assert!(next[0].time >= Micros(650_000.0) || now[0] == now[1], "equal runs stay in step");
-        way.push(now);
+        let before = position_history[position_history.len() - 1];
+        let after = of_both(&page, |run| run.cursor.position);
+        let cursors = page.model.player().both().expect("a pair").map(|run| &run.cursor);
+        assert!(after != before && cursors[0].time == cursors[1].time);
+        for side in 0..2 {
+            let next_position = moving::after_event(cursors[side], before[side] + 1);
+            assert!(after[side] == before[side] || after[side] == next_position, "a run advances by at most one event");
+        }
+        assert!(cursors[0].time >= Micros(650_000.0) || after[0] == after[1], "equal runs stay in step");
+        position_history.push(after);
     }
-    way.pop();
-    while let Some(before) = way.pop() {
+    position_history.pop();
+    while let Some(before) = position_history.pop() {
         page.run(Action::StepBack);
         assert_eq!(of_both(&page, |run| run.cursor.position), before);
     }
@@ -121,7 +122,7 @@ fn stepping_visits_both_runs_and_is_reversible() {
 
 #[test]
 fn marks_and_playback_cover_both_runs() {
-    let mut page = crashed();
+    let mut page = crash_comparison();
     let marks = of_both(&page, |run| run.cursor.marks.marks.iter().map(|mark| mark.at.0).collect::<Vec<_>>());
     assert_ne!(marks[0], marks[1]);
     page.run(Action::Seek(Micros::ZERO));
@@ -155,9 +156,9 @@ fn marks_and_playback_cover_both_runs() {
 #[test]
 fn command_and_undo_apply_to_both_runs() {
     for side in Side::BOTH {
-        let mut page = crashed();
+        let mut page = crash_comparison();
         assert!(!page.model.player().can_undo());
-        does(&mut page, PairAction::Inspect(side));
+        send(&mut page, PairAction::Inspect(side));
         page.run(Action::Seek(Micros(750_000.0)));
         let titles = pair(&page).setup.titles.clone();
         page.run(Action::Act(Command::Crash(NodeId(2))));
@@ -176,7 +177,7 @@ fn command_and_undo_apply_to_both_runs() {
 
 #[test]
 fn message_command_affects_only_its_run() {
-    let mut page = under(ProtocolName::Paxos);
+    let mut page = protocol_comparison(ProtocolName::Paxos);
     page.run(Action::Seek(Micros(601_000.0)));
     let ((message, _), _) = page.model.run().cursor.view.messages.iter().next().expect("a request is on its way");
     page.run(Action::Act(Command::Drop(*message)));
@@ -186,12 +187,12 @@ fn message_command_affects_only_its_run() {
 #[test]
 fn either_side_can_be_inspected_and_kept() {
     for side in Side::BOTH {
-        let mut page = crashed();
-        does(&mut page, PairAction::Inspect(side));
+        let mut page = crash_comparison();
+        send(&mut page, PairAction::Inspect(side));
         page.run(Action::Select(Some(Selection::Node(NodeId(1)))));
         let crashed = page.model.run().insight.why.iter().any(|why| why.answer.sentence.contains("crashed"));
         assert_eq!(crashed, side == Side::B);
-        does(&mut page, PairAction::Keep(side));
+        send(&mut page, PairAction::Keep(side));
         assert!(page.model.player().pair().is_none() && page.model.run().cursor.time == Micros(650_000.0));
         page.run(Action::Act(Command::Crash(NodeId(2))));
         assert_eq!([1, 2].map(|node| is_down(page.model.run(), node)), [side == Side::B, true]);
@@ -201,43 +202,55 @@ fn either_side_can_be_inspected_and_kept() {
     }
 }
 
+/// The encoded size in bytes of each message that was sent up to `end`.
+fn message_sizes(records: &[Record], end: Time) -> Vec<usize> {
+    let mut sizes = Vec::new();
+    for record in records {
+        if record.at <= end
+            && let Body::Sent { message, .. } = &record.body
+        {
+            sizes.push(postcard::to_allocvec(message).expect("it encodes").len());
+        }
+    }
+    sizes
+}
+
+/// The latencies of the successful requests that went through the log, in ascending order.
+fn sorted_commit_latencies(run: &crate::model::Run) -> Vec<TimeDelta> {
+    let mut latencies = Vec::new();
+    // The view tracks clients independently of the ledger. Only PBFT reads through the log.
+    for request in run.cursor.view.clients.values().flat_map(|client| &client.operations) {
+        let is_logged = request.operation.as_kv().is_some() && request.operation.consistency().is_none();
+        if is_logged && let Some((completed_at, Verdict::Ok, ..)) = request.completion {
+            latencies.push(completed_at - request.invoked_at);
+        }
+    }
+    latencies.sort();
+    latencies
+}
+
 #[test]
 fn metrics_match_independent_runs() {
-    let mut page = under(ProtocolName::Pbft);
+    let mut page = protocol_comparison(ProtocolName::Pbft);
     page.run(Action::Seek(Micros(750_000.0)));
     let leaders = of_both(&page, |run| run.cursor.view.leader());
     let follower = (1..=3).map(NodeId).find(|node| !leaders.contains(&Some(*node))).expect("two of three lead");
     page.run(Action::Act(Command::Crash(follower)));
-    let alone = of_both(&page, |run| records(&run.scenario));
+    let independent_records = of_both(&page, |run| records(&run.scenario));
     for time in [1_200_000, 0, 660_000, 760_000] {
         page.run(Action::Seek(Micros(time as f64)));
         for (side, run) in page.model.player().both().expect("a pair").into_iter().enumerate() {
-            let past = alone[side].iter().filter(|record| record.at.0 <= time);
-            let sizes: Vec<usize> = past
-                .filter_map(|record| match &record.body {
-                    Body::Sent { message, .. } => Some(postcard::to_allocvec(message).expect("it encodes").len()),
-                    _ => None,
-                })
-                .collect();
-            // The view tracks clients independently of the ledger. Only PBFT reads through the log.
-            let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
-            let logged = operations
-                .filter(|request| request.operation.as_kv().is_some() && request.operation.consistency().is_none());
-            let mut times: Vec<TimeDelta> = logged
-                .filter_map(|request| {
-                    let Some((completed_at, Verdict::Ok, ..)) = request.completion else { return None };
-                    Some(completed_at - request.invoked_at)
-                })
-                .collect();
-            times.sort();
+            let sizes = message_sizes(&independent_records[side], Time(time));
+            let latencies = sorted_commit_latencies(run);
+            let median_index = latencies.len().saturating_sub(1) / 2;
             let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
             let tally = pair(&page).tallies[side];
             let expected = Tally {
                 messages: tally.messages,
                 commands: operations.filter(|request| request.operation.consistency().is_none()).count() as u64,
                 bytes: sizes.iter().sum::<usize>() as u64,
-                committed: times.len() as u64,
-                latency: times.get(times.len().saturating_sub(1) / 2).copied(),
+                committed: latencies.len() as u64,
+                latency: latencies.get(median_index).copied(),
             };
             assert_eq!((tally, tally.total()), (expected, sizes.len() as u64), "side {side} at {time}");
         }
@@ -250,8 +263,8 @@ fn metrics_match_independent_runs() {
 /// Raft's total the larger one.
 #[test]
 fn messages_per_command_match_papers() {
-    let mut page = at(scenarios::by_name("Log replication").expect("a scenario").toml, Micros::ZERO);
-    does(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
+    let mut page = open_at(scenarios::by_name("Log replication").expect("a scenario").toml, Micros::ZERO);
+    send(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
     page.run(Action::Seek(Micros(590_000.0)));
     let [raft, pbft] = pair(&page).tallies;
     let per_command = |tally: Tally| Traffic::REPLICATION.map(|traffic| tally.tenths_per_command(tally.sent(traffic)));
@@ -264,7 +277,7 @@ fn messages_per_command_match_papers() {
 #[test]
 fn every_protocol_has_proposals_and_votes() {
     for protocol in ProtocolName::ALL.into_iter().filter(|protocol| *protocol != ProtocolName::Raft) {
-        let mut page = under(protocol);
+        let mut page = protocol_comparison(protocol);
         page.run(Action::Seek(Micros(690_000.0)));
         let tally = pair(&page).tallies[1];
         assert!(tally.sent(Traffic::Proposal) > 0 && tally.sent(Traffic::Vote) > 0, "{}: {tally:?}", protocol.name());
@@ -275,8 +288,8 @@ fn every_protocol_has_proposals_and_votes() {
 fn latency_matches_papers_with_fixed_delays() {
     let scenario = "protocol = 'raft'\nnodes = 3\nuntil = '700ms'\ndisk = '0ms'\n[network]\nlatency = '10ms'\n\
                     [[step]]\nat = '600ms'\npropose = { to = 'leader', set = { key = 'x', value = '1' } }";
-    let mut page = at(scenario, Micros::ZERO);
-    does(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
+    let mut page = open_at(scenario, Micros::ZERO);
+    send(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
     page.run(Action::ToEnd);
     // Raft: request, AppendEntries, reply, response. PBFT: request, pre-prepare, prepare, commit, reply.
     assert_eq!(pair(&page).tallies.map(|tally| tally.latency), [Some(TimeDelta(40_000)), Some(TimeDelta(50_000))]);
@@ -290,61 +303,75 @@ fn latency_matches_papers_with_fixed_delays() {
 #[test]
 fn disabled_rule_diverges_before_violation() {
     let witness = include_str!("../../../../scenarios/witness/up-to-date-check.toml");
-    let mut page = at(witness, Micros::ZERO);
+    let mut page = open_at(witness, Micros::ZERO);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
-    does(&mut page, PairAction::Open(CompareWith::Rule(rule)));
+    send(&mut page, PairAction::Open(CompareWith::Rule(rule)));
     assert_eq!(pair(&page).setup.titles, ["Rule on: raft.up-to-date-check", "Rule off: raft.up-to-date-check"]);
     page.seek(page.model.run().scenario.parsed().expect("a scenario").until.into());
-    let broken = of_both(&page, |run| run.cursor.view.violations.first().map(|violation| violation.at));
+    let violation_times = of_both(&page, |run| run.cursor.view.violations.first().map(|violation| violation.at));
     let difference = pair(&page).difference.clone().expect("they differ");
-    assert!(broken[0].is_none() && broken[1].is_some_and(|at| at >= difference.at), "{broken:?}");
+    assert!(
+        violation_times[0].is_none() && violation_times[1].is_some_and(|at| at >= difference.at),
+        "{violation_times:?}"
+    );
     let [on, off] = of_both(&page, |run| records(&run.scenario));
-    let first = on.iter().zip(&off).find(|(on, off)| on != off).expect("a record differs");
-    assert_eq!(difference.at, first.0.at.min(first.1.at));
+    let (record_on, record_off) = on.iter().zip(&off).find(|(on, off)| on != off).expect("a record differs");
+    assert_eq!(difference.at, record_on.at.min(record_off.at));
     assert_ne!(difference.sentences[0], difference.sentences[1]);
 }
 
 #[test]
 fn unused_rule_causes_no_divergence() {
-    let mut page = at(THREE, Micros::ZERO);
+    let mut page = open_at(THREE_NODES, Micros::ZERO);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
-    does(&mut page, PairAction::Open(CompareWith::Rule(rule)));
+    send(&mut page, PairAction::Open(CompareWith::Rule(rule)));
     assert_eq!(pair(&page).difference, None);
     assert!(of_both(&page, |run| run.finished) == [true; 2], "both were searched to their end");
 }
 
 #[test]
 fn translation_lists_its_changes() {
-    let more = "[[step]]\nat = '1s'\nsnapshot = 'n1'\n[[expect]]\nat = '1s'\nleader = 'n2'\n[[expect]]\nat = '1s'\n\
+    let extra_toml = "[[step]]\nat = '1s'\nsnapshot = 'n1'\n[[expect]]\nat = '1s'\nleader = 'n2'\n[[expect]]\nat = '1s'\n\
                 linearizable = true\n[protocol-config]\npre_vote = false\n";
-    let from = Scenario::from_toml(&format!("{THREE}{more}")).expect("a scenario");
-    let to = translate::translate(&from, ProtocolName::Pbft).expect("it has a translation");
-    assert_eq!((to.name.as_str(), to.voters.len(), to.expect.len()), ("Three under PBFT", 4, 1));
-    assert!(matches!(to.steps.last().and_then(|step| step.command.as_ref()), Some(StepCommand::Propose { .. })));
-    let setup = ScenarioDiff::of([&from, &to]);
-    let listed =
+    let original = Scenario::from_toml(&format!("{THREE_NODES}{extra_toml}")).expect("a scenario");
+    let translated = translate::translate(&original, ProtocolName::Pbft).expect("it has a translation");
+    assert_eq!(
+        (translated.name.as_str(), translated.voters.len(), translated.expect.len()),
+        ("Three under PBFT", 4, 1)
+    );
+    assert!(matches!(
+        translated.steps.last().and_then(|step| step.command.as_ref()),
+        Some(StepCommand::Propose { .. })
+    ));
+    let setup = ScenarioDiff::of([&original, &translated]);
+    let listings =
         setup.only.each_ref().map(|only| only.iter().map(|change| change.text.as_str()).collect::<Vec<_>>().join("; "));
     for part in ["nodes = 3", "pre_vote = false", "read", "snapshot n1", "expects at 1s: leader n2"] {
-        assert!(listed[0].contains(part), "{part}: {listed:?}");
+        assert!(listings[0].contains(part), "{part}: {listings:?}");
     }
-    assert_eq!(setup.only.each_ref().map(Vec::len), [5, 2], "{listed:?}");
+    assert_eq!(setup.only.each_ref().map(Vec::len), [5, 2], "{listings:?}");
     assert_eq!(setup.only[0].iter().filter(|change| change.reason.is_some()).count(), 2, "{setup:?}");
 }
 
 #[test]
 fn built_in_scenarios_translate_or_give_reason() {
-    for built in scenarios::all() {
-        let from = Scenario::from_toml(built.toml).expect("a scenario");
-        let lies = from.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Byzantine { .. })));
-        for protocol in ProtocolName::ALL.into_iter().filter(|protocol| *protocol != from.protocol) {
-            match translate::translate(&from, protocol) {
-                Ok(to) => {
-                    assert!(!lies || protocol.signs(), "{}: a liar is never dropped", built.id);
-                    assert_eq!(Scenario::from_toml(&to.to_toml()).as_ref(), Ok(&to), "{}", built.id);
+    for built_in in scenarios::all() {
+        let original = Scenario::from_toml(built_in.toml).expect("a scenario");
+        let has_byzantine_step =
+            original.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Byzantine { .. })));
+        for protocol in ProtocolName::ALL.into_iter().filter(|protocol| *protocol != original.protocol) {
+            match translate::translate(&original, protocol) {
+                Ok(translated) => {
+                    assert!(!has_byzantine_step || protocol.signs(), "{}: a liar is never dropped", built_in.id);
+                    assert_eq!(Scenario::from_toml(&translated.to_toml()).as_ref(), Ok(&translated), "{}", built_in.id);
                 }
                 Err(reason) => {
-                    let waits = from.steps.iter().any(|step| step.wait.is_some());
-                    assert!(lies || waits || !from.own.is_empty(), "{}: {reason}", built.id);
+                    let has_waiting_step = original.steps.iter().any(|step| step.wait.is_some());
+                    assert!(
+                        has_byzantine_step || has_waiting_step || !original.own.is_empty(),
+                        "{}: {reason}",
+                        built_in.id
+                    );
                 }
             }
         }
@@ -353,10 +380,10 @@ fn built_in_scenarios_translate_or_give_reason() {
 
 #[test]
 fn rejected_comparison_shows_error_notice() {
-    let mut page = at(THREE, Micros::ZERO);
-    for with in [CompareWith::Before, CompareWith::Protocol(ProtocolName::Raft)] {
+    let mut page = open_at(THREE_NODES, Micros::ZERO);
+    for comparison in [CompareWith::Before, CompareWith::Protocol(ProtocolName::Raft)] {
         page.model.player_mut().notice = None;
-        does(&mut page, PairAction::Open(with));
+        send(&mut page, PairAction::Open(comparison));
         assert!(
             page.model.player().pair().is_none()
                 && page.model.player().notice.as_ref().is_some_and(|notice| notice.bad)
@@ -366,26 +393,26 @@ fn rejected_comparison_shows_error_notice() {
 
 #[test]
 fn link_restores_pair_until_another_run_opens() {
-    let mut page = crashed();
+    let mut page = crash_comparison();
     page.run(Action::Seek(Micros(700_000.0)));
     let fragment = link::make(&page.model, true).expect("a link");
-    let mut again = Page::open();
-    again.navigate(&fragment);
-    assert!(again.model.preferences.lecture);
+    let mut restored = Page::open();
+    restored.navigate(&fragment);
+    assert!(restored.model.preferences.lecture);
     let state = |run: &crate::model::Run| (run.scenario.clone(), run.cursor.place());
-    assert_eq!(of_both(&again, state), of_both(&page, state));
-    assert_eq!((pair(&again).inspected, pair(&again).tallies), (Side::B, pair(&page).tallies));
+    assert_eq!(of_both(&restored, state), of_both(&page, state));
+    assert_eq!((pair(&restored).inspected, pair(&restored).tallies), (Side::B, pair(&page).tallies));
 
-    again.run(Action::Open { scenario: THREE.into(), at: Some(Micros(700_000.0)) });
+    restored.run(Action::Open { scenario: THREE_NODES.into(), at: Some(Micros(700_000.0)) });
     assert!(
-        again.model.player().pair().is_none()
-            && !is_down(again.model.run(), 1)
-            && again.model.player().computing().is_none()
+        restored.model.player().pair().is_none()
+            && !is_down(restored.model.run(), 1)
+            && restored.model.player().computing().is_none()
     );
 
     assert!((2..fragment.len()).step_by(7).all(|end| link::linked_run(&fragment[..end]).is_err()));
-    let scenario = Scenario::from_toml(THREE).expect("a scenario");
-    let odd = share::encode(&ShareLink { layout: "ring\nnodes = 3".into(), ..ShareLink::to(scenario) });
-    let error = link::linked_run(&odd).expect_err("the second scenario has no protocol");
+    let scenario = Scenario::from_toml(THREE_NODES).expect("a scenario");
+    let invalid_link = share::encode(&ShareLink { layout: "ring\nnodes = 3".into(), ..ShareLink::to(scenario) });
+    let error = link::linked_run(&invalid_link).expect_err("the second scenario has no protocol");
     assert!(error.starts_with("the second scenario in this link cannot run"), "{error}");
 }

@@ -19,9 +19,9 @@ use crate::scenarios::papers::{self, PAPER_RUNS};
 use crate::scene::motion::{Micros, Pace};
 use crate::source::{Capabilities, Response};
 
-const CHECK: &str = "append.previous-entry";
+const PREVIOUS_ENTRY_CHECK: &str = "append.previous-entry";
 
-fn switch() -> Rule {
+fn consistency_check() -> Rule {
     Rule::named("raft.consistency-check").unwrap()
 }
 
@@ -29,48 +29,48 @@ fn switch() -> Rule {
 fn at_rejection() -> Page {
     let witness = Document::from(include_str!("../../../../scenarios/witness/consistency-check.toml"));
     let mut page = Page::open();
-    page.run(Action::Open { scenario: witness.with_rule(switch(), true).unwrap(), at: Some(Micros::ZERO) });
-    page.run(Action::Step(StepAction::RunUntil(CHECK)));
+    page.run(Action::Open { scenario: witness.with_rule(consistency_check(), true).unwrap(), at: Some(Micros::ZERO) });
+    page.run(Action::Step(StepAction::RunUntil(PREVIOUS_ENTRY_CHECK)));
     page
 }
 
-fn step(page: &Page) -> Shared<Step> {
+fn current_step(page: &Page) -> Shared<Step> {
     page.model.player().stepper.step.clone().expect("a step is shown")
 }
 
-fn outcome(page: &Page) -> Option<RuleOutcome> {
+fn selected_outcome(page: &Page) -> Option<RuleOutcome> {
     page.model.player().stepper.selected().expect("a rule is selected").outcome
 }
 
 #[test]
 fn breakpoint_stops_before_rejection() {
     let mut page = at_rejection();
-    let first = step(&page);
+    let first = current_step(&page);
     assert_eq!((first.node, page.model.player().step_moment()), (NodeId(3), Some(Moment::Before)));
     assert_eq!(page.model.player().stepper.selected().unwrap().values, "log[3].term = 1, prevLogTerm = 2");
     assert!(first.rules.iter().any(|row| row.rule.name == "append.store" && row.outcome.is_none()));
     assert_eq!(page.model.player().compared().unwrap().entries.len(), 2);
 
     page.run(Action::Step(StepAction::Go(Selection::Message(first.sent[0].id, 0))));
-    assert_eq!(step(&page).node, NodeId(2));
+    assert_eq!(current_step(&page).node, NodeId(2));
     page.run(Action::Seek(Micros(900_000.0)));
     assert!(page.model.player().compared().is_none());
-    page.run(Action::Step(StepAction::RunUntil(CHECK)));
+    page.run(Action::Step(StepAction::RunUntil(PREVIOUS_ENTRY_CHECK)));
     let earlier = page.model.player().stepper.earlier_hit.expect("an earlier rejection is offered");
     page.run(Action::Step(StepAction::Go(Selection::Record(earlier))));
-    assert_eq!((step(&page).node, outcome(&page)), (first.node, Some(RuleOutcome::Failed)));
+    assert_eq!((current_step(&page).node, selected_outcome(&page)), (first.node, Some(RuleOutcome::Failed)));
 }
 
 #[test]
 fn previous_reverses_next() {
     let mut page = at_rejection();
-    let start = step(&page);
+    let start = current_step(&page);
     for is_same_node in [false, true] {
         page.run(Action::Step(StepAction::SameNode(is_same_node)));
         page.run(Action::Step(StepAction::Next));
-        assert_eq!(step(&page).node == start.node, is_same_node);
+        assert_eq!(current_step(&page).node == start.node, is_same_node);
         page.run(Action::Step(StepAction::Previous));
-        assert_eq!(step(&page).id, start.id);
+        assert_eq!(current_step(&page).id, start.id);
     }
 }
 
@@ -78,22 +78,22 @@ fn previous_reverses_next() {
 fn replay_waives_check_and_returns() {
     let mut page = at_rejection();
     let original = (page.model.run().scenario.clone(), page.model.run().cursor.place());
-    let at = step(&page).at;
+    let at = current_step(&page).at;
     page.run(Action::Step(StepAction::Replay));
-    assert_eq!((step(&page).at, outcome(&page)), (at, Some(RuleOutcome::Waived)));
+    assert_eq!((current_step(&page).at, selected_outcome(&page)), (at, Some(RuleOutcome::Waived)));
     assert!(page.model.run().first_violation().is_some());
     page.run(Action::Step(StepAction::Replay));
     assert_eq!((page.model.run().scenario.clone(), page.model.run().cursor.place()), original);
-    assert_eq!((outcome(&page), page.model.run().first_violation()), (Some(RuleOutcome::Failed), None));
+    assert_eq!((selected_outcome(&page), page.model.run().first_violation()), (Some(RuleOutcome::Failed), None));
 }
 
 #[test]
 fn held_or_dropped_message_has_no_verdict() {
     let mut page = at_rejection();
-    let message = step(&page).input.message.unwrap();
+    let message = current_step(&page).input.message.unwrap();
     page.run(Action::Seek(page.model.run().cursor.time - Micros(4_000.0)));
     page.run(Action::Select(Some(Selection::Message(message, 0))));
-    assert_eq!(outcome(&page), Some(RuleOutcome::Failed));
+    assert_eq!(selected_outcome(&page), Some(RuleOutcome::Failed));
     for (command, reason) in [(Command::Hold(message), words::NOT_DELIVERED), (Command::Drop(message), words::LOST)] {
         page.run(Action::Act(command));
         assert_eq!(page.model.player().unhandled_message(), Some(reason));
@@ -108,18 +108,24 @@ fn breakpoint_without_hit_is_bounded() {
     let cursor = &page.model.run().cursor;
     let stepper = &page.model.player().stepper;
     assert!(stepper.status.contains("does not reject anything"), "{}", stepper.status);
-    assert!(page.model.run().has_arrived() && cursor.time == Micros::ZERO && (10e6..15e6).contains(&cursor.known.0));
+    assert!(page.model.run().has_arrived());
+    assert_eq!(cursor.time, Micros::ZERO);
+    assert!((10e6..15e6).contains(&cursor.known.0));
 }
 
 #[test]
 fn breakpoint_waits_for_live_records() {
     let page = at_rejection();
     let mut earlier = page.model.run().cursor.records(u64::MAX);
-    let later = earlier.split_off(step(&page).position as usize);
+    let later = earlier.split_off(current_step(&page).position as usize);
     let mut live = Model::new(Capabilities::LIVE, Pace::Smooth);
-    live.update(Action::Response(Response::Streamed { records: earlier, known: step(&page).at, wire_bytes: 0 }));
+    live.update(Action::Response(Response::Streamed {
+        records: earlier,
+        known: current_step(&page).at,
+        wire_bytes: 0,
+    }));
     live.update(Action::ToEnd);
-    live.update(Action::Step(StepAction::RunUntil(CHECK)));
+    live.update(Action::Step(StepAction::RunUntil(PREVIOUS_ENTRY_CHECK)));
     live.update(Action::Act(Command::Heal));
     assert!(live.player().awaits_breakpoint() && live.player().playback.following);
     live.update(Action::Response(Response::Streamed { records: later, known: Time(1_000_000), wire_bytes: 0 }));
@@ -136,20 +142,20 @@ fn link_restores_step_and_tab() {
     other.navigate(&link::make(&page.model, true).unwrap());
     assert!(other.model.preferences.lecture);
     assert_eq!(
-        (step(&other).id, other.model.player().stepper.row, other.model.player().stepper.tab),
-        (step(&page).id, Some(0), Tab::State)
+        (current_step(&other).id, other.model.player().stepper.row, other.model.player().stepper.tab),
+        (current_step(&page).id, Some(0), Tab::State)
     );
 }
 
 #[test]
 fn comparison_debugs_inspected_side() {
     let mut page = at_rejection();
-    page.run(Action::Pair(PairAction::Open(CompareWith::Rule(switch()))));
+    page.run(Action::Pair(PairAction::Open(CompareWith::Rule(consistency_check()))));
     for (side, expected) in [(Side::B, RuleOutcome::Waived), (Side::A, RuleOutcome::Failed)] {
         page.run(Action::Pair(PairAction::Inspect(side)));
         page.run(Action::Seek(Micros::ZERO));
-        page.run(Action::Step(StepAction::RunUntil(CHECK)));
-        assert_eq!(outcome(&page), Some(expected));
+        page.run(Action::Step(StepAction::RunUntil(PREVIOUS_ENTRY_CHECK)));
+        assert_eq!(selected_outcome(&page), Some(expected));
     }
 }
 
@@ -194,13 +200,9 @@ fn rule_links_open_at_their_rules() {
             page.run(Action::Step(StepAction::AllRules("")));
             page.model.player_mut().open_at_rule(&rule.name);
             page.run(Action::Frame(0.0));
-            if !page
-                .model
-                .player()
-                .stepper
-                .selected()
-                .is_some_and(|row| row.rule.name == rule.name && row.outcome.is_some())
-            {
+            let selected_row = page.model.player().stepper.selected();
+            let is_at_rule = selected_row.is_some_and(|row| row.rule.name == rule.name && row.outcome.is_some());
+            if !is_at_rule {
                 missing.push((run.scenario.id, &rule.name));
             }
         }
@@ -212,9 +214,9 @@ fn rule_links_open_at_their_rules() {
 fn stage_explains_first_rejection() {
     let mut page = open_paper_run("raft-figure-8d");
     page.run(Action::Guide(GuideAction::Explain(2)));
-    assert_eq!(step(&page).input.name, "the reply “AppendEntries matched 2”");
+    assert_eq!(current_step(&page).input.name, "the reply “AppendEntries matched 2”");
     page.run(Action::Step(StepAction::Replay));
-    assert_eq!((outcome(&page), page.model.player().stepper.status.as_str()), (Some(RuleOutcome::Waived), ""));
+    assert_eq!((selected_outcome(&page), page.model.player().stepper.status.as_str()), (Some(RuleOutcome::Waived), ""));
 }
 
 #[test]
@@ -241,7 +243,7 @@ fn stepping_continues_from_moved_cursor() {
         page.run(Action::Step(StepAction::Next));
         page.run(Action::Seek(Micros(375_000.0)));
         page.run(Action::Step(action));
-        assert!(step(&page).at > Time(360_000));
+        assert!(current_step(&page).at > Time(360_000));
     }
 }
 
@@ -255,7 +257,7 @@ fn step_marks_the_copy_that_it_handles() {
     for _ in 0..40 {
         page.run(Action::Step(StepAction::Next));
         if let Some(Selection::Message(id, copy)) = page.model.player().drawn_selection() {
-            assert_eq!(page.model.run().cursor.view.messages[&(id, copy)].arrives, Some(step(&page).at));
+            assert_eq!(page.model.run().cursor.view.messages[&(id, copy)].arrives, Some(current_step(&page).at));
             duplicates += copy;
         }
     }
