@@ -80,7 +80,8 @@ fn picture(page: &Page, size: Size) -> Vec<Shape> {
 #[test]
 fn write_commits_within_four_seconds() {
     let mut page = visit(RAFT);
-    assert!(!page.home().view.messages.is_empty() && page.home().committed == 2, "the third write is in flight");
+    assert!(!page.home().view.messages.is_empty(), "the third write is in flight");
+    assert_eq!(page.home().committed, 2, "the third write is in flight");
     assert!(play_until(&mut page, |page| page.home().committed == 3) < 4_000.0);
 }
 
@@ -217,7 +218,8 @@ fn old_run_is_replaced_with_its_faults() {
         page.run(Action::Speed(Speed::REAL));
         play_until(&mut page, |page| page.model.run().cursor.time >= MAX_AGE);
         let records = page.model.run().cursor.marks.records;
-        assert!(page.home().committed > 50 && records < 100_000, "{} writes, {records} records", page.home().committed);
+        assert!(page.home().committed > 50, "{} writes, {records} records", page.home().committed);
+        assert!(records < 100_000, "{} writes, {records} records", page.home().committed);
         page.run(Action::Frame(FRAME_MS));
         assert!(page.model.run().cursor.marks.records < records / 5);
         assert_eq!(faults(&page.home().view), injected);
@@ -264,11 +266,8 @@ fn link_and_laboratory_continue_the_run() {
         shared.navigate(&link);
         page.navigate("#laboratory");
         for mut laboratory in [page, shared] {
-            assert!(
-                *laboratory.model.run().cursor.view == *view && laboratory.model.laboratory.is_editable(),
-                "{}",
-                view.name
-            );
+            assert!(*laboratory.model.run().cursor.view == *view, "{}", view.name);
+            assert!(laboratory.model.laboratory.is_editable(), "{}", view.name);
             laboratory.run(Action::Seek(laboratory.model.run().cursor.time + Micros(2_000_000.0)));
             assert!(
                 acknowledged_writes(&laboratory.model.run().cursor.view) > acknowledged_writes(&view) + 1,

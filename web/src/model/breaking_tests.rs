@@ -101,14 +101,13 @@ fn assert_plays_pinned_violation(page: &mut Page, rule: Rule) -> PinnedViolation
         panic!("{name}: {:?}", page.model.laboratory.active_search())
     };
     let at = Micros::from(pin.found.at);
-    assert!(
-        page.model.player().playback.playing && page.model.run().cursor.time < at,
-        "{name} plays towards its violation"
-    );
+    assert!(page.model.player().playback.playing, "{name} plays towards its violation");
+    assert!(page.model.run().cursor.time < at, "{name} plays towards its violation");
     assert!(page.model.run().scenario.off().contains(&rule), "{name}");
     assert!(rule.kind() == RuleKind::Liveness || pin.found.property != property::LIVENESS, "{name}");
     assert!(!words::rules::happens(&pin.found).contains("a simulator check"), "{name}: {pin:?}");
-    assert!(pin.found.captions.len() <= MAX_CAPTIONS && caption_times(&pin).is_sorted(), "{name}: {pin:?}");
+    assert!(pin.found.captions.len() <= MAX_CAPTIONS, "{name}: {pin:?}");
+    assert!(caption_times(&pin).is_sorted(), "{name}: {pin:?}");
     go_to_violation(page);
     assert_eq!(page.model.run().cursor.time, at, "{name}");
     assert_eq!(page.model.run().verdicts(), [Some(true)], "{name}: {:?}", *page.model.run().expectations);
@@ -131,16 +130,19 @@ fn main_rules_show_small_counterexamples() {
         }
         page.run(Action::Break(SearchAction::Caption(pin.found.captions.len() - 1)));
         let conflict = view_model::conflict(&page.model.run().cursor.view).expect(name);
-        assert!(conflict.sides.len() > 1 && conflict.sides[0].label != conflict.sides[1].label, "{name}: {conflict:?}");
+        assert!(conflict.sides.len() > 1, "{name}: {conflict:?}");
+        assert!(conflict.sides[0].label != conflict.sides[1].label, "{name}: {conflict:?}");
         let texts = String::from_iter(pin.found.captions.iter().map(|caption| caption.text.as_str()));
-        assert!(texts.contains("x=1") && texts.contains("x=2"), "{name}: {texts}");
+        assert!(texts.contains("x=1"), "{name}: {texts}");
+        assert!(texts.contains("x=2"), "{name}: {texts}");
 
         // Count well past the last caption, because the user can play on.
         let mut full_run = Run::new(pin.scenario.parsed().expect("a scenario")).expect("it can run");
         full_run.run_until(quorumscope_core::types::Time(3_000_000));
         let view = full_run.simulation().view();
         let requests: usize = view.clients.values().map(|client| client.operations.len()).sum();
-        assert!(view.nodes.len() <= 5 && requests <= 3, "{name}: {} nodes, {requests} requests", view.nodes.len());
+        assert!(view.nodes.len() <= 5, "{name}: {} nodes, {requests} requests", view.nodes.len());
+        assert!(requests <= 3, "{name}: {} nodes, {requests} requests", view.nodes.len());
     }
 }
 
@@ -153,12 +155,14 @@ fn playback_holds_at_each_caption_and_pauses_at_last() {
         let captions = caption_times(page.model.laboratory.pin().expect("a run"));
         assert!(page.model.run().cursor.time < captions[0]);
         let frames = play_until_paused(&mut page);
-        assert!(frames.is_sorted() && frames.last() == captions.last(), "{frames:?}");
+        assert!(frames.is_sorted(), "{frames:?}");
+        assert!(frames.last() == captions.last(), "{frames:?}");
         for at in captions.iter().filter(|at| Some(*at) != captions.last()) {
             assert!(frames.iter().filter(|time| *time == at).count() >= 20, "it holds at {at:?}");
         }
         page.run(Action::Break(SearchAction::Replay));
-        assert!(page.model.player().playback.playing && page.model.run().cursor.time < captions[0]);
+        assert!(page.model.player().playback.playing);
+        assert!(page.model.run().cursor.time < captions[0]);
     }
 }
 
@@ -199,14 +203,13 @@ fn search_reports_progress_and_pauses_at_last_caption() {
     let before = page.model.run().scenario.clone();
     let messages =
         run_search(&mut page, SearchAction::Search, SearchEnvironment { slices_per_timer: 2, ..SLOW_TIMERS });
-    assert!(
-        messages[0].starts_with("Trying") && messages.last().is_some_and(|last| last.contains("Shrinking")),
-        "{messages:?}"
-    );
+    assert!(messages[0].starts_with("Trying"), "{messages:?}");
+    assert!(messages.last().is_some_and(|last| last.contains("Shrinking")), "{messages:?}");
     let pin = page.model.laboratory.pin().expect("a run").clone();
     assert!(matches!(pin.origin, PinOrigin::Search { from, .. } if pin.scenario.steps().len() < from), "{pin:?}");
     let detail = words::rules::detail(&pin.found, ProtocolName::Raft);
-    assert!(detail.contains(" leads term ") && detail.contains(" in term "), "{detail}");
+    assert!(detail.contains(" leads term "), "{detail}");
+    assert!(detail.contains(" in term "), "{detail}");
     assert!(pin.found.captions.iter().any(|caption| caption.text.contains(", although ")), "{pin:?}");
     assert_eq!(play_until_paused(&mut page).last(), caption_times(&pin).last());
     assert!(
@@ -220,7 +223,8 @@ fn search_reports_progress_and_pauses_at_last_caption() {
     );
 
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, true)));
-    assert!(page.model.laboratory.pin().is_none() && page.model.run().cursor.view.violations.is_empty());
+    assert!(page.model.laboratory.pin().is_none());
+    assert!(page.model.run().cursor.view.violations.is_empty());
     assert!(page.model.run().expectations.is_empty(), "it no longer expects the violation");
     page.run(Action::Undo);
     assert_eq!(page.model.laboratory.pin(), Some(&pin));
@@ -235,7 +239,8 @@ fn edit_that_prevents_violation_removes_pin() {
     run_search(&mut page, SearchAction::Find, FAST_TIMERS);
     go_to_violation(&mut page);
     page.run(Action::Edit(EditAction::Slide(Setting::Latency, 200_000)));
-    assert!(page.model.run().cursor.view.violations.is_empty() && page.model.laboratory.pin().is_none());
+    assert!(page.model.run().cursor.view.violations.is_empty());
+    assert!(page.model.laboratory.pin().is_none());
 }
 
 #[test]
@@ -265,8 +270,10 @@ fn rule_toggle_ends_witness_comparison() {
     let has_violation = page.model.player().both().expect("a pair").map(|run| !run.cursor.view.violations.is_empty());
     assert_eq!(has_violation, [false, true]);
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, true)));
-    assert!(page.model.player().pair().is_none() && page.model.run().scenario.off().is_empty());
-    assert!(page.model.run().goal.is_none() && page.model.run().cursor.view.violations.is_empty());
+    assert!(page.model.player().pair().is_none());
+    assert!(page.model.run().scenario.off().is_empty());
+    assert!(page.model.run().goal.is_none());
+    assert!(page.model.run().cursor.view.violations.is_empty());
 }
 
 #[test]
@@ -348,14 +355,11 @@ fn shared_counterexample_pauses_at_violation() {
         page.run(Action::Frame(100.0));
     }
     let pin = page.model.laboratory.pin().expect("a pin");
-    assert_eq!(
-        (pin.origin, &pin.found.detail, pin.found.node),
-        (PinOrigin::Expected, &counterexample.detail, counterexample.node)
-    );
-    assert_eq!(
-        (page.model.player().playback.playing, page.model.run().cursor.time),
-        (false, Micros::from(counterexample.at))
-    );
+    assert_eq!(pin.origin, PinOrigin::Expected);
+    assert_eq!(pin.found.detail, counterexample.detail);
+    assert_eq!(pin.found.node, counterexample.node);
+    assert!(!page.model.player().playback.playing);
+    assert_eq!(page.model.run().cursor.time, Micros::from(counterexample.at));
     assert_eq!(pin.found.captions, counterexample.captions);
 }
 
@@ -402,12 +406,10 @@ fn shared_counterexample_pins_unrecorded_violation() {
             page.run(Action::Frame(100.0));
         }
         let counterexample = &page.model.laboratory.pin().expect(name).found;
-        assert_eq!((counterexample.property.as_str(), counterexample.at), (violated_property, at));
+        assert_eq!(counterexample.property.as_str(), violated_property);
+        assert_eq!(counterexample.at, at);
         assert_eq!(words::rules::detail(counterexample, ProtocolName::Raft), "");
-        assert_eq!(
-            (page.model.player().playback.playing, page.model.run().cursor.time),
-            (false, Micros::from(at)),
-            "{name}"
-        );
+        assert!(!page.model.player().playback.playing, "{name}");
+        assert_eq!(page.model.run().cursor.time, Micros::from(at), "{name}");
     }
 }

@@ -39,7 +39,8 @@ fn play_until_paused(page: &mut Page) {
 fn turn_plays_to_its_end_before_it_is_judged() {
     let mut page = open("two-leaders", "partition.n1");
     make_move(&mut page, "timeout", &[2]);
-    assert!(page.model.player().playback.playing && page.model.player().selected_nodes().is_empty());
+    assert!(page.model.player().playback.playing);
+    assert!(page.model.player().selected_nodes().is_empty());
     assert_eq!(page.challenge().finished_turns(), 1);
     play_until_paused(&mut page);
     assert_eq!(page.challenge().finished_turns(), 2);
@@ -65,7 +66,8 @@ fn undo_and_restart_restore_the_picture() {
     assert!(*page.model.run().cursor.view == *after_one);
     send(&mut page, ChallengeAction::Restart);
     assert!(*page.model.run().cursor.view == *start);
-    assert!(game(&page).attempt.moves.is_empty() && !page.model.player().playback.playing);
+    assert!(game(&page).attempt.moves.is_empty());
+    assert!(!page.model.player().playback.playing);
 }
 
 #[test]

@@ -34,10 +34,13 @@ fn selected_event_is_explained_at_its_time() {
     let mut page = Page::open();
     let list = list_after(&mut page, DebugAction::Filter("became leader".into()));
     let [elected] = &list.rows[..] else { panic!("{:?}", list.rows) };
-    assert_eq!((list.passed, page.model.run().cursor.view.leader()), (0, None));
+    assert_eq!(list.passed, 0);
+    assert_eq!(page.model.run().cursor.view.leader(), None);
     assert_eq!(*page.model.player().debugger.hits().expect("one hit"), [elected.at]);
     let after = list_after(&mut page, DebugAction::Go(elected.position));
-    assert_eq!((after.passed, after.selected, page.model.run().cursor.time), (1, Some(0), Micros::from(elected.at)));
+    assert_eq!(after.passed, 1);
+    assert_eq!(after.selected, Some(0));
+    assert_eq!(page.model.run().cursor.time, Micros::from(elected.at));
     assert_eq!(page.model.run().insight.why[0].at, Some(elected.at));
 }
 
@@ -65,14 +68,18 @@ fn long_list_is_complete_and_survives_dropped_records() {
     while list.unindexed > 0 {
         list = list_after(&mut page, DebugAction::Index);
     }
-    assert_eq!((list.rows[0].at, list.rows.len(), list.passed), (Time(0), RENDERED_ROWS, list.total));
+    assert_eq!(list.rows[0].at, Time(0));
+    assert_eq!(list.rows.len(), RENDERED_ROWS);
+    assert_eq!(list.passed, list.total);
 
     let before = list_after(&mut page, DebugAction::Scroll(list.total / 2));
     page.model.player_mut().run_mut().cursor.drop_oldest(1_000, Micros::ZERO);
     let after = list_after(&mut page, DebugAction::Go(before.rows[0].position));
-    assert!(after.is_truncated && !before.is_truncated);
+    assert!(after.is_truncated);
+    assert!(!before.is_truncated);
     assert_eq!(*after.rows, *before.rows);
-    assert_eq!((after.first + after.removed, after.selected), (before.first, Some(after.first)));
+    assert_eq!(after.first + after.removed, before.first);
+    assert_eq!(after.selected, Some(after.first));
 }
 
 #[test]
@@ -83,7 +90,8 @@ fn list_forgets_events_of_undone_edit() {
     assert_eq!(list_after(&mut page, DebugAction::Index).rows[0].text, "n2 crashed");
     page.run(Action::Undo);
     let list = list_after(&mut page, DebugAction::Index);
-    assert_eq!((list.total, list.rows.len()), (0, 0));
+    assert_eq!(list.total, 0);
+    assert_eq!(list.rows.len(), 0);
 }
 
 #[test]
@@ -139,7 +147,9 @@ fn extreme_gestures_stay_within_run() {
     for text in ["0 0 0", "1000000 0 -2000000000", "1000000 0 2000000000", "-5 9000000 0", "2000000000 0 0"] {
         page.run(Action::Zoom(ZoomAction::Timeline(Gesture::parse(text).expect("three numbers"))));
         let (from, to) = page.model.player().shown();
-        assert!(Micros::ZERO <= from && from < to && to <= page.model.run().cursor.known, "{text}");
+        assert!(Micros::ZERO <= from, "{text}");
+        assert!(from < to, "{text}");
+        assert!(to <= page.model.run().cursor.known, "{text}");
     }
 }
 
@@ -162,17 +172,17 @@ fn completion_depends_on_table_and_protocol() {
     ] {
         let (before, after) = text.split_once('|').expect("a caret");
         let suggestions = completions(&format!("protocol = '{protocol}'\nnodes = 4\n{before}"), after);
-        assert!(
-            suggestions.contains(&offered.into()) && !suggestions.contains(&omitted.into()),
-            "{text}: {suggestions:?}"
-        );
+        assert!(suggestions.contains(&offered.into()), "{text}: {suggestions:?}");
+        assert!(!suggestions.contains(&omitted.into()), "{text}: {suggestions:?}");
     }
     assert!(completions("protocol = ", "").contains(&"\"pbft\"".into()));
-    assert!(completions("# ", "").is_empty() && completions("about = 'a ", "'").is_empty());
+    assert!(completions("# ", "").is_empty());
+    assert!(completions("about = 'a ", "'").is_empty());
 }
 
 #[test]
 fn unrelated_key_gets_one_suggestion() {
     let error = Scenario::from_toml("protocol = 'raft'\nnodes = 3\n[[step]]\ncrash_the_node = 1").expect_err("unknown");
-    assert!(error.message.contains("the nearest is \"crash\"") && !error.message.contains("partition"), "{error}");
+    assert!(error.message.contains("the nearest is \"crash\""), "{error}");
+    assert!(!error.message.contains("partition"), "{error}");
 }

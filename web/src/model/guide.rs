@@ -126,14 +126,10 @@ impl Laboratory {
         let previous_stage = self.stages().get(index.checked_sub(1)?)?;
         let cursor = &self.player.run().cursor;
         let start = cursor.timeline.position_at(instant(previous_stage.time()));
-        for position in start..cursor.position {
-            if let Some(record) = cursor.timeline.record(position)
-                && is_hit(record, Some(rule), Some(node))
-            {
-                return Some(position);
-            }
-        }
-        None
+        let is_rejection = |position: &u64| {
+            cursor.timeline.record(*position).is_some_and(|record| is_hit(record, Some(rule), Some(node)))
+        };
+        (start..cursor.position).find(is_rejection)
     }
 
     /// Limits a frame that would move the cursor to `time`, and pauses if it reaches a stage.

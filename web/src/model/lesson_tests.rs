@@ -92,11 +92,8 @@ fn forward_key_completes_all_lessons() {
                 learn(&mut page, LessonAction::Forward);
             }
             assert_eq!(lesson_position(&page), (id, number, Phase::Answered(checked.answer)));
-            assert_eq!(
-                (page.model.run().cursor.time, page.model.player().playback.playing),
-                (Micros::from(checked.end), false),
-                "{id} {number}"
-            );
+            assert_eq!(page.model.run().cursor.time, Micros::from(checked.end), "{id} {number}");
+            assert!(!page.model.player().playback.playing, "{id} {number}");
             learn(&mut page, LessonAction::Forward);
         }
         let pages = lesson.slides.len();
@@ -138,7 +135,8 @@ fn back_returns_to_question_then_previous_page() {
     watch(&mut page);
     assert_eq!(page.model.lesson().and_then(|learning| learning.chosen), Some(0), "a prediction stands");
     learn(&mut page, LessonAction::Back);
-    assert_eq!((lesson_position(&page), page.model.run().cursor.time), (("log-replication", 0, Phase::Asked), start));
+    assert_eq!(lesson_position(&page), ("log-replication", 0, Phase::Asked));
+    assert_eq!(page.model.run().cursor.time, start);
     learn(&mut page, LessonAction::Back);
     assert_eq!(lesson_position(&page), ("first-election", 3, Phase::Asked));
 }
@@ -185,10 +183,8 @@ fn skip_takes_effect_although_the_run_is_still_opening() {
         let mut reference = open("pbft-normal-case", number);
         learn(&mut reference, LessonAction::Forward);
         watch(&mut reference);
-        assert_eq!(
-            (lesson_position(&page), page.model.run().cursor.time),
-            (lesson_position(&reference), reference.model.run().cursor.time)
-        );
+        assert_eq!(lesson_position(&page), lesson_position(&reference));
+        assert_eq!(page.model.run().cursor.time, reference.model.run().cursor.time);
     }
 }
 
@@ -200,8 +196,10 @@ fn leaving_lesson_keeps_cursor_and_drops_question() {
     watch(&mut page);
     let moment = page.model.run().cursor.place();
     learn(&mut page, LessonAction::Leave);
-    assert_eq!((page.model.lesson(), page.model.run().cursor.place()), (None, moment));
-    assert!(page.model.run().scenario.text().contains("majority-quorum") && page.model.run().expectations.is_empty());
+    assert_eq!(page.model.lesson(), None);
+    assert_eq!(page.model.run().cursor.place(), moment);
+    assert!(page.model.run().scenario.text().contains("majority-quorum"));
+    assert!(page.model.run().expectations.is_empty());
 }
 
 #[test]
@@ -213,7 +211,8 @@ fn unanswered_question_ends_at_last_deadline() {
     learn(&mut page, LessonAction::Open(lessons::Lesson::read(text).expect("it is a lesson").into(), 0));
     learn(&mut page, LessonAction::Predict(0));
     learn(&mut page, LessonAction::Forward);
-    assert_eq!((phase(&page), page.model.run().cursor.time), (Phase::Answered(None), Micros(9e6)));
+    assert_eq!(phase(&page), Phase::Answered(None));
+    assert_eq!(page.model.run().cursor.time, Micros(9e6));
 }
 
 #[test]
@@ -286,11 +285,8 @@ fn scenarios_open_at_key_moment_with_hint() {
         let mut page = Page::open();
         page.run(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });
         let before = Micros::from_millis(f64::from(built_in.at)) - page.model.run().cursor.time;
-        assert!(
-            before > Micros::ZERO && before <= page.model.player().playback.speed.span(1_000.0),
-            "{}: {before:?}",
-            built_in.title
-        );
+        assert!(before > Micros::ZERO, "{}: {before:?}", built_in.title);
+        assert!(before <= page.model.player().playback.speed.span(1_000.0), "{}: {before:?}", built_in.title);
         assert_eq!(page.model.laboratory.first_suggestion(), Some(built_in.tries[0]));
         page.run(Action::StepForward);
         assert_eq!(page.model.laboratory.first_suggestion(), None, "{}", built_in.title);

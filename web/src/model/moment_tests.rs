@@ -52,15 +52,14 @@ fn requested_run_stays_hidden_until_computed() {
     let mut response_count = 0;
     while manual_page.page.model.run().cursor.view.name != built_in.title {
         let computing = manual_page.page.model.player().computing().expect("the run is still being computed");
-        assert_eq!((computing.name.as_str(), computing.until), (built_in.title, Micros(1_100_000.0)));
+        assert_eq!(computing.name.as_str(), built_in.title);
+        assert_eq!(computing.until, Micros(1_100_000.0));
         assert!(manual_page.deliver_one(), "the run never appeared");
         response_count += 1;
     }
     assert!(response_count > 4, "the run needs several responses");
-    assert_eq!(
-        (manual_page.page.model.player().computing(), manual_page.page.model.run().cursor.time),
-        (None, Micros(1_100_000.0))
-    );
+    assert_eq!(manual_page.page.model.player().computing(), None);
+    assert_eq!(manual_page.page.model.run().cursor.time, Micros(1_100_000.0));
 }
 
 #[test]
@@ -70,7 +69,8 @@ fn later_of_two_requested_runs_is_shown() {
     manual_page.request(toml("lossy"), Micros(700_000.0));
     while manual_page.deliver_one() {}
     let model = &manual_page.page.model;
-    assert_eq!((model.run().cursor.view.name.as_str(), model.run().cursor.time), ("Lossy network", Micros(700_000.0)));
+    assert_eq!(model.run().cursor.view.name.as_str(), "Lossy network");
+    assert_eq!(model.run().cursor.time, Micros(700_000.0));
     assert_eq!(model.player().computing(), None);
 }
 
@@ -90,7 +90,9 @@ fn undo_to_another_run_resets_ui_state() {
     page.run(Action::Note("Who is far away?".into()));
     page.run(Action::Undo);
     let Player { selection, debugger, note, .. } = page.model.player();
-    assert!(selection.is_none() && debugger.filter.is_empty() && note.is_empty());
+    assert!(selection.is_none());
+    assert!(debugger.filter.is_empty());
+    assert!(note.is_empty());
     assert_ne!(page.model.player().playback.speed, speed, "each network has a speed that suits it");
 }
 
@@ -100,7 +102,8 @@ fn opening_past_the_end_clamps_cursor() {
     let end = Micros::from(Scenario::from_toml(toml).expect("it is a scenario").until);
     let mut page = Page::open();
     page.run(Action::Open { scenario: toml.into(), at: Some(end + Micros(1_000_000.0)) });
-    assert_eq!((page.model.player().computing(), page.model.run().cursor.time), (None, end));
+    assert_eq!(page.model.player().computing(), None);
+    assert_eq!(page.model.run().cursor.time, end);
 }
 
 #[test]
@@ -149,15 +152,14 @@ fn future_message_is_unsent_and_unexplained() {
     assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Disk));
     page.run(Action::Select(Some(Selection::Message(later_flight.key.0, later_flight.key.1))));
     assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Until(later_flight.departed)));
-    assert!(page.model.run().insight.why.is_empty() && page.model.run().insight.chain.is_empty());
+    assert!(page.model.run().insight.why.is_empty());
+    assert!(page.model.run().insight.chain.is_empty());
     page.run(Action::Seek(Micros::from(later_flight.departed)));
     assert_eq!(page.model.run().insight.unsent, None);
     assert!(page.model.run().cursor.view.messages.contains_key(&later_flight.key));
     page.run(Action::Seek(Micros(1_000_000.0)));
-    assert!(
-        page.model.run().insight.unsent.is_none()
-            && !page.model.run().cursor.view.messages.contains_key(&later_flight.key)
-    );
+    assert!(page.model.run().insight.unsent.is_none());
+    assert!(!page.model.run().cursor.view.messages.contains_key(&later_flight.key));
 }
 
 #[test]

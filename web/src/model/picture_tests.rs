@@ -145,7 +145,8 @@ fn stale_read_shows_two_intervals() {
 fn hints_name_no_shape_of_a_single_view() {
     let check = |text: &str| {
         assert!(!mentions(text, &["dot", "arc", "ring", "bar", "arrow", "mask", "grid", "dashed"]), "{text}");
-        assert!(!text.contains("on the right") && !text.contains("on the left"), "{text}");
+        assert!(!text.contains("on the right"), "{text}");
+        assert!(!text.contains("on the left"), "{text}");
     };
     for suggestion in scenarios::all().flat_map(|built_in| built_in.tries) {
         check(suggestion);

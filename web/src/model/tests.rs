@@ -145,7 +145,8 @@ fn later_edit_keeps_earlier_edits() {
     page.run(Action::Seek(Micros(340_000.0)));
     page.run(Action::Act(Command::Crash(NodeId(2))));
     page.run(Action::Seek(Micros(400_000.0)));
-    assert_eq!((page.liveness(1), page.liveness(2)), (Liveness::Crashed, Liveness::Crashed));
+    assert_eq!(page.liveness(1), Liveness::Crashed);
+    assert_eq!(page.liveness(2), Liveness::Crashed);
 }
 
 #[test]
@@ -249,10 +250,9 @@ fn skipped_step_is_reported_when_passed() {
     assert_eq!(page.model.player().notice, None);
     page.run(Action::Seek(Micros(425_000.0)));
     let notice = page.model.player().notice.clone().expect("the step was passed");
-    assert!(
-        notice.text.contains("420") && notice.text.contains("no running node is leader") && !notice.bad,
-        "{notice:?}"
-    );
+    assert!(notice.text.contains("420"), "{notice:?}");
+    assert!(notice.text.contains("no running node is leader"), "{notice:?}");
+    assert!(!notice.bad, "{notice:?}");
 }
 
 #[test]
@@ -290,7 +290,8 @@ fn live_timeline_starts_at_first_record() {
     let mut model = live_model();
     assert_eq!(model.player().shown(), (Micros(50_000_000.0), Micros(53_000_000.0)));
     model.update(Action::Seek(Micros::ZERO));
-    assert_eq!((model.run().cursor.time, model.run().cursor.position), (Micros(50_000_000.0), 1));
+    assert_eq!(model.run().cursor.time, Micros(50_000_000.0));
+    assert_eq!(model.run().cursor.position, 1);
 }
 
 #[test]
@@ -300,20 +301,19 @@ fn live_command_while_rewound_shows_notice() {
     model.update(Action::Act(Command::Crash(NodeId(2))));
     model.update(Action::Response(Response::Acted { at: Time(53_000_000), scenario: String::new() }));
     let notice = model.player().notice.clone().expect("a notice confirms the command");
-    assert!(notice.text.contains("n2 was crashed now") && notice.text.contains("51.000 s"), "{notice:?}");
+    assert!(notice.text.contains("n2 was crashed now"), "{notice:?}");
+    assert!(notice.text.contains("51.000 s"), "{notice:?}");
     model.update(Action::ToEnd);
-    assert_eq!(
-        (model.player().playback.following, model.player().notice.clone()),
-        (true, None),
-        "the view follows the stream again"
-    );
+    assert!(model.player().playback.following, "the view follows the stream again");
+    assert_eq!(model.player().notice, None, "the view follows the stream again");
 }
 
 #[test]
 fn disconnect_resets_live_capabilities() {
     let mut model = live_model();
     model.update(Action::Response(Response::Detached { reason: "gone".into() }));
-    assert_eq!((model.run().is_disconnected(), model.run().offers()), (true, Capabilities::LIVE));
+    assert!(model.run().is_disconnected());
+    assert_eq!(model.run().offers(), Capabilities::LIVE);
 }
 
 pub(super) fn opened(id: &str, at: Micros) -> Page {
@@ -384,16 +384,16 @@ fn manual_edge_subscription_is_undoable() {
 fn pbft_has_own_capabilities_and_checks() {
     let page = opened("pbft-silent-primary", Micros(600_000.0));
     let offered = page.model.run().offered();
-    assert!(offered.crash && offered.propose);
+    assert!(offered.crash);
+    assert!(offered.propose);
     assert!(!(offered.reads || offered.transfer || offered.snapshot));
     assert!(offered.members, "voters change by epochs");
     let checked = page.model.run().cursor.view.checked_properties();
-    assert!(checked.contains(&"Agreement") && !checked.contains(&"Election safety"), "{checked:?}");
+    assert!(checked.contains(&"Agreement"), "{checked:?}");
+    assert!(!checked.contains(&"Election safety"), "{checked:?}");
     let raft = opened("leader-lost", Micros(600_000.0));
-    assert!(
-        raft.model.run().offered().reads
-            && raft.model.run().cursor.view.checked_properties().contains(&"Election safety")
-    );
+    assert!(raft.model.run().offered().reads);
+    assert!(raft.model.run().cursor.view.checked_properties().contains(&"Election safety"));
 }
 
 /// The jump lands after the event, so the node's state matches the event's description.
@@ -434,10 +434,8 @@ fn hybrid_board_matches_event_at_marks() {
     let position = page.model.run().cursor.position;
     let time = page.model.run().cursor.time;
     page.run(Action::PreviousMark);
-    assert!(
-        page.model.run().cursor.position < position && page.model.run().cursor.time <= time,
-        "the cursor moves back"
-    );
+    assert!(page.model.run().cursor.position < position, "the cursor moves back");
+    assert!(page.model.run().cursor.time <= time, "the cursor moves back");
     let switch = marks.iter().find(|mark| mark.kind == MarkKind::Switch).expect("a switch mark");
     page.model.player_mut().run_mut().cursor.go_to(switch.position, Micros::ZERO);
     let early_text = description(&page, switch.node.expect("a node has switched"));

@@ -116,7 +116,8 @@ impl LabelCoverage {
         let Self { labelled, covered, space, .. } = self;
         let report = format!("{case}, {} wide: {covered} of {labelled} frames", space.size.width);
         println!("{report}");
-        assert!(*labelled >= 10 && covered * 20 <= *labelled, "{report}");
+        assert!(*labelled >= 10, "{report}");
+        assert!(covered * 20 <= *labelled, "{report}");
     }
 }
 

@@ -208,9 +208,11 @@ fn navigation_ends_blank_screen() {
     tab.press("blank", "");
     assert!(tab.model.blank);
     tab.back();
-    assert!(tab.model.home().is_some() && !tab.model.blank);
+    assert!(tab.model.home().is_some());
+    assert!(!tab.model.blank);
     tab.follow("#laboratory");
-    assert!(tab.model.is_laboratory() && !tab.model.blank);
+    assert!(tab.model.is_laboratory());
+    assert!(!tab.model.blank);
     assert_eq!(tab.liveness().len(), 5);
 }
 
@@ -228,7 +230,8 @@ fn lesson_continues_in_laboratory_above_its_run() {
     tab.run(crash(2));
     tab.follow(&lessons::link::make(&tiny_lesson(), 0));
     tab.run(Action::Learn(LessonAction::Leave));
-    assert!(tab.model.is_laboratory() && tab.url().starts_with(share::PREFIX));
+    assert!(tab.model.is_laboratory());
+    assert!(tab.url().starts_with(share::PREFIX));
     assert_eq!(tab.liveness(), [Liveness::Up]);
     tab.run(Action::Undo);
     assert_eq!(tab.liveness(), [Liveness::Up, Liveness::Crashed, Liveness::Up]);
@@ -254,7 +257,8 @@ fn watched_first_screen_leaves_nothing_to_undo() {
         let mut tab = Tab::load("");
         tab.run(Action::Home(HomeAction::Start(ProtocolName::Paxos)));
         tab.follow(&next);
-        assert!(tab.model.is_laboratory() && !tab.model.player().can_undo(), "{next}");
+        assert!(tab.model.is_laboratory(), "{next}");
+        assert!(!tab.model.player().can_undo(), "{next}");
     }
 }
 
@@ -297,8 +301,10 @@ fn lecture_option_combines_with_every_link() {
         let expected = link::make(&plain.model, true);
         for fragment in [format!("{link}&lecture"), format!("#lecture&{}", &link[1..])] {
             let tab = Tab::load(&fragment);
-            assert!(tab.model.preferences.lecture && link::parse(tab.url()).lecture, "{fragment}");
-            assert_eq!((tab.error(), link::make(&tab.model, true)), (None, expected.clone()), "{fragment}");
+            assert!(tab.model.preferences.lecture, "{fragment}");
+            assert!(link::parse(tab.url()).lecture, "{fragment}");
+            assert_eq!(tab.error(), None, "{fragment}");
+            assert_eq!(link::make(&tab.model, true), expected.clone(), "{fragment}");
         }
     }
     for fragment in ["#live&lecture", "#lecture&live", "#live=main&lecture&token=abc"] {
@@ -320,7 +326,8 @@ fn invalid_link_shows_one_reason_and_keeps_run() {
     ] {
         tab.follow(fragment);
         assert_eq!(tab.error(), Some(notice::and(reason, notice::GOES_ON).as_str()), "{fragment}");
-        assert!(tab.model.name() == "Tiny 1" && !tab.model.player().can_undo(), "{fragment}");
+        assert_eq!(tab.model.name(), "Tiny 1", "{fragment}");
+        assert!(!tab.model.player().can_undo(), "{fragment}");
     }
     tab.follow("#protocol=zab");
     assert!(tab.error().is_some_and(|error| error.contains("zab")), "{:?}", tab.error());

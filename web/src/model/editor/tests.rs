@@ -66,7 +66,8 @@ fn valid_text_reruns_at_cursor_and_is_undoable() {
     let mut page = Page::editing();
     page.replace_text("nodes = 3", "nodes = 4 # one more");
     page.edit(EditAction::Idle);
-    assert_eq!((page.model.run().cursor.view.nodes.len(), page.model.run().cursor.time), (4, CURSOR));
+    assert_eq!(page.model.run().cursor.view.nodes.len(), 4);
+    assert_eq!(page.model.run().cursor.time, CURSOR);
     page.run(Action::Undo);
     assert_eq!(page.model.run().cursor.view.nodes.len(), 3);
     assert!(page.model.laboratory.editor_text().contains("nodes = 3 # one more"));
@@ -81,7 +82,8 @@ fn invalid_text_keeps_run_and_all_edits() {
     page.replace_text("nodes = 3", "nodes = four");
     page.run(Action::Sheet(None));
     assert!(matches!(page.model.laboratory.editor.status(), TextStatus::Invalid(ScenarioError { line: Some(3), .. })));
-    assert!(page.model.run().scenario == before && page.model.run().cursor.marks == marks);
+    assert!(page.model.run().scenario == before);
+    assert!(page.model.run().cursor.marks == marks);
 
     page.edit(EditAction::Slide(Setting::Loss, 10_000));
     let running = (1..=3).map(NodeId).find(|node| !page.crashed_nodes().contains(node)).expect("only one has crashed");
@@ -91,7 +93,9 @@ fn invalid_text_keeps_run_and_all_edits() {
     page.edit(EditAction::Idle);
     assert_eq!(page.model.laboratory.editor.status(), TextStatus::Applied);
     let Scenario { nodes, network, steps, .. } = page.edited_scenario();
-    assert_eq!((nodes.len(), network.drop_ppm, steps.len()), (4, 10_000, 4));
+    assert_eq!(nodes.len(), 4);
+    assert_eq!(network.drop_ppm, 10_000);
+    assert_eq!(steps.len(), 4);
 }
 
 #[test]
@@ -100,12 +104,11 @@ fn opening_other_scenario_sets_invalid_text_aside() {
     page.replace_text("nodes = 3", "nodes = four");
     let typed = page.model.laboratory.editor_text();
     page.run(Action::Open { scenario: scenarios::first().toml.into(), at: None });
-    assert_eq!(
-        (&*page.model.laboratory.editor_text(), page.model.laboratory.editor.set_aside()),
-        (page.model.run().scenario.text(), Some("Edited"))
-    );
+    assert_eq!(&*page.model.laboratory.editor_text(), page.model.run().scenario.text());
+    assert_eq!(page.model.laboratory.editor.set_aside(), Some("Edited"));
     page.edit(EditAction::Restore);
-    assert_eq!((page.model.laboratory.editor_text(), page.model.laboratory.editor.set_aside()), (typed, None));
+    assert_eq!(page.model.laboratory.editor_text(), typed);
+    assert_eq!(page.model.laboratory.editor.set_aside(), None);
 }
 
 #[test]
@@ -140,7 +143,9 @@ fn fast_drag_skips_intermediate_runs() {
     let mut page = Page::editing();
     let slide = |ppm| page.model.update(Action::Edit(EditAction::Slide(Setting::Loss, ppm)));
     let [first, second, third] = [10_000, 20_000, 30_000].map(slide);
-    assert_eq!((first.len(), second.len(), third.len()), (1, 0, 0));
+    assert_eq!(first.len(), 1);
+    assert_eq!(second.len(), 0);
+    assert_eq!(third.len(), 0);
     let Some(Effect::Send(request)) = first.into_iter().next() else { panic!("the first stop starts a run") };
     let mut responses = Vec::new();
     let mut effects = Vec::new();
@@ -202,7 +207,8 @@ fn step_cannot_move_before_its_binding() {
 fn deleting_step_keeps_binding_that_is_in_use() {
     let mut page = Page::editing();
     page.edit(EditAction::DeleteStep(0));
-    assert!(page.model.run().cursor.view.cut.is_empty() && page.crashed_nodes().len() == 1);
+    assert!(page.model.run().cursor.view.cut.is_empty());
+    assert_eq!(page.crashed_nodes().len(), 1);
     page.edit(EditAction::DeleteStep(1));
     assert_eq!((page.edited_scenario().steps.len(), page.crashed_nodes()), (2, vec![]));
 }
@@ -226,7 +232,8 @@ fn steps_and_expectations_name_nodes() {
 #[test]
 fn steps_that_have_not_run_describe_selectors() {
     let steps = Scenario::from_toml(SCENARIO).expect("it is valid").step_summaries();
-    assert_eq!((steps[1].sentence.as_str(), steps[2].at), ("Crash the leader (as of 500 ms).", None));
+    assert_eq!(steps[1].sentence.as_str(), "Crash the leader (as of 500 ms).");
+    assert_eq!(steps[2].at, None);
 }
 
 #[test]

@@ -188,12 +188,8 @@ fn write_is_replayed_with_real_duration() {
         let completion = operation.completion.as_ref().expect("the write has completed");
         assert_eq!(operation.invoked_at, replay.episode.start);
         assert_eq!(completion.0, replay.episode.end);
-        assert_eq!(
-            (live.episodes.len(), live.playback()),
-            (1, Some(Pacing::RealTime)),
-            "{protocol}: {:?}",
-            live.episodes
-        );
+        assert_eq!(live.episodes.len(), 1, "{protocol}: {:?}", live.episodes);
+        assert_eq!(live.playback(), Some(Pacing::RealTime), "{protocol}: {:?}", live.episodes);
         assert!(!live.is_sampling(), "{protocol}");
     }
 }
@@ -252,7 +248,8 @@ fn late_stream_gets_no_samples() {
     live.dispatch(Action::Frame(4_000.0));
     live.episodes.clear();
     live.play(3_000);
-    assert_eq!((live.episodes.len(), live.playback()), (0, Some(Pacing::CatchingUp)));
+    assert_eq!(live.episodes.len(), 0);
+    assert_eq!(live.playback(), Some(Pacing::CatchingUp));
     live.stream(4_000);
     live.play(5_000);
     live.expect_readable(|kind| *kind == EpisodeKind::Request(None));
@@ -266,12 +263,10 @@ fn endless_elections_keep_lag_bounded() {
         live.play(400);
     }
     live.play(8_000);
-    assert!(
-        live.episodes.len() > 8 && live.episodes.iter().all(|replay| replay.screen_ms >= MIN_READABLE_MS),
-        "{:?}",
-        live.episodes
-    );
-    assert!(live.max_lag <= pacer::MAX_LAG && live.lag() < Micros(500_000.0));
+    assert!(live.episodes.len() > 8, "{:?}", live.episodes);
+    assert!(live.episodes.iter().all(|replay| replay.screen_ms >= MIN_READABLE_MS), "{:?}", live.episodes);
+    assert!(live.max_lag <= pacer::MAX_LAG);
+    assert!(live.lag() < Micros(500_000.0));
 }
 
 #[test]
@@ -306,10 +301,8 @@ fn commands_get_prompt_feedback() {
     assert!(live.model.player().notice.as_ref().is_some_and(|notice| notice.text.contains("was restarted")));
     live.play(2_200);
     live.expect_readable(is_leader_change);
-    assert_eq!(
-        (live.model.run().cursor.view.nodes[&leader].liveness, &live.model.player().notice),
-        (Liveness::Up, &None)
-    );
+    assert_eq!(live.model.run().cursor.view.nodes[&leader].liveness, Liveness::Up);
+    assert_eq!(live.model.player().notice, None);
 }
 
 #[test]
@@ -377,7 +370,8 @@ fn hidden_page_skips_old_episodes() {
         live.stream(1_000);
     }
     live.play(1_000);
-    assert!(live.episodes.is_empty() && live.lag() < Micros(500_000.0), "{:?}", live.episodes);
+    assert!(live.episodes.is_empty(), "{:?}", live.episodes);
+    assert!(live.lag() < Micros(500_000.0), "{:?}", live.episodes);
 }
 
 #[test]
@@ -396,10 +390,8 @@ fn simultaneous_records_still_show_messages() {
     live.dispatch(Action::Response(Response::Streamed { records, known: live.now, wire_bytes: 0 }));
     live.play(5_000);
     let replay = live.expect_readable(|kind| matches!(kind, EpisodeKind::Request(_)));
-    assert!(
-        replay.messages.contains(&MessageKind::Prepare) && replay.messages.contains(&MessageKind::Commit),
-        "{replay:?}"
-    );
+    assert!(replay.messages.contains(&MessageKind::Prepare), "{replay:?}");
+    assert!(replay.messages.contains(&MessageKind::Commit), "{replay:?}");
 }
 
 /// The cursor keeps its moment, and a saved trace still has a header.

@@ -105,7 +105,8 @@ fn stepping_visits_both_runs_and_is_reversible() {
         let before = position_history[position_history.len() - 1];
         let after = of_both(&page, |run| run.cursor.position);
         let cursors = page.model.player().both().expect("a pair").map(|run| &run.cursor);
-        assert!(after != before && cursors[0].time == cursors[1].time);
+        assert!(after != before);
+        assert_eq!(cursors[0].time, cursors[1].time);
         for side in 0..2 {
             let next_position = moving::after_event(cursors[side], before[side] + 1);
             assert!(after[side] == before[side] || after[side] == next_position, "a run advances by at most one event");
@@ -149,7 +150,8 @@ fn marks_and_playback_cover_both_runs() {
     let time = page.model.run().cursor.time;
     assert!(time > Micros(800_000.0));
     for run in page.model.player().both().expect("a pair") {
-        assert_eq!((run.cursor.time, run.cursor.position), (time, run.cursor.timeline.position_at(instant(time))));
+        assert_eq!(run.cursor.time, time);
+        assert_eq!(run.cursor.position, run.cursor.timeline.position_at(instant(time)));
     }
 }
 
@@ -193,7 +195,8 @@ fn either_side_can_be_inspected_and_kept() {
         let crashed = page.model.run().insight.why.iter().any(|why| why.answer.sentence.contains("crashed"));
         assert_eq!(crashed, side == Side::B);
         send(&mut page, PairAction::Keep(side));
-        assert!(page.model.player().pair().is_none() && page.model.run().cursor.time == Micros(650_000.0));
+        assert!(page.model.player().pair().is_none());
+        assert!(page.model.run().cursor.time == Micros(650_000.0));
         page.run(Action::Act(Command::Crash(NodeId(2))));
         assert_eq!([1, 2].map(|node| is_down(page.model.run(), node)), [side == Side::B, true]);
         page.run(Action::Undo);
@@ -252,7 +255,8 @@ fn metrics_match_independent_runs() {
                 committed: latencies.len() as u64,
                 latency: latencies.get(median_index).copied(),
             };
-            assert_eq!((tally, tally.total()), (expected, sizes.len() as u64), "side {side} at {time}");
+            assert_eq!(tally, expected, "side {side} at {time}");
+            assert_eq!(tally.total(), sizes.len() as u64, "side {side} at {time}");
         }
     }
     page.run(Action::ToEnd);
@@ -270,7 +274,8 @@ fn messages_per_command_match_papers() {
     let per_command = |tally: Tally| Traffic::REPLICATION.map(|traffic| tally.tenths_per_command(tally.sent(traffic)));
     assert_eq!(per_command(raft), [40, 40, 0].map(Some), "{raft:?}");
     assert_eq!(per_command(pbft), [40, 160, 200].map(Some), "{pbft:?}");
-    assert!(raft.sent(Traffic::Election) > 0 && raft.sent(Traffic::Heartbeat) > 0, "{raft:?}");
+    assert!(raft.sent(Traffic::Election) > 0, "{raft:?}");
+    assert!(raft.sent(Traffic::Heartbeat) > 0, "{raft:?}");
     assert!(raft.total() > pbft.total(), "{raft:?} {pbft:?}");
 }
 
@@ -280,7 +285,8 @@ fn every_protocol_has_proposals_and_votes() {
         let mut page = protocol_comparison(protocol);
         page.run(Action::Seek(Micros(690_000.0)));
         let tally = pair(&page).tallies[1];
-        assert!(tally.sent(Traffic::Proposal) > 0 && tally.sent(Traffic::Vote) > 0, "{}: {tally:?}", protocol.name());
+        assert!(tally.sent(Traffic::Proposal) > 0, "{}: {tally:?}", protocol.name());
+        assert!(tally.sent(Traffic::Vote) > 0, "{}: {tally:?}", protocol.name());
     }
 }
 
@@ -310,10 +316,8 @@ fn disabled_rule_diverges_before_violation() {
     page.seek(page.model.run().scenario.parsed().expect("a scenario").until.into());
     let violation_times = of_both(&page, |run| run.cursor.view.violations.first().map(|violation| violation.at));
     let difference = pair(&page).difference.clone().expect("they differ");
-    assert!(
-        violation_times[0].is_none() && violation_times[1].is_some_and(|at| at >= difference.at),
-        "{violation_times:?}"
-    );
+    assert!(violation_times[0].is_none(), "{violation_times:?}");
+    assert!(violation_times[1].is_some_and(|at| at >= difference.at), "{violation_times:?}");
     let [on, off] = of_both(&page, |run| records(&run.scenario));
     let (record_on, record_off) = on.iter().zip(&off).find(|(on, off)| on != off).expect("a record differs");
     assert_eq!(difference.at, record_on.at.min(record_off.at));
@@ -335,10 +339,9 @@ fn translation_lists_its_changes() {
                 linearizable = true\n[protocol-config]\npre_vote = false\n";
     let original = Scenario::from_toml(&format!("{THREE_NODES}{extra_toml}")).expect("a scenario");
     let translated = translate::translate(&original, ProtocolName::Pbft).expect("it has a translation");
-    assert_eq!(
-        (translated.name.as_str(), translated.voters.len(), translated.expect.len()),
-        ("Three under PBFT", 4, 1)
-    );
+    assert_eq!(translated.name.as_str(), "Three under PBFT");
+    assert_eq!(translated.voters.len(), 4);
+    assert_eq!(translated.expect.len(), 1);
     assert!(matches!(
         translated.steps.last().and_then(|step| step.command.as_ref()),
         Some(StepCommand::Propose { .. })
@@ -384,10 +387,8 @@ fn rejected_comparison_shows_error_notice() {
     for comparison in [CompareWith::Before, CompareWith::Protocol(ProtocolName::Raft)] {
         page.model.player_mut().notice = None;
         send(&mut page, PairAction::Open(comparison));
-        assert!(
-            page.model.player().pair().is_none()
-                && page.model.player().notice.as_ref().is_some_and(|notice| notice.bad)
-        );
+        assert!(page.model.player().pair().is_none());
+        assert!(page.model.player().notice.as_ref().is_some_and(|notice| notice.bad));
     }
 }
 
@@ -401,14 +402,13 @@ fn link_restores_pair_until_another_run_opens() {
     assert!(restored.model.preferences.lecture);
     let state = |run: &crate::model::Run| (run.scenario.clone(), run.cursor.place());
     assert_eq!(of_both(&restored, state), of_both(&page, state));
-    assert_eq!((pair(&restored).inspected, pair(&restored).tallies), (Side::B, pair(&page).tallies));
+    assert_eq!(pair(&restored).inspected, Side::B);
+    assert_eq!(pair(&restored).tallies, pair(&page).tallies);
 
     restored.run(Action::Open { scenario: THREE_NODES.into(), at: Some(Micros(700_000.0)) });
-    assert!(
-        restored.model.player().pair().is_none()
-            && !is_down(restored.model.run(), 1)
-            && restored.model.player().computing().is_none()
-    );
+    assert!(restored.model.player().pair().is_none());
+    assert!(!is_down(restored.model.run(), 1));
+    assert!(restored.model.player().computing().is_none());
 
     assert!((2..fragment.len()).step_by(7).all(|end| link::linked_run(&fragment[..end]).is_err()));
     let scenario = Scenario::from_toml(THREE_NODES).expect("a scenario");

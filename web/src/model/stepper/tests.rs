@@ -46,7 +46,8 @@ fn selected_outcome(page: &Page) -> Option<RuleOutcome> {
 fn breakpoint_stops_before_rejection() {
     let mut page = at_rejection();
     let first = current_step(&page);
-    assert_eq!((first.node, page.model.player().step_moment()), (NodeId(3), Some(Moment::Before)));
+    assert_eq!(first.node, NodeId(3));
+    assert_eq!(page.model.player().step_moment(), Some(Moment::Before));
     assert_eq!(page.model.player().stepper.selected().unwrap().values, "log[3].term = 1, prevLogTerm = 2");
     assert!(first.rules.iter().any(|row| row.rule.name == "append.store" && row.outcome.is_none()));
     assert_eq!(page.model.player().compared().unwrap().entries.len(), 2);
@@ -58,7 +59,8 @@ fn breakpoint_stops_before_rejection() {
     page.run(Action::Step(StepAction::RunUntil(PREVIOUS_ENTRY_CHECK)));
     let earlier = page.model.player().stepper.earlier_hit.expect("an earlier rejection is offered");
     page.run(Action::Step(StepAction::Go(Selection::Record(earlier))));
-    assert_eq!((current_step(&page).node, selected_outcome(&page)), (first.node, Some(RuleOutcome::Failed)));
+    assert_eq!(current_step(&page).node, first.node);
+    assert_eq!(selected_outcome(&page), Some(RuleOutcome::Failed));
 }
 
 #[test]
@@ -80,11 +82,13 @@ fn replay_waives_check_and_returns() {
     let original = (page.model.run().scenario.clone(), page.model.run().cursor.place());
     let at = current_step(&page).at;
     page.run(Action::Step(StepAction::Replay));
-    assert_eq!((current_step(&page).at, selected_outcome(&page)), (at, Some(RuleOutcome::Waived)));
+    assert_eq!(current_step(&page).at, at);
+    assert_eq!(selected_outcome(&page), Some(RuleOutcome::Waived));
     assert!(page.model.run().first_violation().is_some());
     page.run(Action::Step(StepAction::Replay));
     assert_eq!((page.model.run().scenario.clone(), page.model.run().cursor.place()), original);
-    assert_eq!((selected_outcome(&page), page.model.run().first_violation()), (Some(RuleOutcome::Failed), None));
+    assert_eq!(selected_outcome(&page), Some(RuleOutcome::Failed));
+    assert_eq!(page.model.run().first_violation(), None);
 }
 
 #[test]
@@ -127,10 +131,12 @@ fn breakpoint_waits_for_live_records() {
     live.update(Action::ToEnd);
     live.update(Action::Step(StepAction::RunUntil(PREVIOUS_ENTRY_CHECK)));
     live.update(Action::Act(Command::Heal));
-    assert!(live.player().awaits_breakpoint() && live.player().playback.following);
+    assert!(live.player().awaits_breakpoint());
+    assert!(live.player().playback.following);
     live.update(Action::Response(Response::Streamed { records: later, known: Time(1_000_000), wire_bytes: 0 }));
     assert_eq!(live.player().selection, page.model.player().selection);
-    assert!(!live.player().playback.following && live.laboratory.step_switch().is_none());
+    assert!(!live.player().playback.following);
+    assert!(live.laboratory.step_switch().is_none());
 }
 
 #[test]
@@ -141,10 +147,9 @@ fn link_restores_step_and_tab() {
     let mut other = Page::open();
     other.navigate(&link::make(&page.model, true).unwrap());
     assert!(other.model.preferences.lecture);
-    assert_eq!(
-        (current_step(&other).id, other.model.player().stepper.row, other.model.player().stepper.tab),
-        (current_step(&page).id, Some(0), Tab::State)
-    );
+    assert_eq!(current_step(&other).id, current_step(&page).id);
+    assert_eq!(other.model.player().stepper.row, Some(0));
+    assert_eq!(other.model.player().stepper.tab, Tab::State);
 }
 
 #[test]
@@ -177,7 +182,8 @@ fn lessons_and_challenges_hide_their_future() {
 fn purposes_use_known_glossary_terms() {
     for protocol in [ProtocolName::Raft, ProtocolName::Pbft] {
         for rule in protocol.paper().unwrap().rules() {
-            assert!(glossary::unknown(&rule.why).is_empty() && !rule.title.contains("[["), "{}", rule.name);
+            assert!(glossary::unknown(&rule.why).is_empty(), "{}", rule.name);
+            assert!(!rule.title.contains("[["), "{}", rule.name);
         }
     }
 }
@@ -216,7 +222,8 @@ fn stage_explains_first_rejection() {
     page.run(Action::Guide(GuideAction::Explain(2)));
     assert_eq!(current_step(&page).input.name, "the reply “AppendEntries matched 2”");
     page.run(Action::Step(StepAction::Replay));
-    assert_eq!((selected_outcome(&page), page.model.player().stepper.status.as_str()), (Some(RuleOutcome::Waived), ""));
+    assert_eq!(selected_outcome(&page), Some(RuleOutcome::Waived));
+    assert_eq!(page.model.player().stepper.status.as_str(), "");
 }
 
 #[test]
