@@ -24,6 +24,12 @@ use crate::{link, sweep};
 
 const FRAME_MS: f64 = 50.0;
 
+// Indices into `PROTOCOLS`.
+const RAFT: usize = 0;
+const PAXOS: usize = 1;
+const PBFT: usize = 2;
+const HOTSTUFF: usize = 3;
+
 /// The picture's size in windows of 1440×900, 1280×720 and 390×844.
 const PICTURES: [Size; 3] =
     [Size { width: 1022.0, height: 700.0 }, Size { width: 909.0, height: 520.0 }, Size { width: 390.0, height: 452.0 }];
@@ -32,7 +38,7 @@ const PICTURES: [Size; 3] =
 fn visit(protocol: usize) -> Page {
     let mut page = Page::empty();
     page.navigate("");
-    if protocol > 0 {
+    if protocol != RAFT {
         page.run(Action::Home(HomeAction::Start(PROTOCOLS[protocol].0)));
     }
     page
@@ -48,15 +54,15 @@ impl Page {
     }
 }
 
-/// Plays until `condition` holds, and returns the milliseconds played. Panics after a minute, or if the score
+/// Plays until `is_done` is true, and returns the milliseconds played. Panics after a minute, or if the score
 /// differs from the acknowledged writes by more than the outstanding one.
-fn play_until(page: &mut Page, condition: impl Fn(&Page) -> bool) -> f64 {
+fn play_until(page: &mut Page, is_done: impl Fn(&Page) -> bool) -> f64 {
     let mut played_ms = 0.0;
-    while !condition(page) {
+    while !is_done(page) {
         page.run(Action::Frame(FRAME_MS));
         played_ms += FRAME_MS;
         let Home { view, committed, .. } = page.home();
-        let is_counted = matches!(committed.checked_sub(acknowledged(view)), Some(0 | 1));
+        let is_counted = matches!(committed.checked_sub(acknowledged_writes(view)), Some(0 | 1));
         assert!(is_counted || !view.violations.is_empty(), "{}: {committed} writes", view.name);
         assert!(played_ms < 60_000.0, "{}: {}", page.home().view.name, page.home().narration());
     }
@@ -65,19 +71,17 @@ fn play_until(page: &mut Page, condition: impl Fn(&Page) -> bool) -> f64 {
 
 fn picture(page: &Page, size: Size) -> Vec<Shape> {
     let details = details(Pace::Smooth);
-    let cluster = ClusterPicture::new(
-        &page.home().view,
-        Layout::scrollable(space(size), &details.cast(&page.home().view)),
-        details,
-        false,
-    );
-    [cluster.background(&page.home().view, None), cluster.nodes(&Highlights::default())].concat()
+    let view = &page.home().view;
+    let layout = Layout::scrollable(space(size), &details.cast(view));
+    let cluster = ClusterPicture::new(view, layout, details, false);
+    [cluster.background(view, None), cluster.nodes(&Highlights::default())].concat()
 }
 
 #[test]
 fn write_commits_within_four_seconds() {
-    let mut page = visit(0);
-    assert!(!page.home().view.messages.is_empty() && page.home().committed == 2, "the third write is in flight");
+    let mut page = visit(RAFT);
+    assert!(!page.home().view.messages.is_empty(), "the third write is in flight");
+    assert_eq!(page.home().committed, 2, "the third write is in flight");
     assert!(play_until(&mut page, |page| page.home().committed == 3) < 4_000.0);
 }
 
@@ -86,14 +90,15 @@ fn write_commits_within_four_seconds() {
 fn crashed_leader_is_replaced_within_eight_seconds() {
     let mut slowest_ms: f64 = 0.0;
     for click in (0..120).step_by(sweep::stride()) {
-        let mut page = visit(0);
+        let mut page = visit(RAFT);
         for _ in 0..click * 5 {
             page.run(Action::Frame(FRAME_MS));
         }
         let old_leader = page.home().view.leader().expect("a healthy cluster has a leader");
         page.inject(Fault::CrashLeader);
         let has_new_leader = |page: &Page| page.home().view.leader().is_some_and(|leader| leader != old_leader);
-        slowest_ms = slowest_ms.max(play_until(&mut page, has_new_leader));
+        let failover_ms = play_until(&mut page, has_new_leader);
+        slowest_ms = slowest_ms.max(failover_ms);
     }
     assert!(slowest_ms < 7_500.0, "{slowest_ms} ms");
 }
@@ -111,8 +116,9 @@ fn every_protocol_commits_through_each_fault() {
             for size in PICTURES {
                 let shapes = picture(&page, size);
                 let view = &page.home().view;
-                assert_eq!(faults(&shapes, size, &[]), [""; 0], "{} after {fault:?} in {size:?}", view.name);
-                assert_eq!(count_logs(&shapes), view.nodes.len(), "{} after {fault:?} in {size:?}", view.name);
+                let case = format!("{} after {fault:?} in {size:?}", view.name);
+                assert_eq!(faults(&shapes, size, &[]), [""; 0], "{case}");
+                assert_eq!(count_logs(&shapes), view.nodes.len(), "{case}");
             }
         }
         assert_eq!(page.home().view.violations, []);
@@ -120,14 +126,14 @@ fn every_protocol_commits_through_each_fault() {
 }
 
 fn count_logs(shapes: &[Shape]) -> usize {
-    let mut count = 0;
+    let mut total = 0;
     for shape in shapes {
         if shape.hooks.as_ref().is_some_and(|hooks| hooks.class == "log-tail") {
-            count += 1;
+            total += 1;
         }
-        count += count_logs(shape.children());
+        total += count_logs(shape.children());
     }
-    count
+    total
 }
 
 #[test]
@@ -159,12 +165,12 @@ fn moving_labels_are_rarely_covered() {
 fn two_leaders_and_their_resolution_are_narrated() {
     let narrates = |text: &'static str| move |page: &Page| page.home().narration().contains(text);
     // After 20 writes, the old leader needs a snapshot.
-    for (protocol, writes) in [(0, 1), (0, 20), (1, 1), (2, 1)] {
+    for (protocol, writes) in [(RAFT, 1), (RAFT, 20), (PAXOS, 1), (PBFT, 1)] {
         let mut page = visit(protocol);
         page.inject(Fault::TogglePartition);
         play_until(
             &mut page,
-            narrates(if protocol == 0 { "both act as leader. n1 has missed term" } else { "writes" }),
+            narrates(if protocol == RAFT { "both act as leader. n1 has missed term" } else { "writes" }),
         );
         for _ in 0..writes {
             let committed_before = page.home().committed;
@@ -175,7 +181,7 @@ fn two_leaders_and_their_resolution_are_narrated() {
         if had_two_leaders {
             play_until(&mut page, narrates("has stepped down"));
         }
-        if protocol == 0 {
+        if protocol == RAFT {
             assert!(had_two_leaders);
             play_until(&mut page, narrates("x=3 from term 1 was never committed"));
         }
@@ -185,7 +191,7 @@ fn two_leaders_and_their_resolution_are_narrated() {
 
 #[test]
 fn minority_commits_nothing_and_says_why() {
-    let mut page = visit(0);
+    let mut page = visit(RAFT);
     for node in 1..=3 {
         page.inject(Fault::Toggle(NodeId(node)));
     }
@@ -200,7 +206,7 @@ fn minority_commits_nothing_and_says_why() {
 
 #[test]
 fn old_run_is_replaced_with_its_faults() {
-    for (protocol, fault) in [(0, Fault::Toggle(NodeId(2))), (1, Fault::TogglePartition), (2, Fault::Lie)] {
+    for (protocol, fault) in [(RAFT, Fault::Toggle(NodeId(2))), (PAXOS, Fault::TogglePartition), (PBFT, Fault::Lie)] {
         let faults = |view: &View| {
             let nodes: Vec<_> = view.nodes.values().map(|node| (node.liveness, node.is_byzantine)).collect();
             (nodes, view.cut.clone())
@@ -212,7 +218,8 @@ fn old_run_is_replaced_with_its_faults() {
         page.run(Action::Speed(Speed::REAL));
         play_until(&mut page, |page| page.model.run().cursor.time >= MAX_AGE);
         let records = page.model.run().cursor.marks.records;
-        assert!(page.home().committed > 50 && records < 100_000, "{} writes, {records} records", page.home().committed);
+        assert!(page.home().committed > 50, "{} writes, {records} records", page.home().committed);
+        assert!(records < 100_000, "{} writes, {records} records", page.home().committed);
         page.run(Action::Frame(FRAME_MS));
         assert!(page.model.run().cursor.marks.records < records / 5);
         assert_eq!(faults(&page.home().view), injected_faults);
@@ -221,14 +228,14 @@ fn old_run_is_replaced_with_its_faults() {
     }
 }
 
-fn acknowledged(view: &View) -> u64 {
+fn acknowledged_writes(view: &View) -> u64 {
     let operations = view.clients.values().flat_map(|client| &client.operations);
     operations.filter(|operation| operation.completion.is_some()).count() as u64
 }
 
 #[test]
 fn rewinding_restores_score_and_narration() {
-    let mut page = visit(0);
+    let mut page = visit(RAFT);
     let time = page.model.run().cursor.time;
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().committed > 3);
@@ -258,14 +265,15 @@ fn link_and_laboratory_continue_the_run() {
         let mut recipient = Page::open();
         recipient.navigate(&link);
         page.navigate("#laboratory");
-        for mut laboratory in [page, recipient] {
+        for mut laboratory in [page, shared] {
+            assert!(*laboratory.model.run().cursor.view == *view, "{}", view.name);
+            assert!(laboratory.model.laboratory.is_editable(), "{}", view.name);
+            laboratory.run(Action::Seek(laboratory.model.run().cursor.time + Micros(2_000_000.0)));
             assert!(
-                *laboratory.model.run().cursor.view == *view && laboratory.model.laboratory.is_editable(),
+                acknowledged_writes(&laboratory.model.run().cursor.view) > acknowledged_writes(&view) + 1,
                 "{}",
                 view.name
             );
-            laboratory.run(Action::Seek(laboratory.model.run().cursor.time + Micros(2_000_000.0)));
-            assert!(acknowledged(&laboratory.model.run().cursor.view) > acknowledged(&view) + 1, "{}", view.name);
         }
     }
 }
@@ -273,7 +281,7 @@ fn link_and_laboratory_continue_the_run() {
 #[test]
 fn first_screen_resumes_only_its_own_run() {
     for (command, is_resumed) in [(Command::Crash(NodeId(2)), true), (Command::Pause(NodeId(2)), false)] {
-        let mut page = visit(2);
+        let mut page = visit(PBFT);
         page.navigate("#laboratory");
         page.run(Action::Act(command));
         let scenario = page.model.run().scenario.clone();
@@ -285,8 +293,8 @@ fn first_screen_resumes_only_its_own_run() {
 
 #[test]
 fn one_liar_is_tolerated_and_two_are_not() {
-    assert_eq!(Fault::Lie.commands(&visit(0).home().view), []);
-    for protocol in [2, 3] {
+    assert_eq!(Fault::Lie.commands(&visit(RAFT).home().view), []);
+    for protocol in [PBFT, HOTSTUFF] {
         let mut page = visit(protocol);
         page.inject(Fault::Lie);
         assert!(page.home().narration().contains("now lies"));
@@ -296,7 +304,7 @@ fn one_liar_is_tolerated_and_two_are_not() {
         page.inject(Fault::Lie);
         assert_eq!(Fault::Lie.commands(&page.home().view), []);
         // Whether HotStuff forks depends on the order of its leaders.
-        let outcomes = if protocol == 2 { &["is violated"][..] } else { &["is violated", "no guarantee holds"] };
+        let outcomes = if protocol == PBFT { &["is violated"][..] } else { &["is violated", "no guarantee holds"] };
         play_until(&mut page, |page| outcomes.iter().any(|text| page.home().narration().contains(text)));
     }
 }
@@ -341,7 +349,7 @@ fn still_images_are_up_to_date() {
             theme: Theme::Auto,
             ..FrameOptions::default()
         };
-        let svg = still_image(picture(&visit(0), size), &options, "A Raft cluster of five servers, and two clients");
+        let svg = still_image(picture(&visit(RAFT), size), &options, "A Raft cluster of five servers, and two clients");
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("still").join(file);
         if std::env::var_os("BLESS").is_some() {
             std::fs::write(&path, &svg).expect(file);
