@@ -265,7 +265,7 @@ fn link_and_laboratory_continue_the_run() {
         let mut recipient = Page::open();
         recipient.navigate(&link);
         page.navigate("#laboratory");
-        for mut laboratory in [page, shared] {
+        for mut laboratory in [page, recipient] {
             assert!(*laboratory.model.run().cursor.view == *view, "{}", view.name);
             assert!(laboratory.model.laboratory.is_editable(), "{}", view.name);
             laboratory.run(Action::Seek(laboratory.model.run().cursor.time + Micros(2_000_000.0)));

@@ -177,7 +177,7 @@ impl LanesLayout {
         for round in rounds {
             let (start, end) = round.span();
             let from = Micros::from(start);
-            let to = end.map_or(self.ruler.to, |end| Micros::from(end));
+            let to = end.map_or(self.ruler.to, Micros::from);
             if let Some(row) = row_ends.iter().position(|row_end| *row_end <= from) {
                 row_ends[row] = to;
                 assignments.push((row, round));

@@ -59,6 +59,7 @@ impl LineParser {
     }
 
     /// Adds the records in chronological order, and then the other lines.
+    #[expect(clippy::explicit_counter_loop, reason = "`breaks` counts only the records that fail to parse")]
     fn add_all(&mut self, records: &[BufferedRecord]) {
         let mut entries = Vec::new();
         let mut breaks = 0;
