@@ -38,6 +38,7 @@ pub mod keys;
 pub mod model_check;
 pub mod presentation;
 pub mod protocols;
+pub mod quote;
 pub mod scenario;
 mod session_ids;
 pub mod sim;

@@ -104,6 +104,12 @@ impl Attack {
         Self::ALL.into_iter().find(|attack| attack.name() == name)
     }
 
+    /// The name of the attack's coverage counter.
+    #[must_use]
+    pub fn counter(self) -> &'static str {
+        Self::COUNTERS[self as usize]
+    }
+
     /// Returns whether a scenario can choose the attack's delay, as in `"fixed-delay 200ms"`.
     pub(crate) fn takes_delay(self) -> bool {
         matches!(self, Self::FixedDelay | Self::SlowState)
@@ -121,6 +127,13 @@ impl Attack {
             Ok(delay) if delay <= MAX_DELAY => Ok((name, delay)),
             Ok(_) | Err(_) => Err(format!("\"{text}\" needs a delay of at most 1h, such as \"{name} 200ms\"")),
         }
+    }
+
+    /// Parses an attack as scenarios and records write it, and drops its delay.
+    #[must_use]
+    pub fn from_command(text: &str) -> Option<Self> {
+        let (name, _) = Self::split_delay(text).ok()?;
+        Self::named(name)
     }
 
     /// Returns whether the attack applies to `protocol`. Crash-tolerant protocols such as Raft support none: their

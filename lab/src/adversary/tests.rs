@@ -36,8 +36,7 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
             coverage.add(&outcome.coverage);
         }
         let was_used = |attack: Attack, coverage: &Coverage| {
-            let name = format!("lies: {}", attack.name());
-            coverage.iter().any(|(counter, count)| counter == name && count > 0)
+            coverage.iter().any(|(counter, count)| counter == attack.counter() && count > 0)
         };
         // Run each attack that the mixed runs missed on its own.
         for attack in Attack::of(protocol).filter(|attack| sweep::is_whole() && !was_used(*attack, &coverage)) {

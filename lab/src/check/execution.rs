@@ -13,6 +13,7 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, Time};
 
 use super::oracle::{Finding, position};
 use super::property::STATE_MACHINE_SAFETY;
+use crate::quote::quoted;
 use crate::view::Violation;
 
 /// The maximum number of violations reported per property and run. Once violated, a property can fail on every event.
@@ -100,7 +101,7 @@ pub(crate) fn describe_content(entry: &Entry) -> String {
     let Entry { client, number, .. } = entry;
     match entry.kind {
         EntryKind::Command => match command(entry) {
-            Some(command) => format!("{client}'s “{command}”"),
+            Some(command) => format!("{client}'s {}", quoted(&command.to_string())),
             None => format!("{client} {number}"),
         },
         EntryKind::Configuration => "a configuration".into(),

@@ -48,6 +48,8 @@ pub struct PhaseColumn {
     pub phase: &'static str,
     /// The round's short name, if the chart may hold several.
     pub round: String,
+    /// Abbreviations of `round` for narrow columns, in order of preference.
+    pub round_abbreviations: Vec<String>,
     /// The round's full name, with the operations that it orders.
     pub title: String,
     /// The title without the round's requests.
@@ -80,6 +82,8 @@ pub(crate) struct Route {
     pub(crate) title: &'static str,
     /// The template for a round's short name, as shown on the vote board.
     pub(crate) label: &'static str,
+    /// The templates for abbreviations of a chained round's `label`, in order of preference.
+    pub(crate) abbreviations: &'static [&'static str],
     pub(crate) phases: &'static [&'static str],
     /// Whether rounds that overlap in time share a chart.
     pub(crate) chained: bool,
@@ -218,13 +222,20 @@ impl Charts {
                 start_time = first.departed;
             }
             let phase_key = if is_phase { round.key } else { None };
-            let round_label = match phase_key {
-                Some(key) if key.route.chained => key.named(key.route.label),
-                Some(_) | None => String::new(),
-            };
+            let mut round_label = String::new();
+            let mut round_abbreviations = Vec::new();
+            if let Some(key) = phase_key
+                && key.route.chained
+            {
+                round_label = key.named(key.route.label);
+                for template in key.route.abbreviations {
+                    round_abbreviations.push(key.named(template));
+                }
+            }
             columns.push(PhaseColumn {
                 phase: kind.name(round.key),
                 round: round_label,
+                round_abbreviations,
                 title: title(round, timeline),
                 short_title: short_title(round),
                 term: phase_key.map(RoundKey::global_term),

@@ -10,6 +10,7 @@ use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time, TimeDelta};
 use quorumscope_core::wire::MAX_MEMBERS;
 
 use crate::protocols::replica::describe::offence;
+use crate::quote::rewrite_unquoted;
 use crate::view::{NodeView, Rejection, RejectionReason, TabsView, View};
 
 /// The number of rejections that a view keeps.
@@ -35,9 +36,14 @@ impl TabsView {
         (!name.is_empty()).then_some(name)
     }
 
-    /// Replaces each ID in `text`, such as `n5`, with its user's name. `quote` escapes a name.
+    /// Replaces each ID in `text`, such as `n5`, with its user's name, except in a quoted command. `escape` escapes a
+    /// name.
     #[must_use]
-    pub fn with_names(&self, text: &str, quote: fn(&str) -> String) -> String {
+    pub fn with_names(&self, text: &str, escape: fn(&str) -> String) -> String {
+        rewrite_unquoted(text, &|part| self.replace_ids(part, escape))
+    }
+
+    fn replace_ids(&self, text: &str, escape: fn(&str) -> String) -> String {
         let is_separator = |character: char| !character.is_alphanumeric();
         let name_of = |word: &str| match word.split_at_checked(1)? {
             ("n", number) => self.name(Endpoint::Node(NodeId(number.parse().ok()?))),
@@ -48,7 +54,7 @@ impl TabsView {
         for piece in text.split_inclusive(is_separator) {
             let word = piece.trim_end_matches(is_separator);
             match name_of(word) {
-                Some(name) => named.push_str(&quote(name)),
+                Some(name) => named.push_str(&escape(name)),
                 None => named.push_str(word),
             }
             named.push_str(&piece[word.len()..]);
@@ -195,6 +201,13 @@ mod tests {
     fn names_replace_whole_ids_once() {
         let named = class().tabs.with_names("n4's n2→n3, n41 on4 é c5000001", str::to_owned);
         assert_eq!(named, "Ada's n4→n3, n41 on4 é Zoë");
+    }
+
+    #[test]
+    fn names_do_not_replace_quoted_values() {
+        let command = crate::quote::quoted("set n4 = ” c5000001");
+        let named = class().tabs.with_names(&format!("n4 applied {command} after n4"), str::to_owned);
+        assert_eq!(named, format!("Ada applied {command} after Ada"));
     }
 
     #[test]

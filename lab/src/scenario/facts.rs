@@ -7,7 +7,7 @@ use quorumscope_core::entry::EntryRef;
 use quorumscope_core::machine::RawStateMachine as _;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
-use quorumscope_core::record::{EarlyAckOutcome, Role, Verdict};
+use quorumscope_core::record::{EarlyAckOutcome, OperationResult, Role, Verdict};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 
 use super::document::{Bound, CommitTarget, Comparison, ExpectedResponse, Fact, Scenario, Selector, StepCommand};
@@ -374,6 +374,12 @@ impl FactContext<'_> {
             | (Some((_, Verdict::Failed, _)), ExpectedResponse::Failed)
             | (Some((_, Verdict::Unknown, _)), ExpectedResponse::Unknown)
             | (Some((_, Verdict::Early, _)), ExpectedResponse::Early) => Ok(()),
+            // In an expectation, the word always stands for an absent value.
+            (Some((_, _, OperationResult::Value { value: Some(value), .. })), ExpectedResponse::Text(_))
+                if value == OperationResult::ABSENT =>
+            {
+                Err(format!("the client received the stored value \"{value}\", which only \"state\" can check").into())
+            }
             (Some((_, _, result)), ExpectedResponse::Text(text)) if result.to_string() == *text => Ok(()),
             (Some((_, verdict, result)), _) => {
                 let verdict = match verdict {

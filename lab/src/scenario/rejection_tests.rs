@@ -382,3 +382,9 @@ fn relaxed_client_requires_early_ack_support() {
         }
     }
 }
+
+#[test]
+fn error_names_its_key_whatever_the_value() {
+    let error = parse_error("protocol = 'raft'\nnodes = 3\n[[step]]\nat = '1s'\ncrash = 'crash'");
+    assert!(error.starts_with("line 5: crash: unknown selector \"crash\""), "{error}");
+}

@@ -11,7 +11,6 @@ pub(crate) use super::generate::variation::{Limits, SnapshotTrigger, Variation};
 use super::profile::{FaultPlan, Profile};
 use crate::adversary::Attack;
 use crate::protocols::{ProtocolName, Settings};
-use crate::sim::Coverage;
 
 /// For each profile from `None` to `Byzantine`, the required coverage counters in addition to those of the previous
 /// profiles.
@@ -151,7 +150,7 @@ impl Profile {
                 counters.push("replicas caught up under load");
             }
             if self.is_byzantine() {
-                counters.extend(["lies: slow-state", "lies of clients"]);
+                counters.extend([Attack::SlowState.counter(), "lies of clients"]);
             }
             return counters;
         }
@@ -162,9 +161,7 @@ impl Profile {
         counters.retain(|counter| !common.contains(counter));
         counters.extend(common);
         if self == Self::Byzantine {
-            let is_attack_counter =
-                |name: &str| Attack::of(protocol).any(|attack| name.strip_prefix("lies: ") == Some(attack.name()));
-            counters.extend(Coverage::NAMES.iter().filter(|name| is_attack_counter(name)));
+            counters.extend(Attack::of(protocol).map(Attack::counter));
         }
         counters
     }

@@ -116,3 +116,15 @@ fn late_first_request_postpones_liveness_deadline() {
     ];
     assert_verdicts(ProtocolName::Raft, setup, &cases);
 }
+
+#[test]
+fn told_nothing_matches_only_an_absent_value() {
+    let setup = "until = '3s'\nstep = [{ at = '1s', propose = { command = 'set x = nothing' } }, \
+                 { at = '2s', propose = { command = 'get x' } }]";
+    let cases = [
+        ("at = '3s', told = { operation = 'set x = nothing', is = 'nothing' }", HELD),
+        ("at = '3s', told = { operation = 'get x', is = 'nothing' }", FAILED),
+        ("at = '3s', state = { key = 'x', value = 'nothing' }", HELD),
+    ];
+    assert_verdicts(ProtocolName::Raft, setup, &cases);
+}

@@ -134,7 +134,7 @@ const BYZANTINE_COUNTERS: &[&str] = &[
 
 /// Whether a run of this protocol can increment `counter`.
 fn has_counter(protocol: ProtocolName, counter: &str) -> bool {
-    if let Some(attack) = counter.strip_prefix("lies: ").and_then(Attack::named) {
+    if let Some(attack) = Attack::ALL.into_iter().find(|attack| attack.counter() == counter) {
         return attack.applies_to(protocol);
     }
     if BYZANTINE_COUNTERS.contains(&counter) {

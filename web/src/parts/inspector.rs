@@ -8,6 +8,7 @@ use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::range_of;
 use quorumscope_core::record::Progress;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Time};
+use quorumscope_lab::adversary::Attack;
 use quorumscope_lab::presentation::members::ChangeMechanism;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::Feature;
@@ -183,10 +184,9 @@ fn node_details(id: NodeId, props: &Props) -> Html {
 /// Describes a Byzantine node's current attacks and when they began.
 fn attack_rows(lies: &AttackState, props: &Props) -> Html {
     let catalogue = view_model::attacks(&props.view);
-    let description = |name: &String| {
-        // A delay may follow the attack's name.
-        let name = name.split(' ').next().unwrap_or_default();
-        match catalogue.iter().find(|(attack, _)| *attack == name) {
+    let description = |command: &String| {
+        let name = Attack::from_command(command).map(Attack::name);
+        match catalogue.iter().find(|(attack, _)| Some(*attack) == name) {
             Some((_, text)) => (*text).into(),
             None => String::new(),
         }

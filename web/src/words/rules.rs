@@ -3,6 +3,7 @@
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::check::property;
+use quorumscope_lab::quote::rewrite_unquoted;
 use quorumscope_lab::scenario::ProtocolName;
 
 use super::{captions, joined};
@@ -188,19 +189,11 @@ pub fn detail(counterexample: &Counterexample, protocol: ProtocolName) -> String
         return format!("{}.", counterexample.detail);
     }
 
-    let mut words = Vec::new();
-    let mut is_quoted = false;
-    for word in counterexample.detail.split(' ') {
-        if word.contains('“') {
-            is_quoted = true;
-        }
-        // A quoted command holds keys and values too.
-        words.push(if is_quoted { word.to_owned() } else { expand_abbreviation(word, protocol) });
-        if word.contains('”') {
-            is_quoted = false;
-        }
-    }
-    words.join(" ") + "."
+    let expand = |part: &str| {
+        let words: Vec<String> = part.split(' ').map(|word| expand_abbreviation(word, protocol)).collect();
+        words.join(" ")
+    };
+    rewrite_unquoted(&counterexample.detail, &expand) + "."
 }
 
 /// Replaces the client in "c1's" by its name, and "t2" by "term 2" or the protocol's equivalent.

@@ -154,6 +154,8 @@ pub struct VoteColumn {
     pub letter: &'static str,
     /// The phase's name in the paper.
     pub name: &'static str,
+    /// `name` without its explanation, if it has one.
+    pub short_name: &'static str,
     /// One mark per row.
     pub marks: Vec<VoteMark>,
     /// The number of votes in a quorum.
@@ -167,7 +169,7 @@ impl VoteColumn {
     pub(crate) fn of(letter: &'static str, name: &'static str, voters: &[NodeId], by: &[NodeId], needed: u32) -> Self {
         let marks = voters.iter().map(received_from(by)).collect();
         let full = voters.iter().filter(|voter| by.contains(voter)).count() >= needed as usize;
-        Self { letter, name, marks, needed, full }
+        Self { letter, name, short_name: name, marks, needed, full }
     }
 
     /// The number of votes received.

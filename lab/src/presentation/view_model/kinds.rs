@@ -164,6 +164,8 @@ pub struct MessageDisplay {
     pub snapshot: Option<Digest>,
     /// The display name, for example `AppendEntries 3–5`.
     pub name: String,
+    /// The name without arguments, for example `AppendEntries`. Defaults to the label of `kind`.
+    pub short_name: &'static str,
     /// The message's fields as name and value, using the paper's names.
     pub fields: Vec<(&'static str, String)>,
     /// The message as a sentence: a template over `{from}`, `{to}`, `{name}` and the fields.
@@ -216,6 +218,7 @@ impl MessageKind {
             chunk: None,
             snapshot: None,
             name: String::new(),
+            short_name: self.label(),
             fields: Vec::new(),
             summary: "{from} sends {to} “{name}”".into(),
         };
@@ -231,6 +234,10 @@ impl MessageDisplay {
 
     pub(crate) fn named(self, template: &str) -> Self {
         Self { name: fill_texts(template, &self.fields), ..self }
+    }
+
+    pub(crate) fn with_short_name(self, short_name: &'static str) -> Self {
+        Self { short_name, ..self }
     }
 
     pub(crate) fn with_summary(self, template: &str) -> Self {

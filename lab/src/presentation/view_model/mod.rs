@@ -40,8 +40,8 @@ pub use entries::{EntryClass, EntryDisplay, entry};
 pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};
 pub use messages::message;
 pub use nodes::{
-    ByzantineVoters, RingStyle, RoleDisplay, attacks, byzantine_voters, marked, member_status_label, members, role,
-    short_role, status_label, targeted, term, timer_label, victims,
+    ByzantineVoters, RingStyle, RoleDisplay, attacks, bare_role, byzantine_voters, marked, member_status_label,
+    members, role, short_role, status_label, targeted, term, timer_label, victims,
 };
 pub(crate) use outcomes::outcome_phrase;
 pub use outcomes::{OutcomeDisplay, operation, outcome};

@@ -101,14 +101,23 @@ pub fn status_label(display: RoleDisplay, status: MemberStatus) -> String {
 #[must_use]
 pub fn short_role(view: &View, id: NodeId, node: &NodeView) -> String {
     let display = view.role_display(node);
+    let text = bare_role(view, id, node);
     match (display.ring, view.member_status(id)) {
-        (RingStyle::Small, MemberStatus::Standby) => "standby".into(),
-        (RingStyle::Small, MemberStatus::Retired) => "retired".into(),
-        (_, MemberStatus::Standby) => display.text.into(),
-        (RingStyle::Small, status) if view.abstains(node) => {
-            status_label(RoleDisplay { text: "new disk", ..display }, status)
-        }
-        (_, status) => status_label(display, status),
+        (RingStyle::Small, MemberStatus::Retired) | (_, MemberStatus::Standby) => text.into(),
+        (_, status) => status_label(RoleDisplay { text, ..display }, status),
+    }
+}
+
+/// A node's role without any remark, such as that it is joining.
+#[must_use]
+pub fn bare_role(view: &View, id: NodeId, node: &NodeView) -> &'static str {
+    let display = view.role_display(node);
+    match (display.ring, view.member_status(id)) {
+        (RingStyle::Small, MemberStatus::Standby) => "standby",
+        (RingStyle::Small, MemberStatus::Retired) => "retired",
+        (RingStyle::Small, MemberStatus::Spare) => "not a member",
+        (RingStyle::Small, _) if view.abstains(node) => "new disk",
+        (_, _) => display.text,
     }
 }
 

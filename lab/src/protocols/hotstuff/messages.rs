@@ -26,6 +26,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             .with_summary("{from} sends {to} its vote for the block of view {view}"),
         Message::Certificate(qc) => MessageKind::Certificate
             .display("QC {view}", values![view = qc.view, block = qc.block])
+            .with_short_name("QC")
             .with(values![voters = Vec::from_iter(qc.certificate.voters())])
             .in_term(qc.view)
             .with_summary("{from} shows {to} that a quorum has voted for the block of view {view}"),
@@ -36,6 +37,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             .with_summary("{from} tells {to} that it is abandoning view {view}"),
         Message::TimeoutCertificate(tc) => MessageKind::NewView
             .display("TC {view}", values![view = tc.view, voters = Vec::from_iter(tc.certificate.voters())])
+            .with_short_name("TC")
             .in_term(tc.view)
             .with_summary("{from} shows {to} that a quorum timed out in view {view}"),
         Message::Fetch(request) => {

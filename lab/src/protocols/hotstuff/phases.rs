@@ -9,6 +9,7 @@ use crate::protocols::replica::messages::requests;
 const VIEW: Route = Route {
     title: "View {term}",
     label: "view {term}",
+    abbreviations: &["{term}"],
     phases: &["proposal", "vote", "QC", "timeout", "TC"],
     chained: true,
     counted: &[],

@@ -69,11 +69,13 @@ fn link_group(link: &LinkStatus, leader: Option<NodeId>, quorum: &ByzantineQuoru
     let append = VoteColumn {
         letter: "a",
         name: "append",
+        short_name: "append",
         marks: quorum.voters().iter().map(append_mark).collect(),
         needed: 1,
         full: true,
     };
-    let vote_column = |letter, name, senders: &[NodeId], full| VoteColumn {
+    let vote_column = |letter, short_name, name, senders: &[NodeId], full| VoteColumn {
+        short_name,
         full,
         ..VoteColumn::of(letter, name, quorum.voters(), senders, quorum.needed())
     };
@@ -81,12 +83,14 @@ fn link_group(link: &LinkStatus, leader: Option<NodeId>, quorum: &ByzantineQuoru
         append,
         vote_column(
             "k",
+            "acknowledged",
             "acknowledged: a quorum forms a prepare certificate",
             &link.acknowledged,
             link.prepared || link.committed,
         ),
         vote_column(
             "n",
+            "confirmed the prepare certificate",
             "confirmed the prepare certificate: a quorum forms a commit certificate",
             &link.named,
             link.committed,

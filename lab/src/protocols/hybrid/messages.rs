@@ -69,7 +69,7 @@ fn display_in_era(era: u64, message: &Message) -> MessageDisplay {
         }
         Message::Root(signed) => {
             let (root, _) = &**signed;
-            shared::checkpoint(&root.checkpoint).named("PBFT ended at s{n}")
+            shared::checkpoint(&root.checkpoint).named("PBFT ended at s{n}").with_short_name("PBFT")
         }
         Message::Evidence(evidence) => shared::evidence(evidence),
         Message::Epoch(message) => shared::epoch(message),

@@ -12,6 +12,7 @@ use crate::protocols::replica::messages::requests;
 const BATCH: Route = Route {
     title: "Term {term}, sequence number {number}",
     label: "s{number}",
+    abbreviations: &[],
     phases: &["append", "ack", "prepared", "name", "committed"],
     chained: false,
     counted: &[(1, "prepared"), (3, "committed")],
@@ -20,6 +21,7 @@ const BATCH: Route = Route {
 const TERM: Route = Route {
     title: "Change to term {term}",
     label: "",
+    abbreviations: &[],
     phases: &["ask", "vote", "new term"],
     chained: false,
     counted: &[],

@@ -8,8 +8,14 @@ use crate::presentation::chart::{MessageRole, Route, request_of};
 /// Both routes have all phases, so that each phase keeps its colour.
 pub(super) const PHASES: &[&str] = &["prepare", "promise", "accept", "accepted", "chosen"];
 
-const BALLOT: Route =
-    Route { title: "Ballot {term}.{owner}", label: "{term}.{owner}", phases: PHASES, chained: true, counted: &[] };
+const BALLOT: Route = Route {
+    title: "Ballot {term}.{owner}",
+    label: "{term}.{owner}",
+    abbreviations: &[],
+    phases: PHASES,
+    chained: true,
+    counted: &[],
+};
 
 const INSTANCE: Route = Route { title: "Ballot {term}.{owner}, instance {number}", ..BALLOT };
 

@@ -61,7 +61,14 @@ fn slot_group(slot: &SlotStatus, primary: Option<NodeId>, quorum: &ByzantineQuor
         (false, true) => VoteMark::Received,
         (false, false) => VoteMark::Awaited,
     };
-    let column = |letter, name, marks: Vec<VoteMark>, needed, full| VoteColumn { letter, name, marks, needed, full };
+    let column = |letter, name, marks: Vec<VoteMark>, needed, full| VoteColumn {
+        letter,
+        name,
+        short_name: name,
+        marks,
+        needed,
+        full,
+    };
     let voter_marks = |mark: &dyn Fn(&NodeId) -> VoteMark| quorum.voters().iter().map(mark).collect::<Vec<_>>();
     let progress = match (slot.executed, slot.committed, slot.prepared) {
         (true, ..) => (VoteProgress::Done, "executed"),

@@ -14,6 +14,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             shared::forwarded(relayed.bundles.iter().map(|bundle| bundle.proposals().len()).sum())
         }
         Message::PrePrepare(proposal) => phase_message(MessageKind::Proposal, "Pre-prepare s{n}", proposal.target())
+            .with_short_name("Pre-prepare")
             .with(values![m = Count::Requests(proposal.value.batch().len() as u64)])
             .with_summary("{from} tells {to} that sequence number {n} is assigned to {m}"),
         Message::Prepare(vote) => phase_message(MessageKind::Prepare, "Prepare s{n}", vote.subject)
@@ -31,6 +32,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
                     "View-change {v}",
                     values![v = change.view, n = change.low(), P = prepared, i = change.replica],
                 )
+                .with_short_name("View-change")
                 .in_term(change.view)
                 .with_summary("{from} tells {to} that it wants to change to view {v}")
         }
@@ -39,6 +41,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             let assigned_sequences = sequences(new_view.pre_prepares.iter().map(|assigned| assigned.sequence));
             MessageKind::NewView
                 .display("New-view {v}", values![v = new_view.view, V = senders, O = assigned_sequences])
+                .with_short_name("New-view")
                 .in_term(new_view.view)
                 .with_summary("{from} shows {to} that view {v} begins")
         }

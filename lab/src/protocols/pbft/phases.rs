@@ -9,6 +9,7 @@ use crate::protocols::replica::messages::requests;
 const NORMAL: Route = Route {
     title: "View {term}, sequence number {number}",
     label: "s{number}",
+    abbreviations: &[],
     phases: &["pre-prepare", "prepare", "commit"],
     chained: false,
     counted: &[(1, "prepared"), (2, "committed")],
@@ -17,6 +18,7 @@ const NORMAL: Route = Route {
 const VIEW_CHANGE: Route = Route {
     title: "Change to view {term}",
     label: "view {term}",
+    abbreviations: &[],
     phases: &["view-change", "new-view"],
     chained: false,
     counted: &[(0, "quorum")],

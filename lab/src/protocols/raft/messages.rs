@@ -16,8 +16,10 @@ const NEWER_TERM: &str = "{from} tells {to} that term {term} has begun";
 pub(crate) fn display(message: &Message) -> MessageDisplay {
     match message {
         Message::PreVote(request) => vote_request(MessageKind::PreVoteRequest, "PreVote t{term}", request)
+            .with_short_name("PreVote")
             .with_summary("{from} asks {to} whether it would vote for it in term {term}"),
         Message::RequestVote(request) => vote_request(MessageKind::VoteRequest, "RequestVote t{term}", request)
+            .with_short_name("RequestVote")
             .with_summary("{from} asks {to} for its vote in term {term}"),
         Message::PreVoteReply(reply) if reply.vote_granted => vote(MessageKind::PreVoteReply, "PreVote granted", reply)
             .with_summary("{from} tells {to} that it would vote for it in term {term}"),
@@ -38,6 +40,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         Message::InstallSnapshotReply(reply) => install_reply(reply),
         Message::ReadIndex(request) => MessageKind::ReadIndex
             .display("ReadIndex", values![term = request.term, token = request.token.sequence])
+            .with_short_name("ReadIndex")
             .in_term(request.term)
             .with_summary("{from} asks {to} for a read index"),
         Message::ReadIndexReply(reply) => {
@@ -53,6 +56,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         }
         Message::TimeoutNow(request) => MessageKind::TimeoutNow
             .display("TimeoutNow", values![term = request.term])
+            .with_short_name("TimeoutNow")
             .in_term(request.term)
             .with_summary("{from} tells {to} to start an election immediately"),
     }
@@ -92,6 +96,7 @@ fn append(append: &AppendEntries) -> MessageDisplay {
         None => MessageKind::Heartbeat.display("AppendEntries (heartbeat)", &[]).with_summary(HEARTBEAT),
     };
     display
+        .with_short_name("AppendEntries")
         .in_term(append.term)
         .with(values![term = append.term, prevLogIndex = append.prev_log_index, prevLogTerm = append.prev_log_term])
         .with(values![entries = listed, leaderCommit = append.leader_commit, round = append.round])
@@ -150,6 +155,7 @@ fn install(InstallSnapshot { term, meta, offset, data, total, .. }: &InstallSnap
             .with_summary("{from} sends {to} a chunk of its snapshot through entry {lastIncludedIndex}")
     };
     display
+        .with_short_name("InstallSnapshot")
         .in_term(*term)
         .carrying(meta.digest, *offset, data, *total)
         .with(values![term, lastIncludedIndex = index, lastIncludedTerm = meta.term, offset])

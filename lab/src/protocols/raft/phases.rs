@@ -8,6 +8,7 @@ use crate::presentation::chart::{MessageRole, Route, request_of};
 const ELECTION: Route = Route {
     title: "{owner} campaigns in term {term}",
     label: "{owner}, term {term}",
+    abbreviations: &["{owner}", "{term}"],
     phases: &["PreVote", "response", "RequestVote", "vote"],
     chained: true,
     counted: &[],
@@ -16,6 +17,7 @@ const ELECTION: Route = Route {
 const ENTRY: Route = Route {
     title: "Term {term}, entry {number}",
     label: "",
+    abbreviations: &[],
     phases: &["AppendEntries", "response"],
     chained: false,
     counted: &[],
@@ -24,6 +26,7 @@ const ENTRY: Route = Route {
 const CHUNK: Route = Route {
     title: "Snapshot, from byte {number}",
     label: "byte {number}",
+    abbreviations: &["{number}"],
     phases: &["InstallSnapshot", "response"],
     chained: true,
     counted: &[],

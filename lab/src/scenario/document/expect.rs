@@ -141,7 +141,7 @@ pub enum Fact {
 pub enum ExpectedResponse {
     /// No response yet.
     Nothing,
-    /// This response as displayed, for example `1 (by lease)`.
+    /// This response as displayed, for example `1 (by lease)`. The word `nothing` matches only an absent value.
     #[serde(rename = "is")]
     Text(String),
     /// The operation did not take effect and never will.

@@ -36,7 +36,7 @@ pub(super) fn check_victims(
     for (victim, value) in against.iter().zip(value.items()) {
         let problem = match victim {
             Selector::All => {
-                Some("\"all\" includes the Byzantine node itself; use \"rest\" for all other nodes".into())
+                return Err(value.error("\"all\" includes the Byzantine node itself; use \"rest\" for all other nodes"));
             }
             _ if byzantine.contains(victim) => {
                 Some(format!("{victim} is the Byzantine node itself: remove it from \"against\""))
@@ -46,7 +46,7 @@ pub(super) fn check_victims(
             _ => check_targeted(&attacks, &victim.to_string(), matches!(victim, Selector::Client(_))),
         };
         if let Some(message) = problem {
-            return Err(value.error(&message));
+            return Err(value.unprefixed_error(&message));
         }
     }
 
@@ -63,7 +63,7 @@ pub(super) fn check_victims(
         }
     }
     match check_effective(&attacks, &byzantine, &others, &victims) {
-        Some(message) => Err(value.error(&message)),
+        Some(message) => Err(value.unprefixed_error(&message)),
         None => Ok(()),
     }
 }

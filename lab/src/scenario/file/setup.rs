@@ -114,7 +114,9 @@ fn restart_keys(protocol: ProtocolName) -> Vec<&'static str> {
 /// Reads everything except steps and expectations, overriding the defaults in `scenario`.
 pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     document.table(document.name, &KEYS)?;
-    scenario.protocol = document.require("protocol")?.parse(vocabulary::protocol)?;
+    let protocol_value = document.require("protocol")?;
+    scenario.protocol =
+        vocabulary::protocol(protocol_value.text()?).map_err(|error| protocol_value.wrap_unprefixed(error))?;
     scenario.nodes = document.require("nodes")?.nodes()?;
     scenario.voters = scenario.nodes.clone();
     let names = &Names::of(scenario);
@@ -191,7 +193,8 @@ fn invalid_value<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupErro
 fn signer(value: Value<'_>) -> Result<Scheme> {
     let protocol = value.names.protocol;
     if !protocol.signs() {
-        return Err(value.error(&format!("\"signer\" does not apply: {} nodes do not sign messages", protocol.name())));
+        return Err(value
+            .unprefixed_error(&format!("\"signer\" does not apply: {} nodes do not sign messages", protocol.name())));
     }
     let index = value.one_of("signer", Scheme::ALL.map(Scheme::name).into())?;
     Ok(Scheme::ALL[index])
@@ -209,9 +212,13 @@ fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
     let protocol = table.names.protocol;
     let mut disabled_rules = Vec::new();
     for value in table.entries()? {
-        let rule = vocabulary::rule(value.name).map_err(|error| value.wrap(error))?;
+        let rule = vocabulary::rule(value.name).map_err(|error| value.wrap_unprefixed(error))?;
         if !protocol.has(rule) {
-            return Err(value.error(&format!("{} has no rule \"{}\" to switch off", protocol.name(), value.name)));
+            return Err(value.unprefixed_error(&format!(
+                "{} has no rule \"{}\" to switch off",
+                protocol.name(),
+                value.name
+            )));
         }
         if !value.flag()? {
             disabled_rules.push(rule);
@@ -248,7 +255,9 @@ fn zone_latency(value: Value<'_>, zone_count: usize, earlier: &[ZoneLatency]) ->
     let low = first.min(second);
     let high = first.max(second);
     if low == 0 || high as usize > zone_count {
-        return Err(pair.error(&format!("expected zone numbers from 1 to {zone_count}, as defined by \"zones\"")));
+        return Err(
+            pair.unprefixed_error(&format!("expected zone numbers from 1 to {zone_count}, as defined by \"zones\""))
+        );
     }
     if low == high {
         return Err(pair.error("the two zones must differ; links within a zone use the network's \"latency\""));
@@ -394,7 +403,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
             (key @ ("value_bytes" | "large_value_bytes" | "swaps"), Some(_))
                 if table.names.machine != MachineKind::Kv =>
             {
-                return Err(value.error(&format!("\"{key}\" requires machine = \"kv\": remove this line")));
+                return Err(value.unprefixed_error(&format!("\"{key}\" requires machine = \"kv\": remove this line")));
             }
             ("value_bytes", Some(workload)) => {
                 workload.value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
@@ -417,7 +426,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                     && table.names.machine == MachineKind::Kv;
                 workload.takes_turns = bool::deserialize(value)?;
                 if workload.takes_turns && !is_plain {
-                    return Err(value.error(
+                    return Err(value.unprefixed_error(
                         "\"takes_turns\" requires machine = \"kv\", a number of \"operations\", and no other workload \
                          key except \"think\"",
                     ));
@@ -427,9 +436,9 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
             ("reads", Some(workload)) => workload.reads = read_consistency(value)?,
             ("class", _) => read_class(value, &mut client)?,
             (key, _) => {
-                return Err(
-                    value.error(&format!("\"{key}\" requires \"operations\", the number of operations to generate"))
-                );
+                return Err(value.unprefixed_error(&format!(
+                    "\"{key}\" requires \"operations\", the number of operations to generate"
+                )));
             }
         }
     }

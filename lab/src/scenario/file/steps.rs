@@ -97,7 +97,7 @@ fn timing(table: Value<'_>, at: Time) -> Result<Step> {
     let mut bind = Vec::new();
     for entry in table.read("bind", Value::entries)?.unwrap_or_default() {
         if entry.name.is_empty() || !matches!(Selector::named(entry.name), Selector::Bound(_)) {
-            return Err(entry.error(&format!("\"{}\" is reserved; choose another name", entry.name)));
+            return Err(entry.unprefixed_error(&format!("\"{}\" is reserved; choose another name", entry.name)));
         }
         bind.push((entry.name.to_owned(), entry.parse(|word| table.names.selector(word))?));
     }
@@ -166,7 +166,8 @@ fn fact(value: Value<'_>) -> Result<Fact> {
 fn wait(table: Value<'_>) -> Result<Wait> {
     let trigger = match (table.get("when"), table.get("after")) {
         (Some(_), Some(after)) => {
-            return Err(after.error("a step can have only one trigger: put \"when\" and \"after\" in separate steps"));
+            return Err(after
+                .unprefixed_error("a step can have only one trigger: put \"when\" and \"after\" in separate steps"));
         }
         (Some(when), None) => Some(Trigger::Facts(awaited_facts(when)?)),
         (None, Some(after)) => Some(message_trigger(after)?),

@@ -57,17 +57,27 @@ impl<'a> Value<'a> {
         self.tree.get_ref()
     }
 
-    /// Builds an error at this value. The message is prefixed with the key unless it already mentions it.
+    /// Builds an error at this value. Unless the value is a table, the message is prefixed with its key.
     pub fn error(self, message: &str) -> Error {
-        let key = self.name;
-        let has_key = message.contains(&format!("\"{key}\"")) || message.contains(&format!("unknown {key} "));
-        let message = if has_key || self.toml().is_table() { message.into() } else { format!("{key}: {message}") };
-        Error::new(Some(self.tree.span().start), message)
+        if self.toml().is_table() {
+            return self.unprefixed_error(message);
+        }
+        self.unprefixed_error(&format!("{}: {message}", self.name))
+    }
+
+    /// Builds an error at this value, for a message that names the key itself.
+    pub(super) fn unprefixed_error(self, message: &str) -> Error {
+        Error::new(Some(self.tree.span().start), message.into())
     }
 
     /// Like [`Value::error`], and keeps the kind of `error`.
     pub(super) fn wrap(self, error: ScenarioError) -> Error {
         self.error(&error.message).with_kind(error.kind)
+    }
+
+    /// Like [`Value::unprefixed_error`], and keeps the kind of `error`.
+    pub(super) fn wrap_unprefixed(self, error: ScenarioError) -> Error {
+        self.unprefixed_error(&error.message).with_kind(error.kind)
     }
 
     /// An error about a table's shape, with an example.
@@ -77,8 +87,7 @@ impl<'a> Value<'a> {
 
     /// An error at one key of this table, or at the table if it lacks the key.
     pub(super) fn error_at(self, key: &str, message: &str) -> Error {
-        let location = self.get(key).unwrap_or(self);
-        Error::new(Some(location.tree.span().start), message.into())
+        self.get(key).unwrap_or(self).unprefixed_error(message)
     }
 
     pub(super) fn expected(self, what: &str) -> Error {
@@ -172,8 +181,11 @@ impl<'a> Value<'a> {
     /// Returns the index of this string in `known`, or an error if it is not listed.
     pub fn one_of(self, what: &str, known: Vec<&str>) -> Result<usize> {
         let word = self.text()?;
-        let position = known.iter().position(|name| *name == word);
-        position.ok_or_else(|| self.wrap(ScenarioError::unknown_name(what, word, &known)))
+        if let Some(position) = known.iter().position(|name| *name == word) {
+            return Ok(position);
+        }
+        let error = ScenarioError::unknown_name(what, word, &known);
+        Err(if what == self.name { self.wrap_unprefixed(error) } else { self.wrap(error) })
     }
 
     /// Reads a boolean.

@@ -24,6 +24,7 @@ use quorumscope_core::types::{RecordId, RequestNumber, TimeDelta, WallTime};
 use super::{DriverEvent, Drivers, World, host};
 use crate::adversary::pick;
 use crate::check::property::{LINEARIZABILITY, REJECTION_IS_FINAL};
+use crate::quote::quoted;
 use crate::sim::client::SimOperation;
 use crate::sim::execute::tag;
 use crate::view::Liveness;
@@ -230,7 +231,8 @@ impl Call {
         let first = self.first_result.get_or_insert_with(|| outcome.clone());
         if world.checking && *first != outcome {
             let (client, _) = self.name;
-            let detail = format!("{client}'s “{}” was applied twice", self.operation.operation);
+            let command = quoted(&self.operation.operation.to_string());
+            let detail = format!("{client}'s {command} was applied twice");
             world.violate(Some(self.node), None, LINEARIZABILITY, detail);
         }
     }
@@ -238,7 +240,8 @@ impl Call {
     fn check_rejection(&self, world: &mut World) {
         if world.checking && self.is_rejected && self.is_applied {
             let (client, _) = self.name;
-            let detail = format!("{client}'s “{}” was reported as rejected, but was applied", self.operation.operation);
+            let command = quoted(&self.operation.operation.to_string());
+            let detail = format!("{client}'s {command} was reported as rejected, but was applied");
             world.violate(Some(self.node), None, REJECTION_IS_FINAL, detail);
         }
     }

@@ -66,7 +66,7 @@ fn scenario(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Scenario 
 fn attack(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Outcome {
     let mut run = Run::new(&scenario(protocol, attack_kind, seed)).expect("valid settings");
     run.set_recording(false);
-    let name = format!("lies: {}", attack_kind.name());
+    let name = attack_kind.counter();
     let counter_index = Coverage::NAMES.iter().position(|known| *known == name).expect("each attack has a counter");
     let mut outcome = Outcome::default();
     let mut served_before = 0;

@@ -142,18 +142,14 @@ fn add_message_names(flights: &[Flight], frame: &LanesLayout, shapes: &mut Vec<S
 
 /// A message's name without its arguments.
 fn short_name(display: &MessageDisplay) -> &str {
-    let first_word = display.name.split([' ', ':']).next().unwrap_or_default();
-    let is_paper_name = first_word.bytes().skip(1).any(|byte| byte.is_ascii_uppercase() || byte == b'-');
     if display.kind == MessageKind::ClientRequest {
         "request"
     } else if display.kind == MessageKind::ClientAnswer {
         "response"
     } else if display.kind == MessageKind::PROMISE && display.glyph == Some(Glyph::Minus) {
         "rejection"
-    } else if display.kind.is_response() || !is_paper_name {
-        display.kind.label()
     } else {
-        first_word
+        display.short_name
     }
 }
 

@@ -35,7 +35,7 @@ use crate::scene::glyph;
 use crate::scene::layout::{Anchor, Size};
 use crate::scene::table::{Cell, Row, Table};
 use crate::shape::colour::{BAD, FOREGROUND, GOOD, MUTED, SOFT};
-use crate::shape::{Layer, Paint, Selection, Shape, fill, font, stroke, tint};
+use crate::shape::{Font, Layer, Paint, Selection, Shape, fill, font, stroke, tint};
 use sheet::Sheet;
 
 /// The share of a folded table's width that the legend leaves to the page's scroll bar, `.log-scroll`.
@@ -114,13 +114,14 @@ fn index_header(sheet: &Sheet) -> Shape {
 /// Draws a row header: the node's name and status icon. A large row adds its role and term, and a small row its commit
 /// index.
 fn row_header(view: &View, row: &Row, sheet: &Sheet, row_index: usize, selection: Option<Selection>) -> Vec<Shape> {
-    let status = match view.nodes.get(&row.node) {
-        Some(node) if sheet.is_large => status_lines(view, row, node),
-        Some(_) | None => Vec::new(),
-    };
     let (_, cell_height) = sheet.cells(1);
     let font_size = if sheet.is_large { (sheet.pitch * 0.2).clamp(12.5, 18.0) } else { sheet.font_size().min(11.5) };
     let detail_font = font(MUTED, (font_size * 0.74).max(SMALL)).anchor(Anchor::Start);
+    let max_width = sheet.gutter - MARGIN - 3.0;
+    let status = match view.nodes.get(&row.node) {
+        Some(node) if sheet.is_large => status_lines(view, row, node, detail_font, max_width),
+        Some(_) | None => Vec::new(),
+    };
     let line_count = status.len().min(if sheet.pitch < 52.0 { 1 } else { 2 });
     let leading = detail_font.size + 2.5;
     let middle = sheet.corner(row_index, 0).y + cell_height / 2.0;
@@ -150,13 +151,6 @@ fn row_header(view: &View, row: &Row, sheet: &Sheet, row_index: usize, selection
 
     for (line, text) in status.iter().take(line_count).enumerate() {
         let position = name_position.moved(0.0, font_size * 0.25 + (line + 1) as f64 * leading);
-        let max_width = sheet.gutter - MARGIN - 3.0;
-        // A role loses its remark, as in `follower, joining`, before it shrinks.
-        let text = if detail_font.width(text) > max_width {
-            text.split(',').next().unwrap_or_default()
-        } else {
-            text.as_str()
-        };
         let font = shrunk(text, detail_font, max_width);
         shapes.push(label(position, font.fit(text, max_width), font));
     }
@@ -171,7 +165,7 @@ fn row_header(view: &View, row: &Row, sheet: &Sheet, row_index: usize, selection
 }
 
 /// A node's role and term. While the node knows no leader, its vote replaces the role.
-fn status_lines(view: &View, row: &Row, node: &NodeView) -> Vec<String> {
+fn status_lines(view: &View, row: &Row, node: &NodeView, font: Font, max_width: f64) -> Vec<String> {
     if !row.up {
         return vec![wording::DOWN.into()];
     }
@@ -179,7 +173,11 @@ fn status_lines(view: &View, row: &Row, node: &NodeView) -> Vec<String> {
     let role = match node.status.voted_for.filter(is_other) {
         _ if node.is_byzantine => wording::BYZANTINE.into(),
         Some(candidate) => wording::voted(candidate),
-        None => view_model::short_role(view, row.node, node),
+        None => {
+            // A role loses its remark, as in `follower, joining`, before it shrinks.
+            let role = view_model::short_role(view, row.node, node);
+            if font.width(&role) > max_width { view_model::bare_role(view, row.node, node).into() } else { role }
+        }
     };
     vec![role, wording::term(view.era(), node.status.term)]
 }

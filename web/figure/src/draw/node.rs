@@ -138,7 +138,7 @@ fn interior(
         RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused => (FOREGROUND, SOFT),
     };
     let has_role = has_role_inside(shape, layout, details);
-    let term_label = if details.terms { shape.term_label.as_ref() } else { None };
+    let term_label = if details.terms { shape.short_term_label.as_ref() } else { None };
     // In multiples of the radius: the size of the name, its baseline, and the height of the icon above the centre.
     let (name_scale, baseline, icon) = match (has_role, term_label.is_some()) {
         (true, true) => (0.42, -0.11, 0.7),
@@ -161,8 +161,7 @@ fn interior(
     if let Some(label) = term_label {
         let chord = 2.0 * (radius * radius - position.y * position.y).max(0.0).sqrt();
         let number = shape.term.within_instance().0.to_string();
-        let short_label = label.rsplit(", ").next();
-        let term = short_label.filter(|term| detail_font.width(term) <= chord).unwrap_or(&number);
+        let term = if detail_font.width(label) <= chord { label.as_str() } else { number.as_str() };
         let text = Shape::text(position, term, detail_font).class("term");
         shapes.push(match &highlights.term {
             Some((word, _)) => text.with("data-word", word).with("data-drawn", ""),

@@ -149,8 +149,9 @@ fn heading(column: &PhaseColumn, steps: &RoundLayout, index: usize) -> Shape {
     }
 
     let round_font = font(SOFT, SMALL);
-    let candidates = [Some(&*column.round), column.round.split(',').next(), column.round.rsplit(' ').next()];
-    let round = first_fit(candidates.into_iter().flatten().map(Into::into), round_font, width - 3.0);
+    let mut candidates = column.round_abbreviations.clone();
+    candidates.insert(0, column.round.clone());
+    let round = first_fit(candidates, round_font, width - 3.0);
     shapes.push(label(name_position.moved(0.0, 13.5), round, round_font));
     // The phases of a round are fixed, but the name of a later round would reveal the future.
     let reveals_future = !steps.begun || (steps.is_ahead(index) && !column.round.is_empty());

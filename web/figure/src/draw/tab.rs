@@ -184,6 +184,7 @@ impl KnownCluster {
         }
 
         let (ring, text) = known.role.unwrap_or((RingStyle::Plain, ""));
+        let term_label = has_role.then(|| wording::term(self.era, self.term));
         let shape = NodeShape {
             id: known.id,
             position,
@@ -200,7 +201,8 @@ impl KnownCluster {
             threat: None,
             term: self.term,
             hue: if has_role { self.hue() } else { 0 },
-            term_label: has_role.then(|| wording::term(self.era, self.term)),
+            term_label: term_label.clone(),
+            short_term_label: term_label,
             notes: Vec::new(),
             votes: Vec::new(),
             is_writing: false,

@@ -251,8 +251,7 @@ fn draw_votes(grid: &Grid, group: &VoteGroup, layout: &RowLayout, compared: Opti
 
         let font = small(if phase.full { FOREGROUND } else { MUTED });
         let count = wording::of(phase);
-        let name = phase.name.split(':').next().unwrap_or_default();
-        let candidates = [format!("{name} {count}"), format!("{} {count}", phase.letter)];
+        let candidates = [format!("{} {count}", phase.short_name), format!("{} {count}", phase.letter)];
         let text = first_fit(candidates, font, layout.result_left - label_left - 2.0);
         shapes.push(label(Point::new(label_left, y), text, font));
     }

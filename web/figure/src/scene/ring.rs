@@ -83,6 +83,8 @@ pub struct NodeShape {
     pub hue: u64,
     /// The term as text: `term 3`, `epoch 1, view 0`. `None` if the term is not known.
     pub term_label: Option<String>,
+    /// The term without its epoch: `view 0`.
+    pub short_term_label: Option<String>,
     /// Protocol-specific state to display, such as a Paxos acceptor's promise and accepted value.
     pub notes: Vec<String>,
     /// One dot per voter while the node is a candidate or pre-candidate; otherwise empty.
@@ -161,6 +163,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             term,
             hue: hue_in(view, term),
             term_label: known_term.map(|term| view_model::term(view.protocol_name(), node.epoch(), term)),
+            short_term_label: known_term.map(|term| view_model::term(view.protocol_name(), 0, term)),
             notes: view.notes(node),
             votes: vote_dots(view, *id, node),
             is_writing: is_alive(node) && !node.writing.is_empty(),

@@ -68,3 +68,10 @@ fn detail_keeps_quoted_commands() {
     let found = Counterexample { detail, ..witness(Rule::OneVotePerTerm) };
     assert_eq!(rules::detail(&found, ProtocolName::Raft), "n2 applied Bob's “set t1 = c1's t2” (term 3) at index 1.");
 }
+
+#[test]
+fn detail_keeps_values_with_quotation_marks() {
+    let command = "“set x = ”\u{2060} c1's t2”";
+    let found = Counterexample { detail: format!("c2's {command} (t3)"), ..witness(Rule::OneVotePerTerm) };
+    assert_eq!(rules::detail(&found, ProtocolName::Raft), format!("Bob's {command} (term 3)."));
+}
