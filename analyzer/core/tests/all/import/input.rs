@@ -58,7 +58,7 @@ fn truncated_gzip_yields_its_prefix() {
 #[test]
 fn oversized_input_and_gzip_bomb_are_skipped() {
     let head = b"{\"quorumscope_trace\":2}";
-    let spaces = [b' '; 1 << 20];
+    let spaces = vec![b' '; 1 << 20];
     let mut reader = Reader::default();
     reader.begin_file("huge");
     reader.push(head);
