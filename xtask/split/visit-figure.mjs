@@ -62,6 +62,7 @@ const PBFT_SEEDS = 27;
 
 const LOOKS = [
   { width: 720, height: 490, panels: "cluster logs", theme: "page" },
+  { width: 720, height: 490, panels: "cluster logs", theme: "page", playing: true },
   { width: 720, height: 560, panels: "cluster lanes", theme: "page" },
   { width: 340, height: 340, panels: "cluster", theme: "page", still: true, selected: "n1" },
 ];
