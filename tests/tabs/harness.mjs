@@ -47,7 +47,8 @@ function installed(...names) {
 }
 
 /** Stays below the ephemeral port range, so that no client takes a server's port while the server restarts. */
-let nextPort = 10_000 + (process.pid % 80) * 250;
+// Browsers refuse to connect to port 10080, and to no higher one.
+let nextPort = 10_250 + (process.pid % 80) * 250;
 
 async function isFree(port) {
   const server = createServer().listen(port, "127.0.0.1");
