@@ -120,9 +120,9 @@ fn late_first_request_postpones_liveness_deadline() {
 #[test]
 fn told_nothing_matches_only_an_absent_value() {
     let setup = "until = '3s'\nstep = [{ at = '1s', propose = { command = 'set x = nothing' } }, \
-                 { at = '2s', propose = { get = 'x' } }]";
+                 { at = '2s', propose = { get = 'x' } }, { at = '2500ms', propose = { get = 'y' } }]";
     let cases = [
-        ("at = '3s', told = { operation = 'set x = nothing', is = 'nothing' }", HELD),
+        ("at = '3s', told = { operation = 'get y', is = 'nothing' }", HELD),
         ("at = '3s', told = { operation = 'get x', is = 'nothing' }", FAILED),
         ("at = '3s', state = { key = 'x', value = 'nothing' }", HELD),
     ];
