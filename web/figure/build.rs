@@ -32,8 +32,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 fn read_scenario(id: &str) -> Result<String, String> {
-    let file =
-        SCENARIO_DIRECTORIES.iter().map(|folder| format!("{folder}/{id}.toml")).find(|file| Path::new(file).exists());
+    let file = SCENARIO_DIRECTORIES.iter().map(|dir| format!("{dir}/{id}.toml")).find(|file| Path::new(file).exists());
     let file = file.ok_or_else(|| format!("unknown scenario {id}"))?;
     println!("cargo::rerun-if-changed={file}");
     fs::read_to_string(file).map_err(|error| error.to_string())
