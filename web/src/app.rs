@@ -166,7 +166,7 @@ impl Component for App {
         };
 
         let mut app = Self {
-            model: Model::new(source.offers(), pace),
+            model: Model::new(source.capabilities(), pace),
             source,
             reseed: context.link().callback(Message::Reseed),
             files: context.link().callback(Message::File),
@@ -245,7 +245,7 @@ impl Component for App {
             }
         }
 
-        self.model.preferences.has_two = if self.model.player().pair().is_some() {
+        self.model.preferences.fits_two_views = if self.model.player().pair().is_some() {
             self.viewport().has_two_in_pair()
         } else {
             self.viewport().has_two()
@@ -292,8 +292,8 @@ impl Component for App {
             js::scroll_into_view(".verdict");
         }
         // Other renders must leave the list where the user has scrolled it.
-        let has_list_changed = self.last_list_state != self.model.list;
-        self.last_list_state = self.model.list.clone();
+        let has_list_changed = self.last_list_state != self.model.scenario_list;
+        self.last_list_state = self.model.scenario_list.clone();
         if has_list_changed && self.last_list_state.is_some() {
             js::scroll_into_view("[role=option][aria-selected=true]");
         }
@@ -365,7 +365,7 @@ impl App {
                 Effect::SaveProgress(progress) => js::store_local(PROGRESS, &progress),
                 Effect::SaveSolved(solved) => js::store_local(challenge::SOLVED, &solved),
                 Effect::Focus(selector) => self.pending_focus = Some(selector),
-                Effect::Break(number, task) => self.run_search_task(number, task),
+                Effect::Search(number, task) => self.run_search_task(number, task),
                 Effect::Save => self.save(),
                 Effect::Share { lecture } => self.share(context, lecture),
             }
@@ -381,13 +381,13 @@ impl App {
         let link = context.link().clone();
         js::copy(js::address(), move |copied| {
             let text = if copied { notice::COPIED } else { notice::NOT_COPIED };
-            let notice = Notice { text: text.into(), bad: false, undo: false };
+            let notice = Notice { text: text.into(), is_error: false, offers_undo: false };
             link.send_message(Message::Action(Action::Notice(Some(notice))));
         });
     }
 
-    fn notify(&mut self, text: String, bad: bool) {
-        self.model.player_mut().notice = Some(Notice { text, bad, undo: false });
+    fn notify(&mut self, text: String, is_error: bool) {
+        self.model.player_mut().notice = Some(Notice { text, is_error, offers_undo: false });
     }
 
     /// Requests the next frame during playback, one at a time.
@@ -413,7 +413,7 @@ impl App {
     fn laboratory_page(&self) -> Html {
         let model = &self.model;
         let shown = model.shown_views();
-        let has_two = shown == Views::Both || shown.has_two() && model.preferences.has_two;
+        let has_two = shown == Views::Both || shown.has_lower_view() && model.preferences.fits_two_views;
         let views = match shown {
             Views::Both | Views::Lanes if has_two => "both",
             Views::Both | Views::Ring | Views::Lanes | Views::Round => "ring-only",
@@ -421,13 +421,13 @@ impl App {
             Views::Board => "board-only",
         };
         // While the screen is blanked, the content behind the overlay must not receive keys or focus.
-        let inert = model.blank;
+        let inert = model.is_blank;
         let viewport = self.viewport();
         let focus = self.focus.clone();
         html! {
             <div class={self.page_classes()} style={model.preferences.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
                 { self.top(true) }
-                <main ref={self.stage.clone()} class={classes!("stage", views, model.player().computing().map(|_| "computing"))} {inert} aria-busy={(!model.run().has_arrived()).to_string()} aria-label={regions::STAGE}>
+                <main ref={self.stage.clone()} class={classes!("stage", views, model.player().computing().map(|_| "computing"))} {inert} aria-busy={(!model.run().has_reached_seek_target()).to_string()} aria-label={regions::STAGE}>
                     if let Some(pair) = model.player().pair() { { self.pair_stage(pair) } } else {
                         if shown.has_picture() {
                             <div class="ring-box">
@@ -453,7 +453,7 @@ impl App {
                     if model.laboratory.is_editing() { { self.step_lane() } }
                 </footer>
                 <p class="aloud" aria-live="polite" data-testid="narration">{ &model.player().narration }</p>
-                if model.blank { { self.blank() } }
+                if model.is_blank { { self.blank() } }
                 <Glossary />
             </div>
         }
@@ -498,7 +498,7 @@ impl App {
         let following = if run.is_live() && !run.is_disconnected() { Some(player.playback.following) } else { None };
         html! {
             <TimelineBar second={self.second_lane()} marks={run.cursor.marks.clone()} hits={player.debugger.hits().or(stage_times)}
-                protocol={run.cursor.view.protocol_name()} time={run.cursor.time} position={run.cursor.position} shown={player.shown()} zoomable=true
+                protocol={run.cursor.view.protocol_name()} time={run.cursor.time} position={run.cursor.position} shown={player.timeline_window()} zoomable=true
                 width={self.strip_width} playing={player.playback.playing} {following} speed={player.playback.speed}
                 strip={self.strip.clone()} on={self.on.clone()} />
         }
@@ -514,7 +514,7 @@ impl App {
             view: run.cursor.view.clone(),
             insight: run.insight.clone(),
             selection: self.model.player().selection,
-            offers: run.offered(),
+            offers: run.capabilities(),
             machine: run.scenario.machine(),
             subscribed: run.subscribed.clone(),
             switches: self.switches(),
@@ -528,8 +528,8 @@ impl App {
             view: run.cursor.view.clone(),
             to: self.model.player().selection.and_then(Selection::node),
             machine: run.scenario.machine(),
-            pending: run.pending(),
-            offers: run.offered(),
+            pending: run.unsent_operations(),
+            offers: run.capabilities(),
             on: self.on.clone(),
         };
         part(props, clients)
@@ -542,7 +542,7 @@ impl App {
             expectations: run.expectations.clone(),
             verdicts: run.verdicts(),
             computing: self.model.player().is_computing(),
-            offers: run.offered(),
+            offers: run.capabilities(),
         };
         part(props, checks)
     }

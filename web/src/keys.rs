@@ -44,12 +44,12 @@ pub enum Command {
 /// Resolves a shell command and its value. Returns `None` if it does not apply in the current state.
 #[must_use]
 pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {
-    if model.blank {
+    if model.is_blank {
         return Some(Command::Do(Action::Blank(false)));
     }
     let screen_action = match &model.screen {
         Screen::Challenge(_) => in_challenge(name, value, model),
-        Screen::Lesson(lesson) => in_lesson(name, value, &lesson.state).map(Action::Learn),
+        Screen::Lesson(lesson) => in_lesson(name, value, &lesson.state).map(Action::Lesson),
         Screen::Home(_) | Screen::ChallengeList(_) | Screen::Laboratory => None,
     };
     match screen_action {
@@ -63,7 +63,7 @@ fn in_challenge(name: &str, value: &str, model: &Model) -> Option<Action> {
     match name {
         "lead-on" => Some(Action::Challenge(ChallengeAction::Skip)),
         "undo" => Some(Action::Challenge(ChallengeAction::Undo)),
-        "number" => Some(Action::Choose(NodeId(value.parse().ok()?))),
+        "number" => Some(Action::ToggleNode(NodeId(value.parse().ok()?))),
         "escape" if model.player().sheet.is_some() => Some(Action::Sheet(None)),
         "escape" if model.player().selection.is_some() => Some(Action::Select(None)),
         "escape" if model.player().selected_nodes().is_empty() && model.player().notice.is_none() => {
@@ -79,7 +79,7 @@ fn in_lesson(name: &str, value: &str, lesson: &LessonState) -> Option<LessonActi
     match name {
         "lead-on" => Some(LessonAction::Forward),
         "lead-back" => Some(LessonAction::Back),
-        "play" if lesson.phase == Phase::Asked || lesson.listing => Some(LessonAction::Forward),
+        "play" if lesson.phase == Phase::AwaitingPrediction || lesson.listing => Some(LessonAction::Forward),
         "number" => Some(LessonAction::Predict(value.parse::<usize>().ok()?.checked_sub(1)?)),
         "escape" if lesson.listing => Some(LessonAction::List(false)),
         _ => None,
@@ -114,12 +114,12 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "escape" => escape(model),
         "rules" => return Some(Command::Rules),
         "help" => return Some(Command::Help),
-        "confirm" if matches!(model.player().tool, Tool::Partition(_)) => Action::Split,
+        "confirm" if matches!(model.player().tool, Tool::Partition(_)) => Action::ConfirmPartition,
         "search" => return Some(Command::Focus(crate::parts::event_list::SEARCH_FIELD, Some(Sheet::Events))),
         "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
         "views" => {
             let has_board = model.player().board_kind().is_some();
-            let has_both = model.laboratory.has_both(&model.preferences);
+            let has_both = model.laboratory.fits_two_views(&model.preferences);
             Action::Views(model.shown_views().next(has_board, has_both))
         }
         "phases" => Action::Views(model.shown_views().other_axis()),
@@ -135,7 +135,7 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
             Tool::Partition(_) => Action::Tool(Tool::Select),
             Tool::Select => Action::Tool(Tool::Partition(BTreeSet::new())),
         },
-        "heal" => Action::Act(ClusterCommand::Heal),
+        "heal" => Action::Execute(ClusterCommand::Heal),
         "crash" => selected_node_action(&["menu-crash", "menu-restart"], model)?,
         "pause-node" => selected_node_action(&["menu-pause", "menu-resume"], model)?,
         "time-out" => selected_node_action(&["menu-timeout"], model)?,
@@ -149,7 +149,7 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
                 return None;
             }
             match model.player().tool {
-                Tool::Partition(_) => Action::Choose(node),
+                Tool::Partition(_) => Action::ToggleNode(node),
                 Tool::Select => Action::Select(Some(Selection::Node(node))),
             }
         }
@@ -177,10 +177,10 @@ fn zoom(name: &str, value: &str) -> Option<ZoomAction> {
 /// Whether the source supports a command.
 fn is_offered(name: &str, model: &Model) -> bool {
     match name {
-        "crash" => model.run().offers().crash,
-        "pause-node" | "time-out" => model.run().offers().pause,
-        "partition" | "heal" => model.run().offers().network,
-        "propose" => model.run().offers().propose,
+        "crash" => model.run().source_capabilities().crash,
+        "pause-node" | "time-out" => model.run().source_capabilities().pause,
+        "partition" | "heal" => model.run().source_capabilities().network,
+        "propose" => model.run().source_capabilities().propose,
         "rules" => !model.run().is_live() && model.run().file().is_none(),
         _ => true,
     }
@@ -197,7 +197,7 @@ fn rejection(model: &Model) -> Option<&'static str> {
 }
 
 fn notice_action(text: &str) -> Action {
-    Action::Notice(Some(Notice { text: text.into(), bad: false, undo: false }))
+    Action::Notice(Some(Notice { text: text.into(), is_error: false, offers_undo: false }))
 }
 
 /// Toggles a panel.
@@ -210,7 +210,7 @@ fn toggle_sheet(sheet: Sheet, model: &Model) -> Action {
 fn view_for_digit(digit: &str, model: &Model) -> Option<Views> {
     match digit {
         "1" => Some(Views::Ring),
-        "2" => Some(Views::lanes(model.player().board_kind().is_some())),
+        "2" => Some(Views::default_lanes(model.player().board_kind().is_some())),
         "3" => Some(Views::Log),
         "4" if model.player().board_kind().is_some() => Some(Views::Board),
         _ => None,
@@ -305,7 +305,7 @@ mod tests {
         model.preferences.lecture = true;
         assert_eq!(command("number", "3", &model), Some(Command::Do(Action::Views(Views::Log))));
         assert_eq!(command("number", "4", &model), None, "a run of Raft has no board");
-        model.blank = true;
+        model.is_blank = true;
         assert_eq!(command("number", "3", &model), Some(Command::Do(Action::Blank(false))));
     }
 

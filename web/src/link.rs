@@ -24,7 +24,7 @@ use quorumscope_lab::scenario::{Scenario, unknown};
 
 use crate::document::Document;
 use crate::lessons::{self, Lesson};
-use crate::model::cursor::{CursorPosition, instant};
+use crate::model::cursor::{CursorLocation, to_record_time};
 use crate::model::home::{Home, PROTOCOLS};
 use crate::model::pair::Side;
 use crate::model::selection::Views;
@@ -92,7 +92,7 @@ pub struct LinkContent {
     /// The scenario.
     pub scenario: Document,
     /// The cursor's position.
-    pub cursor: Option<CursorPosition>,
+    pub cursor: Option<CursorLocation>,
     /// The views to show.
     pub views: Views,
     /// The note attached to the link.
@@ -114,7 +114,7 @@ impl LinkContent {
         Self {
             scenario: Document::from(built.toml).prolonged(),
             cursor: None,
-            views: papers::by_id(built.id).map_or(Views::Both, |run| Views::named(run.view)),
+            views: papers::by_id(built.id).map_or(Views::Both, |run| Views::from_name(run.view)),
             note: String::new(),
             pair: None,
             debugger: String::new(),
@@ -238,8 +238,8 @@ fn read_share_link(fragment: &str) -> Result<(LinkContent, bool), String> {
         debugger: debugger.into(),
         breakpoint: None,
         other_engine: link.is_of_another_engine(),
-        cursor: Some(CursorPosition { time: Micros::from(link.cursor), position: link.position }),
-        views: Views::named(views.trim_end_matches(LECTURE_LAYOUT)),
+        cursor: Some(CursorLocation { time: Micros::from(link.cursor), position: link.position }),
+        views: Views::from_name(views.trim_end_matches(LECTURE_LAYOUT)),
         pair,
         scenario: link.scenario.into(),
         note: link.note,
@@ -311,7 +311,7 @@ fn to_moment(player: &Player, lecture: bool) -> Option<String> {
     let link = ShareLink {
         scenario: run.scenario.parsed()?.clone(),
         engine: share::ENGINE.into(),
-        cursor: instant(run.cursor.time),
+        cursor: to_record_time(run.cursor.time),
         position: Some(run.cursor.position),
         note: player.note.clone(),
         layout,

@@ -12,7 +12,7 @@ use crate::document::Document;
 use crate::js;
 use crate::link::{self, Route, Target};
 use crate::model::challenge::ChallengeAction;
-use crate::model::cursor::CursorPosition;
+use crate::model::cursor::CursorLocation;
 use crate::model::home::Home;
 use crate::model::lesson::LessonAction;
 use crate::model::pair::{PairAction, Side};
@@ -72,7 +72,7 @@ pub(super) struct Address<H> {
 struct UrlState {
     is_laboratory: bool,
     scenario: Document,
-    place: CursorPosition,
+    place: CursorLocation,
     views: Views,
     lecture: bool,
     note: String,
@@ -87,7 +87,7 @@ impl UrlState {
         Self {
             is_laboratory: model.is_laboratory(),
             scenario: player.run().scenario.clone(),
-            place: player.run().cursor.place(),
+            place: player.run().cursor.location(),
             views: player.views,
             lecture: model.preferences.lecture,
             note: player.note.clone(),
@@ -147,7 +147,7 @@ impl<H: History> Address<H> {
                 | Action::Trace(_)
                 | Action::RunAgain
                 | Action::Challenge(ChallengeAction::Open(..))
-                | Action::Learn(LessonAction::Open(..) | LessonAction::Leave)
+                | Action::Lesson(LessonAction::Open(..) | LessonAction::Leave)
                 | Action::Pair(PairAction::Open(_) | PairAction::Keep(_))
         );
         if !is_new_page {
@@ -223,7 +223,7 @@ impl<H: History> Address<H> {
     /// cursor.
     fn lacks_edit(&self, model: &Model) -> bool {
         let Some(written) = &self.written else { return false };
-        model.run().has_arrived()
+        model.run().has_reached_seek_target()
             && *written != UrlState { place: written.place, debugger: written.debugger.clone(), ..UrlState::of(model) }
     }
 

@@ -39,7 +39,7 @@ impl App {
             view: model.run().cursor.view.clone(),
             playing: model.player().playback.playing,
             choosing,
-            offers: model.run().offered(),
+            offers: model.run().capabilities(),
             instead,
         };
         html! { <div class="caption">{ self.docked_menu() }{ self.note() }{ part(props, hint_line) }{ self.notice() }</div> }
@@ -55,7 +55,7 @@ impl App {
         if is_choosing {
             return None;
         }
-        if let Some(age) = model.laboratory.age() {
+        if let Some(age) = model.laboratory.staleness_warning() {
             return Some(age);
         }
         if let Some(caption) = player.step_caption() {
@@ -67,7 +67,7 @@ impl App {
         if let Some(suggestion) = model.laboratory.first_suggestion() {
             return Some(suggestion.into());
         }
-        if let Some(sentence) = model.sentence() {
+        if let Some(sentence) = model.lecture_sentence() {
             return Some(literal(sentence));
         }
         if player.is_fast_forwarding() { Some(hints::SILENCE.into()) } else { None }
@@ -115,10 +115,10 @@ impl App {
         let Some(notice) = &self.model.player().notice else { return Html::default() };
         let send = |action: Action| emits(&self.on, action);
         html! {
-            <div class={classes!("notice", notice.bad.then_some("bad"))} role="status" data-testid="notice">
+            <div class={classes!("notice", notice.is_error.then_some("bad"))} role="status" data-testid="notice">
                 <span>{ &notice.text }</span>
-                if notice.undo && self.model.player().can_undo() { <button onclick={send(Action::Undo)}>{ act::UNDO }</button> }
-                if notice.undo && self.model.player().before().is_some() {
+                if notice.offers_undo && self.model.player().can_undo() { <button onclick={send(Action::Undo)}>{ act::UNDO }</button> }
+                if notice.offers_undo && self.model.player().scenario_before_edit().is_some() {
                     <button data-testid="compare-futures" onclick={send(Action::Pair(PairAction::Open(CompareWith::Before)))}>{ words::pair::BOTH_FUTURES }</button>
                 }
                 <button class="square small" data-testid="notice-close" aria-label={inspect::CLOSE} onclick={send(Action::Notice(None))}>{ glyph(Icon::Close) }</button>

@@ -23,7 +23,7 @@ pub(super) const SOLVED: &str = "quorumscope.challenges";
 pub(super) fn opening(name: &str, text: &str) -> Action {
     match Challenge::read(text) {
         Ok(challenge) => Action::Challenge(ChallengeAction::Open(Arc::new(challenge), String::new())),
-        Err(error) => Action::Notice(Some(Notice { text: learn::invalid_file(name, &error), bad: true, undo: false })),
+        Err(error) => Action::Notice(Some(Notice { text: learn::invalid_file(name, &error), is_error: true, offers_undo: false })),
     }
 }
 
@@ -45,13 +45,13 @@ impl App {
             <div key="challenges" {class} {style} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
                 { self.top(false) }
                 if let Some(challenge) = challenge { { self.open_challenge_view(challenge) } } else {
-                    <main key="list" class="lessons" inert={model.blank} aria-label={words::CHALLENGES}>
+                    <main key="list" class="lessons" inert={model.is_blank} aria-label={words::CHALLENGES}>
                         { self.notice() }
                         { part(ListProps { solved: model.preferences.solved.clone(), files: self.files.clone() }, list) }
                     </main>
                 }
                 { self.side_panel() }
-                if model.blank { { self.blank() } }
+                if model.is_blank { { self.blank() } }
                 <Glossary />
             </div>
         }
@@ -73,7 +73,7 @@ impl App {
         let game = &screen.game;
         let show = &game.challenge.show;
         let finished = screen.finished_turns();
-        let inert = model.blank;
+        let inert = model.is_blank;
         let has_space = self.viewport().has_two() || !self.viewport().is_phone();
         let has_table = show.below.is_some() && has_space && !self.has_logs_at_nodes();
         let props =
@@ -82,7 +82,7 @@ impl App {
             <>
                 // The key resets the scroll position for each challenge.
                 <section key={model.player().run_number} class="slide" tabindex="-1" {inert} aria-label={words::PANEL}>{ part(props, panel) }</section>
-                <main key="stage" ref={self.stage.clone()} class="stage" {inert} aria-busy={(!model.run().has_arrived()).to_string()} aria-label={regions::STAGE}>
+                <main key="stage" ref={self.stage.clone()} class="stage" {inert} aria-busy={(!model.run().has_reached_seek_target()).to_string()} aria-label={regions::STAGE}>
                     <div class="ring-box">
                         <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model.run(), &self.on) }</div>
                         <div class="caption">{ self.turn_caption(screen, finished) }{ self.notice() }</div>

@@ -15,7 +15,7 @@ use crate::document::Document;
 use crate::js::embed::Host;
 use crate::lessons::{self, Lesson};
 use crate::link::{self, LinkContent, Route, Target};
-use crate::model::cursor::CursorPosition;
+use crate::model::cursor::CursorLocation;
 use crate::model::lesson::{LessonState, Phase};
 use crate::model::selection::Sheet;
 use crate::model::{Action, Screen};
@@ -95,7 +95,7 @@ fn debugged_run(source: &str, host: &Host) -> Result<LinkContent, String> {
     let start = host.option("start");
     if !start.is_empty() {
         let time = read_time(&start).map_err(|error| error.to_string())?;
-        content.cursor = Some(CursorPosition { time: Micros::from(time), position: None });
+        content.cursor = Some(CursorLocation { time: Micros::from(time), position: None });
     }
 
     let debugger = host.option("debugger");
@@ -169,9 +169,9 @@ impl App {
             let has_opened = model.player().computing().is_none() && !model.run().cursor.view.nodes.is_empty();
             if has_opened {
                 embedding.has_reported_ready = true;
-                host.ready(&model.name(), &cluster_json(&model.run().cursor.view));
+                host.ready(&model.run_name(), &cluster_json(&model.run().cursor.view));
             } else if let Some(notice) = &model.player().notice
-                && notice.bad
+                && notice.is_error
             {
                 host.fail(&notice.text);
             }
@@ -180,7 +180,7 @@ impl App {
         let Screen::Challenge(screen) = &model.screen else { return };
         let game = &screen.game;
         // While `own` is set, the reader watches the file's solution.
-        if game.own.is_some() {
+        if game.user_attempt.is_some() {
             return;
         }
         let moves = &game.attempt.moves;

@@ -10,8 +10,8 @@ use crate::model::{Action, Notice};
 use crate::source::file::{self, MAX_BYTES, MAX_RECORDS, Trace};
 use crate::words::{learn, notice};
 
-fn notice_action(text: String, bad: bool) -> Action {
-    Action::Notice(Some(Notice { text, bad, undo: false }))
+fn notice_action(text: String, is_error: bool) -> Action {
+    Action::Notice(Some(Notice { text, is_error, offers_undo: false }))
 }
 
 /// Identifies a file read by its sequence number and the number of the run shown at the time, so that stale results can
@@ -80,8 +80,8 @@ impl App {
         let scenario = self.model.run().scenario.clone();
         let records = self.model.run().cursor.records(MAX_RECORDS);
         spawn_local(async move {
-            let name = file::name(&view);
-            on.emit(match file::text(&view, scenario.text(), &records).await {
+            let name = file::name_for_run(&view);
+            on.emit(match file::format_trace(&view, scenario.text(), &records).await {
                 Ok(text) if js::files::save(&name, &text) => notice_action(notice::saved(&name), false),
                 Ok(_) => notice_action(notice::NOT_SAVED.into(), true),
                 Err(reason) => notice_action(reason, true),

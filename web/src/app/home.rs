@@ -55,7 +55,7 @@ impl App {
                     protocol={home.view.protocol_name()}
                     time={cursor.time}
                     position={cursor.position}
-                    shown={home.span()}
+                    shown={home.timeline_window()}
                     width={self.strip_width}
                     playing={playback.playing}
                     following={None}

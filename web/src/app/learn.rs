@@ -39,13 +39,13 @@ pub(super) fn opening(name: &str, text: &str) -> Action {
     let has_scenario_key =
         text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| key.trim() == "scenario");
     let action = if File::is_lesson(text) || has_scenario_key {
-        let open = |lesson| Action::Learn(LessonAction::Open(Arc::new(lesson), 0));
+        let open = |lesson| Action::Lesson(LessonAction::Open(Arc::new(lesson), 0));
         Lesson::read(text).map(open).map_err(|error| words::invalid_file(name, &error))
     } else {
         let open = |scenario: Scenario| Action::Open { scenario: scenario.into(), at: None };
         Scenario::from_toml(text).map(open).map_err(|error| words::invalid_file(name, &error))
     };
-    action.unwrap_or_else(|text| Action::Notice(Some(Notice { text, bad: true, undo: false })))
+    action.unwrap_or_else(|text| Action::Notice(Some(Notice { text, is_error: true, offers_undo: false })))
 }
 
 impl App {
@@ -59,7 +59,7 @@ impl App {
         let Some(previous) = self.last_lesson_layout.replace(current) else { return true };
 
         if previous == LessonLayout::Page && current == LessonLayout::List {
-            self.pending_focus = Some(if self.model.list.is_some() { "#scenario" } else { "#close-lessons" });
+            self.pending_focus = Some(if self.model.scenario_list.is_some() { "#scenario" } else { "#close-lessons" });
         } else if previous == LessonLayout::List && current == LessonLayout::Page {
             self.pending_focus = Some(".slide");
         }
@@ -92,7 +92,7 @@ impl App {
         let viewport = self.viewport();
         let learning = &screen.state;
         let show = &learning.slide().show;
-        let inert = model.blank || learning.listing;
+        let inert = model.is_blank || learning.listing;
         // The timeline would reveal the outcome, so it appears only after the answer. Small viewports omit it.
         let has_timeline = show.timeline && viewport.has_two() && !viewport.is_narrow();
         let shows_timeline = has_timeline && matches!(learning.phase, Phase::Answered(_));
@@ -129,12 +129,12 @@ impl App {
                 if !learning.listing { { self.side_panel() } }
                 <footer class={classes!("time", shows_timeline.then_some("shown"))} {inert} aria-label={regions::TIMELINE}>{ self.timeline() }</footer>
                 if learning.listing {
-                    <section class="lessons" inert={model.blank} aria-label={words::LESSONS}>
+                    <section class="lessons" inert={model.is_blank} aria-label={words::LESSONS}>
                         { self.notice() }
-                        { part(ListProps { open: learning.lesson.number, progress: model.preferences.progress.clone(), search: model.list.clone(), files: self.files.clone(), on: self.on.clone() }, list) }
+                        { part(ListProps { open: learning.lesson.number, progress: model.preferences.progress.clone(), search: model.scenario_list.clone(), files: self.files.clone(), on: self.on.clone() }, list) }
                     </section>
                 }
-                if model.blank { { self.blank() } }
+                if model.is_blank { { self.blank() } }
                 <Glossary />
             </div>
         }
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn lesson_without_pages_is_rejected() {
         let lesson = include_str!("../../figure/lessons/stale-read.toml");
-        assert!(matches!(opening("a.toml", lesson), Action::Learn(_)));
+        assert!(matches!(opening("a.toml", lesson), Action::Lesson(_)));
         let (head, _) = lesson.split_once("[[page]]").expect("it has pages");
         let Action::Notice(Some(notice)) = opening("a.toml", head) else { panic!("it opens") };
         assert!(notice.text.ends_with("a lesson needs at least one [[page]]"), "{notice:?}");

@@ -34,7 +34,7 @@ impl App {
         let model = &self.model;
         // A live cluster has no scenario.
         let Some(scenario) = model.run().scenario.parsed() else { return Html::default() };
-        let before_unavailable = match model.player().before() {
+        let before_unavailable = match model.player().scenario_before_edit() {
             Some(_) => None,
             None if model.player().pair().is_some() => Some(words::LEAVE_FIRST),
             None => Some(words::NO_ACTION),
@@ -51,11 +51,11 @@ impl App {
     /// Renders both runs, with their first divergence and their metrics below.
     pub(super) fn pair_stage(&self, pair: &Pair) -> Html {
         let runs = pair.inspected.order(self.model.run(), &pair.other);
-        let by_responses = pair.by_responses();
-        let known_until = runs[0].cursor.known.min(runs[1].cursor.known);
+        let by_responses = pair.compares_responses();
+        let known_until = runs[0].cursor.known_until.min(runs[1].cursor.known_until);
         let difference = match &pair.difference {
             Some(difference) => Ok(difference.clone()),
-            None if pair.too_long => Err(words::TOO_LONG.into()),
+            None if pair.is_too_long => Err(words::TOO_LONG.into()),
             None => Err(words::no_difference(by_responses, pair.has_responses(), known_until.0)),
         };
         let skipped_steps = runs.iter().map(|run| run.skipped.len()).sum();
@@ -110,7 +110,7 @@ impl App {
 
     /// Renders the inspector section that describes the comparison.
     pub(super) fn about_pair(&self) -> Html {
-        let (Some(pair), Some(runs)) = (self.model.player().pair(), self.model.player().both()) else {
+        let (Some(pair), Some(runs)) = (self.model.player().pair(), self.model.player().both_runs()) else {
             return Html::default();
         };
         let skipped = runs.map(|run| run.skipped.clone());

@@ -44,7 +44,7 @@ impl App {
         let title = words::bar::panel(panel);
         let step_title = if panel == Sheet::Debugger { self.step_title() } else { None };
         html! {
-            <aside class="side-panel" data-panel={<&str>::from(panel)} inert={model.blank} aria-label={title}>
+            <aside class="side-panel" data-panel={<&str>::from(panel)} inert={model.is_blank} aria-label={title}>
                 { part((step_title.unwrap_or_else(|| title.into()), self.on.clone()), heading) }
                 <div key={title} class={classes!("panel", class)}>{ content }</div>
             </aside>
@@ -54,7 +54,7 @@ impl App {
     fn about(&self) -> Html {
         let model = &self.model;
         let props = lesson::Props {
-            name: model.name(),
+            name: model.run_name(),
             live: if model.run().is_live() { Some(model.laboratory.live_suggestions()) } else { None },
             file: model.run().file().map(String::from),
             files: self.files.clone(),
@@ -98,7 +98,7 @@ impl App {
     /// Renders the scenario's steps on the scale of the timeline.
     pub(super) fn step_lane(&self) -> Html {
         let model = &self.model;
-        let (from, to) = model.player().shown();
+        let (from, to) = model.player().timeline_window();
         let ruler = Ruler::new(from, to, self.strip_width);
         html! {
             <StepLane scenario={model.run().scenario.clone()} steps={model.run().steps.clone()}

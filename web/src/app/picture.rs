@@ -35,7 +35,7 @@ impl App {
             let plain = Details { legend: false, disks: false, clients: false, ..Details::default() };
             return Details { entries: true, ..plain };
         }
-        match self.model.display() {
+        match self.model.page_display() {
             Some(display) => self.lesson_details(display),
             None => self.laboratory_details(),
         }
@@ -46,7 +46,7 @@ impl App {
         let is_paired = model.player().pair().is_some();
         let has_panel = model.player().sheet.is_some();
         // A small picture needs all its space for the nodes.
-        let is_roomy = model.preferences.has_two || (!is_paired && model.shown_views() != Views::Both);
+        let is_roomy = model.preferences.fits_two_views || (!is_paired && model.shown_views() != Views::Both);
         let is_cramped = model.preferences.lecture || (self.viewport().is_narrow() && has_panel);
 
         // Logs would take the place of the promises and accepted values of single-decree Paxos.
@@ -71,7 +71,7 @@ impl App {
         let details = self.viewport().details(display);
         // A low phone cannot show a large ring, its clients and a challenge's moves at once.
         let is_crowded = self.viewport().is_phone()
-            && !self.model.preferences.has_two
+            && !self.model.preferences.fits_two_views
             && self.model.run().cursor.view.nodes.len() > ROOMY_SEATS;
         // The clients' messages must be drawn, because the player can act on them.
         let is_hard = self.model.game().is_some_and(|game| game.challenge.is_hard());
@@ -113,14 +113,14 @@ impl App {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
                 {space} {details} {menu} weakened={scenario.parsed().is_some_and(is_weakened)}
                 time={cursor.time} linger={self.model.player().linger()} pace={self.model.preferences.pace} selection={controls.and_then(Player::drawn_selection)} compared={controls.and_then(Player::compared)} {tool}
-                offers={run.offered()} {can_undo} {can_redo} on={on.clone()} />
+                offers={run.capabilities()} {can_undo} {can_redo} on={on.clone()} />
         }
     }
 
     /// Renders the selection's menu as a row, if the stage has no cluster picture to place it in.
     pub(super) fn docked_menu(&self) -> Html {
         let model = &self.model;
-        if model.shows_cluster() || model.display().is_some() {
+        if model.shows_cluster() || model.page_display().is_some() {
             return Html::default();
         }
         let Some(menu) = model.menu(!model.shows_selection()) else { return Html::default() };
@@ -183,7 +183,7 @@ impl App {
             return if is_phone { self.stage_width } else { self.stage_width / 2.0 };
         }
 
-        let is_enlarged = (preferences.lecture && preferences.has_two) || !self.model.shown_views().has_picture();
+        let is_enlarged = (preferences.lecture && preferences.fits_two_views) || !self.model.shown_views().has_picture();
         if !is_enlarged {
             self.stage_width.min(MAX_TABLE_WIDTH)
         } else if is_phone {

@@ -9,7 +9,7 @@ use yew::prelude::*;
 use super::App;
 use crate::js;
 use crate::keys::{self, Command};
-use crate::model::cursor::instant;
+use crate::model::cursor::to_record_time;
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Model, Screen};
 use crate::parts::part::part;
@@ -34,9 +34,9 @@ impl App {
             }
         };
         html! {
-            <div class="top" inert={model.blank}>
+            <div class="top" inert={model.is_blank}>
                 <shell-header {page} {keys} {link} {offers}
-                    note={model.player().note.clone()} lecture={model.preferences.lecture.to_string()} blank={model.blank.to_string()} />
+                    note={model.player().note.clone()} lecture={model.preferences.lecture.to_string()} blank={model.is_blank.to_string()} />
                 if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.run_title() }{ self.toolbox() }</section> }
                 else { { self.debugger_button() } }
                 if let Some(container) = &self.help { { create_portal(part((), |()| help::signs()), container.clone()) } }
@@ -47,13 +47,13 @@ impl App {
     fn run_title(&self) -> Html {
         let model = &self.model;
         if model.preferences.is_embedded {
-            return html! { <h1 class="run-name">{ model.name() }</h1> };
+            return html! { <h1 class="run-name">{ model.run_name() }</h1> };
         }
         let props = bar::TitleProps {
-            name: model.name(),
+            name: model.run_name(),
             is_live: model.run().is_live(),
             is_disconnected: model.run().is_disconnected(),
-            list: model.list.clone(),
+            list: model.scenario_list.clone(),
             on: self.on.clone(),
         };
         part(props, bar::title)
@@ -65,7 +65,7 @@ impl App {
         let is_menu = self.viewport().is_snug() || model.preferences.lecture || model.shows_counterexample();
         let views = bar::ViewsProps {
             views: model.shown_views(),
-            has_two: model.laboratory.has_both(&model.preferences),
+            has_two: model.laboratory.fits_two_views(&model.preferences),
             board: model.player().board_kind(),
             on: self.on.clone(),
         };
@@ -134,7 +134,7 @@ fn open_snippets(model: &Model) {
         return js::files::open_snippets(&[("lesson", link.trim_start_matches(lessons::link::PREFIX))]);
     }
 
-    let at_us = instant(model.run().cursor.time).0;
+    let at_us = to_record_time(model.run().cursor.time).0;
     let at_ms = format!("{}.{:03}", at_us / 1000, at_us % 1000);
     let scenario = ("scenario", model.run().scenario.text());
     if model.player().sheet == Some(Sheet::Debugger) {

@@ -6,7 +6,7 @@ use yew::prelude::*;
 use super::App;
 use crate::js;
 use crate::model::Action;
-use crate::model::cursor::instant;
+use crate::model::cursor::to_record_time;
 use crate::model::insight::UnsentReason;
 use crate::model::selection::{Selection, Sheet};
 use crate::model::stepper::StepAction;
@@ -29,7 +29,7 @@ impl App {
             return Html::default();
         }
         let switch = if model.is_laboratory() { model.laboratory.step_switch().map(|(_, is_on)| is_on) } else { None };
-        let has_consequence = switch == Some(false) && model.run().has_arrived();
+        let has_consequence = switch == Some(false) && model.run().has_reached_seek_target();
         let consequence = if has_consequence { Some(self.consequence_of_disabled_rule()) } else { None };
         let (status, offer) = self.step_status();
         let context = match (&state.step, model.player().selection) {
@@ -61,7 +61,7 @@ impl App {
         let violation = run.first_violation();
         let is_drawn = !run.cursor.view.violations.is_empty();
         let destination = if is_drawn { None } else { violation.map(|(at, _)| at) };
-        (words::consequence(violation, instant(run.cursor.known)), destination)
+        (words::consequence(violation, to_record_time(run.cursor.known_until)), destination)
     }
 
     /// Returns the sentence above the rules, and the button that follows it.
@@ -80,7 +80,7 @@ impl App {
         }
         let is_ahead = state.step.as_ref().is_some_and(|step| model.run().cursor.position <= step.before);
         if is_ahead && model.player().step_moment().is_none() {
-            let can_intervene = model.run().offers().messages && model.display().is_none();
+            let can_intervene = model.run().source_capabilities().messages && model.page_display().is_none();
             return (words::ahead(can_intervene), None);
         }
         (model.player().unhandled_message().unwrap_or_default(), None)
@@ -90,7 +90,7 @@ impl App {
     pub(super) fn debugger_button(&self) -> Html {
         let model = &self.model;
         let is_listing = model.lesson().is_some_and(|lesson| lesson.listing);
-        if model.display().is_none() || model.player().paper().is_none() || is_listing {
+        if model.page_display().is_none() || model.player().paper().is_none() || is_listing {
             return Html::default();
         }
         let is_open = model.player().sheet.is_some();

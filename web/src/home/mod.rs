@@ -112,7 +112,7 @@ pub fn controls(Controls { view, committed, on }: &Controls) -> Html {
                 { button(Fault::CrashLeader, "crash-leader", &words::crash_leader(view)) }
                 { button(Fault::TogglePartition, "cut-network", if view.cut.is_empty() { words::CUT } else { words::HEAL }) }
                 { button(Fault::RestartAll, "restart-all", words::RESTART) }
-                if view.is_bft() { { button(Fault::Lie, "lie", if has_byzantine { words::LIE_AGAIN } else { words::LIE }) } }
+                if view.is_bft() { { button(Fault::AddByzantine, "lie", if has_byzantine { words::LIE_AGAIN } else { words::LIE }) } }
                 <p>{ if js::media("(hover: none)") { words::TAP } else { words::CLICK } }</p>
             </div>
             <div class="status">

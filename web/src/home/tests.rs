@@ -39,7 +39,7 @@ fn visit(protocol: usize) -> Page {
     let mut page = Page::empty();
     page.navigate("");
     if protocol != RAFT {
-        page.run(Action::Home(HomeAction::Start(PROTOCOLS[protocol].0)));
+        page.dispatch(Action::Home(HomeAction::Start(PROTOCOLS[protocol].0)));
     }
     page
 }
@@ -50,7 +50,7 @@ impl Page {
     }
 
     fn inject(&mut self, fault: Fault) {
-        self.run(Action::Home(HomeAction::Inject(fault)));
+        self.dispatch(Action::Home(HomeAction::Inject(fault)));
     }
 }
 
@@ -59,7 +59,7 @@ impl Page {
 fn play_until(page: &mut Page, is_done: impl Fn(&Page) -> bool) -> f64 {
     let mut played_ms = 0.0;
     while !is_done(page) {
-        page.run(Action::Frame(FRAME_MS));
+        page.dispatch(Action::Frame(FRAME_MS));
         played_ms += FRAME_MS;
         let Home { view, committed, .. } = page.home();
         let is_counted = matches!(committed.checked_sub(acknowledged_writes(view)), Some(0 | 1));
@@ -92,7 +92,7 @@ fn crashed_leader_is_replaced_within_eight_seconds() {
     for click in (0..120).step_by(sweep::stride()) {
         let mut page = visit(RAFT);
         for _ in 0..click * 5 {
-            page.run(Action::Frame(FRAME_MS));
+            page.dispatch(Action::Frame(FRAME_MS));
         }
         let old_leader = page.home().view.leader().expect("a healthy cluster has a leader");
         page.inject(Fault::CrashLeader);
@@ -149,7 +149,7 @@ fn moving_labels_are_rarely_covered() {
             let mut coverages =
                 [wide, laptop, phone, low_phone].map(|size| LabelCoverage::new(space(size), details(Pace::Smooth)));
             for _ in 0..200 {
-                page.run(Action::Frame(100.0));
+                page.dispatch(Action::Frame(100.0));
                 for coverage in &mut coverages {
                     coverage.add_frame(&page.home().view, page.model.run().cursor.time);
                 }
@@ -196,7 +196,7 @@ fn minority_commits_nothing_and_says_why() {
         page.inject(Fault::Toggle(NodeId(node)));
     }
     for _ in 0..400 {
-        page.run(Action::Frame(FRAME_MS));
+        page.dispatch(Action::Frame(FRAME_MS));
     }
     assert_eq!(page.home().committed, 2);
     assert!(page.home().narration().starts_with("A commit needs 3 of 5"));
@@ -206,7 +206,7 @@ fn minority_commits_nothing_and_says_why() {
 
 #[test]
 fn old_run_is_replaced_with_its_faults() {
-    for (protocol, fault) in [(RAFT, Fault::Toggle(NodeId(2))), (PAXOS, Fault::TogglePartition), (PBFT, Fault::Lie)] {
+    for (protocol, fault) in [(RAFT, Fault::Toggle(NodeId(2))), (PAXOS, Fault::TogglePartition), (PBFT, Fault::AddByzantine)] {
         let faults = |view: &View| {
             let nodes: Vec<_> = view.nodes.values().map(|node| (node.liveness, node.is_byzantine)).collect();
             (nodes, view.cut.clone())
@@ -215,12 +215,12 @@ fn old_run_is_replaced_with_its_faults() {
         page.inject(fault);
         assert_eq!(page.model.player().notice, None);
         let injected_faults = faults(&page.home().view);
-        page.run(Action::Speed(Speed::REAL));
+        page.dispatch(Action::Speed(Speed::REAL));
         play_until(&mut page, |page| page.model.run().cursor.time >= MAX_AGE);
         let records = page.model.run().cursor.marks.records;
         assert!(page.home().committed > 50, "{} writes, {records} records", page.home().committed);
         assert!(records < 100_000, "{} writes, {records} records", page.home().committed);
-        page.run(Action::Frame(FRAME_MS));
+        page.dispatch(Action::Frame(FRAME_MS));
         assert!(page.model.run().cursor.marks.records < records / 5);
         assert_eq!(faults(&page.home().view), injected_faults);
         assert_eq!(page.model.player().playback.speed, Speed::REAL);
@@ -241,34 +241,34 @@ fn rewinding_restores_score_and_narration() {
     play_until(&mut page, |page| page.home().committed > 3);
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().narration().contains("stepped down"));
-    let furthest_place = page.model.run().cursor.place();
-    page.run(Action::Seek(time - Micros(1.0)));
+    let furthest_place = page.model.run().cursor.location();
+    page.dispatch(Action::Seek(time - Micros(1.0)));
     assert!(page.home().view.cut.is_empty());
     assert_eq!(page.home().committed, 2);
     assert!(page.home().narration().contains("y=2 is committed"));
-    page.run(Action::Seek(MAX_AGE));
-    assert_eq!(page.model.run().cursor.place(), furthest_place);
+    page.dispatch(Action::Seek(MAX_AGE));
+    assert_eq!(page.model.run().cursor.location(), furthest_place);
 }
 
 #[test]
 fn link_and_laboratory_continue_the_run() {
     for protocol in 0..PROTOCOLS.len() {
         let mut page = visit(protocol);
-        for fault in [Fault::Toggle(NodeId(2)), Fault::Toggle(NodeId(3)), Fault::RestartAll, Fault::Lie] {
-            page.run(Action::Frame(FRAME_MS));
+        for fault in [Fault::Toggle(NodeId(2)), Fault::Toggle(NodeId(3)), Fault::RestartAll, Fault::AddByzantine] {
+            page.dispatch(Action::Frame(FRAME_MS));
             page.inject(fault);
         }
         play_until(&mut page, |page| page.home().committed > 3);
         assert_eq!(page.model.player().notice, None);
         let view = page.home().view.clone();
         let link = link::share(&page.model, false).expect("the run has a scenario");
-        let mut recipient = Page::open();
+        let mut recipient = Page::with_first_scenario();
         recipient.navigate(&link);
         page.navigate("#laboratory");
         for mut laboratory in [page, recipient] {
             assert!(*laboratory.model.run().cursor.view == *view, "{}", view.name);
             assert!(laboratory.model.laboratory.is_editable(), "{}", view.name);
-            laboratory.run(Action::Seek(laboratory.model.run().cursor.time + Micros(2_000_000.0)));
+            laboratory.dispatch(Action::Seek(laboratory.model.run().cursor.time + Micros(2_000_000.0)));
             assert!(
                 acknowledged_writes(&laboratory.model.run().cursor.view) > acknowledged_writes(&view) + 1,
                 "{}",
@@ -283,7 +283,7 @@ fn first_screen_resumes_only_its_own_run() {
     for (command, is_resumed) in [(Command::Crash(NodeId(2)), true), (Command::Pause(NodeId(2)), false)] {
         let mut page = visit(PBFT);
         page.navigate("#laboratory");
-        page.run(Action::Act(command));
+        page.dispatch(Action::Execute(command));
         let scenario = page.model.run().scenario.clone();
         page.navigate("");
         assert_eq!(page.model.run().scenario == scenario, is_resumed);
@@ -293,16 +293,16 @@ fn first_screen_resumes_only_its_own_run() {
 
 #[test]
 fn one_liar_is_tolerated_and_two_are_not() {
-    assert_eq!(Fault::Lie.commands(&visit(RAFT).home().view), []);
+    assert_eq!(Fault::AddByzantine.commands(&visit(RAFT).home().view), []);
     for protocol in [PBFT, HOTSTUFF] {
         let mut page = visit(protocol);
-        page.inject(Fault::Lie);
+        page.inject(Fault::AddByzantine);
         assert!(page.home().narration().contains("now lies"));
-        page.run(Action::Speed(Speed::NORMAL.faster().faster()));
+        page.dispatch(Action::Speed(Speed::NORMAL.faster().faster()));
         play_until(&mut page, |page| page.home().committed > 6);
         assert_eq!(page.home().view.violations, []);
-        page.inject(Fault::Lie);
-        assert_eq!(Fault::Lie.commands(&page.home().view), []);
+        page.inject(Fault::AddByzantine);
+        assert_eq!(Fault::AddByzantine.commands(&page.home().view), []);
         // Whether HotStuff forks depends on the order of its leaders.
         let outcomes = if protocol == PBFT { &["is violated"][..] } else { &["is violated", "no guarantee holds"] };
         play_until(&mut page, |page| outcomes.iter().any(|text| page.home().narration().contains(text)));
@@ -318,8 +318,8 @@ fn clients_take_turns_until_each_has_finished() {
              client = [{{ operations = {operations}, takes_turns = true }}, {{ operations = 3, takes_turns = true }}]"
         )
     };
-    let mut page = Page::open();
-    page.run(Action::Open { scenario: toml("1").as_str().into(), at: Some(Micros(5_000_000.0)) });
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Open { scenario: toml("1").as_str().into(), at: Some(Micros(5_000_000.0)) });
     let writes = page.model.run().cursor.view.clients.values().flat_map(|client| &client.operations[1..]);
     let labels: Vec<_> = writes.map(|write| view_model::request_status(write).request).collect();
     assert_eq!(labels, ["x=1", "y=2", "y=3", "y=4"]);

@@ -55,17 +55,17 @@ pub enum Action {
     /// Choose the tool for clicks.
     Tool(Tool),
     /// Toggle a node's membership in the partition being selected.
-    Choose(NodeId),
+    ToggleNode(NodeId),
     /// Partition the chosen nodes from the rest.
-    Split,
+    ConfirmPartition,
     /// Choose the views.
     Views(Views),
     /// Open or close the side panel.
     Sheet(Option<Sheet>),
     /// Apply a command to the cluster at the cursor's time.
-    Act(Command),
+    Execute(Command),
     /// Toggle a rule, or control the counterexample search.
-    Break(breaking::SearchAction),
+    Search(breaking::SearchAction),
     /// Edit the scenario.
     Edit(editor::EditAction),
     /// Use the node table or the event list.
@@ -96,11 +96,11 @@ pub enum Action {
     /// Go to a stage of a paper's run.
     Guide(guide::GuideAction),
     /// Open or navigate a lesson.
-    Learn(LessonAction),
+    Lesson(LessonAction),
     /// Open or play a challenge.
     Challenge(challenge::ChallengeAction),
     /// Set the scenario list's filter text and highlighted index. `None` closes the list.
-    List(Option<(String, usize)>),
+    ScenarioList(Option<(String, usize)>),
     /// Open, inspect or close a side-by-side comparison.
     Pair(pair::PairAction),
     /// A response from the source.
@@ -125,7 +125,7 @@ pub enum Effect {
         lecture: bool,
     },
     /// Start a timer or a download for the search with this number.
-    Break(u32, breaking::SearchTask),
+    Search(u32, breaking::SearchTask),
     /// Save the run as a file.
     Save,
     /// Scroll the answer to a prediction into view.

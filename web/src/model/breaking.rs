@@ -15,14 +15,14 @@ use crate::scene::motion::Micros;
 use crate::source::Request;
 use crate::source::captions::Caption;
 use crate::source::targeted_search::{
-    Counterexample, SearchProgress, SearchReply, SearchRequest, WITH_SHORT_WITNESS, witness_address,
+    Counterexample, SearchProgress, SearchReply, SearchRequest, WITH_SHORT_WITNESS, witness_url,
 };
 
 /// The search stops trying new seeds after this many milliseconds.
-const TRYING_MS: i32 = 2_500;
+const TRYING_TIMEOUT_MS: i32 = 2_500;
 /// Shrinking stops this many milliseconds after the search starts. The rest of the ten-second budget is for opening the
 /// run.
-const SHRINKING_MS: i32 = 5_000;
+const SHRINKING_TIMEOUT_MS: i32 = 5_000;
 
 /// An action on the rule switches or the search, from the user, a timer or a download.
 #[derive(Clone, Debug, PartialEq)]
@@ -61,7 +61,7 @@ pub enum SearchTask {
 pub struct SearchState {
     /// The sequence number of the latest search, used to discard stale responses.
     number: u32,
-    search: Option<Search>,
+    active: Option<Search>,
     pin: Option<PinnedViolation>,
     /// Whether the pinned run plays once it has opened.
     pub(super) autoplay: bool,
@@ -72,7 +72,7 @@ pub struct SearchState {
 impl SearchState {
     /// Ends the search, and does not play its result.
     pub(super) fn cancel(&mut self) {
-        self.search = None;
+        self.active = None;
         self.autoplay = false;
     }
 }
@@ -81,7 +81,7 @@ impl SearchState {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Search {
     /// The disabled rules.
-    pub off: Vec<Rule>,
+    pub rules_off: Vec<Rule>,
     /// The number of seeds tried so far.
     pub runs: usize,
     /// The current phase.
@@ -99,14 +99,14 @@ pub enum Phase {
     /// Shrinking a counterexample.
     Shrinking {
         /// The number of steps before shrinking.
-        from: usize,
+        original_steps: usize,
         /// The current number of steps.
         steps: usize,
     },
     /// Waiting for this rule's witness.
     Witness(Rule),
     /// The search found nothing, and no witness exists.
-    Nothing,
+    NotFound,
     /// The witness could not be loaded.
     FetchFailed,
 }
@@ -115,7 +115,7 @@ impl Phase {
     /// Whether the search is under way.
     #[must_use]
     pub fn is_busy(self) -> bool {
-        !matches!(self, Self::Nothing | Self::FetchFailed)
+        !matches!(self, Self::NotFound | Self::FetchFailed)
     }
 }
 
@@ -125,7 +125,7 @@ pub struct PinnedViolation {
     /// The scenario.
     pub scenario: Document,
     /// The violation.
-    pub found: Counterexample,
+    pub counterexample: Counterexample,
     /// The disabled rules that cause the violation.
     pub blamed: Vec<Rule>,
     /// The source of the counterexample.
@@ -140,7 +140,7 @@ pub enum PinOrigin {
         /// The number of seeds tried.
         runs: usize,
         /// The number of steps before shrinking.
-        from: usize,
+        original_steps: usize,
     },
     /// The rule's stored witness.
     Witness {
@@ -151,10 +151,10 @@ pub enum PinOrigin {
     Expected,
 }
 
-/// Picks the rule in `off` whose witness is the fallback for a failed search. Safety rules take precedence.
+/// Picks the rule in `rules_off` whose witness is the fallback for a failed search. Safety rules take precedence.
 #[must_use]
-pub fn witnessed(off: &[Rule]) -> Option<Rule> {
-    let with_witness = off.iter().copied().filter(|rule| witness_address(*rule).is_some());
+pub fn fallback_witness_rule(rules_off: &[Rule]) -> Option<Rule> {
+    let with_witness = rules_off.iter().copied().filter(|rule| witness_url(*rule).is_some());
     with_witness.min_by_key(|rule| rule.kind() == RuleKind::Liveness)
 }
 
@@ -162,54 +162,56 @@ impl Laboratory {
     /// Returns the current search until it opens a run or is dismissed.
     #[must_use]
     pub fn active_search(&self) -> Option<&Search> {
-        self.breaking.search.as_ref()
+        self.search.active.as_ref()
     }
 
     /// The violation of the open run, if a search has found that run.
     #[must_use]
     pub fn pin(&self) -> Option<&PinnedViolation> {
         let run = self.player.run();
-        self.breaking.pin.as_ref().filter(|pin| run.file().is_none() && pin.scenario == run.scenario)
+        self.search.pin.as_ref().filter(|pin| run.file().is_none() && pin.scenario == run.scenario)
     }
 
     pub(super) fn on_search_action(&mut self, action: SearchAction) -> Vec<Effect> {
-        if !self.player.run().has_switches() {
+        if !self.player.run().has_rule_switches() {
             return Vec::new();
         }
+
         match action {
             SearchAction::Switch(rule, is_on) => return self.player.switch_rule(rule, is_on),
             SearchAction::Find => {
-                let action = match *self.player.run().scenario.off() {
-                    [rule] if WITH_SHORT_WITNESS.contains(&rule) => SearchAction::Witness(rule),
-                    _ => SearchAction::Search,
-                };
-                return self.on_search_action(action);
+                if let [rule] = *self.player.run().scenario.off()
+                    && WITH_SHORT_WITNESS.contains(&rule)
+                {
+                    return self.on_search_action(SearchAction::Witness(rule));
+                }
+                return self.on_search_action(SearchAction::Search);
             }
             SearchAction::Search => {
                 let number = self.begin_search();
                 let request = Request::Search(number, SearchRequest::Begin(self.player.run().scenario.text().into()));
-                let wake = |after_ms| Effect::Break(number, SearchTask::Wake(after_ms));
-                return vec![Effect::Send(request), wake(TRYING_MS), wake(SHRINKING_MS)];
+                let wake = |after_ms| Effect::Search(number, SearchTask::Wake(after_ms));
+                return vec![Effect::Send(request), wake(TRYING_TIMEOUT_MS), wake(SHRINKING_TIMEOUT_MS)];
             }
             SearchAction::Witness(rule) => {
                 self.begin_search();
                 return self.fetch_witness(Some(rule));
             }
-            SearchAction::Cancel => self.breaking.search = None,
+            SearchAction::Cancel => self.search.active = None,
             SearchAction::Caption(index) => return self.go_to_caption(index),
             SearchAction::Replay => {
-                let Some(place) = self.pin().map(PinnedViolation::opening) else { return Vec::new() };
-                self.player.halt();
-                self.breaking.autoplay = true;
-                return self.player.seek(place.time);
+                let Some(location) = self.pin().map(PinnedViolation::opening_location) else { return Vec::new() };
+                self.player.stop_playback();
+                self.search.autoplay = true;
+                return self.player.seek(location.time);
             }
             SearchAction::Elapsed(number, elapsed_ms) => {
-                if let Some(search) = self.search_by_number(number) {
+                if let Some(search) = self.running_search(number) {
                     search.elapsed_ms = elapsed_ms;
                 }
             }
             SearchAction::Fetched(number, text) => {
-                let Some(search) = self.search_by_number(number) else { return Vec::new() };
+                let Some(search) = self.running_search(number) else { return Vec::new() };
                 if let (Phase::Witness(rule), Some(scenario)) = (search.phase, text) {
                     let request = SearchRequest::Witness { rule: rule.name().into(), scenario };
                     return vec![Effect::Send(Request::Search(number, request))];
@@ -221,80 +223,98 @@ impl Laboratory {
     }
 
     fn begin_search(&mut self) -> u32 {
-        let off = self.player.run().scenario.off().to_vec();
+        let rules_off = self.player.run().scenario.off().to_vec();
         self.player.playback.playing = false;
-        self.breaking.search =
-            Some(Search { off, runs: 0, phase: Phase::Trying, elapsed_ms: 0, run_number: self.player.run_number });
-        self.breaking.number += 1;
-        self.breaking.number
+        self.search.active = Some(Search {
+            rules_off,
+            runs: 0,
+            phase: Phase::Trying,
+            elapsed_ms: 0,
+            run_number: self.player.run_number,
+        });
+        self.search.number += 1;
+        self.search.number
     }
 
     /// The search with this number, if it is still under way.
-    fn search_by_number(&mut self, number: u32) -> Option<&mut Search> {
-        let is_current = self.breaking.number == number;
-        self.breaking.search.as_mut().filter(|search| is_current && search.phase.is_busy())
+    fn running_search(&mut self, number: u32) -> Option<&mut Search> {
+        if self.search.number != number {
+            return None;
+        }
+        self.search.active.as_mut().filter(|search| search.phase.is_busy())
     }
 
     /// Handles the response to one search slice and requests the next.
     pub(super) fn on_search_reply(
         &mut self,
         number: u32,
-        SearchReply { runs, from, progress }: SearchReply,
+        SearchReply { runs, original_steps, progress }: SearchReply,
     ) -> Vec<Effect> {
-        if let SearchProgress::Explained(found) = progress {
-            if let Some(pin) = self.breaking.pin.as_mut().filter(|pin| pin.found.scenario == found.scenario) {
-                pin.found = found;
+        if let SearchProgress::Explained(counterexample) = progress {
+            if let Some(pin) = &mut self.search.pin
+                && pin.counterexample.scenario == counterexample.scenario
+            {
+                pin.counterexample = counterexample;
             }
             return Vec::new();
         }
-        let Some(search) = self.search_by_number(number) else { return Vec::new() };
+
+        let Some(search) = self.running_search(number) else { return Vec::new() };
         search.runs = search.runs.max(runs);
-        let limit_ms = match (progress, search.phase) {
-            (SearchProgress::Trying, _) => TRYING_MS,
+        let timeout_ms = match (progress, search.phase) {
+            (SearchProgress::Trying, _) => TRYING_TIMEOUT_MS,
             (SearchProgress::Shrinking(steps), _) => {
-                search.phase = Phase::Shrinking { from, steps };
-                SHRINKING_MS
+                search.phase = Phase::Shrinking { original_steps, steps };
+                SHRINKING_TIMEOUT_MS
             }
-            (SearchProgress::Found(found), Phase::Witness(rule)) => {
+            (SearchProgress::Found(counterexample), Phase::Witness(rule)) => {
                 let origin = PinOrigin::Witness { runs: search.runs };
-                return self.play_counterexample(found, vec![rule], origin);
+                return self.play_counterexample(counterexample, vec![rule], origin);
             }
-            (SearchProgress::Found(found), _) => {
-                let blamed = search.off.clone();
-                return self.play_counterexample(found, blamed, PinOrigin::Search { runs, from });
+            (SearchProgress::Found(counterexample), _) => {
+                let blamed = search.rules_off.clone();
+                return self.play_counterexample(counterexample, blamed, PinOrigin::Search { runs, original_steps });
             }
             // Some servers return an HTML page for any URL, which does not parse as a witness.
-            (SearchProgress::Nothing, Phase::Witness(_)) => {
+            (SearchProgress::NotFound, Phase::Witness(_)) => {
                 search.phase = Phase::FetchFailed;
                 return Vec::new();
             }
-            (SearchProgress::Nothing | SearchProgress::Explained(_), _) => {
-                let rule = witnessed(&search.off);
+            (SearchProgress::NotFound | SearchProgress::Explained(_), _) => {
+                let rule = fallback_witness_rule(&search.rules_off);
                 return self.fetch_witness(rule);
             }
         };
-        let request = if search.elapsed_ms < limit_ms { SearchRequest::More } else { SearchRequest::Finish };
+
+        let request = if search.elapsed_ms < timeout_ms { SearchRequest::More } else { SearchRequest::Finish };
         vec![Effect::Send(Request::Search(number, request))]
     }
 
     fn fetch_witness(&mut self, rule: Option<Rule>) -> Vec<Effect> {
-        let Some(search) = &mut self.breaking.search else { return Vec::new() };
-        let Some((rule, address)) = rule.zip(rule.and_then(witness_address)) else {
-            search.phase = Phase::Nothing;
-            return Vec::new();
-        };
-        search.phase = Phase::Witness(rule);
-        vec![Effect::Break(self.breaking.number, SearchTask::Fetch(address))]
+        let Some(search) = &mut self.search.active else { return Vec::new() };
+        if let Some(rule) = rule
+            && let Some(url) = witness_url(rule)
+        {
+            search.phase = Phase::Witness(rule);
+            return vec![Effect::Search(self.search.number, SearchTask::Fetch(url))];
+        }
+        search.phase = Phase::NotFound;
+        Vec::new()
     }
 
-    fn play_counterexample(&mut self, found: Counterexample, blamed: Vec<Rule>, origin: PinOrigin) -> Vec<Effect> {
-        let pin =
-            PinnedViolation { scenario: Document::from(found.scenario.as_str()).prolonged(), found, blamed, origin };
-        let effects = self.open(pin.scenario.clone(), Some(pin.opening()));
-        self.player.zoom.window = Some(pin.window());
-        self.breaking.search = None;
-        self.breaking.pin = Some(pin);
-        self.breaking.autoplay = true;
+    fn play_counterexample(
+        &mut self,
+        counterexample: Counterexample,
+        blamed: Vec<Rule>,
+        origin: PinOrigin,
+    ) -> Vec<Effect> {
+        let scenario = Document::from(counterexample.scenario.as_str()).prolonged();
+        let pin = PinnedViolation { scenario, counterexample, blamed, origin };
+        let effects = self.open(pin.scenario.clone(), Some(pin.opening_location()));
+        self.player.zoom.window = Some(pin.timeline_window());
+        self.search.active = None;
+        self.search.pin = Some(pin);
+        self.search.autoplay = true;
         effects
     }
 
@@ -322,7 +342,7 @@ impl Laboratory {
         counterexample.captions.push(Caption::of_violation(&counterexample, parsed.protocol));
         Some(PinnedViolation {
             scenario: run.scenario.clone(),
-            found: counterexample,
+            counterexample,
             blamed: run.scenario.off().to_vec(),
             origin: PinOrigin::Expected,
         })
@@ -332,38 +352,41 @@ impl Laboratory {
     fn can_pin(&self) -> bool {
         let run = self.player.run();
         // Until an edit has been computed, the cursor shows the previous run.
-        let is_loaded = run.has_arrived() && !self.editor.is_ahead() && run.awaited == 0;
-        is_loaded && run.has_switches() && self.player.pair().is_none() && self.pin().is_none()
+        let is_loaded = run.has_reached_seek_target() && !self.editor.has_unsent_edit() && run.pending_opens == 0;
+        is_loaded && run.has_rule_switches() && self.player.pair().is_none() && self.pin().is_none()
     }
 
-    /// Runs after an action moved the cursor from `before`. Cancels a search whose run is no longer open, starts a
-    /// pinned run once it has opened, and follows its captions.
-    pub(super) fn follow_search(&mut self, before: Micros, is_frame: bool) -> Vec<Effect> {
-        if let Some(search) = &self.breaking.search
-            && (search.run_number != self.player.run_number || search.off != self.player.run().scenario.off())
+    /// Runs after an action moved the cursor from `previous_time`. Cancels a search whose run is no longer open, starts
+    /// a pinned run once it has opened, and follows its captions.
+    pub(super) fn sync_search(&mut self, previous_time: Micros, is_frame: bool) -> Vec<Effect> {
+        if let Some(search) = &self.search.active
+            && (search.run_number != self.player.run_number || search.rules_off != self.player.run().scenario.off())
         {
-            self.breaking.search = None;
+            self.search.active = None;
         }
+
         let mut effects = Vec::new();
         if self.can_pin()
             && let Some(pin) = self.expected_pin()
         {
-            let request = SearchRequest::Explain(pin.found.clone());
-            effects.push(Effect::Send(Request::Search(self.breaking.number, request)));
-            self.breaking.pin = Some(pin);
+            let request = SearchRequest::Explain(pin.counterexample.clone());
+            effects.push(Effect::Send(Request::Search(self.search.number, request)));
+            self.search.pin = Some(pin);
         }
-        if self.player.run().has_arrived() && self.breaking.autoplay {
-            self.breaking.autoplay = false;
+
+        if self.player.run().has_reached_seek_target() && self.search.autoplay {
+            self.search.autoplay = false;
             if self.pin().is_some() {
                 self.player.playback.playing = true;
             }
-            self.breaking.hold_ms = 0.0;
+            self.search.hold_ms = 0.0;
         }
+
         if is_frame {
-            effects.extend(self.follow_captions(before));
+            effects.extend(self.hold_at_reached_caption(previous_time));
         }
         if !self.player.playback.playing {
-            self.breaking.hold_ms = 0.0;
+            self.search.hold_ms = 0.0;
         }
         effects
     }

@@ -25,41 +25,41 @@ struct SearchEnvironment {
     fetch: fn(&str) -> Option<String>,
 }
 
-const FAST_TIMERS: SearchEnvironment = SearchEnvironment { slices_per_timer: 1, fetch: from_disk };
-const SLOW_TIMERS: SearchEnvironment = SearchEnvironment { slices_per_timer: 6, fetch: from_disk };
+const FAST_TIMERS: SearchEnvironment = SearchEnvironment { slices_per_timer: 1, fetch: read_witness_file };
+const SLOW_TIMERS: SearchEnvironment = SearchEnvironment { slices_per_timer: 6, fetch: read_witness_file };
 
-fn from_disk(address: &str) -> Option<String> {
-    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(address)).ok()
+fn read_witness_file(url: &str) -> Option<String> {
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(url)).ok()
 }
 
 /// Opens the laboratory with a `#without=` link, as the documentation does.
-fn open_without(rule: Rule) -> Page {
+fn open_with_rule_off(rule: Rule) -> Page {
     let opened = link::linked_run(&format!("#without={}", rule.name())).expect("it opens");
-    let mut page = Page::open();
-    page.run(Action::Open { scenario: opened.scenario, at: None });
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Open { scenario: opened.scenario, at: None });
     assert_eq!(page.model.run().scenario.off(), [rule]);
     page
 }
 
 /// Applies an action and all its effects. Returns the search's status messages.
 fn run_search(page: &mut Page, action: SearchAction, environment: SearchEnvironment) -> Vec<String> {
-    let mut actions = VecDeque::from([Action::Break(action)]);
+    let mut actions = VecDeque::from([Action::Search(action)]);
     let mut timers = VecDeque::new();
     let mut slices = 0;
     let mut messages = Vec::new();
     while let Some(action) = actions.pop_front() {
         for effect in page.model.update(action) {
             match effect {
-                Effect::Break(number, SearchTask::Wake(ms)) => timers.push_back(SearchAction::Elapsed(number, ms)),
-                Effect::Break(number, SearchTask::Fetch(address)) => {
-                    actions.push_back(Action::Break(SearchAction::Fetched(number, (environment.fetch)(&address))));
+                Effect::Search(number, SearchTask::Wake(ms)) => timers.push_back(SearchAction::Elapsed(number, ms)),
+                Effect::Search(number, SearchTask::Fetch(url)) => {
+                    actions.push_back(Action::Search(SearchAction::Fetched(number, (environment.fetch)(&url))));
                 }
                 Effect::Send(request) => {
                     slices += 1;
                     if slices % environment.slices_per_timer == 0
                         && let Some(timer) = timers.pop_front()
                     {
-                        actions.push_back(Action::Break(timer));
+                        actions.push_back(Action::Search(timer));
                     }
                     page.engine.handle(request, &mut |response| actions.push_back(Action::Response(response)));
                 }
@@ -74,9 +74,9 @@ fn run_search(page: &mut Page, action: SearchAction, environment: SearchEnvironm
 }
 
 fn go_to_violation(page: &mut Page) {
-    let captions = &page.model.laboratory.pin().expect("a pin").found.captions;
+    let captions = &page.model.laboratory.pin().expect("a pin").counterexample.captions;
     let index = captions.iter().position(|caption| caption.kind == CaptionKind::Violation).expect("a violation");
-    page.run(Action::Break(SearchAction::Caption(index)));
+    page.dispatch(Action::Search(SearchAction::Caption(index)));
 }
 
 /// Plays until the page pauses, for at most a minute. Returns the cursor's time after each frame of 100 ms.
@@ -84,14 +84,14 @@ fn play_until_paused(page: &mut Page) -> Vec<Micros> {
     let mut times = Vec::new();
     while page.model.player().playback.playing {
         assert!(times.len() < 600, "it still plays after a minute");
-        page.run(Action::Frame(100.0));
+        page.dispatch(Action::Frame(100.0));
         times.push(page.model.run().cursor.time);
     }
     times
 }
 
 fn caption_times(pin: &PinnedViolation) -> Vec<Micros> {
-    pin.found.captions.iter().map(|caption| Micros::from(caption.at)).collect()
+    pin.counterexample.captions.iter().map(|caption| Micros::from(caption.at)).collect()
 }
 
 /// Checks that the page plays a pinned run and that the violation occurs at the pinned time.
@@ -100,14 +100,15 @@ fn assert_plays_pinned_violation(page: &mut Page, rule: Rule) -> PinnedViolation
     let Some(pin) = page.model.laboratory.pin().cloned() else {
         panic!("{name}: {:?}", page.model.laboratory.active_search())
     };
-    let at = Micros::from(pin.found.at);
+    let at = Micros::from(pin.counterexample.at);
     assert!(page.model.player().playback.playing, "{name} plays towards its violation");
     assert!(page.model.run().cursor.time < at, "{name} plays towards its violation");
     assert!(page.model.run().scenario.off().contains(&rule), "{name}");
-    assert!(rule.kind() == RuleKind::Liveness || pin.found.property != property::LIVENESS, "{name}");
-    assert!(!words::rules::happens(&pin.found).contains("a simulator check"), "{name}: {pin:?}");
-    assert!(pin.found.captions.len() <= MAX_CAPTIONS, "{name}: {pin:?}");
+    assert!(rule.kind() == RuleKind::Liveness || pin.counterexample.property != property::LIVENESS, "{name}");
+    assert!(!words::rules::happens(&pin.counterexample).contains("a simulator check"), "{name}: {pin:?}");
+    assert!(pin.counterexample.captions.len() <= MAX_CAPTIONS, "{name}: {pin:?}");
     assert!(caption_times(&pin).is_sorted(), "{name}: {pin:?}");
+
     go_to_violation(page);
     assert_eq!(page.model.run().cursor.time, at, "{name}");
     assert_eq!(page.model.run().verdicts(), [Some(true)], "{name}: {:?}", *page.model.run().expectations);
@@ -121,18 +122,24 @@ fn main_rules_show_small_counterexamples() {
     for rule in WITH_SHORT_WITNESS {
         let name = rule.name();
         assert_eq!(rule.kind(), RuleKind::Safety, "{name}");
-        let mut page = open_without(rule);
+        let mut page = open_with_rule_off(rule);
         run_search(&mut page, SearchAction::Find, FAST_TIMERS);
         let pin = assert_plays_pinned_violation(&mut page, rule);
         assert!(words::rules::origin(&pin).contains("hand-written"), "{name}");
         for kind in [CaptionKind::Rule, CaptionKind::Violation, CaptionKind::Client] {
-            assert_eq!(pin.found.captions.iter().filter(|caption| caption.kind == kind).count(), 1, "{name}: {kind:?}");
+            assert_eq!(
+                pin.counterexample.captions.iter().filter(|caption| caption.kind == kind).count(),
+                1,
+                "{name}: {kind:?}"
+            );
         }
-        page.run(Action::Break(SearchAction::Caption(pin.found.captions.len() - 1)));
+
+        // At the last caption, the picture shows two different values at one index.
+        page.dispatch(Action::Search(SearchAction::Caption(pin.counterexample.captions.len() - 1)));
         let conflict = view_model::conflict(&page.model.run().cursor.view).expect(name);
         assert!(conflict.sides.len() > 1, "{name}: {conflict:?}");
         assert!(conflict.sides[0].label != conflict.sides[1].label, "{name}: {conflict:?}");
-        let texts = String::from_iter(pin.found.captions.iter().map(|caption| caption.text.as_str()));
+        let texts = String::from_iter(pin.counterexample.captions.iter().map(|caption| caption.text.as_str()));
         assert!(texts.contains("x=1"), "{name}: {texts}");
         assert!(texts.contains("x=2"), "{name}: {texts}");
 
@@ -150,17 +157,19 @@ fn main_rules_show_small_counterexamples() {
 #[test]
 fn playback_holds_at_each_caption_and_pauses_at_last() {
     for rule in [Rule::OneVotePerTerm, Rule::ReadIndexConfirmsLeadership] {
-        let mut page = open_without(rule);
+        let mut page = open_with_rule_off(rule);
         run_search(&mut page, SearchAction::Witness(rule), SLOW_TIMERS);
         let captions = caption_times(page.model.laboratory.pin().expect("a run"));
         assert!(page.model.run().cursor.time < captions[0]);
+
         let frames = play_until_paused(&mut page);
         assert!(frames.is_sorted(), "{frames:?}");
         assert!(frames.last() == captions.last(), "{frames:?}");
         for at in captions.iter().filter(|at| Some(*at) != captions.last()) {
             assert!(frames.iter().filter(|time| *time == at).count() >= 20, "it holds at {at:?}");
         }
-        page.run(Action::Break(SearchAction::Replay));
+
+        page.dispatch(Action::Search(SearchAction::Replay));
         assert!(page.model.player().playback.playing);
         assert!(page.model.run().cursor.time < captions[0]);
     }
@@ -171,11 +180,12 @@ fn every_witness_plays_with_its_violation_pinned() {
     for rule in Rule::ALL {
         let stem = rule.name().replace("raft.", "").replace("session.", "").replace('.', "-");
         let file = format!("witness/{stem}.toml");
-        let expected_address = if from_disk(&file).is_some() { Some(file) } else { None };
-        assert_eq!(witness_address(rule), expected_address);
+        let expected_url = if read_witness_file(&file).is_some() { Some(file) } else { None };
+        assert_eq!(witness_url(rule), expected_url);
     }
-    for rule in Rule::ALL.into_iter().filter(|rule| witness_address(*rule).is_some()).step_by(sweep::stride()) {
-        let mut page = open_without(rule);
+
+    for rule in Rule::ALL.into_iter().filter(|rule| witness_url(*rule).is_some()).step_by(sweep::stride()) {
+        let mut page = open_with_rule_off(rule);
         run_search(&mut page, SearchAction::Witness(rule), SLOW_TIMERS);
         assert_eq!(assert_plays_pinned_violation(&mut page, rule).origin, PinOrigin::Witness { runs: 0 });
     }
@@ -185,9 +195,9 @@ fn every_witness_plays_with_its_violation_pinned() {
 fn search_finds_counterexample_or_reports_no_witness() {
     let stride = if sweep::is_whole() { 1 } else { 59 };
     for rule in Rule::ALL.into_iter().step_by(stride) {
-        let mut page = open_without(rule);
+        let mut page = open_with_rule_off(rule);
         let messages = run_search(&mut page, SearchAction::Search, FAST_TIMERS);
-        if page.model.laboratory.pin().is_none() && witness_address(rule).is_none() {
+        if page.model.laboratory.pin().is_none() && witness_url(rule).is_none() {
             assert!(messages.last().is_some_and(|last| last.contains("No witness exists")), "{messages:?}");
             continue;
         }
@@ -199,101 +209,105 @@ fn search_finds_counterexample_or_reports_no_witness() {
 
 #[test]
 fn search_reports_progress_and_pauses_at_last_caption() {
-    let mut page = open_without(Rule::UpToDateCheck);
-    let before = page.model.run().scenario.clone();
+    let mut page = open_with_rule_off(Rule::UpToDateCheck);
+    let original_scenario = page.model.run().scenario.clone();
     let messages =
         run_search(&mut page, SearchAction::Search, SearchEnvironment { slices_per_timer: 2, ..SLOW_TIMERS });
     assert!(messages[0].starts_with("Trying"), "{messages:?}");
     assert!(messages.last().is_some_and(|last| last.contains("Shrinking")), "{messages:?}");
+
+    // The result is a shrunken run with captions.
     let pin = page.model.laboratory.pin().expect("a run").clone();
-    assert!(matches!(pin.origin, PinOrigin::Search { from, .. } if pin.scenario.steps().len() < from), "{pin:?}");
-    let detail = words::rules::detail(&pin.found, ProtocolName::Raft);
+    let PinOrigin::Search { original_steps, .. } = pin.origin else { panic!("{pin:?}") };
+    assert!(pin.scenario.steps().len() < original_steps, "{pin:?}");
+    let detail = words::rules::detail(&pin.counterexample, ProtocolName::Raft);
     assert!(detail.contains(" leads term "), "{detail}");
     assert!(detail.contains(" in term "), "{detail}");
-    assert!(pin.found.captions.iter().any(|caption| caption.text.contains(", although ")), "{pin:?}");
-    assert_eq!(play_until_paused(&mut page).last(), caption_times(&pin).last());
-    assert!(
-        page.model
-            .run()
-            .cursor
-            .view
-            .violations
-            .iter()
-            .any(|violation| violation.property == property::LEADER_COMPLETENESS)
-    );
+    assert!(pin.counterexample.captions.iter().any(|caption| caption.text.contains(", although ")), "{pin:?}");
 
-    page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, true)));
+    assert_eq!(play_until_paused(&mut page).last(), caption_times(&pin).last());
+    let violations = &page.model.run().cursor.view.violations;
+    assert!(violations.iter().any(|violation| violation.property == property::LEADER_COMPLETENESS));
+
+    // Switching the rule on removes the violation, and undo brings it back.
+    page.dispatch(Action::Search(SearchAction::Switch(Rule::UpToDateCheck, true)));
     assert!(page.model.laboratory.pin().is_none());
     assert!(page.model.run().cursor.view.violations.is_empty());
     assert!(page.model.run().expectations.is_empty(), "it no longer expects the violation");
-    page.run(Action::Undo);
+    page.dispatch(Action::Undo);
     assert_eq!(page.model.laboratory.pin(), Some(&pin));
-    page.run(Action::Undo);
-    assert_eq!(page.model.run().scenario, before);
+    page.dispatch(Action::Undo);
+    assert_eq!(page.model.run().scenario, original_scenario);
+}
+
+#[test]
+fn edit_that_prevents_violation_removes_pin() {
+    let mut page = open_with_rule_off(Rule::named("raft.one-vote-per-term").expect("a rule"));
+    run_search(&mut page, SearchAction::Find, FAST_TIMERS);
+    go_to_violation(&mut page);
+    page.dispatch(Action::Edit(EditAction::Slide(Setting::Latency, 200_000)));
+    assert!(page.model.run().cursor.view.violations.is_empty());
+    assert!(page.model.laboratory.pin().is_none());
 }
 
 /// Toggling a rule is an edit that keeps the cursor time and appears in share links.
 #[test]
-fn edit_that_prevents_violation_removes_pin() {
-    let mut page = open_without(Rule::named("raft.one-vote-per-term").expect("a rule"));
-    run_search(&mut page, SearchAction::Find, FAST_TIMERS);
-    go_to_violation(&mut page);
-    page.run(Action::Edit(EditAction::Slide(Setting::Latency, 200_000)));
-    assert!(page.model.run().cursor.view.violations.is_empty());
-    assert!(page.model.laboratory.pin().is_none());
-}
-
-#[test]
 fn rule_toggle_is_undoable_and_shareable() {
-    let mut page = Page::open();
+    let mut page = Page::with_first_scenario();
     page.seek(Micros(400_000.0));
-    page.run(Action::Break(SearchAction::Switch(Rule::MajorityQuorum, false)));
-    page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, false)));
-    page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, false)));
-    page.run(Action::Break(SearchAction::Switch(Rule::PbftQuorum, false)));
+    page.dispatch(Action::Search(SearchAction::Switch(Rule::MajorityQuorum, false)));
+    page.dispatch(Action::Search(SearchAction::Switch(Rule::UpToDateCheck, false)));
+    page.dispatch(Action::Search(SearchAction::Switch(Rule::UpToDateCheck, false)));
+    page.dispatch(Action::Search(SearchAction::Switch(Rule::PbftQuorum, false)));
     assert_eq!(page.model.run().cursor.time, Micros(400_000.0));
     let link = link::linked_run(&link::make(&page.model, false).expect("a link")).expect("it opens");
     assert_eq!(link.scenario.off(), [Rule::UpToDateCheck, Rule::MajorityQuorum]);
-    page.run(Action::Undo);
+    page.dispatch(Action::Undo);
     assert_eq!(page.model.run().scenario.off(), [Rule::MajorityQuorum]);
-    page.run(Action::Redo);
+    page.dispatch(Action::Redo);
     assert_eq!(page.model.run().scenario, link.scenario);
 }
 
 /// A witness can be compared with the run that has its rule enabled, and toggling a rule ends the comparison.
 #[test]
 fn rule_toggle_ends_witness_comparison() {
-    let mut page = open_without(Rule::UpToDateCheck);
+    let mut page = open_with_rule_off(Rule::UpToDateCheck);
     run_search(&mut page, SearchAction::Witness(Rule::UpToDateCheck), SLOW_TIMERS);
     go_to_violation(&mut page);
-    page.run(Action::Pair(PairAction::Open(CompareWith::Rule(Rule::UpToDateCheck))));
-    let has_violation = page.model.player().both().expect("a pair").map(|run| !run.cursor.view.violations.is_empty());
+    page.dispatch(Action::Pair(PairAction::Open(CompareWith::Rule(Rule::UpToDateCheck))));
+    let has_violation =
+        page.model.player().both_runs().expect("a pair").map(|run| !run.cursor.view.violations.is_empty());
     assert_eq!(has_violation, [false, true]);
-    page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, true)));
+    page.dispatch(Action::Search(SearchAction::Switch(Rule::UpToDateCheck, true)));
     assert!(page.model.player().pair().is_none());
     assert!(page.model.run().scenario.off().is_empty());
-    assert!(page.model.run().goal.is_none());
+    assert!(page.model.run().seek_target.is_none());
     assert!(page.model.run().cursor.view.violations.is_empty());
 }
 
 #[test]
 fn search_stops_on_cancel_or_rule_change() {
-    for end in
-        [Action::Break(SearchAction::Cancel), Action::Undo, Action::Break(SearchAction::Switch(Rule::VoteLease, true))]
-    {
-        let mut page = open_without(Rule::VoteLease);
-        page.model.update(Action::Break(SearchAction::Find));
-        let slice =
-            Action::Response(Response::Searched(1, SearchReply { runs: 3, from: 0, progress: SearchProgress::Trying }));
-        assert_eq!(page.model.update(slice.clone()), [Effect::Send(Request::Search(1, SearchRequest::More))]);
-        page.run(end);
-        assert_eq!((page.model.update(slice), page.model.laboratory.active_search()), (Vec::new(), None));
+    for interruption in [
+        Action::Search(SearchAction::Cancel),
+        Action::Undo,
+        Action::Search(SearchAction::Switch(Rule::VoteLease, true)),
+    ] {
+        let mut page = open_with_rule_off(Rule::VoteLease);
+        page.model.update(Action::Search(SearchAction::Find));
+        let slice_reply = Action::Response(Response::Searched(
+            1,
+            SearchReply { runs: 3, original_steps: 0, progress: SearchProgress::Trying },
+        ));
+        assert_eq!(page.model.update(slice_reply.clone()), [Effect::Send(Request::Search(1, SearchRequest::More))]);
+        page.dispatch(interruption);
+        assert_eq!(page.model.update(slice_reply), []);
+        assert_eq!(page.model.laboratory.active_search(), None);
     }
 }
 
 #[test]
 fn search_with_all_rules_reports_no_violation() {
-    let mut page = Page::open();
+    let mut page = Page::with_first_scenario();
     let messages = run_search(&mut page, SearchAction::Find, FAST_TIMERS);
     assert!(
         messages.last().is_some_and(|last| last.contains("found no violation") && last.contains("prove nothing")),
@@ -306,32 +320,35 @@ fn search_with_all_rules_reports_no_violation() {
 fn failed_witness_fetch_keeps_current_run() {
     let fetches: [fn(&str) -> Option<String>; 2] = [|_| None, |_| Some("<!doctype html>".into())];
     for fetch in fetches {
-        let mut page = open_without(Rule::LeaseFromSend);
-        let before = page.model.run().scenario.clone();
+        let mut page = open_with_rule_off(Rule::LeaseFromSend);
+        let original_scenario = page.model.run().scenario.clone();
         let messages = run_search(
             &mut page,
             SearchAction::Witness(Rule::LeaseFromSend),
             SearchEnvironment { fetch, ..FAST_TIMERS },
         );
         assert!(messages.last().is_some_and(|last| last.contains("could not be loaded")), "{messages:?}");
-        assert_eq!(page.model.run().scenario, before);
+        assert_eq!(page.model.run().scenario, original_scenario);
     }
 }
 
 #[test]
 fn live_and_recorded_runs_ignore_rule_switches() {
     for origin in [Origin::Live(Capabilities::LIVE), Origin::Trace("run.qs-trace".into())] {
-        let mut page = Page::open();
+        let mut page = Page::with_first_scenario();
         page.model.player_mut().run_mut().origin = origin;
         for action in [SearchAction::Switch(Rule::MajorityQuorum, false), SearchAction::Find] {
-            assert_eq!(page.model.update(Action::Break(action)), []);
+            assert_eq!(page.model.update(Action::Search(action)), []);
         }
     }
 }
 
 #[test]
 fn rule_link_selects_protocol_and_rejects_unknown_rule() {
-    assert_eq!(open_without(Rule::PaxosPersistPromise).model.run().cursor.view.protocol_name(), ProtocolName::Paxos);
+    assert_eq!(
+        open_with_rule_off(Rule::PaxosPersistPromise).model.run().cursor.view.protocol_name(),
+        ProtocolName::Paxos
+    );
     let rejected = link::linked_run("#without=raft.nothing").expect_err("there is no such rule");
     assert!(rejected.contains("Unknown rule “raft.nothing”"), "{rejected}");
     for (reason, expected) in
@@ -343,24 +360,24 @@ fn rule_link_selects_protocol_and_rejects_unknown_rule() {
 
 #[test]
 fn shared_counterexample_pauses_at_violation() {
-    let mut page = open_without(Rule::OneVotePerTerm);
+    let mut page = open_with_rule_off(Rule::OneVotePerTerm);
     run_search(&mut page, SearchAction::Witness(Rule::OneVotePerTerm), SLOW_TIMERS);
-    let counterexample = page.model.laboratory.pin().expect("a run").found.clone();
+    let counterexample = page.model.laboratory.pin().expect("a run").counterexample.clone();
     let link = link::make(&page.model, false).expect("a link");
 
-    let mut page = Page::open();
+    let mut page = Page::with_first_scenario();
     page.navigate(&link);
-    page.run(Action::TogglePlay);
+    page.dispatch(Action::TogglePlay);
     for _ in 0..200 {
-        page.run(Action::Frame(100.0));
+        page.dispatch(Action::Frame(100.0));
     }
     let pin = page.model.laboratory.pin().expect("a pin");
     assert_eq!(pin.origin, PinOrigin::Expected);
-    assert_eq!(pin.found.detail, counterexample.detail);
-    assert_eq!(pin.found.node, counterexample.node);
+    assert_eq!(pin.counterexample.detail, counterexample.detail);
+    assert_eq!(pin.counterexample.node, counterexample.node);
     assert!(!page.model.player().playback.playing);
     assert_eq!(page.model.run().cursor.time, Micros::from(counterexample.at));
-    assert_eq!(pin.found.captions, counterexample.captions);
+    assert_eq!(pin.counterexample.captions, counterexample.captions);
 }
 
 #[test]
@@ -375,9 +392,9 @@ fn counterexamples_of_reads_show_the_stale_read() {
     let mut missed_rules = Vec::new();
     for name in rules {
         let rule = Rule::named(name).expect(name);
-        let mut page = open_without(rule);
+        let mut page = open_with_rule_off(rule);
         run_search(&mut page, SearchAction::Witness(rule), SLOW_TIMERS);
-        page.seek(Micros::from(page.model.laboratory.pin().expect(name).found.at));
+        page.seek(Micros::from(page.model.laboratory.pin().expect(name).counterexample.at));
         let stale_read = quorumscope_figure::scene::stale_read::find(&page.model.run().cursor.view);
         if stale_read.is_none_or(|read| read.is_allowed) {
             missed_rules.push(name);
@@ -392,20 +409,20 @@ fn shared_counterexample_pins_unrecorded_violation() {
         [("raft.read-index-confirms-leadership", property::LINEARIZABILITY), ("raft.check-quorum", property::LIVENESS)]
     {
         let rule = Rule::named(name).expect("a rule");
-        let mut page = open_without(rule);
+        let mut page = open_with_rule_off(rule);
         run_search(&mut page, SearchAction::Witness(rule), SLOW_TIMERS);
         let pin = page.model.laboratory.pin().expect("a run");
         let scenario = pin.scenario.clone();
-        let at = pin.found.at;
+        let at = pin.counterexample.at;
 
-        let mut page = Page::open();
-        page.run(Action::Open { scenario, at: Some(Micros::from(at) - Micros(1_000.0)) });
+        let mut page = Page::with_first_scenario();
+        page.dispatch(Action::Open { scenario, at: Some(Micros::from(at) - Micros(1_000.0)) });
         assert_eq!(page.model.laboratory.pin(), None, "{name}");
-        page.run(Action::TogglePlay);
+        page.dispatch(Action::TogglePlay);
         for _ in 0..20 {
-            page.run(Action::Frame(100.0));
+            page.dispatch(Action::Frame(100.0));
         }
-        let counterexample = &page.model.laboratory.pin().expect(name).found;
+        let counterexample = &page.model.laboratory.pin().expect(name).counterexample;
         assert_eq!(counterexample.property.as_str(), violated_property);
         assert_eq!(counterexample.at, at);
         assert_eq!(words::rules::detail(counterexample, ProtocolName::Raft), "");

@@ -4,7 +4,7 @@
 //! captions that are far apart, so a long run takes about as long to watch as a short one.
 
 use super::breaking::PinnedViolation;
-use super::cursor::CursorPosition;
+use super::cursor::CursorLocation;
 use super::{Effect, Laboratory};
 use crate::scene::motion::Micros;
 
@@ -12,7 +12,7 @@ use crate::scene::motion::Micros;
 const OPENING_MS: f64 = 8_000.0;
 /// How long playback holds still at a caption, in milliseconds.
 const HOLD_MS: f64 = 2_000.0;
-/// The last this many milliseconds before a caption play at the normal speed.
+/// Playback returns to the normal speed this many milliseconds before a caption.
 const APPROACH_MS: f64 = 4_000.0;
 /// The rest of the way from the previous caption takes at most this many milliseconds.
 const TRANSIT_MS: f64 = 4_000.0;
@@ -21,76 +21,79 @@ const WINDOW_RATIO: f64 = 1.7;
 
 impl PinnedViolation {
     /// The times of the captions, in order.
-    fn times(&self) -> impl DoubleEndedIterator<Item = Micros> {
-        self.found.captions.iter().map(|caption| Micros::from(caption.at))
+    fn caption_times(&self) -> impl DoubleEndedIterator<Item = Micros> {
+        self.counterexample.captions.iter().map(|caption| Micros::from(caption.at))
     }
 
     /// The number of captions up to and including `time`.
     #[must_use]
-    pub fn captions_by(&self, time: Micros) -> usize {
-        self.times().take_while(|at| *at <= time).count()
+    pub fn caption_count_at(&self, time: Micros) -> usize {
+        self.caption_times().take_while(|at| *at <= time).count()
     }
 
     /// The cursor position shortly before the first caption.
-    pub(super) fn opening(&self) -> CursorPosition {
-        let first = self.times().next().unwrap_or_default();
-        CursorPosition { time: (first - self.scenario.speed().span(OPENING_MS)).max(Micros::ZERO), position: None }
+    pub(super) fn opening_location(&self) -> CursorLocation {
+        let first = self.caption_times().next().unwrap_or_default();
+        CursorLocation { time: (first - self.scenario.speed().span(OPENING_MS)).max(Micros::ZERO), position: None }
     }
 
     /// The duration that the timeline shows at first: the captions fill a little more than half of it.
-    pub(super) fn window(&self) -> Micros {
-        let last = self.times().next_back().unwrap_or_default();
-        ((last - self.opening().time) * WINDOW_RATIO).max(self.scenario.speed().span(OPENING_MS))
+    pub(super) fn timeline_window(&self) -> Micros {
+        let last = self.caption_times().next_back().unwrap_or_default();
+        ((last - self.opening_location().time) * WINDOW_RATIO).max(self.scenario.speed().span(OPENING_MS))
     }
 }
 
 impl Laboratory {
     /// Pauses at the caption with this index.
     pub(super) fn go_to_caption(&mut self, index: usize) -> Vec<Effect> {
-        let Some(at) = self.pin().and_then(|pin| pin.times().nth(index)) else { return Vec::new() };
+        let Some(at) = self.pin().and_then(|pin| pin.caption_times().nth(index)) else { return Vec::new() };
         // Stopping now would abandon the run that is still being computed.
         if self.player.is_computing() {
             return Vec::new();
         }
-        self.player.halt();
-        self.breaking.autoplay = false;
+        self.player.stop_playback();
+        self.search.autoplay = false;
         self.player.seek(at)
     }
 
-    /// Adjusts a frame of `elapsed_ms` that would move the cursor to `time`.
-    pub(super) fn paced_by_captions(&mut self, time: Micros, elapsed_ms: f64) -> Micros {
+    /// Adjusts a frame of `elapsed_ms` that would move the cursor to `target`.
+    pub(super) fn pace_by_captions(&mut self, target: Micros, elapsed_ms: f64) -> Micros {
         let now = self.player.run().cursor.time;
-        let Some(pin) = self.pin() else { return time };
+        let Some(pin) = self.pin() else { return target };
         if self.player.pair().is_some() {
-            return time;
+            return target;
         }
-        let Some(next) = pin.times().find(|at| *at > now) else { return time };
-        let previous = pin.times().rfind(|at| *at <= now).unwrap_or(pin.opening().time);
-        if self.breaking.hold_ms > 0.0 {
-            self.breaking.hold_ms -= elapsed_ms;
+
+        let Some(next_caption) = pin.caption_times().find(|at| *at > now) else { return target };
+        let previous_caption = pin.caption_times().rfind(|at| *at <= now).unwrap_or(pin.opening_location().time);
+        if self.search.hold_ms > 0.0 {
+            self.search.hold_ms -= elapsed_ms;
             return now;
         }
+
         // A speed that the user has chosen is left alone.
         if self.player.playback.speed != self.player.run().scenario.speed() {
-            return time.min(next);
+            return target.min(next_caption);
         }
-        let approach_start = next - self.player.playback.speed.span(APPROACH_MS);
-        let transit_time = now + (approach_start - previous) * elapsed_ms / TRANSIT_MS;
-        time.max(transit_time.min(approach_start)).min(next)
+
+        let approach_start = next_caption - self.player.playback.speed.span(APPROACH_MS);
+        let transit_time = now + (approach_start - previous_caption) * elapsed_ms / TRANSIT_MS;
+        target.max(transit_time.min(approach_start)).min(next_caption)
     }
 
-    /// Runs after a frame moved the cursor from `before`. Holds at a caption that it has reached, or pauses at the
-    /// last.
-    pub(super) fn follow_captions(&mut self, before: Micros) -> Vec<Effect> {
+    /// Runs after a frame moved the cursor from `previous_time`. Holds at a caption that it has reached, or pauses at
+    /// the last.
+    pub(super) fn hold_at_reached_caption(&mut self, previous_time: Micros) -> Vec<Effect> {
         let Some(pin) = self.pin() else { return Vec::new() };
-        let reached_count = pin.captions_by(self.player.run().cursor.time);
-        if reached_count == pin.captions_by(before) {
+        let reached_count = pin.caption_count_at(self.player.run().cursor.time);
+        if reached_count == pin.caption_count_at(previous_time) {
             return Vec::new();
         }
-        if reached_count == pin.found.captions.len() {
+        if reached_count == pin.counterexample.captions.len() {
             return self.go_to_caption(reached_count - 1);
         }
-        self.breaking.hold_ms = HOLD_MS;
+        self.search.hold_ms = HOLD_MS;
         Vec::new()
     }
 }

@@ -13,7 +13,7 @@ use quorumscope_figure::challenges::{Attempt, Challenge, Move, Status, Turn, lin
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind};
 use quorumscope_lab::view::View;
 
-use super::cursor::{Cursor, CursorPosition};
+use super::cursor::{Cursor, CursorLocation};
 use super::playing::{LONGEST_FRAME_MS, SeekTarget};
 use super::selection::{Selection, Tool};
 use super::stepper::StepAccess;
@@ -46,13 +46,13 @@ pub struct Game {
     /// Why the last move was rejected, as a sentence. It stays until the next move.
     pub rejection: Option<String>,
     /// The user's own attempt, while `attempt` is the file's solution.
-    pub own: Option<Shared<Attempt>>,
+    pub user_attempt: Option<Shared<Attempt>>,
     /// The URL fragment of the user's own attempt.
     pub link: Shared<String>,
     /// The remaining pause of playback, in milliseconds.
     pause_ms: f64,
     /// Whether the end of the attempt has been announced.
-    announced: bool,
+    is_end_announced: bool,
 }
 
 /// An action in the challenges.
@@ -82,11 +82,11 @@ pub fn is_solved(solved: &str, challenge: &Challenge) -> bool {
     solved.split(' ').any(|id| Some(id) == challenge.id())
 }
 
-fn end_of(turn: &Turn) -> Micros {
+fn end_time_of(turn: &Turn) -> Micros {
     Micros::from(turn.end)
 }
 
-fn empty_selection(challenge: &Challenge) -> Tool {
+fn initial_tool(challenge: &Challenge) -> Tool {
     if challenge.is_hard() { Tool::Select } else { Tool::Partition(BTreeSet::new()) }
 }
 
@@ -99,20 +99,21 @@ impl ChallengeScreen {
             attempt: Shared::new(attempt),
             hints: 0,
             rejection: None,
-            own: None,
+            user_attempt: None,
             pause_ms: 0.0,
-            announced: false,
+            is_end_announced: false,
         };
         Self { player, game }
     }
 
     pub(super) fn start(&mut self) -> Vec<Effect> {
         let Self { player, game } = self;
-        let last = game.attempt.last();
-        let effects = player.start(game.attempt.scenario.clone().into(), Some(CursorPosition::at(end_of(last))));
+        let last_turn = game.attempt.last();
+        let effects =
+            player.start(game.attempt.scenario.clone().into(), Some(CursorLocation::at(end_time_of(last_turn))));
         player.playback.speed = player.playback.speed.faster();
-        player.tool = empty_selection(&game.challenge);
-        player.step_access = StepAccess::Until(last.end);
+        player.tool = initial_tool(&game.challenge);
+        player.step_access = StepAccess::Until(last_turn.end);
         effects
     }
 
@@ -124,9 +125,10 @@ impl ChallengeScreen {
                 self.player.sheet = None;
                 return self.on_challenge_action(action, &mut preferences.solved);
             }
-            Action::Choose(node) if is_hard => {
-                let subject = Some(Selection::Node(node));
-                return self.select_subject(if self.player.selection == subject { None } else { subject });
+            Action::ToggleNode(node) if is_hard => {
+                let clicked = Some(Selection::Node(node));
+                let subject = if self.player.selection == clicked { None } else { clicked };
+                return self.select_subject(subject);
             }
             // The debugger lists the causes of a step.
             Action::Select(record @ Some(Selection::Record(_))) => self.player.select(record),
@@ -140,7 +142,7 @@ impl ChallengeScreen {
             Action::Select(_) => {}
             Action::Tool(_) if is_hard => {}
             Action::Frame(elapsed_ms) => self.play_turn(elapsed_ms.clamp(0.0, LONGEST_FRAME_MS)),
-            Action::Choose(node) => self.toggle_node(node),
+            Action::ToggleNode(node) => self.toggle_node(node),
             Action::Tool(Tool::Partition(nodes)) => self.select_nodes(nodes),
             Action::Tool(Tool::Select) => self.select_nodes(BTreeSet::new()),
             // The debugger may have left the cursor in an earlier turn.
@@ -156,9 +158,9 @@ impl ChallengeScreen {
 
     fn on_challenge_action(&mut self, action: ChallengeAction, solved: &mut String) -> Vec<Effect> {
         match action {
-            ChallengeAction::Move(next) => return self.make_move(next, solved),
+            ChallengeAction::Move(next_move) => return self.make_move(next_move, solved),
             ChallengeAction::Undo => {
-                return match self.game.own.clone() {
+                return match self.game.user_attempt.clone() {
                     Some(user_attempt) => self.show_attempt(user_attempt, None, None),
                     None => self.rewind(self.game.attempt.moves.len().saturating_sub(1)),
                 };
@@ -168,8 +170,9 @@ impl ChallengeScreen {
             ChallengeAction::Watch => return self.watch_solution(),
             ChallengeAction::Skip => self.skip_to_end(),
             ChallengeAction::Replay => {
-                if let Some(before) = self.game.attempt.turns.iter().nth_back(1) {
-                    self.move_cursor(end_of(before), true);
+                if let Some(previous_turn) = self.game.attempt.turns.iter().nth_back(1) {
+                    self.player.playback.playing = true;
+                    self.move_cursor(end_time_of(previous_turn));
                 }
             }
             // This replaces the screen, so the model handles it.
@@ -178,10 +181,11 @@ impl ChallengeScreen {
         Vec::new()
     }
 
-    /// Selects a node, link or message in a hard challenge. Moves apply to the end of the turn, so playback skips there.
+    /// Selects a node, link or message in a hard challenge. Moves apply to the end of the turn, so playback skips
+    /// there.
     fn select_subject(&mut self, subject: Option<Selection>) -> Vec<Effect> {
         self.player.select(None);
-        if subject.is_none() || self.game.own.is_some() {
+        if subject.is_none() || self.game.user_attempt.is_some() {
             return Vec::new();
         }
         self.skip_to_end();
@@ -191,9 +195,9 @@ impl ChallengeScreen {
 
     fn toggle_node(&mut self, node: NodeId) {
         let Tool::Partition(mut nodes) = self.player.tool.clone() else { return };
-        let takes_several = self.game.challenge.file.moves.iter().any(|kind| *kind.select.end() > 1);
+        let allows_several_nodes = self.game.challenge.file.moves.iter().any(|kind| *kind.select.end() > 1);
         if !nodes.remove(&node) {
-            if !takes_several {
+            if !allows_several_nodes {
                 nodes.clear();
             }
             nodes.insert(node);
@@ -204,26 +208,27 @@ impl ChallengeScreen {
     fn select_nodes(&mut self, mut nodes: BTreeSet<NodeId>) {
         let game = &mut self.game;
         let selectable = game.challenge.selectable();
-        if let Some(other) = nodes.iter().find(|node| !selectable.contains(node)) {
-            game.rejection = Some(words::not_selectable(*other));
+        if let Some(unselectable_node) = nodes.iter().find(|node| !selectable.contains(node)) {
+            game.rejection = Some(words::not_selectable(*unselectable_node));
         }
-        let is_playable = game.own.is_none() && game.attempt.last().status == Status::Open;
+        let is_playable = game.user_attempt.is_none() && game.attempt.last().status == Status::Open;
         nodes.retain(|node| is_playable && selectable.contains(node));
         self.player.tool = Tool::Partition(nodes);
     }
 
     /// Plays a move, and adds the challenge to `solved` if the move solves it.
-    fn make_move(&mut self, next: Move, solved: &mut String) -> Vec<Effect> {
+    fn make_move(&mut self, next_move: Move, solved: &mut String) -> Vec<Effect> {
         let game = &mut self.game;
         // The previous move may have ended the attempt while its turn is still playing.
-        if game.own.is_some() || game.attempt.last().status != Status::Open {
+        if game.user_attempt.is_some() || game.attempt.last().status != Status::Open {
             self.skip_to_end();
             return Vec::new();
         }
-        let start = end_of(game.attempt.last());
-        let is_instant = game.challenge.is_hard() && game.challenge.counts(&next);
+
+        let turn_start = end_time_of(game.attempt.last());
+        let is_instant = game.challenge.is_hard() && game.challenge.counts(&next_move);
         let mut moves = game.attempt.moves.clone();
-        moves.push(next);
+        moves.push(next_move);
         let attempt = match game.challenge.play(&moves) {
             Ok(attempt) => attempt,
             Err((_, reason)) => {
@@ -231,8 +236,9 @@ impl ChallengeScreen {
                 return Vec::new();
             }
         };
+
         let is_new_solution = attempt.last().status == Status::Solved && !is_solved(solved, &game.challenge);
-        let play_from = if is_instant { None } else { Some(start) };
+        let play_from = if is_instant { None } else { Some(turn_start) };
         let mut effects = self.show_attempt(Shared::new(attempt), None, play_from);
         if is_instant {
             // The menu that had the focus is gone.
@@ -265,49 +271,51 @@ impl ChallengeScreen {
             self.player.report_error(words::BAD_SOLUTION.into());
             return Vec::new();
         };
-        let start = solution.turns.first().map(end_of);
-        let user_attempt = game.own.as_ref().unwrap_or(&game.attempt).clone();
+        let start = solution.turns.first().map(end_time_of);
+        let user_attempt = game.user_attempt.as_ref().unwrap_or(&game.attempt).clone();
         self.show_attempt(Shared::new(solution), Some(user_attempt), start)
     }
 
-    /// Loads the run of `attempt`, and plays it from the time `from` or else shows its end. `user_attempt` is set if
+    /// Loads the run of `attempt`, and plays it from `play_from` or else shows its end. `user_attempt` is set if
     /// `attempt` is the solution.
     fn show_attempt(
         &mut self,
         attempt: Shared<Attempt>,
         user_attempt: Option<Shared<Attempt>>,
-        from: Option<Micros>,
+        play_from: Option<Micros>,
     ) -> Vec<Effect> {
         let Self { player, game } = self;
         player.step_access = StepAccess::Until(attempt.last().end);
-        let end = end_of(attempt.last());
+        let end = end_time_of(attempt.last());
         let scenario = attempt.scenario.clone().into();
+
         let linked_attempt = user_attempt.as_ref().unwrap_or(&attempt);
         game.link = Shared::new(link::make(&game.challenge, &linked_attempt.moves));
         game.pause_ms = if user_attempt.is_some() { MOVE_PAUSE_MS } else { 0.0 };
         game.attempt = attempt;
-        game.own = user_attempt;
+        game.user_attempt = user_attempt;
         game.rejection = None;
-        game.announced = false;
-        player.tool = empty_selection(&game.challenge);
+        game.is_end_announced = false;
+
+        player.tool = initial_tool(&game.challenge);
         player.selection = None;
         player.notice = None;
-        player.playback.playing = from.is_some();
-        player.load(scenario, end, SeekTarget::Place(CursorPosition::at(from.unwrap_or(end))))
+        player.playback.playing = play_from.is_some();
+        player.load(scenario, end, SeekTarget::Location(CursorLocation::at(play_from.unwrap_or(end))))
     }
 
     fn skip_to_end(&mut self) {
-        self.move_cursor(end_of(self.game.attempt.last()), false);
+        self.player.playback.playing = false;
+        self.move_cursor(end_time_of(self.game.attempt.last()));
     }
 
     /// Moves the cursor within the attempt, or changes its destination if the records have not arrived yet.
-    fn move_cursor(&mut self, time: Micros, playing: bool) {
-        self.player.playback.playing = playing;
+    fn move_cursor(&mut self, time: Micros) {
         let run = self.player.run_mut();
-        if run.has_arrived() && time <= run.cursor.known {
-            self.player.seek_known(time);
+        if run.has_reached_seek_target() && time <= run.cursor.known_until {
+            self.player.seek_within_known(time);
         } else {
-            run.goal = Some(SeekTarget::Place(CursorPosition::at(time)));
+            run.seek_target = Some(SeekTarget::Location(CursorLocation::at(time)));
         }
     }
 
@@ -315,17 +323,17 @@ impl ChallengeScreen {
     #[must_use]
     pub fn finished_turns(&self) -> usize {
         let time = self.player.destination().time;
-        self.game.attempt.turns.partition_point(|turn| end_of(turn) <= time).saturating_sub(1)
+        self.game.attempt.turns.partition_point(|turn| end_time_of(turn) <= time).saturating_sub(1)
     }
 
     /// Advances playback by one frame, up to the end of the current turn. Idle periods pass quickly.
     fn play_turn(&mut self, elapsed_ms: f64) {
-        let finished = self.finished_turns();
+        let finished_turns = self.finished_turns();
         let Self { player, game } = self;
-        if !player.playback.playing || !player.run().has_arrived() {
+        if !player.playback.playing || !player.run().has_reached_seek_target() {
             return;
         }
-        let Some(end) = game.attempt.turns.get(finished + 1).map(end_of) else {
+        let Some(turn_end) = game.attempt.turns.get(finished_turns + 1).map(end_time_of) else {
             player.playback.playing = false;
             return;
         };
@@ -333,53 +341,59 @@ impl ChallengeScreen {
             game.pause_ms -= elapsed_ms;
             return;
         }
+
         let now = player.run().cursor.time;
         let speed = player.playback.speed;
-        let (previous, next) = player.surrounding_events();
-        let next = if next < end { next } else { Micros::INFINITY };
-        let time = match speed.idle_until(now, (previous, next), true) {
+        let (previous_event, next_event) = player.surrounding_events();
+        let next_event = if next_event < turn_end { next_event } else { Micros::INFINITY };
+        let time = match speed.idle_until(now, (previous_event, next_event), true) {
             Some(idle_end) => (now + speed.fast_span(elapsed_ms)).min(idle_end),
             None => now + speed.span(elapsed_ms),
         };
-        if time >= end && game.own.is_some() {
+        if time >= turn_end && game.user_attempt.is_some() {
             game.pause_ms = MOVE_PAUSE_MS;
         }
-        player.advance(time.min(end));
+        player.advance(time.min(turn_end));
     }
 
     /// The time at which the move that is playing, or else the last one, was made. `None` before the first move.
     fn turn_start(&self) -> Option<Time> {
         let attempt = &self.game.attempt;
-        let last = attempt.moves.len().checked_sub(1)?;
-        Some(attempt.turns.get(self.finished_turns().min(last))?.end)
+        let last_move = attempt.moves.len().checked_sub(1)?;
+        Some(attempt.turns.get(self.finished_turns().min(last_move))?.end)
     }
 
     /// Runs after every action. Moves the focus to the result once playback has reached the end of a finished attempt.
-    pub(super) fn follow_turn(&mut self) -> Vec<Effect> {
-        self.explain_turn();
+    pub(super) fn sync_turn(&mut self) -> Vec<Effect> {
+        self.update_failures();
         let is_over =
             self.game.attempt.turns.get(self.finished_turns()).is_some_and(|turn| turn.status != Status::Open);
-        if !is_over || self.game.announced {
+        if !is_over || self.game.is_end_announced {
             return Vec::new();
         }
-        self.game.announced = true;
+        self.game.is_end_announced = true;
         vec![Effect::Focus(".result")]
     }
 
     /// Shows the failures of the current move, and no others, until the next move.
-    fn explain_turn(&mut self) {
+    fn update_failures(&mut self) {
         let game = &self.game;
-        let finished = self.finished_turns();
+        let finished_turns = self.finished_turns();
         let run = self.player.run_mut();
         let Cursor { timeline, position, view, .. } = &run.cursor;
+
         // Waiting is not a move, so it keeps the failures of the move before it.
-        let current = game.attempt.moves.iter().take(finished + 1).rposition(|played| game.challenge.counts(played));
-        let is_under_way = finished < game.attempt.moves.len()
-            || (game.challenge.is_hard() && view.messages.values().any(|message| !message.held));
-        let failures = match current.map(|index| game.attempt.turns[index].end) {
-            Some(start) if run.has_arrived() && is_under_way => failures::rejections(start, timeline, *position, view),
-            Some(start) if run.has_arrived() => {
-                failures::of_turn(start, timeline, *position, view, is_weakened(&game.attempt.scenario))
+        let current_move =
+            game.attempt.moves.iter().take(finished_turns + 1).rposition(|played| game.challenge.counts(played));
+        let has_moving_messages = game.challenge.is_hard() && view.messages.values().any(|message| !message.held);
+        let is_under_way = finished_turns < game.attempt.moves.len() || has_moving_messages;
+
+        let failures = match current_move.map(|index| game.attempt.turns[index].end) {
+            Some(start) if run.has_reached_seek_target() && is_under_way => {
+                failures::rejections_after(start, timeline, *position, view)
+            }
+            Some(start) if run.has_reached_seek_target() => {
+                failures::turn_failures(start, timeline, *position, view, is_weakened(&game.attempt.scenario))
             }
             Some(_) | None => Vec::new(),
         };
@@ -393,7 +407,7 @@ impl ChallengeScreen {
     pub fn turn_outcome(&self) -> Option<String> {
         let Cursor { view, timeline, position, marks, .. } = &self.player.run().cursor;
         let start = self.turn_start()?;
-        if !self.player.run().has_arrived() {
+        if !self.player.run().has_reached_seek_target() {
             return None;
         }
         if !view.failures.is_empty() {
@@ -403,18 +417,23 @@ impl ChallengeScreen {
         if !view.violations.is_empty() && self.game.attempt.turns.last()?.status == Status::Solved {
             return None;
         }
+
         let is_violation = |at: Time| view.violations.iter().any(|violation| violation.at == at);
-        let events = || {
-            let of_turn = super::insight::events_before(timeline, *position).take_while(|line| line.at > start);
-            of_turn.filter(|line| !is_violation(line.at))
+        let turn_events = || {
+            let since_start = super::insight::events_before(timeline, *position).take_while(|event| event.at > start);
+            since_start.filter(|event| !is_violation(event.at))
         };
-        let latest = events().find(|line| line.headline).or_else(|| events().next())?;
-        let text = crate::words::captions::with_client_name(&latest.text);
-        let is_election = |mark: &&Mark| mark.kind == MarkKind::Leader && start < mark.at && mark.at < latest.at;
-        Some(match marks.marks.iter().rfind(is_election).and_then(|mark| mark.node) {
-            Some(winner) if !view.is_bft() => words::after_election(winner, view.era(), &text),
-            Some(_) | None => text,
-        })
+        let latest_event = turn_events().find(|event| event.headline).or_else(|| turn_events().next())?;
+        let text = crate::words::captions::with_client_name(&latest_event.text);
+
+        let is_election = |mark: &&Mark| mark.kind == MarkKind::Leader && start < mark.at && mark.at < latest_event.at;
+        if let Some(election) = marks.marks.iter().rfind(is_election)
+            && let Some(winner) = election.node
+            && !view.is_bft()
+        {
+            return Some(words::after_election(winner, view.era(), &text));
+        }
+        Some(text)
     }
 }
 

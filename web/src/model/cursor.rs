@@ -24,7 +24,7 @@ use crate::shared::Shared;
 /// The timeline with a cursor on it.
 pub struct Cursor {
     pub(super) timeline: Timeline,
-    written: WrittenEntries,
+    written_entries: WrittenEntries,
     /// The view at the position.
     pub view: Shared<View>,
     /// Recent events that are still drawn.
@@ -44,7 +44,7 @@ pub struct Cursor {
     /// The marks for which `charts` is valid.
     charts_key: Shared<Marks>,
     /// Counts the views shown, so that callers can detect a change.
-    pub shown: u64,
+    pub view_version: u64,
     /// The marks and terms of all known records.
     pub marks: Shared<Marks>,
     /// The displayed time.
@@ -52,16 +52,16 @@ pub struct Cursor {
     /// The number of records applied to the view.
     pub position: u64,
     /// Every record up to this time is known.
-    pub known: Micros,
+    pub known_until: Micros,
     /// The time of the first known record. A live cluster starts before the page connects.
-    pub began: Micros,
-    /// The cached result of `next_line`.
-    line_search: LineSearch,
+    pub start_time: Micros,
+    /// The cached result of `next_listed_event_time`.
+    listed_event_search: ListedEventSearch,
 }
 
 /// A search for the next record that appears in the event list.
 #[derive(Clone, Copy, Default)]
-struct LineSearch {
+struct ListedEventSearch {
     /// The position at which the search started.
     start: u64,
     /// The position of the record that it found, or else the end of the timeline.
@@ -72,14 +72,14 @@ struct LineSearch {
 
 /// A moment of a run. Several records may share a time, so the position says how many records have passed.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct CursorPosition {
+pub struct CursorLocation {
     /// The time.
     pub time: Micros,
     /// The number of records that have passed. `None` means all records up to that time.
     pub position: Option<u64>,
 }
 
-impl CursorPosition {
+impl CursorLocation {
     /// The moment after all records up to `time`.
     #[must_use]
     pub fn at(time: Micros) -> Self {
@@ -116,16 +116,16 @@ pub struct Recent {
 }
 
 /// The maximum number of records to scan for recent events. At high playback speed there can be thousands.
-const RECENT_LIMIT: u64 = 512;
+const MAX_RECENT_RECORDS: u64 = 512;
 
 /// The maximum number of records to scan for the arrivals of messages in flight.
-const LOOKAHEAD: u64 = 4_096;
+const MAX_LOOKAHEAD_RECORDS: u64 = 4_096;
 
 impl Default for Cursor {
     fn default() -> Self {
         Self {
             timeline: Timeline::default(),
-            written: WrittenEntries::default(),
+            written_entries: WrittenEntries::default(),
             view: Shared::default(),
             recent: Shared::default(),
             latest: LatestEvents::default(),
@@ -135,13 +135,13 @@ impl Default for Cursor {
             chart: Shared::default(),
             charts: Charts::default(),
             charts_key: Shared::default(),
-            shown: 0,
+            view_version: 0,
             marks: Shared::default(),
             time: Micros::ZERO,
             position: 0,
-            known: Micros::ZERO,
-            began: Micros::ZERO,
-            line_search: LineSearch::default(),
+            known_until: Micros::ZERO,
+            start_time: Micros::ZERO,
+            listed_event_search: ListedEventSearch::default(),
         }
     }
 }
@@ -150,34 +150,34 @@ impl Cursor {
     /// Forgets all records. The view stays until the cursor moves.
     pub fn clear(&mut self) {
         self.timeline = Timeline::default();
-        self.written = WrittenEntries::default();
-        self.line_search = LineSearch::default();
-        self.known = Micros::ZERO;
-        self.began = Micros::ZERO;
+        self.written_entries = WrittenEntries::default();
+        self.listed_event_search = ListedEventSearch::default();
+        self.known_until = Micros::ZERO;
+        self.start_time = Micros::ZERO;
         self.marks = Shared::default();
     }
 
     /// Appends records without moving the cursor.
-    pub fn push(&mut self, records: Vec<Record>, known: Time) {
+    pub fn push(&mut self, records: Vec<Record>, known_until: Time) {
         // Entries from a discarded future stay here until they are overwritten; none of them is decided. An edge's
         // elided entry has no payload, so it must not replace a voter's copy.
-        for entry in records.iter().flat_map(appended).filter(|entry| entry.kind != EntryKind::Elided) {
-            self.written.insert((entry.index, entry.term), entry);
+        for entry in records.iter().flat_map(appended_entries).filter(|entry| entry.kind != EntryKind::Elided) {
+            self.written_entries.insert((entry.index, entry.term), entry);
         }
         self.timeline.push(records);
-        self.known = self.known.max(Micros::from(known));
+        self.known_until = self.known_until.max(Micros::from(known_until));
         self.refresh_marks();
     }
 
     /// Forgets the oldest `count` records. If the cursor is among them, it moves to the first remaining one.
     pub fn drop_oldest(&mut self, count: usize, linger: Micros) {
         self.timeline.drop_oldest(count);
-        self.written = WrittenEntries::default();
-        self.line_search = LineSearch::default();
+        self.written_entries = WrittenEntries::default();
+        self.listed_event_search = ListedEventSearch::default();
         self.refresh_marks();
         match self.position.checked_sub(count as u64) {
             Some(position) => self.position = position,
-            None => self.seek(self.began, linger),
+            None => self.seek(self.start_time, linger),
         }
     }
 
@@ -185,13 +185,15 @@ impl Cursor {
     pub fn truncate_after(&mut self, at: Time) {
         let position = self.timeline.position_at(at);
         self.timeline.truncate_after(position);
-        self.line_search = LineSearch::default();
-        self.known = Micros::from(at);
+        self.listed_event_search = ListedEventSearch::default();
+        self.known_until = Micros::from(at);
         self.refresh_marks();
     }
 
     fn refresh_marks(&mut self) {
-        self.began = self.timeline.record(0).map_or(Micros::ZERO, |record| Micros::from(record.at)).min(self.known);
+        self.start_time =
+            self.timeline.record(0).map_or(Micros::ZERO, |record| Micros::from(record.at)).min(self.known_until);
+
         let is_described = |kind| {
             matches!(kind, MarkKind::Switch | MarkKind::Return | MarkKind::Epoch | MarkKind::Lie)
                 || matches!(kind, MarkKind::SnapshotTaken | MarkKind::SnapshotSent | MarkKind::SnapshotInstalled)
@@ -199,10 +201,11 @@ impl Cursor {
         let described = self.timeline.marks().iter().filter(|mark| is_described(mark.kind));
         let describe = |mark: &Mark| {
             let record = self.timeline.record(mark.position.checked_sub(1)?)?;
-            Some((mark.position, insight::line(&self.timeline, record)?.text))
+            Some((mark.position, insight::event_row(&self.timeline, record)?.text))
         };
         let words = described.filter_map(describe).collect();
-        let leaderless = self.timeline.protocol() == ProtocolName::Paxos && self.first_winner_is_uncrowned();
+
+        let leaderless = self.timeline.protocol() == ProtocolName::Paxos && self.is_first_winner_only_proposer();
         self.marks = Shared::new(Marks {
             words,
             leaderless,
@@ -213,9 +216,13 @@ impl Cursor {
         });
     }
 
-    fn first_winner_is_uncrowned(&mut self) -> bool {
-        let first = self.timeline.marks().iter().find(|mark| mark.kind == MarkKind::Leader);
-        let Some((position, Some(winner))) = first.map(|mark| (mark.position, mark.node)) else { return false };
+    /// Whether the winner of the first ballot is not shown as a leader, as in single-decree Paxos.
+    fn is_first_winner_only_proposer(&mut self) -> bool {
+        let Some(first_election) = self.timeline.marks().iter().find(|mark| mark.kind == MarkKind::Leader) else {
+            return false;
+        };
+        let Some(winner) = first_election.node else { return false };
+        let position = first_election.position;
         let view = self.timeline.view_at(position);
         view.nodes.get(&winner).is_some_and(|node| view.role_display(node).ring != RingStyle::Crowned)
     }
@@ -224,7 +231,7 @@ impl Cursor {
     pub fn layout_lanes(&mut self, window: (Micros, Micros)) {
         if self.window != window || self.lanes_key != self.marks {
             let (start, end) = window;
-            self.lanes = Shared::new(self.timeline.lanes(instant(start), instant(end)));
+            self.lanes = Shared::new(self.timeline.lanes(to_record_time(start), to_record_time(end)));
             self.window = window;
             self.lanes_key = self.marks.clone();
         }
@@ -236,7 +243,7 @@ impl Cursor {
             self.charts = Charts::default();
             self.charts_key = self.marks.clone();
         }
-        if let Some(chart) = self.charts.follow(&self.timeline, instant(self.time)) {
+        if let Some(chart) = self.charts.follow(&self.timeline, to_record_time(self.time)) {
             self.chart = Shared::new(chart);
         }
     }
@@ -251,9 +258,9 @@ impl Cursor {
 
     /// Seeks to a time within the known records, and applies all records up to it.
     pub fn seek(&mut self, time: Micros, linger: Micros) {
-        self.time = time.clamp(self.began, self.known);
-        let position = self.timeline.position_at(instant(self.time));
-        self.show(position, linger);
+        self.time = time.clamp(self.start_time, self.known_until);
+        let position = self.timeline.position_at(to_record_time(self.time));
+        self.update_view(position, linger);
     }
 
     /// Returns all known records, or roughly the newest `limit` if there are more. A truncated result starts with a
@@ -263,13 +270,14 @@ impl Cursor {
         /// The header and the gap replace the last two omitted records.
         const PREFIX_LEN: u64 = 2;
         let records_from =
-            |first: u64| (first..self.timeline.len()).filter_map(|position| self.timeline.record(position));
+            |first_kept: u64| (first_kept..self.timeline.len()).filter_map(|position| self.timeline.record(position));
+
         // If the header has been dropped, there must be room for a new prefix.
-        let min_cut = if self.timeline.dropped() > 0 { PREFIX_LEN } else { 0 };
-        let cut = self.timeline.len().saturating_sub(limit).max(min_cut);
-        let state_offset = records_from(cut).position(|record| matches!(record.body, Body::NodeState(_)));
-        let first = match state_offset {
-            Some(offset) if cut >= PREFIX_LEN => cut + offset as u64,
+        let min_omitted_count = if self.timeline.dropped() > 0 { PREFIX_LEN } else { 0 };
+        let omitted_count = self.timeline.len().saturating_sub(limit).max(min_omitted_count);
+        let state_offset = records_from(omitted_count).position(|record| matches!(record.body, Body::NodeState(_)));
+        let first_kept = match state_offset {
+            Some(offset) if omitted_count >= PREFIX_LEN => omitted_count + offset as u64,
             Some(_) | None => return records_from(0).cloned().collect(),
         };
 
@@ -282,54 +290,55 @@ impl Cursor {
             clients: clients.keys().copied().collect(),
             seed: None,
         };
-        let bodies = [Body::Began(header), Body::Gap { missing: Some(first) }];
-        let prefix = records_from(first - PREFIX_LEN).zip(bodies).map(|(record, body)| Record {
+        let bodies = [Body::Began(header), Body::Gap { missing: Some(first_kept) }];
+        let prefix = records_from(first_kept - PREFIX_LEN).zip(bodies).map(|(record, body)| Record {
             cause: None,
             node: None,
             body,
             evaluations: Vec::new(),
             ..record.clone()
         });
-        prefix.chain(records_from(first).cloned()).collect()
+        prefix.chain(records_from(first_kept).cloned()).collect()
     }
 
     /// The cursor's time and position.
     #[must_use]
-    pub fn place(&self) -> CursorPosition {
-        CursorPosition { time: self.time, position: Some(self.position) }
+    pub fn location(&self) -> CursorLocation {
+        CursorLocation { time: self.time, position: Some(self.position) }
     }
 
-    /// Seeks to `place`. A position that does not match the time comes from a different run and is ignored.
-    pub fn go_back_to(&mut self, place: CursorPosition, linger: Micros) {
-        self.time = place.time.clamp(self.began, self.known);
-        let now = instant(self.time);
-        let last = self.timeline.position_at(now);
-        let first = now.0.checked_sub(1).map_or(0, |earlier| self.timeline.position_at(Time(earlier)));
-        let position = place.position.filter(|position| (first..=last).contains(position));
-        self.show(position.unwrap_or(last), linger);
+    /// Seeks to `location`. A position that does not match the time comes from a different run and is ignored.
+    pub fn seek_location(&mut self, location: CursorLocation, linger: Micros) {
+        self.time = location.time.clamp(self.start_time, self.known_until);
+        let now = to_record_time(self.time);
+        let last_position = self.timeline.position_at(now);
+        let first_position = now.0.checked_sub(1).map_or(0, |earlier| self.timeline.position_at(Time(earlier)));
+        let position = location.position.filter(|position| (first_position..=last_position).contains(position));
+        self.update_view(position.unwrap_or(last_position), linger);
     }
 
     /// Advances to a later time. The position never moves back.
     pub fn advance(&mut self, time: Micros, linger: Micros) {
-        self.time = time.min(self.known).max(self.time);
-        let position = self.timeline.position_at(instant(self.time)).max(self.position);
+        self.time = time.min(self.known_until).max(self.time);
+        let position = self.timeline.position_at(to_record_time(self.time)).max(self.position);
         if position != self.position {
-            self.show(position, linger);
+            self.update_view(position, linger);
         }
     }
 
     /// Returns the time of the next record that appears in the event list, or else the end of the known records.
-    pub fn next_line(&mut self) -> Micros {
-        let LineSearch { start, end, record_count } = self.line_search;
+    pub fn next_listed_event_time(&mut self) -> Micros {
+        let ListedEventSearch { start, end, record_count } = self.listed_event_search;
         if record_count != self.timeline.len() || !(start..=end).contains(&self.position) {
-            let has_line = |at: &u64| {
-                let record = self.timeline.record(*at);
-                record.is_some_and(|record| insight::line(&self.timeline, record).is_some())
+            let is_listed = |position: &u64| {
+                let record = self.timeline.record(*position);
+                record.is_some_and(|record| insight::event_row(&self.timeline, record).is_some())
             };
-            let end = (self.position..self.timeline.len()).find(has_line).unwrap_or(self.timeline.len());
-            self.line_search = LineSearch { start: self.position, end, record_count: self.timeline.len() };
+            let end = (self.position..self.timeline.len()).find(is_listed).unwrap_or(self.timeline.len());
+            self.listed_event_search =
+                ListedEventSearch { start: self.position, end, record_count: self.timeline.len() };
         }
-        self.timeline.record(self.line_search.end).map_or(self.known, |record| Micros::from(record.at))
+        self.timeline.record(self.listed_event_search.end).map_or(self.known_until, |record| Micros::from(record.at))
     }
 
     /// Goes one event forward; false at the end of the known records.
@@ -337,14 +346,14 @@ impl Cursor {
         if self.timeline.record(self.position).is_none() {
             return false;
         }
-        self.go_to(self.after_event(self.position + 1), linger);
+        self.seek_position(self.event_end(self.position + 1), linger);
         true
     }
 
     /// Returns the position at the end of the event that contains the record before `position`. The notes of a node's
     /// step precede the resulting state record.
     #[must_use]
-    pub fn after_event(&self, mut position: u64) -> u64 {
+    pub fn event_end(&self, mut position: u64) -> u64 {
         while self.timeline.record(position).is_some_and(|record| !record.body.begins_an_event()) {
             position += 1;
         }
@@ -360,29 +369,31 @@ impl Cursor {
         if position == 0 {
             return false;
         }
-        self.go_to(position, linger);
+        self.seek_position(position, linger);
         true
     }
 
     /// Moves to `position` and to the time of the record before it.
-    pub fn go_to(&mut self, position: u64, linger: Micros) {
+    pub fn seek_position(&mut self, position: u64, linger: Micros) {
         let last = position.checked_sub(1).and_then(|last| self.timeline.record(last));
-        self.time = last.map_or(self.began, |record| Micros::from(record.at));
-        self.show(position, linger);
+        self.time = last.map_or(self.start_time, |record| Micros::from(record.at));
+        self.update_view(position, linger);
     }
 
-    fn show(&mut self, position: u64, linger: Micros) {
+    fn update_view(&mut self, position: u64, linger: Micros) {
         self.position = position;
         let mut view = self.timeline.view_at(position).clone();
         self.fill_arrivals(&mut view);
-        view.failures = super::failures::recent(&self.timeline, position, &view);
+        view.failures = super::failures::recent_rejections(&self.timeline, position, &view);
         self.view = Shared::new(view);
-        self.recent = Shared::new(self.recent_where(linger, &|_| true));
+        self.recent = Shared::new(self.recent_events(linger, &|_| true));
+
         self.latest = insight::latest_events(&self.timeline, position);
         if let Some(headline) = &mut self.latest.headline {
-            *headline = crate::words::captions::with_client_name(&self.view.tabs.with_names(headline, str::to_owned));
+            let with_tab_names = self.view.tabs.with_names(headline, str::to_owned);
+            *headline = crate::words::captions::with_client_name(&with_tab_names);
         }
-        self.shown += 1;
+        self.view_version += 1;
     }
 
     /// Takes the arrival times of messages in flight from later records. Real nodes cannot announce them.
@@ -390,7 +401,9 @@ impl Cursor {
         if view.messages.values().all(|message| message.arrives.is_some() || message.held) {
             return;
         }
-        for record in (self.position..self.position + LOOKAHEAD).map_while(|at| self.timeline.record(at)) {
+        for record in
+            (self.position..self.position + MAX_LOOKAHEAD_RECORDS).map_while(|position| self.timeline.record(position))
+        {
             if let Body::Delivered { message } = record.body
                 && let Some(message) = view.messages.get_mut(&(message, 0))
             {
@@ -401,8 +414,15 @@ impl Cursor {
 
     /// The inspector's explanations for a selection at the cursor.
     #[must_use]
-    pub fn about(&self, selection: Option<Selection>, manual_crashes: &[(Time, NodeId)]) -> Insight {
-        insight::about(&self.timeline, &self.written, &self.view, self.position, selection, manual_crashes)
+    pub fn explain_selection(&self, selection: Option<Selection>, manual_crashes: &[(Time, NodeId)]) -> Insight {
+        insight::explain_selection(
+            &self.timeline,
+            &self.written_entries,
+            &self.view,
+            self.position,
+            selection,
+            manual_crashes,
+        )
     }
 
     /// The indexes of the client requests that are committed at the cursor, without the copies that retries have added.
@@ -411,7 +431,7 @@ impl Cursor {
         let mut newest_numbers = vec![0; self.view.clients.len()];
         let mut indexes = Vec::new();
         for (index, term) in self.view.decided.iter() {
-            if let Some(entry) = self.written.get(&(*index, *term))
+            if let Some(entry) = self.written_entries.get(&(*index, *term))
                 && let Ok(client) = self.view.clients.find_index(&entry.client)
                 && let Some(newest) = newest_numbers.get_mut(client)
                 && entry.number.0 > *newest
@@ -424,7 +444,7 @@ impl Cursor {
     }
 
     /// The time at which clients send their operation with this 1-based `ordinal`, if the known records include it.
-    pub(super) fn operation_sent(&self, ordinal: usize) -> Option<Micros> {
+    pub(super) fn operation_send_time(&self, ordinal: usize) -> Option<Micros> {
         let mut previous = None;
         let mut count = 0;
         for record in (0..self.timeline.len()).filter_map(|position| self.timeline.record(position)) {
@@ -443,11 +463,11 @@ impl Cursor {
     }
 
     /// The events of the last `linger` microseconds. A commit is among them only if its index `is_shown`.
-    pub(super) fn recent_where(&self, linger: Micros, is_shown: &dyn Fn(LogIndex) -> bool) -> Recent {
+    pub(super) fn recent_events(&self, linger: Micros, is_shown: &dyn Fn(LogIndex) -> bool) -> Recent {
         let position = self.position;
         let mut recent = Recent::default();
-        for earlier in position.saturating_sub(RECENT_LIMIT)..position {
-            let Some(record) = self.timeline.record(earlier) else { continue };
+        for earlier_position in position.saturating_sub(MAX_RECENT_RECORDS)..position {
+            let Some(record) = self.timeline.record(earlier_position) else { continue };
             let at = Micros::from(record.at);
             if at + linger < self.time {
                 continue;
@@ -459,9 +479,10 @@ impl Cursor {
             }
             recent.losses.extend(Loss::of(record, &self.timeline));
         }
+
         if let Some((index, term, _)) = recent.decided.last() {
-            let newest_first = (position.saturating_sub(RECENT_LIMIT)..position).rev();
-            let records = newest_first.filter_map(|earlier| self.timeline.record(earlier));
+            let newest_first = (position.saturating_sub(MAX_RECENT_RECORDS)..position).rev();
+            let records = newest_first.filter_map(|earlier_position| self.timeline.record(earlier_position));
             recent.support = support(records, &self.view, *index, *term);
         }
         recent
@@ -479,12 +500,12 @@ impl Cursor {
 
 /// Converts a cursor time to the time type of records.
 #[must_use]
-pub fn instant(time: Micros) -> Time {
+pub fn to_record_time(time: Micros) -> Time {
     Time(time.whole())
 }
 
 /// Returns the log entries that a `WriteBegan` record appends.
-fn appended(record: &Record) -> impl Iterator<Item = Arc<Entry>> {
+fn appended_entries(record: &Record) -> impl Iterator<Item = Arc<Entry>> {
     let write = if let Body::WriteBegan(write) = &record.body { Some(write) } else { None };
     write.into_iter().flat_map(|write| write.append.shared())
 }

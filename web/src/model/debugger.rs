@@ -53,15 +53,15 @@ impl Debugger {
 }
 
 impl Player {
-    pub(super) fn debug(&mut self, action: DebugAction) -> Vec<Effect> {
+    pub(super) fn on_debug_action(&mut self, action: DebugAction) -> Vec<Effect> {
         let debugger = &mut self.debugger;
         match action {
             DebugAction::Filter(filter) => {
                 debugger.filter = filter;
                 debugger.list = Some(EventList::default());
             }
-            DebugAction::Messages(on) => {
-                debugger.has_messages = on;
+            DebugAction::Messages(has_messages) => {
+                debugger.has_messages = has_messages;
                 debugger.list = Some(EventList::default());
             }
             DebugAction::Scroll(first) => {
@@ -69,10 +69,10 @@ impl Player {
                     list.view.first = first;
                 }
             }
-            // `follow_events` indexes a chunk after every action.
+            // `sync_event_list` indexes a chunk after every action.
             DebugAction::Index => {}
             DebugAction::Move(rows) => {
-                if let Some(position) = debugger.list.as_ref().and_then(|list| list.neighbour(rows)) {
+                if let Some(position) = debugger.list.as_ref().and_then(|list| list.neighbour_position(rows)) {
                     return self.go_to_event(position).unwrap_or_default();
                 }
             }
@@ -89,33 +89,36 @@ impl Player {
         let departure = if matches!(record.body, Body::Sent { .. }) { timeline.departure(record.id, 0) } else { None };
         let selection =
             if departure.is_some() { Selection::Message(record.id, 0) } else { Selection::Record(record.id) };
+
         self.debugger.list.as_mut()?.reselect();
         self.selection = Some(selection);
-        self.halt();
-        self.go_to(self.run().cursor.after_event(departure.unwrap_or(position + 1)));
+        self.stop_playback();
+        self.seek_position(self.run().cursor.event_end(departure.unwrap_or(position + 1)));
         Some(self.prefetch())
     }
 
     /// Keeps the event list in step with the records, the cursor and the selection.
-    pub(super) fn follow_events(&mut self) {
+    pub(super) fn sync_event_list(&mut self) {
         if self.sheet == Some(Sheet::Events) {
             self.debugger.list.get_or_insert_default();
         } else {
             self.debugger.list = None;
         }
+
         let shown_run = (self.run_number, self.pair().map(|pair| pair.inspected));
         let Debugger { filter, has_messages, list: Some(list), run } = &mut self.debugger else { return };
         if *run != shown_run {
             *run = shown_run;
             *list = EventList::default();
         }
+
         let selected = match self.selection {
             Some(Selection::Record(id) | Selection::Message(id, _)) => Some(id),
             Some(Selection::Node(_) | Selection::Link(..) | Selection::Entry(..) | Selection::Client(_)) | None => None,
         };
         let run = self.runs.inspected_mut();
-        list.index(&run.cursor.timeline, filter, *has_messages, run.is_live());
-        list.follow(&run.cursor.timeline, run.cursor.position, selected);
+        list.index_next_chunk(&run.cursor.timeline, filter, *has_messages, run.is_live());
+        list.update_rows(&run.cursor.timeline, run.cursor.position, selected);
     }
 }
 
@@ -166,13 +169,17 @@ impl Column {
     pub fn value(self, view: &View, id: NodeId, leader: Option<NodeId>) -> Option<String> {
         let node = view.nodes.get(&id)?;
         // A node that is down has lost its volatile state.
-        let status = matches!(node.liveness, Liveness::Up | Liveness::Paused).then_some(&node.status);
+        let status = if matches!(node.liveness, Liveness::Up | Liveness::Paused) { Some(&node.status) } else { None };
         let progress = || {
-            let leader = view.nodes.get(&leader.filter(|leader| *leader != id)?)?;
+            if leader == Some(id) {
+                return None;
+            }
+            let leader = view.nodes.get(&leader?)?;
             leader.status.progress.iter().find(|progress| progress.node == id)
         };
+
         Some(match self {
-            Self::Role => role(view, id, node),
+            Self::Role => role_label(view, id, node),
             Self::Term => status?.term.within_instance().0.to_string(),
             Self::Vote => status?.voted_for?.to_string(),
             Self::Leader => status?.leader?.to_string(),
@@ -184,15 +191,15 @@ impl Column {
     }
 }
 
-fn role(view: &View, id: NodeId, node: &NodeView) -> String {
+fn role_label(view: &View, id: NodeId, node: &NodeView) -> String {
     view_model::marked(&view_model::short_role(view, id, node), node.is_byzantine, view.convicted.contains_key(&id))
 }
 
 /// The leader whose `nextIndex` and `matchIndex` the table shows: the selected node if it leads, or else the newest.
 #[must_use]
 pub fn tracking_leader(view: &View, selected: Option<NodeId>) -> Option<NodeId> {
-    let tracks = |id: &NodeId| view.nodes.get(id).is_some_and(|node| !node.status.progress.is_empty());
-    selected.filter(tracks).or(view.leader().filter(tracks))
+    let tracks_progress = |id: &NodeId| view.nodes.get(id).is_some_and(|node| !node.status.progress.is_empty());
+    selected.filter(tracks_progress).or(view.leader().filter(tracks_progress))
 }
 
 #[cfg(test)]
@@ -206,11 +213,11 @@ mod tests {
 
     #[test]
     fn table_shows_leaders_progress_for_crashed_follower() {
-        let mut page = Page::open();
-        page.run(Action::Seek(Micros(900_000.0)));
+        let mut page = Page::with_first_scenario();
+        page.dispatch(Action::Seek(Micros(900_000.0)));
         let leader = tracking_leader(&page.model.run().cursor.view, None);
         let follower = (1..=2).map(NodeId).find(|node| Some(*node) != leader).expect("at most one leads");
-        page.run(Action::Act(Command::Crash(follower)));
+        page.dispatch(Action::Execute(Command::Crash(follower)));
         let view = &page.model.run().cursor.view;
         let last = view.nodes[&follower].last_index().0;
         let cell = |column: &Column| column.value(view, follower, leader).unwrap_or_else(|| "-".into());

@@ -13,68 +13,69 @@ use super::zoom::{Gesture, ZoomAction};
 use crate::scenarios;
 use crate::scene::motion::Micros;
 
-fn open(toml: &str) -> Page {
-    let mut page = Page::open();
-    page.run(Action::Open { scenario: toml.into(), at: None });
+fn open_scenario(toml: &str) -> Page {
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Open { scenario: toml.into(), at: None });
     page
 }
 
 fn open_built_in(id: &str) -> Page {
-    open(scenarios::by_id(id).expect("a built-in scenario").toml)
+    open_scenario(scenarios::by_id(id).expect("a built-in scenario").toml)
 }
 
-fn list_after(page: &mut Page, action: DebugAction) -> ListView {
-    page.run(Action::Sheet(Some(Sheet::Events)));
-    page.run(Action::Debug(action));
+fn apply_to_list(page: &mut Page, action: DebugAction) -> ListView {
+    page.dispatch(Action::Sheet(Some(Sheet::Events)));
+    page.dispatch(Action::Debug(action));
     page.model.player().debugger.list.as_ref().expect("the list is open").view.clone()
 }
 
 #[test]
 fn selected_event_is_explained_at_its_time() {
-    let mut page = Page::open();
-    let list = list_after(&mut page, DebugAction::Filter("became leader".into()));
+    let mut page = Page::with_first_scenario();
+    let list = apply_to_list(&mut page, DebugAction::Filter("became leader".into()));
     let [elected] = &list.rows[..] else { panic!("{:?}", list.rows) };
     assert_eq!(list.passed, 0);
     assert_eq!(page.model.run().cursor.view.leader(), None);
     assert_eq!(*page.model.player().debugger.hits().expect("one hit"), [elected.at]);
-    let after = list_after(&mut page, DebugAction::Go(elected.position));
+
+    let after = apply_to_list(&mut page, DebugAction::Go(elected.position));
     assert_eq!(after.passed, 1);
     assert_eq!(after.selected, Some(0));
     assert_eq!(page.model.run().cursor.time, Micros::from(elected.at));
-    assert_eq!(page.model.run().insight.why[0].at, Some(elected.at));
+    assert_eq!(page.model.run().insight.explanations[0].at, Some(elected.at));
 }
 
 #[test]
 fn moves_visit_simultaneous_messages() {
     for (scenario, query) in [("leader-lost", "vote request"), ("pbft-normal-case", "prepare")] {
         let mut page = open_built_in(scenario);
-        list_after(&mut page, DebugAction::Messages(true));
-        let total = list_after(&mut page, DebugAction::Filter(query.into())).total;
+        apply_to_list(&mut page, DebugAction::Messages(true));
+        let total = apply_to_list(&mut page, DebugAction::Filter(query.into())).total;
         assert!(total > 3, "{scenario}");
-        list_after(&mut page, DebugAction::Move(isize::MIN));
+        apply_to_list(&mut page, DebugAction::Move(isize::MIN));
         for row in 1..total {
-            assert_eq!(list_after(&mut page, DebugAction::Move(1)).selected, Some(row));
+            assert_eq!(apply_to_list(&mut page, DebugAction::Move(1)).selected, Some(row));
         }
-        assert_eq!(list_after(&mut page, DebugAction::Move(-1)).selected, Some(total - 2));
+        assert_eq!(apply_to_list(&mut page, DebugAction::Move(-1)).selected, Some(total - 2));
     }
 }
 
 #[test]
 fn long_list_is_complete_and_survives_dropped_records() {
-    let mut page = open("protocol = 'raft'\nnodes = 5\nuntil = '30s'");
+    let mut page = open_scenario("protocol = 'raft'\nnodes = 5\nuntil = '30s'");
     page.seek(Micros(30_000_000.0));
-    let mut list = list_after(&mut page, DebugAction::Messages(true));
+    let mut list = apply_to_list(&mut page, DebugAction::Messages(true));
     assert!(list.unindexed > 0);
     while list.unindexed > 0 {
-        list = list_after(&mut page, DebugAction::Index);
+        list = apply_to_list(&mut page, DebugAction::Index);
     }
     assert_eq!(list.rows[0].at, Time(0));
     assert_eq!(list.rows.len(), RENDERED_ROWS);
     assert_eq!(list.passed, list.total);
 
-    let before = list_after(&mut page, DebugAction::Scroll(list.total / 2));
+    let before = apply_to_list(&mut page, DebugAction::Scroll(list.total / 2));
     page.model.player_mut().run_mut().cursor.drop_oldest(1_000, Micros::ZERO);
-    let after = list_after(&mut page, DebugAction::Go(before.rows[0].position));
+    let after = apply_to_list(&mut page, DebugAction::Go(before.rows[0].position));
     assert!(after.is_truncated);
     assert!(!before.is_truncated);
     assert_eq!(*after.rows, *before.rows);
@@ -84,12 +85,12 @@ fn long_list_is_complete_and_survives_dropped_records() {
 
 #[test]
 fn list_forgets_events_of_undone_edit() {
-    let mut page = Page::open();
-    list_after(&mut page, DebugAction::Filter("crashed".into()));
-    page.run(Action::Act(Command::Crash(NodeId(2))));
-    assert_eq!(list_after(&mut page, DebugAction::Index).rows[0].text, "n2 crashed");
-    page.run(Action::Undo);
-    let list = list_after(&mut page, DebugAction::Index);
+    let mut page = Page::with_first_scenario();
+    apply_to_list(&mut page, DebugAction::Filter("crashed".into()));
+    page.dispatch(Action::Execute(Command::Crash(NodeId(2))));
+    assert_eq!(apply_to_list(&mut page, DebugAction::Index).rows[0].text, "n2 crashed");
+    page.dispatch(Action::Undo);
+    let list = apply_to_list(&mut page, DebugAction::Index);
     assert_eq!(list.total, 0);
     assert_eq!(list.rows.len(), 0);
 }
@@ -97,9 +98,10 @@ fn list_forgets_events_of_undone_edit() {
 #[test]
 fn idle_client_lists_one_session_attempt() {
     for protocol in ["raft", "paxos"] {
-        let mut page =
-            open(&format!("protocol = '{protocol}'\nnodes = 7\nprotocol-config.election_timeout = ['10s', '20s']"));
-        page.run(Action::Sheet(Some(Sheet::Events)));
+        let mut page = open_scenario(&format!(
+            "protocol = '{protocol}'\nnodes = 7\nprotocol-config.election_timeout = ['10s', '20s']"
+        ));
+        page.dispatch(Action::Sheet(Some(Sheet::Events)));
         let list = &page.model.player().debugger.list.as_ref().expect("the list is open").view;
         assert_eq!(list.rows.iter().filter(|row| row.text.contains("c1")).count(), 1, "{:?}", list.rows);
     }
@@ -108,48 +110,55 @@ fn idle_client_lists_one_session_attempt() {
 #[test]
 fn timeline_fits_duel_and_grows_with_cursor() {
     let mut page = open_built_in("paxos-duelling-proposers");
-    let fitted = page.model.player().shown();
+    let fitted = page.model.player().timeline_window();
     let [first, .., last] = page.model.run().cursor.marks.marks[..] else { panic!("the duel has marks") };
     let (_, fitted_end) = fitted;
     let duel_duration = Micros::from(last.at) - Micros::from(first.at);
     assert!(duel_duration > fitted_end / 3.0, "{fitted:?}");
     assert!(Micros::from(last.at) < fitted_end, "{fitted:?}");
-    page.run(Action::Seek(fitted_end));
-    assert_eq!(page.model.player().shown(), fitted);
-    page.run(Action::Seek(Micros(1_000_000.0)));
-    page.run(Action::Seek(Micros::ZERO));
-    let (_, grown_end) = page.model.player().shown();
+
+    // The timeline grows only once the cursor passes its end, and does not shrink by itself.
+    page.dispatch(Action::Seek(fitted_end));
+    assert_eq!(page.model.player().timeline_window(), fitted);
+    page.dispatch(Action::Seek(Micros(1_000_000.0)));
+    page.dispatch(Action::Seek(Micros::ZERO));
+    let (_, grown_end) = page.model.player().timeline_window();
     assert!(grown_end >= Micros(1_000_000.0));
-    page.run(Action::Zoom(ZoomAction::Fit));
-    assert_eq!(page.model.player().shown(), fitted);
+
+    page.dispatch(Action::Zoom(ZoomAction::Fit));
+    assert_eq!(page.model.player().timeline_window(), fitted);
 }
 
 #[test]
 fn zoom_keeps_time_under_pointer() {
     let mut page = open_built_in("leader-lost");
-    page.run(Action::Views(Views::Lanes));
-    let windows = |page: &Page| [page.model.player().shown(), page.model.run().cursor.window];
+    page.dispatch(Action::Views(Views::Lanes));
+    let windows = |page: &Page| [page.model.player().timeline_window(), page.model.run().cursor.window];
     let before = windows(&page);
+
+    // Zoom in tenfold around the point at a quarter of each window.
     let gesture = Gesture::parse("100000 250000 0").expect("three numbers");
-    page.run(Action::Zoom(ZoomAction::Timeline(gesture)));
-    page.run(Action::Zoom(ZoomAction::Lanes(gesture)));
+    page.dispatch(Action::Zoom(ZoomAction::Timeline(gesture)));
+    page.dispatch(Action::Zoom(ZoomAction::Lanes(gesture)));
     for ((from, to), (new_from, new_to)) in before.into_iter().zip(windows(&page)) {
         assert!(((new_to - new_from) * 10.0 - (to - from)).abs() < Micros(1.0));
         assert!(((new_from - from) * 0.75 + (new_to - to) * 0.25).abs() < Micros(1.0));
     }
-    page.run(Action::Seek(Micros(1_400_000.0)));
+
+    // Both windows follow the cursor.
+    page.dispatch(Action::Seek(Micros(1_400_000.0)));
     assert!(windows(&page).iter().all(|(from, to)| (*from..*to).contains(&Micros(1_400_000.0))));
 }
 
 #[test]
 fn extreme_gestures_stay_within_run() {
-    let mut page = Page::open();
+    let mut page = Page::with_first_scenario();
     for text in ["0 0 0", "1000000 0 -2000000000", "1000000 0 2000000000", "-5 9000000 0", "2000000000 0 0"] {
-        page.run(Action::Zoom(ZoomAction::Timeline(Gesture::parse(text).expect("three numbers"))));
-        let (from, to) = page.model.player().shown();
+        page.dispatch(Action::Zoom(ZoomAction::Timeline(Gesture::parse(text).expect("three numbers"))));
+        let (from, to) = page.model.player().timeline_window();
         assert!(Micros::ZERO <= from, "{text}");
         assert!(from < to, "{text}");
-        assert!(to <= page.model.run().cursor.known, "{text}");
+        assert!(to <= page.model.run().cursor.known_until, "{text}");
     }
 }
 
@@ -175,6 +184,7 @@ fn completion_depends_on_table_and_protocol() {
         assert!(suggestions.contains(&offered.into()), "{text}: {suggestions:?}");
         assert!(!suggestions.contains(&omitted.into()), "{text}: {suggestions:?}");
     }
+
     assert!(completions("protocol = ", "").contains(&"\"pbft\"".into()));
     assert!(completions("# ", "").is_empty());
     assert!(completions("about = 'a ", "'").is_empty());

@@ -7,9 +7,9 @@ use quorumscope_core::record::Command;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
 
-use super::cursor::CursorPosition;
+use super::cursor::CursorLocation;
 use super::menu::MenuPage;
-use super::playing::{AHEAD, BEFORE_MS, SeekTarget};
+use super::playing::{OPENING_LEAD_MS, SIMULATE_AHEAD, SeekTarget};
 use super::selection::{Selection, Tool};
 use super::stepper::Stepper;
 use super::{Effect, Origin, Player};
@@ -25,8 +25,8 @@ pub(super) const UNDO_LIMIT: usize = 200;
 #[derive(Clone)]
 pub(super) struct UndoState {
     pub(super) scenario: Document,
-    known: Micros,
-    place: CursorPosition,
+    known_until: Micros,
+    location: CursorLocation,
 }
 
 /// The edits that can be undone and redone.
@@ -56,10 +56,11 @@ impl UndoHistory {
     }
 
     /// Returns the state before the last edit or after the last undone one, and records `current` for the way back.
-    fn step(&mut self, is_undo: bool, current: UndoState) -> Option<UndoState> {
-        let (from, to) = if is_undo { (&mut self.undo, &mut self.redo) } else { (&mut self.redo, &mut self.undo) };
-        let state = from.pop()?;
-        to.push(current);
+    fn undo_or_redo(&mut self, is_undo: bool, current: UndoState) -> Option<UndoState> {
+        let (source_stack, target_stack) =
+            if is_undo { (&mut self.undo, &mut self.redo) } else { (&mut self.redo, &mut self.undo) };
+        let state = source_stack.pop()?;
+        target_stack.push(current);
         Some(state)
     }
 }
@@ -85,10 +86,11 @@ impl Player {
 
     /// The scenario before the last action, if that action changed the open run and did not replace it.
     #[must_use]
-    pub fn before(&self) -> Option<&Document> {
-        let before = &self.history.undo.last()?.scenario;
+    pub fn scenario_before_edit(&self) -> Option<&Document> {
+        let previous = &self.history.undo.last()?.scenario;
         let current = &self.run().scenario;
-        if self.pair().is_none() && before.name() == current.name() && before != current { Some(before) } else { None }
+        let is_edit_of_same_run = previous.name() == current.name() && previous != current;
+        if self.pair().is_none() && is_edit_of_same_run { Some(previous) } else { None }
     }
 
     /// Returns the selected nodes, sorted.
@@ -105,7 +107,7 @@ impl Player {
         self.selection = selection;
         self.menu_page = MenuPage::Main;
         if let Some(Selection::Message(id, copy)) = selection
-            && self.run().offers().messages
+            && self.run().source_capabilities().messages
             && self.run().cursor.view.messages.get(&(id, copy)).is_some_and(|message| !message.held)
         {
             self.playback.playing = false;
@@ -130,7 +132,7 @@ impl Player {
         vec![Effect::Focus(".deciding .primary")]
     }
 
-    pub(super) fn choose(&mut self, node: NodeId) {
+    pub(super) fn toggle_partition_node(&mut self, node: NodeId) {
         if let Tool::Partition(chosen) = &mut self.tool
             && !chosen.remove(&node)
         {
@@ -138,33 +140,37 @@ impl Player {
         }
     }
 
-    pub(super) fn split(&mut self) -> Vec<Effect> {
+    pub(super) fn confirm_partition(&mut self) -> Vec<Effect> {
         let Tool::Partition(chosen) = core::mem::take(&mut self.tool) else { return Vec::new() };
         let (inside, outside): (Vec<NodeId>, Vec<NodeId>) =
             self.run().cursor.view.nodes.keys().copied().partition(|node| chosen.contains(node));
         if inside.is_empty() || outside.is_empty() {
             return Vec::new();
         }
-        self.act(Command::Partition(vec![inside, outside]))
+        self.execute(Command::Partition(vec![inside, outside]))
     }
 
-    pub(super) fn act(&mut self, command: Command) -> Vec<Effect> {
+    pub(super) fn execute(&mut self, command: Command) -> Vec<Effect> {
         // The stage still shows the previous run, which the command would not reach.
         if self.is_computing() {
             return Vec::new();
         }
         self.menu_page = MenuPage::Main;
         if self.pair().is_some() {
-            return self.act_on_both(command);
+            return self.execute_on_both(command);
         }
         self.history.unconfirmed = Some(self.undo_state());
-        self.run_mut().act(command)
+        self.run_mut().execute(command)
     }
 
     /// Captures the open run, so that undo can restore it.
     pub(super) fn undo_state(&self) -> UndoState {
         let run = self.run();
-        UndoState { scenario: run.scenario.clone(), known: run.cursor.known, place: run.cursor.place() }
+        UndoState {
+            scenario: run.scenario.clone(),
+            known_until: run.cursor.known_until,
+            location: run.cursor.location(),
+        }
     }
 
     /// Undoes or redoes the last edit.
@@ -172,22 +178,22 @@ impl Player {
         if self.pair().is_some() {
             return self.undo_or_redo_both(is_undo);
         }
-        let Some(state) = self.history.step(is_undo, self.undo_state()) else { return Vec::new() };
+        let Some(state) = self.history.undo_or_redo(is_undo, self.undo_state()) else { return Vec::new() };
         if state.scenario.name() == self.run().scenario.name() {
             self.notice = None;
         } else {
-            self.prepare_for(&state.scenario);
+            self.reset_controls_for(&state.scenario);
         }
-        self.load(state.scenario, state.known.max(state.place.time), SeekTarget::Place(state.place))
+        self.load(state.scenario, state.known_until.max(state.location.time), SeekTarget::Location(state.location))
     }
 
-    /// Puts the edits of `earlier` before this player's own, so that undo leads back to its run.
-    pub(super) fn inherit_history(&mut self, earlier: &mut Self) {
-        let later_history = core::mem::replace(&mut self.history, core::mem::take(&mut earlier.history));
-        let first = later_history.undo.first().map_or(&self.run().scenario, |state| &state.scenario);
-        let replaced = &earlier.run().scenario;
-        if !replaced.is_empty() && replaced != first {
-            self.history.push(earlier.undo_state());
+    /// Puts the edits of `earlier_player` before this player's own, so that undo leads back to its run.
+    pub(super) fn inherit_history(&mut self, earlier_player: &mut Self) {
+        let later_history = core::mem::replace(&mut self.history, core::mem::take(&mut earlier_player.history));
+        let first_scenario = later_history.undo.first().map_or(&self.run().scenario, |state| &state.scenario);
+        let replaced_scenario = &earlier_player.run().scenario;
+        if !replaced_scenario.is_empty() && replaced_scenario != first_scenario {
+            self.history.push(earlier_player.undo_state());
         }
         for state in later_history.undo {
             self.history.push(state);
@@ -201,23 +207,24 @@ impl Player {
             self.history.push(self.undo_state());
         }
         let scenario = trace.scenario.as_str().into();
-        self.prepare_for(&scenario);
+        self.reset_controls_for(&scenario);
         self.playback.opening = None;
+
         let end = trace.end();
-        let lead = self.playback.speed.span(BEFORE_MS);
+        let lead_time = self.playback.speed.span(OPENING_LEAD_MS);
         let run = self.run_mut();
         run.reset(Origin::Trace(trace.file), scenario);
-        run.goal = None;
-        run.finished = true;
+        run.seek_target = None;
+        run.is_finished = true;
         run.cursor.push(trace.records, end);
-        let begin = run.cursor.first_deadline().map_or(Micros::ZERO, |deadline| deadline - lead);
-        self.seek_known(begin);
+        let opening_time = run.cursor.first_deadline().map_or(Micros::ZERO, |deadline| deadline - lead_time);
+        self.seek_within_known(opening_time);
     }
 
     /// Resets the selection, the tool, the notices and all typed input before this scenario opens.
-    fn prepare_for(&mut self, scenario: &Document) {
+    fn reset_controls_for(&mut self, scenario: &Document) {
         self.end_pair();
-        self.run_mut().crashed.clear();
+        self.run_mut().manual_crashes.clear();
         self.playback.speed = scenario.speed();
         self.playback.playing = false;
         self.playback.segment_start = None;
@@ -232,30 +239,31 @@ impl Player {
         self.run_number += 1;
     }
 
-    /// Starts a run at `at`, or else at its key moment. Undo returns to the previous run.
-    pub(super) fn open(&mut self, scenario: Document, at: Option<CursorPosition>) -> Vec<Effect> {
+    /// Starts a run at `location`, or else at its key moment. Undo returns to the previous run.
+    pub(super) fn open(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
         // Reopening the same scenario leaves nothing to undo.
         if !self.run().scenario.is_empty() && scenario != self.run().scenario {
             self.history.push(self.undo_state());
         }
-        self.begin(scenario, at)
+        self.begin_run(scenario, location)
     }
 
     /// Like [`Self::open`], but forgets the previous run and its edits.
-    pub(super) fn start(&mut self, scenario: Document, at: Option<CursorPosition>) -> Vec<Effect> {
+    pub(super) fn start(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
         self.history = UndoHistory::default();
-        self.begin(scenario, at)
+        self.begin_run(scenario, location)
     }
 
-    fn begin(&mut self, scenario: Document, at: Option<CursorPosition>) -> Vec<Effect> {
-        self.prepare_for(&scenario);
+    fn begin_run(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
+        self.reset_controls_for(&scenario);
         let name = scenario.name().to_owned();
-        self.playback.key = if at.is_some() { None } else { self.key_moment(&name) };
-        let at = at.or(self.playback.key.map(CursorPosition::at));
-        let goal = at.map_or(SeekTarget::FirstDeadline, SeekTarget::Place);
-        let time = at.unwrap_or_default().time;
+        self.playback.key_moment = if location.is_some() { None } else { self.key_moment(&name) };
+
+        let location = location.or(self.playback.key_moment.map(CursorLocation::at));
+        let seek_target = location.map_or(SeekTarget::FirstDeadline, SeekTarget::Location);
+        let time = location.unwrap_or_default().time;
         self.playback.opening = Some((name, time));
-        self.load(scenario, time.max(AHEAD), goal)
+        self.load(scenario, time.max(SIMULATE_AHEAD), seek_target)
     }
 
     /// The time at which the built-in scenario with this name opens, if it specifies one.
@@ -264,12 +272,13 @@ impl Player {
         if at_ms == 0 {
             return None;
         }
-        let lead = if papers::by_title(name).is_some() { Micros::ZERO } else { self.playback.speed.span(BEFORE_MS) };
+        let lead =
+            if papers::by_title(name).is_some() { Micros::ZERO } else { self.playback.speed.span(OPENING_LEAD_MS) };
         Some(Micros::from_millis(f64::from(at_ms)) - lead)
     }
 
     pub(super) fn switch_rule(&mut self, rule: Rule, is_on: bool) -> Vec<Effect> {
-        if !self.run().has_switches() {
+        if !self.run().has_rule_switches() {
             return Vec::new();
         }
         let Some(scenario) = self.run().scenario.with_rule(rule, is_on) else { return Vec::new() };
@@ -288,20 +297,20 @@ impl Player {
         // Update the scenario now, so that the switch moves immediately and a second toggle builds on the first.
         run.scenario = scenario.clone();
         let time = run.cursor.time;
-        let until = run.cursor.known.max(time);
-        self.load(scenario, until, SeekTarget::Place(CursorPosition::at(time)))
+        let until = run.cursor.known_until.max(time);
+        self.load(scenario, until, SeekTarget::Location(CursorLocation::at(time)))
     }
 
     /// Pauses, and removes the notice and the suggestion, which describe the run before an edit.
     pub(super) fn pause_for_edit(&mut self) {
         self.playback.playing = false;
-        self.playback.key = None;
+        self.playback.key_moment = None;
         self.notice = None;
     }
 
-    pub(super) fn load(&mut self, scenario: Document, until: Micros, goal: SeekTarget) -> Vec<Effect> {
+    pub(super) fn load(&mut self, scenario: Document, until: Micros, seek_target: SeekTarget) -> Vec<Effect> {
         // The response to a command in flight will be ignored as stale.
         self.history.unconfirmed = None;
-        self.run_mut().load(scenario, until, goal)
+        self.run_mut().load(scenario, until, seek_target)
     }
 }

@@ -9,7 +9,7 @@ use quorumscope_lab::presentation::search::Query;
 use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::presentation::view_model;
 
-use super::insight::line;
+use super::insight::event_row;
 use crate::shared::Shared;
 use crate::words::debugger as words;
 
@@ -18,9 +18,9 @@ pub const RENDERED_ROWS: usize = 64;
 /// The most rows in the list. Browsers limit the height of an element.
 const MAX_ROWS: usize = 100_000;
 /// The most records that one update examines.
-const CHUNK: u64 = 10_000;
+const CHUNK_RECORDS: u64 = 10_000;
 /// The most records of a live stream that wait to be indexed. Finding the cause of an older one is too slow.
-const LIVE_BACKLOG: u64 = 60_000;
+const MAX_LIVE_BACKLOG: u64 = 60_000;
 
 /// The records that match the search.
 #[derive(Default)]
@@ -32,7 +32,7 @@ pub struct EventList {
     /// The matches, by ascending position.
     matches: Vec<Match>,
     /// The position of the next record to examine.
-    indexed: u64,
+    indexed_until: u64,
     /// The selected record and its position.
     selected: Option<(RecordId, Option<u64>)>,
 }
@@ -81,73 +81,79 @@ pub struct ListedEvent {
 
 impl EventList {
     /// Indexes the next chunk of records, and forgets those that were dropped or replaced.
-    pub(super) fn index(&mut self, timeline: &Timeline, filter: &str, has_messages: bool, is_live: bool) {
+    pub(super) fn index_next_chunk(&mut self, timeline: &Timeline, filter: &str, has_messages: bool, is_live: bool) {
         let dropped = timeline.dropped();
         let end = dropped + timeline.len();
-        if end < self.indexed {
+        if end < self.indexed_until {
             self.matches.truncate(self.rows_before(end));
             if end == 0 {
                 self.view.is_truncated = false;
             }
             self.selected = None;
         }
-        let oldest = if is_live { end.saturating_sub(LIVE_BACKLOG).max(dropped) } else { dropped };
-        let from = self.indexed.max(oldest);
-        if from > self.indexed {
+
+        let oldest = if is_live { end.saturating_sub(MAX_LIVE_BACKLOG).max(dropped) } else { dropped };
+        let chunk_start = self.indexed_until.max(oldest);
+        if chunk_start > self.indexed_until {
             self.view.is_truncated = true;
         }
-        self.indexed = end.min(from + CHUNK);
-        self.view.unindexed = end - self.indexed;
+        self.indexed_until = end.min(chunk_start + CHUNK_RECORDS);
+        self.view.unindexed = end - self.indexed_until;
 
         let query = Query::parse(filter);
         let lookup = |id| timeline.record(timeline.find(id)?);
-        for position in from..self.indexed {
+        for position in chunk_start..self.indexed_until {
             let Some(record) = timeline.record(position - dropped) else { break };
             let is_message = matches!(record.body, Body::Sent { .. });
             let is_listed = match &query {
                 _ if is_message && !has_messages => false,
                 Some(query) => query.matches(record, timeline.protocol(), lookup),
-                None => is_message || line(timeline, record).is_some(),
+                None => is_message || event_row(timeline, record).is_some(),
             };
             if is_listed {
                 self.matches.push(Match { position, at: record.at });
             }
         }
 
-        let excess = self.rows_before(dropped).max(self.matches.len().saturating_sub(MAX_ROWS));
-        self.matches.drain(..excess);
-        if query.is_some() && (excess > 0 || self.matches.len() != self.view.total) {
+        // Forget the matches that the timeline has dropped, and those beyond `MAX_ROWS`.
+        let removed_rows = self.rows_before(dropped).max(self.matches.len().saturating_sub(MAX_ROWS));
+        self.matches.drain(..removed_rows);
+        if query.is_some() && (removed_rows > 0 || self.matches.len() != self.view.total) {
             self.hits = Some(Shared::new(self.matches.iter().map(|hit| hit.at).collect()));
         }
+
         let view = &mut self.view;
         for row in [&mut view.first, &mut view.passed, &mut view.current] {
-            *row = row.saturating_sub(excess);
+            *row = row.saturating_sub(removed_rows);
         }
-        view.removed += excess;
-        if excess > 0 {
+        view.removed += removed_rows;
+        if removed_rows > 0 {
             view.is_truncated = true;
         }
         view.total = self.matches.len();
     }
 
     /// Finds the rows of the cursor and the selection, and formats the rendered rows if they have changed.
-    pub(super) fn follow(&mut self, timeline: &Timeline, cursor: u64, selected: Option<RecordId>) {
-        let passed = self.rows_before(timeline.dropped() + cursor);
+    pub(super) fn update_rows(&mut self, timeline: &Timeline, cursor_position: u64, selected: Option<RecordId>) {
+        let passed = self.rows_before(timeline.dropped() + cursor_position);
         if passed != self.view.passed {
             self.view.passed = passed;
             self.view.current = passed.saturating_sub(1);
         }
+
         let is_new_selection = selected != self.selected.map(|(id, _)| id);
         if is_new_selection {
-            self.selected = selected.map(|id| (id, timeline.find(id).map(|position| position + timeline.dropped())));
+            let position_of = |id: RecordId| Some(timeline.find(id)? + timeline.dropped());
+            self.selected = selected.map(|id| (id, position_of(id)));
         }
         self.view.selected = self.selected.and_then(|(_, position)| self.row_of(position?));
         if is_new_selection && let Some(row) = self.view.selected {
             self.view.current = row;
         }
+
         let positions = self.matches.iter().skip(self.view.first).take(RENDERED_ROWS).map(|hit| hit.position);
         if !positions.clone().eq(self.view.rows.iter().map(|row| row.position)) {
-            self.view.rows = Shared::new(positions.filter_map(|position| row(timeline, position)).collect());
+            self.view.rows = Shared::new(positions.filter_map(|position| format_row(timeline, position)).collect());
         }
     }
 
@@ -156,14 +162,15 @@ impl EventList {
         self.selected = None;
     }
 
-    /// The position of the match that is `rows` away from the selected row, or from the cursor if that has moved since.
-    pub(super) fn neighbour(&self, rows: isize) -> Option<u64> {
+    /// The position of the match that is `row_offset` away from the selected row, or from the cursor if that has moved
+    /// since.
+    pub(super) fn neighbour_position(&self, row_offset: isize) -> Option<u64> {
         let ListView { selected, current, passed, total, .. } = self.view;
         let row = if selected == Some(current) {
-            current.saturating_add_signed(rows)
+            current.saturating_add_signed(row_offset)
         } else {
             // The cursor lies between two rows.
-            passed.saturating_add_signed(if rows > 0 { rows - 1 } else { rows })
+            passed.saturating_add_signed(if row_offset > 0 { row_offset - 1 } else { row_offset })
         };
         let last_row = total.checked_sub(1)?;
         self.matches.get(row.min(last_row)).map(|hit| hit.position)
@@ -175,16 +182,16 @@ impl EventList {
 
     fn row_of(&self, position: u64) -> Option<usize> {
         let row = self.rows_before(position);
-        (self.matches.get(row)?.position == position).then_some(row)
+        if self.matches.get(row)?.position == position { Some(row) } else { None }
     }
 }
 
-fn row(timeline: &Timeline, position: u64) -> Option<ListedEvent> {
+fn format_row(timeline: &Timeline, position: u64) -> Option<ListedEvent> {
     let record = timeline.record(position.checked_sub(timeline.dropped())?)?;
     if let Body::Sent { to, message, .. } = &record.body {
         let text = words::message(record.node?, *to, &view_model::peer(message).name);
         return Some(ListedEvent { position, at: record.at, text, is_headline: false });
     }
-    let line = line(timeline, record)?;
-    Some(ListedEvent { position, at: record.at, text: line.text, is_headline: line.headline })
+    let event = event_row(timeline, record)?;
+    Some(ListedEvent { position, at: record.at, text: event.text, is_headline: event.headline })
 }

@@ -54,13 +54,15 @@ impl Laboratory {
     /// without CheckQuorum, a notice gives the reason.
     pub(super) fn switch_extension(&mut self, extension: Extension, is_on: bool) -> Vec<Effect> {
         let Some(mut scenario) = self.player.run().scenario.parsed().cloned() else { return Vec::new() };
-        if !self.player.run().has_switches() {
+        if !self.player.run().has_rule_switches() {
             return Vec::new();
         }
+
         extension.set(&mut scenario.settings, is_on);
         for settings in scenario.own.iter_mut().flat_map(NodeSetup::all_settings_mut) {
             extension.set(settings, is_on);
         }
+
         match Scenario::from_toml(&scenario.to_toml()) {
             Ok(scenario) => self.player.rerun(scenario.into()),
             Err(error) => {
@@ -82,17 +84,17 @@ mod tests {
     use crate::scene::motion::Micros;
 
     /// The Laboratory's opening run, two seconds after `node` was cut off. n4 leads term 1 at the cut.
-    fn isolating(node: NodeId) -> Page {
-        let mut page = Page::open();
+    fn run_with_isolated_node(node: NodeId) -> Page {
+        let mut page = Page::with_first_scenario();
         page.seek(Micros(500_000.0));
-        page.run(Action::Act(Command::Partition(vec![vec![node]])));
+        page.dispatch(Action::Execute(Command::Partition(vec![vec![node]])));
         page.seek(Micros(2_500_000.0));
         page
     }
 
-    fn open(toml: &str) -> Page {
-        let mut page = Page::open();
-        page.run(Action::Open { scenario: toml.into(), at: None });
+    fn open_scenario(toml: &str) -> Page {
+        let mut page = Page::with_first_scenario();
+        page.dispatch(Action::Open { scenario: toml.into(), at: None });
         page
     }
 
@@ -103,44 +105,50 @@ mod tests {
     #[test]
     fn partitioned_follower_raises_term_only_without_pre_vote() {
         let term = |page: &Page| page.model.run().cursor.view.nodes[&NodeId(1)].status.term.0;
-        let mut page = isolating(NodeId(1));
-        let raised = term(&page);
-        assert!(raised > 5 && page.model.run().scenario.text().contains("pre_vote = false"));
-        page.run(Action::Extension(Extension::PreVote, true));
+        let mut page = run_with_isolated_node(NodeId(1));
+        let raised_term = term(&page);
+        assert!(raised_term > 5);
+        assert!(page.model.run().scenario.text().contains("pre_vote = false"));
+
+        page.dispatch(Action::Extension(Extension::PreVote, true));
         assert_eq!(term(&page), 1);
         assert!(!page.model.run().cursor.view.cut.is_empty());
+
+        // A share link keeps the switch.
         let link = link::make(&page.model, false).expect("the run has a scenario");
-        let shared = open(link::linked_run(&link).expect("it opens").scenario.text());
+        let shared = open_scenario(link::linked_run(&link).expect("it opens").scenario.text());
         assert_eq!(nodes_using(&shared, Extension::PreVote), Some(5));
         assert_eq!(nodes_using(&shared, Extension::CheckQuorum), Some(0));
-        page.run(Action::Undo);
-        assert_eq!(term(&page), raised);
+
+        page.dispatch(Action::Undo);
+        assert_eq!(term(&page), raised_term);
     }
 
     #[test]
     fn partitioned_leader_steps_down_only_with_check_quorum() {
         let role = |page: &Page| page.model.run().cursor.view.nodes[&NodeId(4)].status.role;
-        let mut page = isolating(NodeId(4));
+        let mut page = run_with_isolated_node(NodeId(4));
         assert_eq!(role(&page), Role::Leader);
-        page.run(Action::Extension(Extension::CheckQuorum, true));
+        page.dispatch(Action::Extension(Extension::CheckQuorum, true));
         assert_ne!(role(&page), Role::Leader);
     }
 
     #[test]
     fn switch_counts_and_changes_node_overrides() {
-        let mut page = open("protocol = 'raft'\nnodes = 3\nnode.n2.pre_vote = false\nnode.n3.heartbeat = '20ms'");
+        let mut page =
+            open_scenario("protocol = 'raft'\nnodes = 3\nnode.n2.pre_vote = false\nnode.n3.heartbeat = '20ms'");
         assert_eq!(nodes_using(&page, Extension::PreVote), Some(2));
         for (is_on, nodes) in [(true, 3), (false, 0)] {
-            page.run(Action::Extension(Extension::PreVote, is_on));
+            page.dispatch(Action::Extension(Extension::PreVote, is_on));
             assert_eq!(nodes_using(&page, Extension::PreVote), Some(nodes));
         }
-        assert_eq!(nodes_using(&open("protocol = 'pbft'\nnodes = 4"), Extension::PreVote), None);
+        assert_eq!(nodes_using(&open_scenario("protocol = 'pbft'\nnodes = 4"), Extension::PreVote), None);
     }
 
     #[test]
     fn lease_reads_keep_check_quorum_on() {
-        let mut page = open("protocol = 'raft'\nnodes = 3\n[[client]]\noperations = 3\nreads = 'lease'");
-        page.run(Action::Extension(Extension::CheckQuorum, false));
+        let mut page = open_scenario("protocol = 'raft'\nnodes = 3\n[[client]]\noperations = 3\nreads = 'lease'");
+        page.dispatch(Action::Extension(Extension::CheckQuorum, false));
         assert_eq!(nodes_using(&page, Extension::CheckQuorum), Some(3));
         assert!(page.model.player().notice.as_ref().is_some_and(|notice| notice.text.contains("lease reads")));
     }

@@ -20,41 +20,45 @@ use crate::words::failures as words;
 /// More callouts would hide the cluster.
 const MAX_FAILURES: usize = 2;
 /// The maximum number of records to search.
-const SEARCH_LIMIT: u64 = 4_096;
+const MAX_SEARCHED_RECORDS: u64 = 4_096;
 /// How long a rejection stays outside a challenge, in microseconds: about one election timeout.
-const LIFETIME_US: u64 = 150_000;
+const REJECTION_LIFETIME_US: u64 = 150_000;
 
 /// The latest rejections among the nodes. `view` is the view at `position`.
-pub(super) fn recent(timeline: &Timeline, position: u64, view: &View) -> Vec<Failure> {
-    rejections(Time(view.at.0.saturating_sub(LIFETIME_US)), timeline, position, view)
+pub(super) fn recent_rejections(timeline: &Timeline, position: u64, view: &View) -> Vec<Failure> {
+    rejections_after(Time(view.at.0.saturating_sub(REJECTION_LIFETIME_US)), timeline, position, view)
 }
 
 /// The rejections among the nodes after `start`.
-pub(super) fn rejections(start: Time, timeline: &Timeline, position: u64, view: &View) -> Vec<Failure> {
+pub(super) fn rejections_after(start: Time, timeline: &Timeline, position: u64, view: &View) -> Vec<Failure> {
     let mut failures = Vec::new();
     for record in records_after(start, timeline, position) {
-        add_failure(&mut failures, record.node, rejection(record, view));
+        add_failure(&mut failures, record.node, rejection_in(record, view));
     }
     failures
 }
 
-/// The failures of the turn that began at `start` and has ended at `position`. `weakened` means that quorums are one
+/// The failures of the turn that began at `start` and has ended at `position`. `is_weakened` means that quorums are one
 /// vote too small.
-pub(super) fn of_turn(start: Time, timeline: &Timeline, position: u64, view: &View, weakened: bool) -> Vec<Failure> {
-    let mut failures = rejections(start, timeline, position, view);
+pub(super) fn turn_failures(
+    start: Time,
+    timeline: &Timeline,
+    position: u64,
+    view: &View,
+    is_weakened: bool,
+) -> Vec<Failure> {
+    let mut failures = rejections_after(start, timeline, position, view);
     if !failures.is_empty() {
         return failures;
     }
+
     for record in records_after(start, timeline, position) {
-        add_failure(
-            &mut failures,
-            record.node,
-            redirection(record).or_else(|| stalled_election(record, view, weakened)),
-        );
+        let failure = rejected_request(record).or_else(|| stalled_election(record, view, is_weakened));
+        add_failure(&mut failures, record.node, failure);
     }
     for operation in view.clients.values().filter_map(|client| client.operations.last()) {
         if operation.invoked_at >= start && operation.completion.is_none() {
-            add_failure(&mut failures, Some(operation.to), stalled_request(operation, view, weakened));
+            add_failure(&mut failures, Some(operation.to), stalled_request(operation, view, is_weakened));
         }
     }
     failures
@@ -62,13 +66,13 @@ pub(super) fn of_turn(start: Time, timeline: &Timeline, position: u64, view: &Vi
 
 /// The records after `start` and before `position`, newest first.
 fn records_after(start: Time, timeline: &Timeline, position: u64) -> impl Iterator<Item = &Record> {
-    let first = timeline.position_at(start).max(position.saturating_sub(SEARCH_LIMIT));
-    (first..position).rev().filter_map(|at| timeline.record(at))
+    let first = timeline.position_at(start).max(position.saturating_sub(MAX_SEARCHED_RECORDS));
+    (first..position).rev().filter_map(|record_position| timeline.record(record_position))
 }
 
 /// Adds the failure of `node`, unless it already has one. Nodes with the same reason share a failure.
 fn add_failure(failures: &mut Vec<Failure>, node: Option<NodeId>, failure: Option<Failure>) {
-    let Some((node, failure)) = node.zip(failure) else { return };
+    let (Some(node), Some(failure)) = (node, failure) else { return };
     if failures.iter().any(|existing| existing.nodes.contains(&node)) {
         return;
     }
@@ -81,35 +85,35 @@ fn add_failure(failures: &mut Vec<Failure>, node: Option<NodeId>, failure: Optio
     }
 }
 
-fn failure(predicate: &str, reason: &str) -> Failure {
+fn new_failure(predicate: &str, reason: &str) -> Failure {
     Failure { predicate: predicate.into(), reason: reason.into(), ..Failure::default() }
 }
 
 /// The rejection of a candidate or a proposal that `record` reports.
-fn rejection(record: &Record, view: &View) -> Option<Failure> {
+fn rejection_in(record: &Record, view: &View) -> Option<Failure> {
     let Body::Event(event) = &record.body else { return None };
     match event {
         Event::Raft(event) => rejected_vote(event, record.node?, view),
         Event::Paxos(event) => {
             let paxos::Event::Rejected(ballot, promised) = event else { return None };
             let [predicate, reason] = words::ballot(*ballot, *promised);
-            let sender = (record.node != Some(ballot.node)).then_some(Endpoint::Node(ballot.node));
-            Some(Failure { sender, ..failure(&predicate, &reason) })
+            let sender = if record.node == Some(ballot.node) { None } else { Some(Endpoint::Node(ballot.node)) };
+            Some(Failure { sender, ..new_failure(&predicate, &reason) })
         }
         Event::Pbft(event) | Event::Opening(event) => {
             if let pbft::Event::NewViewRejected { reason, .. } = event {
-                return Some(failure(words::REJECTED_VIEW, words::new_view(*reason)));
+                return Some(new_failure(words::REJECTED_VIEW, words::new_view(*reason)));
             }
             let pbft::Event::PrePrepareRejected { reason, .. } = event else { return None };
-            Some(failure(words::REJECTED_PROPOSAL, words::pre_prepare(reason)))
+            Some(new_failure(words::REJECTED_PROPOSAL, words::pre_prepare(reason)))
         }
         Event::HotStuff(event) => {
             let hotstuff::Event::VoteRejected { reason, .. } = event else { return None };
-            Some(failure(words::REJECTED_PROPOSAL, words::block(reason)))
+            Some(new_failure(words::REJECTED_PROPOSAL, words::block(reason)))
         }
         Event::Rounds(event) => {
             let rounds::Event::LinkRejected { reason, .. } = event else { return None };
-            Some(failure(words::REJECTED_PROPOSAL, words::link(reason)))
+            Some(new_failure(words::REJECTED_PROPOSAL, words::link(reason)))
         }
         Event::Hybrid(_) | Event::Evidence(_) | Event::Epoch(_) => None,
     }
@@ -128,32 +132,36 @@ fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Fail
     else {
         return None;
     };
+
     let node = view.nodes.get(&candidate)?;
     let is_over = node.status.role == Role::Leader || node.status.leader.is_some() || node.liveness != Liveness::Up;
     let has_new_election = node.status.term > term && node.status.role == Role::Candidate;
     if is_over || has_new_election {
         return None;
     }
+
     let last_entry = view.nodes.get(&voter)?.entry(index).filter(|entry| entry.term == last_term);
-    let text = words::vote(reason, candidate, &words::entry(index, last_term, last_entry.map(|entry| &**entry)));
-    let entry = (reason == VoteRejection::LogBehind && last_entry.is_some()).then_some(index);
+    let entry_label = words::entry(index, last_term, last_entry.map(|entry| &**entry));
+    let text = words::vote(reason, candidate, &entry_label);
+    let entry = if reason == VoteRejection::LogBehind && last_entry.is_some() { Some(index) } else { None };
     let predicate = if pre_vote { words::WOULD_VOTE_NO } else { words::VOTED_NO };
-    Some(Failure { sender: Some(Endpoint::Node(candidate)), entry, ..failure(predicate, &text) })
+    Some(Failure { sender: Some(Endpoint::Node(candidate)), entry, ..new_failure(predicate, &text) })
 }
 
 /// A request at a node that does not lead. Outside a challenge this is routine, because clients retry.
-fn redirection(record: &Record) -> Option<Failure> {
+fn rejected_request(record: &Record) -> Option<Failure> {
     let Body::ResponseSent { client, outcome: Outcome::NotLeader { .. }, .. } = record.body else { return None };
-    Some(Failure { sender: Some(Endpoint::Client(client)), ..failure(words::REJECTED_REQUEST, words::NOT_LEADER) })
+    Some(Failure { sender: Some(Endpoint::Client(client)), ..new_failure(words::REJECTED_REQUEST, words::NOT_LEADER) })
 }
 
 /// An election or view change that `record` belongs to, if no message in flight can complete it.
-fn stalled_election(record: &Record, view: &View, weakened: bool) -> Option<Failure> {
+fn stalled_election(record: &Record, view: &View, is_weakened: bool) -> Option<Failure> {
     let id = record.node?;
     let status = &view.nodes.get(&id)?.status;
-    if !matches!(record.body, Body::Status(_)) || has_traffic(view, id) {
+    if !matches!(record.body, Body::Status(_)) || has_messages_in_flight(view, id) {
         return None;
     }
+
     let votes = if let Some(Detail::Pbft(replica)) = status.detail.as_deref() {
         replica.view_changes.len()
     } else if status.role == Role::Candidate {
@@ -161,37 +169,40 @@ fn stalled_election(record: &Record, view: &View, weakened: bool) -> Option<Fail
     } else {
         return None;
     };
+
     let voters = view.members().voters;
     // A view change can also have its quorum, and wait for a primary that is down.
-    let lacks_quorum = !view.is_bft() || votes < ByzantineQuorum::of(&voters, weakened).needed() as usize;
+    let lacks_quorum = !view.is_bft() || votes < ByzantineQuorum::of(&voters, is_weakened).needed() as usize;
     if votes == 0 || !lacks_quorum {
         return None;
     }
-    Some(failure(words::NO_QUORUM, &words::votes(votes, voters.len())))
+    Some(new_failure(words::NO_QUORUM, &words::votes(votes, voters.len())))
 }
 
-fn stalled_request(operation: &OperationView, view: &View, weakened: bool) -> Option<Failure> {
+fn stalled_request(operation: &OperationView, view: &View, is_weakened: bool) -> Option<Failure> {
     if view.nodes.get(&operation.to)?.liveness != Liveness::Up {
-        return Some(failure(words::NO_RESPONSE, words::NOT_RUNNING));
+        return Some(new_failure(words::NO_RESPONSE, words::NOT_RUNNING));
     }
+
     let groups = ring::groups(view);
     let side = groups.iter().find(|side| side.contains(&operation.to))?;
-    if !sides::verdict(view, side, weakened).has_quorum {
-        return Some(failure(words::NO_RESPONSE, words::TOO_FEW_NODES));
+    if !sides::verdict(view, side, is_weakened).has_quorum {
+        return Some(new_failure(words::NO_RESPONSE, words::TOO_FEW_NODES));
     }
     if let Some(leader) = view.leader().filter(|leader| ring::is_cut(view, operation.to, *leader)) {
-        return Some(failure(words::NO_RESPONSE, &words::unreachable(leader)));
+        return Some(new_failure(words::NO_RESPONSE, &words::unreachable(leader)));
     }
-    let is_stuck = view.is_bft() && operation.replies.is_empty() && !has_traffic(view, operation.to);
+
+    let is_stuck = view.is_bft() && operation.replies.is_empty() && !has_messages_in_flight(view, operation.to);
     if !is_stuck {
         return None;
     }
     let request = view_model::request_status(operation).request;
-    Some(failure(words::NO_RESPONSE, &words::uncommitted(&request)))
+    Some(new_failure(words::NO_RESPONSE, &words::uncommitted(&request)))
 }
 
 /// Whether a message other than a heartbeat is in flight to or from `node`, or waits for a disk.
-fn has_traffic(view: &View, node: NodeId) -> bool {
+fn has_messages_in_flight(view: &View, node: NodeId) -> bool {
     let involves_node = |message: &MessageView| {
         [message.from, message.to].contains(&Endpoint::Node(node))
             && !view_model::message(&message.content).letter.is_empty()

@@ -5,9 +5,9 @@
 use quorumscope_core::types::Time;
 use quorumscope_lab::presentation::paper::PaperRuleKind;
 
-use super::cursor::instant;
+use super::cursor::to_record_time;
 use super::selection::Views;
-use super::stepper::is_hit;
+use super::stepper::is_breakpoint_hit;
 use super::{Effect, Laboratory};
 use crate::document::Document;
 use crate::scenarios::papers::{self, PaperRun, Stage};
@@ -26,16 +26,16 @@ pub enum GuideAction {
 /// The paper's run from which the open scenario derives.
 pub(super) struct Guide {
     run: &'static PaperRun,
-    original: Document,
+    original_scenario: Document,
     times: Shared<Vec<Time>>,
 }
 
 impl Guide {
     /// Returns the guide for a scenario that has the title of a paper's run.
-    pub(super) fn of(scenario: &Document) -> Option<Self> {
+    pub(super) fn for_scenario(scenario: &Document) -> Option<Self> {
         let run = papers::by_title(scenario.name())?;
-        let times = Shared::new(run.stages.iter().map(|stage| instant(stage.time())).collect());
-        Some(Self { run, original: Document::from(run.scenario.toml).prolonged(), times })
+        let times = Shared::new(run.stages.iter().map(|stage| to_record_time(stage.time())).collect());
+        Some(Self { run, original_scenario: Document::from(run.scenario.toml).prolonged(), times })
     }
 }
 
@@ -53,10 +53,13 @@ impl Laboratory {
     #[must_use]
     pub fn stages(&self) -> &'static [Stage] {
         let run = self.player.run();
-        match (self.paper_run(), &run.guide) {
-            (Some(paper_run), Some(guide)) if guide.original == run.scenario => paper_run.stages,
-            _ => &[],
+        if let Some(paper_run) = self.paper_run()
+            && let Some(guide) = &run.guide
+            && guide.original_scenario == run.scenario
+        {
+            return paper_run.stages;
         }
+        &[]
     }
 
     /// The times of the stages, for the timeline.
@@ -75,7 +78,7 @@ impl Laboratory {
         let index = self.stages().iter().position(|stage| stage.time() == cursor.time)?;
 
         // Stepping can stop between two events of the stage's instant.
-        let stage_position = cursor.timeline.position_at(instant(cursor.time));
+        let stage_position = cursor.timeline.position_at(to_record_time(cursor.time));
         if cursor.position == stage_position { Some(index) } else { None }
     }
 
@@ -86,7 +89,7 @@ impl Laboratory {
         let stage = run.stages.get(self.current_stage()?)?;
         let is_at_opening = stage.at_ms == run.scenario.at;
         let has_extras = !self.player.note.is_empty() || !self.player.stepper_link().is_empty();
-        if !is_at_opening || self.player.views != Views::named(run.view) || has_extras {
+        if !is_at_opening || self.player.views != Views::from_name(run.view) || has_extras {
             return None;
         }
         Some(run.scenario.id)
@@ -100,7 +103,7 @@ impl Laboratory {
             return Vec::new();
         }
 
-        self.player.halt();
+        self.player.stop_playback();
         self.player.select(None);
         let effects = self.player.seek(stage.time());
         if action == GuideAction::Explain(index)
@@ -125,24 +128,24 @@ impl Laboratory {
 
         let previous_stage = self.stages().get(index.checked_sub(1)?)?;
         let cursor = &self.player.run().cursor;
-        let start = cursor.timeline.position_at(instant(previous_stage.time()));
+        let start = cursor.timeline.position_at(to_record_time(previous_stage.time()));
         let is_rejection = |position: &u64| {
-            cursor.timeline.record(*position).is_some_and(|record| is_hit(record, Some(rule), Some(node)))
+            cursor.timeline.record(*position).is_some_and(|record| is_breakpoint_hit(record, Some(rule), Some(node)))
         };
         (start..cursor.position).find(is_rejection)
     }
 
-    /// Limits a frame that would move the cursor to `time`, and pauses if it reaches a stage.
-    pub(super) fn pause_at_stage(&mut self, time: Micros) -> Micros {
+    /// Limits a frame that would move the cursor to `target`, and pauses if it reaches a stage.
+    pub(super) fn pause_at_stage(&mut self, target: Micros) -> Micros {
         let cursor = &self.player.run().cursor;
         let next_stage_time = self.stages().iter().map(Stage::time).find(|at| *at > cursor.time);
         if let Some(stage_time) = next_stage_time
-            && stage_time <= time.min(cursor.known)
+            && stage_time <= target.min(cursor.known_until)
         {
-            self.player.halt();
+            self.player.stop_playback();
             return stage_time;
         }
-        time
+        target
     }
 }
 
@@ -156,10 +159,10 @@ mod tests {
     use crate::model::Action;
     use crate::model::tests::Page;
 
-    fn open(id: &str) -> Page {
+    fn open_paper_run(id: &str) -> Page {
         let content = link::linked_run(&format!("#scenario={id}")).expect(id);
-        let mut page = Page::open();
-        page.run(Action::Open { scenario: content.scenario, at: None });
+        let mut page = Page::with_first_scenario();
+        page.dispatch(Action::Open { scenario: content.scenario, at: None });
         assert_eq!(page.model.player().views, content.views, "{id}");
         page
     }
@@ -167,7 +170,7 @@ mod tests {
     #[test]
     fn runs_open_at_a_stage_with_a_short_link() {
         for run in &papers::PAPER_RUNS {
-            let page = open(run.scenario.id);
+            let page = open_paper_run(run.scenario.id);
             assert_eq!(page.model.player().views.name(), run.view);
             assert_eq!(link::make(&page.model, false), Some(format!("#scenario={}", run.scenario.id)));
         }
@@ -176,10 +179,10 @@ mod tests {
     #[test]
     fn stages_lead_to_their_steps() {
         for run in &papers::PAPER_RUNS {
-            let mut page = open(run.scenario.id);
+            let mut page = open_paper_run(run.scenario.id);
             let mut previous_time = Micros::ZERO;
             for (index, stage) in run.stages.iter().enumerate() {
-                page.run(Action::Guide(GuideAction::Explain(index)));
+                page.dispatch(Action::Guide(GuideAction::Explain(index)));
                 let stepper = &page.model.player().stepper;
                 let selected_rule = match (&stepper.step, stepper.row) {
                     (Some(step), Some(row)) => Some((step.rules[row].rule.name.as_str(), step.node)),
@@ -196,12 +199,12 @@ mod tests {
 
     #[test]
     fn playback_pauses_at_each_stage() {
-        let mut page = open("raft-figure-8d");
-        page.run(Action::Seek(Micros::ZERO));
+        let mut page = open_paper_run("raft-figure-8d");
+        page.dispatch(Action::Seek(Micros::ZERO));
         for stage in 0..4 {
-            page.run(Action::TogglePlay);
+            page.dispatch(Action::TogglePlay);
             for _ in 0..1_000 {
-                page.run(Action::Frame(100.0));
+                page.dispatch(Action::Frame(100.0));
             }
             assert_eq!(page.model.laboratory.current_stage(), Some(stage));
         }
@@ -209,13 +212,13 @@ mod tests {
 
     #[test]
     fn edit_hides_captions_until_undone() {
-        let mut page = open("raft-figure-7");
-        page.run(Action::Act(Command::Timeout(NodeId(5))));
+        let mut page = open_paper_run("raft-figure-7");
+        page.dispatch(Action::Execute(Command::Timeout(NodeId(5))));
         page.seek(Micros(500_000.0));
         assert!(page.model.laboratory.stages().is_empty());
         assert!(page.model.run().verdicts().contains(&Some(false)));
         assert!(!page.model.laboratory.has_failed_check());
-        page.run(Action::Undo);
+        page.dispatch(Action::Undo);
         assert_eq!(page.model.laboratory.current_stage(), Some(0));
     }
 }

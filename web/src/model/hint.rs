@@ -15,33 +15,34 @@ use crate::words::hints::{self as words, Device, Stopped};
 
 /// Returns the hint for the current view.
 #[must_use]
-pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) -> String {
+pub fn next_hint(view: &View, is_playing: bool, capabilities: Capabilities, device: Device) -> String {
     let leader = view.leader();
     let members = view.members();
-    let down = stopped_member(view);
+    let stopped = stopped_member(view);
     // A trace file and a watched cluster take no commands, so no hint suggests one.
-    let is_read_only = !offers.crash;
+    let is_read_only = !capabilities.crash;
     let has_requests = view.clients.values().any(|client| !client.operations.is_empty());
 
     if let Some(violation) = ring::main_violation(view) {
         let conflict = ring::find_conflict(view);
         if let Some(byzantine) = view_model::byzantine_voters(view)
             && byzantine.too_many
-            && !offers.past
+            && !capabilities.is_replayable
             && conflict.is_none()
         {
             return byzantine.text;
         }
         return words::violated(&violation.property, conflict.as_ref(), violation.at == view.at, device);
     }
+
     if view.nodes.is_empty() {
         return words::WAITING.into();
     }
     if let Some(stall) = view.explain_stall() {
-        let restartable = down.filter(|down| !is_read_only && !view.tabs.contains(down.node));
+        let restartable = if is_read_only { None } else { stopped.filter(|stopped| !view.tabs.contains(stopped.node)) };
         return words::lacks(stall, restartable, device);
     }
-    if offers.network && ring::groups(view).len() > 1 {
+    if capabilities.network && ring::groups(view).len() > 1 {
         return partition_hint(view);
     }
     if let Some(byzantine) = view_model::byzantine_voters(view)
@@ -49,37 +50,51 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
     {
         return byzantine.text;
     }
+
     if is_read_only && let Some(leader) = leader {
         return words::leader_watched(leader);
     }
-    if let Some(hint) = leader.and_then(|leader| tab_hint(view, leader, down)) {
+    if let Some(hint) = leader.and_then(|leader| tab_hint(view, leader, stopped)) {
         return hint;
     }
     if view.is_bft() {
-        return byzantine_hint(view, down, has_requests, offers, device);
+        return byzantine_hint(view, stopped, has_requests, capabilities, device);
     }
     if members.is_joint() {
         return words::joint(&members);
     }
+    crash_tolerant_hint(view, stopped, has_requests, is_playing, device)
+}
+
+/// The hint for Raft and Paxos, whose leaders win an election or a ballot.
+fn crash_tolerant_hint(
+    view: &View,
+    stopped: Option<Stopped>,
+    has_requests: bool,
+    is_playing: bool,
+    device: Device,
+) -> String {
+    let leader = view.leader();
 
     // A pre-vote does not count as an election while a leader exists, because its followers reject it.
     let is_campaigning = |role| role == Role::Candidate || (role == Role::PreCandidate && leader.is_none());
     let has_election =
         view.nodes.values().any(|node| node.liveness == Liveness::Up && is_campaigning(node.status.role));
     let has_ballots = view.protocol_name() == ProtocolName::Paxos;
-    match (leader, down) {
+
+    match (leader, stopped) {
         _ if has_election && has_ballots => words::BALLOT.into(),
-        (None, _) if has_ballots && down.is_none_or(|down| !down.paused) => words::BALLOT_SOON.into(),
-        _ if has_election && !playing => words::election_paused(device),
+        (None, _) if has_ballots && stopped.is_none_or(|stopped| !stopped.paused) => words::BALLOT_SOON.into(),
+        _ if has_election && !is_playing => words::election_paused(device),
         _ if has_election => words::ELECTION.into(),
-        (None, None) => pre_election_hint(view, playing, device),
+        (None, None) => pre_election_hint(view, is_playing, device),
         (None, Some(Stopped { node, paused: true })) if view.nodes.get(&node).is_some_and(|node| view.leads(node)) => {
             words::leader_paused(node)
         }
         (None, Some(_)) => words::NO_LEADER.into(),
-        (Some(leader), None) if members.voters == [leader] => words::only_voter(leader, device),
-        (Some(winner), _) if is_uncrowned(view, winner) => words::proposer(winner, device),
-        (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
+        (Some(leader), None) if view.members().voters == [leader] => words::only_voter(leader, device),
+        (Some(winner), _) if is_only_proposer(view, winner) => words::proposer(winner, device),
+        (Some(leader), Some(stopped)) => words::leader_and_stopped(leader, stopped, device),
         (Some(leader), None) if !has_requests => words::leader(leader, device),
         (Some(leader), None) => words::leader_and_clients(leader, device),
     }
@@ -100,7 +115,7 @@ fn stopped_member(view: &View) -> Option<Stopped> {
 }
 
 /// Whether the winner of a ballot is not shown as a leader, as in single-decree Paxos.
-fn is_uncrowned(view: &View, winner: NodeId) -> bool {
+fn is_only_proposer(view: &View, winner: NodeId) -> bool {
     view.nodes.get(&winner).is_some_and(|node| view.role_display(node).ring != view_model::RingStyle::Crowned)
 }
 
@@ -116,10 +131,11 @@ fn partition_hint(view: &View) -> String {
 }
 
 /// The hint if the next step concerns a browser tab, which the page can neither crash nor restart.
-fn tab_hint(view: &View, leader: NodeId, down: Option<Stopped>) -> Option<String> {
+fn tab_hint(view: &View, leader: NodeId, stopped: Option<Stopped>) -> Option<String> {
     let is_honest = view.nodes.get(&leader).is_some_and(|node| !node.is_byzantine);
-    match down {
-        Some(down) => view.tabs.contains(down.node).then(|| words::tab_is_down(leader, down.node)),
+    match stopped {
+        Some(stopped) if view.tabs.contains(stopped.node) => Some(words::tab_is_down(leader, stopped.node)),
+        Some(_) => None,
         None if !view.tabs.contains(leader) => None,
         None if is_honest => Some(words::leader_in_tab(leader)),
         None => Some(words::byzantine_leader(leader)),
@@ -129,9 +145,9 @@ fn tab_hint(view: &View, leader: NodeId, down: Option<Stopped>) -> Option<String
 /// The hint for Byzantine protocols, which have view changes instead of elections.
 fn byzantine_hint(
     view: &View,
-    down: Option<Stopped>,
+    stopped: Option<Stopped>,
     has_requests: bool,
-    offers: Capabilities,
+    capabilities: Capabilities,
     device: Device,
 ) -> String {
     let spare = view.nodes.iter().find(|(id, node)| {
@@ -140,22 +156,25 @@ fn byzantine_hint(
     });
     let clients = view.clients.values().chain(view.tabs.clients.values());
     let is_idle = clients.flat_map(|client| &client.operations).all(|operation| operation.completion.is_some());
-    match (view.leader(), down) {
-        (None, Some(_)) if !offers.past && offers.propose && is_idle => words::idle_without_leader(device),
+
+    match (view.leader(), stopped) {
+        (None, Some(_)) if !capabilities.is_replayable && capabilities.propose && is_idle => {
+            words::idle_without_leader(device)
+        }
         (None, _) => leaderless_hint(view),
         (Some(_), Some(Stopped { node, paused: false }))
-            if offers.members
+            if capabilities.members
                 && let Some((spare, _)) = spare =>
         {
             words::down_and_spare(node, *spare, device)
         }
-        (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
+        (Some(leader), Some(stopped)) => words::leader_and_stopped(leader, stopped, device),
         (Some(leader), None) if !has_requests => words::leader(leader, device),
         (Some(leader), None) if view.nodes.get(&leader).is_some_and(|node| node.is_byzantine) => {
             words::byzantine_leader(leader)
         }
         // Only a simulated node can be made Byzantine from the page.
-        (Some(leader), None) if !offers.past => words::leader_live(leader, device),
+        (Some(leader), None) if !capabilities.is_replayable => words::leader_live(leader, device),
         (Some(leader), None) => words::leader_and_byzantine(leader, device),
     }
 }
@@ -174,64 +193,90 @@ fn leaderless_hint(view: &View) -> String {
     }
 }
 
-fn pre_election_hint(view: &View, playing: bool, device: Device) -> String {
+fn pre_election_hint(view: &View, is_playing: bool, device: Device) -> String {
     let time_left = |node: &NodeView| node.status.timer.map(|timer| timer.deadline.0.saturating_sub(node.clock.mono.0));
     let running = view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
     let first_timeout = running.filter_map(|(id, node)| Some((time_left(node)?, *id))).min();
     match first_timeout {
-        Some((_, node)) if !playing => words::first(node, device),
+        Some((_, node)) if !is_playing => words::first(node, device),
         Some(_) | None => words::ELECTION_SOON.into(),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use quorumscope_core::machine::kv::Operation;
+    use quorumscope_core::types::{ClientId, RequestNumber, Time};
+    use quorumscope_lab::view::{OperationView, Violation};
+
     use super::*;
+
+    /// Adds the nodes from n1 up to `count`.
+    fn add_running_nodes(view: &mut View, count: u32) {
+        for id in 1..=count {
+            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
+        }
+    }
+
+    fn node_mut(view: &mut View, id: u32) -> &mut NodeView {
+        view.nodes.get_mut(&NodeId(id)).expect("the node exists")
+    }
+
+    fn hint_while_playing(view: &View) -> String {
+        next_hint(view, true, Capabilities::SIMULATION, Device::Keyboard)
+    }
+
+    fn hint_while_paused(view: &View) -> String {
+        next_hint(view, false, Capabilities::SIMULATION, Device::Keyboard)
+    }
 
     #[test]
     fn hint_tracks_cluster_state() {
         let mut view = View::default();
-        for id in 1..=3 {
-            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
-        }
-        let before = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
-        view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
-        let with_leader = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
-        assert_ne!(before, with_leader);
-        view.nodes.get_mut(&NodeId(3)).expect("n3 is there").status.role = Role::PreCandidate;
-        assert_eq!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard), with_leader, "no election is on");
-        assert!(with_leader.contains("n2") && with_leader.ends_with("crash it (K)."));
-        let touch = next(&view, true, Capabilities::SIMULATION, Device::Touch);
-        assert!(touch.ends_with("crash it.") && !touch.contains('('), "{touch}");
-        view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
-        assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("n1"));
-        assert_eq!(next(&view, true, Capabilities::RECORDED, Device::Keyboard), words::leader_watched(NodeId(2)));
+        add_running_nodes(&mut view, 3);
+        let initial_hint = hint_while_playing(&view);
+        node_mut(&mut view, 2).status.role = Role::Leader;
+        let leader_hint = hint_while_playing(&view);
+        assert_ne!(initial_hint, leader_hint);
+
+        node_mut(&mut view, 3).status.role = Role::PreCandidate;
+        assert_eq!(hint_while_playing(&view), leader_hint, "no election is on");
+        assert!(leader_hint.contains("n2") && leader_hint.ends_with("crash it (K)."));
+
+        let touch_hint = next_hint(&view, true, Capabilities::SIMULATION, Device::Touch);
+        assert!(touch_hint.ends_with("crash it.") && !touch_hint.contains('('), "{touch_hint}");
+        node_mut(&mut view, 1).liveness = Liveness::Crashed;
+        assert!(hint_while_playing(&view).contains("n1"));
+        assert_eq!(next_hint(&view, true, Capabilities::RECORDED, Device::Keyboard), words::leader_watched(NodeId(2)));
     }
 
     #[test]
     fn single_voter_gets_dedicated_hint() {
         let mut view = View { voters: vec![NodeId(1)], ..View::default() };
         view.nodes.insert(NodeId(1), NodeView { liveness: Liveness::Up, ..NodeView::default() });
-        view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
-        let hint = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
+        node_mut(&mut view, 1).status.role = Role::Leader;
+        let hint = hint_while_playing(&view);
         assert_eq!(hint, words::only_voter(NodeId(1), Device::Keyboard));
     }
 
     #[test]
     fn hint_reports_paused_nodes() {
         let mut view = View::default();
-        for id in 1..=3 {
-            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
-        }
+        add_running_nodes(&mut view, 3);
         let pause = |view: &mut View, id| {
-            view.nodes.get_mut(&NodeId(id)).expect("it is there").liveness = Liveness::Paused;
-            next(view, false, Capabilities::SIMULATION, Device::Keyboard)
+            node_mut(view, id).liveness = Liveness::Paused;
+            hint_while_paused(view)
         };
-        view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
-        let follower = pause(&mut view.clone(), 1);
-        assert!(follower.contains("n2 leads and n1 is paused. Resume n1 (Z)"), "{follower}");
-        let leader = pause(&mut view, 2);
-        assert!(leader.contains("n2 is paused") && !leader.contains("leads"), "{leader}");
+        node_mut(&mut view, 2).status.role = Role::Leader;
+
+        let follower_paused = pause(&mut view.clone(), 1);
+        assert!(follower_paused.contains("n2 leads and n1 is paused. Resume n1 (Z)"), "{follower_paused}");
+
+        let leader_paused = pause(&mut view, 2);
+        assert!(leader_paused.contains("n2 is paused") && !leader_paused.contains("leads"), "{leader_paused}");
+
         let both_paused = pause(&mut view, 1);
         assert!(
             both_paused.contains("needs 2 of 3") && both_paused.contains("Resume") && !both_paused.contains("Restart"),
@@ -243,100 +288,91 @@ mod tests {
     fn bft_hints_never_mention_elections() {
         for protocol in ["pbft", "hotstuff", "hybrid"] {
             let mut view = View { protocol: protocol.into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
-            for id in 1..=4 {
-                view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
-            }
-            let hint_for = |view: &View| next(view, true, Capabilities::SIMULATION, Device::Keyboard);
+            add_running_nodes(&mut view, 4);
             let nobody_leads = if protocol == "hotstuff" { words::IN_TURN } else { words::VIEW_CHANGE };
-            assert_eq!(hint_for(&view), nobody_leads);
-            view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
-            assert_eq!(hint_for(&view), nobody_leads, "one of four may be gone");
-            view.nodes.get_mut(&NodeId(2)).expect("n2 is there").liveness = Liveness::Crashed;
-            assert!(hint_for(&view).contains("3"), "a quorum is three: {}", hint_for(&view));
-            assert!(!hint_for(&view).contains("elect") && !hint_for(&view).contains("majority"), "{}", hint_for(&view));
+            assert_eq!(hint_while_playing(&view), nobody_leads);
+            node_mut(&mut view, 1).liveness = Liveness::Crashed;
+            assert_eq!(hint_while_playing(&view), nobody_leads, "one of four may be gone");
+            node_mut(&mut view, 2).liveness = Liveness::Crashed;
+            let hint = hint_while_playing(&view);
+            assert!(hint.contains("3"), "a quorum is three: {hint}");
+            assert!(!hint.contains("elect") && !hint.contains("majority"), "{hint}");
         }
     }
 
     #[test]
     fn paxos_hints_describe_ballots() {
         let mut view = View { protocol: "paxos".into(), voters: (1..=3).map(NodeId).collect(), ..View::default() };
-        for id in 1..=3 {
-            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
-        }
+        add_running_nodes(&mut view, 3);
         for role in [Role::Follower, Role::Candidate] {
-            view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = role;
-            let hint = next(&view, false, Capabilities::SIMULATION, Device::Keyboard);
+            node_mut(&mut view, 1).status.role = role;
+            let hint = hint_while_paused(&view);
             assert!(hint.contains("[[ballot]]") && !hint.contains("vote"), "{hint}");
         }
     }
 
     #[test]
     fn hint_names_the_violation_in_the_banner() {
-        let violations =
-            ["Commit is decided", "Agreement", "Durability"].map(|property| quorumscope_lab::view::Violation {
-                at: quorumscope_core::types::Time(0),
-                node: None,
-                property: property.into(),
-                detail: String::new(),
-            });
+        let violations = ["Commit is decided", "Agreement", "Durability"].map(|property| Violation {
+            at: Time(0),
+            node: None,
+            property: property.into(),
+            detail: String::new(),
+        });
         let view = View { violations: violations.into(), ..View::default() };
-        let hint = next(&view, false, Capabilities::SIMULATION, Device::Keyboard);
+        let hint = hint_while_paused(&view);
         assert!(hint.contains("Agreement"), "{hint}");
     }
 
     #[test]
     fn hint_omits_jump_at_violation_time() {
-        let at = quorumscope_core::types::Time(7);
-        let violation =
-            quorumscope_lab::view::Violation { at, node: None, property: "Durability".into(), detail: String::new() };
+        let at = Time(7);
+        let violation = Violation { at, node: None, property: "Durability".into(), detail: String::new() };
         let mut view = View { at, violations: vec![violation], ..View::default() };
-        let hint = next(&view, false, Capabilities::SIMULATION, Device::Keyboard);
+        let hint = hint_while_paused(&view);
         assert!(hint.contains("Durability") && !hint.contains("Jump back"), "{hint}");
-        view.at = quorumscope_core::types::Time(8);
-        assert!(next(&view, false, Capabilities::SIMULATION, Device::Keyboard).contains("Jump back"));
+        view.at = Time(8);
+        assert!(hint_while_paused(&view).contains("Jump back"));
     }
 
     #[test]
     fn hint_recognizes_already_byzantine_leader() {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
-        for id in 1..=4 {
-            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
-        }
-        let client = view.clients.entry(quorumscope_core::types::ClientId(1)).or_default();
-        client.operations.push(quorumscope_lab::view::OperationView {
-            number: quorumscope_core::types::RequestNumber(1),
-            operation: std::sync::Arc::new(
-                quorumscope_core::machine::kv::Operation::Set { key: "x".into(), value: "1".into() }.into(),
-            ),
-            invoked_at: quorumscope_core::types::Time(0),
+        add_running_nodes(&mut view, 4);
+        let client = view.clients.entry(ClientId(1)).or_default();
+        client.operations.push(OperationView {
+            number: RequestNumber(1),
+            operation: Arc::new(Operation::Set { key: "x".into(), value: "1".into() }.into()),
+            invoked_at: Time(0),
             attempts: 1,
             to: NodeId(1),
             replies: Vec::new(),
             completion: None,
             early: None,
         });
-        view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
-        assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("make it [[Byzantine]]"));
-        let live = Capabilities { past: false, ..Capabilities::SIMULATION };
-        assert_eq!(next(&view, true, live, Device::Touch), words::leader_live(NodeId(1), Device::Touch));
-        assert_eq!(next(&view, true, Capabilities::LIVE, Device::Touch), words::leader_watched(NodeId(1)));
+        node_mut(&mut view, 1).status.role = Role::Leader;
+        assert!(hint_while_playing(&view).contains("make it [[Byzantine]]"));
+
+        let live = Capabilities { is_replayable: false, ..Capabilities::SIMULATION };
+        assert_eq!(next_hint(&view, true, live, Device::Touch), words::leader_live(NodeId(1), Device::Touch));
+        assert_eq!(next_hint(&view, true, Capabilities::LIVE, Device::Touch), words::leader_watched(NodeId(1)));
+
         let mut with_tab = view.clone();
         with_tab.tabs.roster.tabs.push((NodeId(1), String::new()));
-        assert_eq!(next(&with_tab, true, live, Device::Touch), words::leader_in_tab(NodeId(1)));
-        view.nodes.get_mut(&NodeId(1)).expect("n1 is there").is_byzantine = true;
-        let hint = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
+        assert_eq!(next_hint(&with_tab, true, live, Device::Touch), words::leader_in_tab(NodeId(1)));
+
+        node_mut(&mut view, 1).is_byzantine = true;
+        let hint = hint_while_playing(&view);
         assert!(hint.contains("n1 leads and is Byzantine") && !hint.contains("make it"), "{hint}");
     }
 
     #[test]
     fn hint_names_crashed_voter_and_standby() {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
-        for id in 1..=5 {
-            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
-        }
-        view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
-        view.nodes.get_mut(&NodeId(4)).expect("n4 is there").liveness = Liveness::Crashed;
-        let hint = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
+        add_running_nodes(&mut view, 5);
+        node_mut(&mut view, 1).status.role = Role::Leader;
+        node_mut(&mut view, 4).liveness = Liveness::Crashed;
+        let hint = hint_while_playing(&view);
         assert!(hint.contains("n4") && hint.contains("n5"), "{hint}");
     }
 
@@ -347,18 +383,16 @@ mod tests {
             let is_byzantine = id > 2;
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, is_byzantine, ..NodeView::default() });
         }
-        assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("no guarantee holds"));
+        assert!(hint_while_playing(&view).contains("no guarantee holds"));
     }
 
     #[test]
     fn hint_ignores_crashed_non_member() {
         let mut view = View { voters: vec![NodeId(2), NodeId(3)], ..View::default() };
-        for id in 1..=3 {
-            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
-        }
-        view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
-        let before = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
-        view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
-        assert_eq!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard), before);
+        add_running_nodes(&mut view, 3);
+        node_mut(&mut view, 2).status.role = Role::Leader;
+        let before = hint_while_playing(&view);
+        node_mut(&mut view, 1).liveness = Liveness::Crashed;
+        assert_eq!(hint_while_playing(&view), before);
     }
 }

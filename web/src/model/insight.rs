@@ -28,7 +28,7 @@ pub type WrittenEntries = LiteMap<(LogIndex, Term), Arc<Entry>>;
 #[derive(Debug, Default)]
 pub struct Insight {
     /// Questions and their answers.
-    pub why: Vec<Explained>,
+    pub explanations: Vec<Explained>,
     /// The causes of the first answer, latest first.
     pub chain: Vec<CausalLink>,
     /// The selected node's latest step in each handler, newest first.
@@ -38,7 +38,7 @@ pub struct Insight {
     /// The responses that a leader has received.
     pub rounds: Option<LeaderRounds>,
     /// The selected node's Byzantine behaviour.
-    pub lies: Option<AttackState>,
+    pub attack: Option<AttackState>,
     /// A node's applied index and the contents of its state machine.
     pub state: Option<(LogIndex, Vec<(String, String)>)>,
     /// The reason why the selected message has not been sent yet, if it is sent later.
@@ -100,7 +100,7 @@ const SHORT_SEARCH_LIMIT: u64 = SEARCH_LIMIT / 10;
 /// The limit for the last record of a silent node.
 const SILENCE_SEARCH_LIMIT: u64 = SEARCH_LIMIT * 10;
 /// A live node records each heartbeat, so its state is considered stale after this many microseconds without a record.
-const SILENT_US: u64 = 2_000_000;
+const SILENCE_THRESHOLD_US: u64 = 2_000_000;
 /// The maximum number of causes listed for an event.
 const MAX_CAUSES: usize = 12;
 /// The maximum number of steps listed for a node.
@@ -108,9 +108,9 @@ const MAX_STEPS: usize = 5;
 
 /// Explains `selection` at a position. `manual_crashes` lists the crashes that the user requested.
 #[must_use]
-pub fn about(
+pub fn explain_selection(
     timeline: &Timeline,
-    written: &WrittenEntries,
+    written_entries: &WrittenEntries,
     view: &View,
     position: u64,
     selection: Option<Selection>,
@@ -123,7 +123,7 @@ pub fn about(
     let mut origin = None;
     match selection {
         Some(Selection::Node(node)) => {
-            let decided_entry = |index| written.get(&(index, *view.decided.get(&index)?)).cloned();
+            let decided_entry = |index| written_entries.get(&(index, *view.decided.get(&index)?)).cloned();
             insight.state = state_of(view, node, decided_entry);
             origin = explain_node(&mut insight, timeline, view, position, node, manual_crashes);
         }
@@ -166,7 +166,7 @@ fn explain_leader_change(
     if let Some(change) = leader::explain_leader_change(records, lookup, view.protocol_name(), old_leader, new_leader) {
         insight.chain = change.causes;
         let question = words::LEADER_CHANGED.into();
-        insight.why.push(Explained { question, answer: change.explanation, at: Some(change.at) });
+        insight.explanations.push(Explained { question, answer: change.explanation, at: Some(change.at) });
     }
 }
 
@@ -180,7 +180,7 @@ fn explain_node(
     manual_crashes: &[(Time, NodeId)],
 ) -> Option<RecordId> {
     let lookup = |id: RecordId| record_by_id(timeline, id);
-    insight.lies = attack_state(timeline, position, node);
+    insight.attack = attack_state(timeline, position, node);
     insight.silent_since = silent_since(timeline, position, node);
     insight.rounds =
         (view.presentation().rounds)(&mut newest_first(timeline, position, SEARCH_LIMIT), &lookup, view, node);
@@ -195,7 +195,7 @@ fn explain_node(
     let mut origin = None;
     // A leader that replaced another one is already explained.
     if let Some(mut answer) = role
-        && (insight.why.is_empty() || view.leader() != Some(node))
+        && (insight.explanations.is_empty() || view.leader() != Some(node))
     {
         let record = lookup(answer.record);
         if let Some(record) = record
@@ -205,14 +205,14 @@ fn explain_node(
         }
         origin = Some(answer.record);
         let at = record.map(|record| record.at);
-        insight.why.push(Explained { question: words::role(view, node), answer: answer.explanation, at });
+        insight.explanations.push(Explained { question: words::role(view, node), answer: answer.explanation, at });
     }
 
     // The start of the epoch may be older than the search window, so find it through its mark.
     if let Some(record) = epochs.last() {
         origin.get_or_insert(record.id);
         let answer = explanation::explain(record, view.protocol_name(), lookup);
-        insight.why.push(Explained { question: words::voters(view), answer, at: Some(record.at) });
+        insight.explanations.push(Explained { question: words::voters(view), answer, at: Some(record.at) });
     }
 
     for record in find::latest_of_node(timeline, position, node, MAX_STEPS) {
@@ -236,14 +236,14 @@ fn explain_entry(
     let term = view.nodes.get(&node).and_then(|node| node.term_at(index));
     insight.support = term.map(|term| (index, support(records(), view, index, term)));
     let question = words::committed(index, is_committed(view, node, index));
-    insight.why.push(Explained { question, answer, at: None });
+    insight.explanations.push(Explained { question, answer, at: None });
 }
 
 /// Explains what happened in the record `id`.
 fn explain_record(insight: &mut Insight, timeline: &Timeline, view: &View, position: u64, id: RecordId) {
     let lookup = |id: RecordId| record_by_id(timeline, id);
     let Some(record) = lookup(id) else { return };
-    insight.why.push(Explained {
+    insight.explanations.push(Explained {
         question: words::HAPPENED.into(),
         answer: explanation::explain(record, view.protocol_name(), lookup),
         at: Some(record.at),
@@ -254,7 +254,7 @@ fn explain_record(insight: &mut Insight, timeline: &Timeline, view: &View, posit
         && let Some(node) = view.nodes.keys().copied().find(|node| is_committed(view, *node, index))
         && let Some(answer) = explain_commit(newest_first(timeline, position, SEARCH_LIMIT), view, node, index)
     {
-        insight.why = vec![Explained { question: words::committed(index, true), answer, at: None }];
+        insight.explanations = vec![Explained { question: words::committed(index, true), answer, at: None }];
     }
 }
 
@@ -279,7 +279,7 @@ fn leader_change(timeline: &Timeline, view: &View, selection: Option<Selection>)
         Some(_) => false,
         None => !view.presentation().rotates,
     };
-    is_relevant.then_some((old_leader, new_leader))
+    if is_relevant { Some((old_leader, new_leader)) } else { None }
 }
 
 /// The time of a node's last record before a position, if that was long before the newest record there.
@@ -289,7 +289,7 @@ fn silent_since(timeline: &Timeline, position: u64, node: NodeId) -> Option<Time
     let is_from_node = |record: &&Record| record.node == Some(node) && !matches!(record.body, Body::Dropped { .. });
     let last_record = newest_first(timeline, position, SILENCE_SEARCH_LIMIT).find(is_from_node)?;
     let silence = now - last_record.at;
-    (silence.0 > SILENT_US).then_some(last_record.at)
+    if silence.0 > SILENCE_THRESHOLD_US { Some(last_record.at) } else { None }
 }
 
 /// The records up to the moment at which a node last became leader before a position, newest first.
@@ -369,34 +369,39 @@ pub struct LatestEvents {
 /// Returns the latest events before `position`.
 #[must_use]
 pub fn latest_events(timeline: &Timeline, position: u64) -> LatestEvents {
-    let mut lines = events_before(timeline, position).peekable();
-    let at = lines.peek().map_or(Time(0), |line| line.at);
-    LatestEvents { at, headline: lines.find(|line| line.headline).map(|line| line.text) }
+    let mut events = events_before(timeline, position).peekable();
+    let at = events.peek().map_or(Time(0), |event| event.at);
+    let headline = events.find(|event| event.headline).map(|event| event.text);
+    LatestEvents { at, headline }
 }
 
 /// The recent events before `position`, newest first, followed by those that have a mark on the timeline.
 pub(super) fn events_before(timeline: &Timeline, position: u64) -> impl Iterator<Item = EventRow> {
-    let recent = (position.saturating_sub(SHORT_SEARCH_LIMIT)..position).rev();
-    let recent = recent.filter_map(|at| line(timeline, timeline.record(at)?));
+    let recent_positions = (position.saturating_sub(SHORT_SEARCH_LIMIT)..position).rev();
+    let recent_rows = recent_positions.filter_map(|position| event_row(timeline, timeline.record(position)?));
+
     let passed_count = timeline.marks().partition_point(|mark| mark.position <= position);
-    let marks = timeline.marks().get(..passed_count).unwrap_or_default().iter().rev();
-    let marks = marks.filter(|mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap | MarkKind::SnapshotTaken));
-    recent.chain(marks.filter_map(|mark| mark_line(timeline, mark)))
+    let passed_marks = timeline.marks().get(..passed_count).unwrap_or_default().iter().rev();
+    let major_marks =
+        passed_marks.filter(|mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap | MarkKind::SnapshotTaken));
+    recent_rows.chain(major_marks.filter_map(|mark| mark_row(timeline, mark)))
 }
 
-/// The line that describes a mark: that of its own record, or of a note by its node in the same event.
-fn mark_line(timeline: &Timeline, mark: &Mark) -> Option<EventRow> {
+/// The row that describes a mark: that of its own record, or of a note by its node in the same event.
+fn mark_row(timeline: &Timeline, mark: &Mark) -> Option<EventRow> {
     /// An upper bound on the notes that a node emits in one event before its status record.
     const MAX_NOTES: u64 = 64;
-    let marked = timeline.record(mark.position.checked_sub(1)?)?;
-    let event = newest_first(timeline, mark.position, MAX_NOTES).take_while(|record| record.at == marked.at);
-    let related =
-        event.filter(|record| record.id == marked.id || (record.node == marked.node && record.cause == marked.cause));
-    related.filter_map(|record| line(timeline, record)).find(|line| line.headline)
+    let marked_record = timeline.record(mark.position.checked_sub(1)?)?;
+    let event_records =
+        newest_first(timeline, mark.position, MAX_NOTES).take_while(|record| record.at == marked_record.at);
+    let related_records = event_records.filter(|record| {
+        record.id == marked_record.id || (record.node == marked_record.node && record.cause == marked_record.cause)
+    });
+    related_records.filter_map(|record| event_row(timeline, record)).find(|row| row.headline)
 }
 
-/// Returns the event list line for a record, if it has one.
-pub(super) fn line(timeline: &Timeline, record: &Record) -> Option<EventRow> {
+/// Returns the event list row for a record, if it has one.
+pub(super) fn event_row(timeline: &Timeline, record: &Record) -> Option<EventRow> {
     let lookup = |id: RecordId| record_by_id(timeline, id);
     let line = narrate::line(record, timeline.protocol(), lookup)?;
     Some(EventRow { id: record.id, at: record.at, text: line.text, headline: line.importance == Importance::Headline })
@@ -407,7 +412,7 @@ mod tests {
     use super::*;
     use quorumscope_lab::scenario::{Run, Scenario};
 
-    fn run(scenario: &str) -> Timeline {
+    fn run_to_timeline(scenario: &str) -> Timeline {
         let mut run = Run::new(&Scenario::from_toml(scenario).expect("a scenario")).expect("it can run");
         run.run_to_end();
         let mut timeline = Timeline::new();
@@ -426,7 +431,7 @@ mod tests {
 
     fn run_five_nodes(until: &str, steps: &[(&str, &str)]) -> Timeline {
         let steps: Vec<_> = steps.iter().map(|(at, step)| format!("[[step]]\nat = \"{at}\"\n{step}\n")).collect();
-        run(&format!("protocol = \"raft\"\nnodes = 5\nseed = 4\nuntil = \"{until}\"\n{}", steps.concat()))
+        run_to_timeline(&format!("protocol = \"raft\"\nnodes = 5\nseed = 4\nuntil = \"{until}\"\n{}", steps.concat()))
     }
 
     #[test]
@@ -436,8 +441,8 @@ mod tests {
         let mut timeline = run_five_nodes("3s", &steps.each_ref().map(|(at, step)| (*at, step.as_str())));
         let position = timeline.position_at(Time(1_900_000));
         let view = timeline.view_at(position).clone();
-        let insight = about(&timeline, &WrittenEntries::default(), &view, position, None, &[]);
-        let at = insight.why[0].at.expect("it has a time");
-        assert!((1_500_000..1_900_000).contains(&at.0), "{:?}", insight.why);
+        let insight = explain_selection(&timeline, &WrittenEntries::default(), &view, position, None, &[]);
+        let at = insight.explanations[0].at.expect("it has a time");
+        assert!((1_500_000..1_900_000).contains(&at.0), "{:?}", insight.explanations);
     }
 }

@@ -5,7 +5,7 @@
 use quorumscope_core::types::Time;
 
 use super::breaking::SearchState;
-use super::cursor::CursorPosition;
+use super::cursor::CursorLocation;
 use super::editor::Editor;
 use super::live::LiveState;
 use super::pair::PairAction;
@@ -28,17 +28,17 @@ pub struct Laboratory {
     /// The scenario editor.
     pub editor: Editor,
     /// The counterexample search and its result.
-    pub(super) breaking: SearchState,
+    pub(super) search: SearchState,
     pub(super) live: LiveState,
 }
 
 impl Laboratory {
     /// Creates a Laboratory without a run. It follows a live cluster as soon as the records arrive.
-    pub(super) fn new(offers: Capabilities) -> Self {
+    pub(super) fn new(capabilities: Capabilities) -> Self {
         let mut laboratory = Self::default();
-        if !offers.past {
+        if !capabilities.is_replayable {
             let player = &mut laboratory.player;
-            player.run_mut().origin = Origin::Live(offers);
+            player.run_mut().origin = Origin::Live(capabilities);
             player.playback.playing = true;
             player.playback.following = true;
             player.playback.speed = Speed::REAL;
@@ -54,14 +54,15 @@ impl Laboratory {
 
     /// Whether a board or a log fits below the ring. A counterexample has its logs next to the nodes instead.
     #[must_use]
-    pub fn has_both(&self, preferences: &Preferences) -> bool {
-        !self.shows_counterexample() && self.player.fits_both(preferences)
+    pub fn fits_two_views(&self, preferences: &Preferences) -> bool {
+        !self.shows_counterexample() && self.player.fits_two_views(preferences)
     }
 
     /// The views that the stage shows. If only one fits, a paper's logs take precedence over the cluster.
     pub(super) fn shown_views(&self, preferences: &Preferences) -> Views {
         let is_about_logs = self.paper_run().is_some() && self.player.board_kind().is_none();
-        self.player.shown_views(self.has_both(preferences), if is_about_logs { Views::Log } else { Views::Ring })
+        let single_view = if is_about_logs { Views::Log } else { Views::Ring };
+        self.player.shown_views(self.fits_two_views(preferences), single_view)
     }
 
     /// The first suggestion, while the run is still paused at its opening moment.
@@ -69,7 +70,7 @@ impl Laboratory {
     pub fn first_suggestion(&self) -> Option<&'static str> {
         let playback = &self.player.playback;
         let cursor = &self.player.run().cursor;
-        if playback.playing || playback.key != Some(cursor.time) || self.paper_run().is_some() {
+        if playback.playing || playback.key_moment != Some(cursor.time) || self.paper_run().is_some() {
             return None;
         }
         scenarios::by_name(&cursor.view.name)?.tries.first().copied()
@@ -88,31 +89,31 @@ impl Laboratory {
     pub(super) fn reduce(&mut self, action: Action, preferences: &Preferences) -> Vec<Effect> {
         let is_live = self.player.run().is_live();
         match action {
-            Action::Frame(elapsed_ms) => return self.frame(elapsed_ms, preferences),
+            Action::Frame(elapsed_ms) => return self.play_frame(elapsed_ms, preferences),
             Action::ToggleDemoClient => self.toggle_demo_client(),
             Action::ToEnd if is_live => self.return_to_present(),
-            Action::Break(action) => return self.on_search_action(action),
-            Action::Edit(action) => self.edit(action, preferences),
+            Action::Search(action) => return self.on_search_action(action),
+            Action::Edit(action) => self.on_edit_action(action, preferences),
             Action::Step(StepAction::Replay) => return self.start_replay().unwrap_or_default(),
             Action::RunAgain => {
                 let run = self.player.run();
-                return self.open(run.scenario.prolonged(), Some(run.cursor.place()));
+                return self.open(run.scenario.prolonged(), Some(run.cursor.location()));
             }
             Action::Extension(extension, is_on) => return self.switch_extension(extension, is_on),
             Action::Guide(action) => return self.on_guide_action(action),
             Action::Pair(action) => return self.player.on_pair_action(action),
-            Action::Response(Response::Streamed { records, known, wire_bytes }) => {
-                self.on_live_records(records, known, wire_bytes, preferences);
+            Action::Response(Response::Streamed { records, known_until, wire_bytes }) => {
+                self.on_live_records(records, known_until, wire_bytes, preferences);
             }
-            Action::Response(Response::Acted { at, .. }) if is_live => self.on_live_command_applied(at),
+            Action::Response(Response::Executed { at, .. }) if is_live => self.on_live_command_applied(at),
             // These are the steps of an older scenario.
-            Action::Response(Response::Steps(_)) if self.editor.is_ahead() => {}
+            Action::Response(Response::Steps(_)) if self.editor.has_unsent_edit() => {}
             action => {
-                if let Action::Response(Response::Acted { at, .. }) = action {
+                if let Action::Response(Response::Executed { at, .. }) = action {
                     self.notify_replaced_future(at);
                 }
                 let effects = self.player.reduce(action);
-                if is_live && matches!(effects[..], [Effect::Send(Request::Act { .. })]) {
+                if is_live && matches!(effects[..], [Effect::Send(Request::Execute { .. })]) {
                     self.on_live_command_sent();
                 }
                 return effects;
@@ -121,13 +122,13 @@ impl Laboratory {
         Vec::new()
     }
 
-    fn frame(&mut self, elapsed_ms: f64, preferences: &Preferences) -> Vec<Effect> {
+    fn play_frame(&mut self, elapsed_ms: f64, preferences: &Preferences) -> Vec<Effect> {
         let Some(frame_ms) = self.player.begin_frame(elapsed_ms) else { return Vec::new() };
         if self.player.playback.following {
             return self.follow_stream(elapsed_ms, preferences);
         }
         let time = self.player.time_after(frame_ms, false);
-        let time = self.paced_by_captions(time, frame_ms);
+        let time = self.pace_by_captions(time, frame_ms);
         let time = self.pause_at_stage(time);
         self.player.end_frame(time)
     }
@@ -136,25 +137,26 @@ impl Laboratory {
     fn notify_replaced_future(&mut self, at: Time) {
         let has_future = self.player.run().cursor.marks.marks.iter().any(|mark| mark.at > at);
         if self.player.history.unconfirmed.is_some() && has_future {
-            self.player.notice = Some(Notice { text: notice::FUTURE_REPLACED.into(), bad: false, undo: true });
+            self.player.notice =
+                Some(Notice { text: notice::FUTURE_REPLACED.into(), is_error: false, offers_undo: true });
         }
     }
 
-    /// Opens a scenario at `place`, or else at its key moment. Undo returns to the previous run.
-    pub(super) fn open(&mut self, scenario: Document, place: Option<CursorPosition>) -> Vec<Effect> {
-        if place.is_none() {
+    /// Opens a scenario at `location`, or else at its key moment. Undo returns to the previous run.
+    pub(super) fn open(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
+        if location.is_none() {
             self.choose_views(&scenario);
         }
         self.editor.logs = None;
-        self.player.open(scenario, place)
+        self.player.open(scenario, location)
     }
 
     /// Opens the run of a link, with its views, its note, its comparison and its debugger.
     pub(super) fn open_link(&mut self, link: LinkContent) -> Vec<Effect> {
         let mut effects = self.open(link.scenario, link.cursor);
         let player = &mut self.player;
-        if let Some((other, side)) = link.pair {
-            effects.extend(player.on_pair_action(PairAction::Beside(other, side)));
+        if let Some((other_scenario, side)) = link.pair {
+            effects.extend(player.on_pair_action(PairAction::Beside(other_scenario, side)));
         }
         player.views = link.views;
         player.note = link.note;
@@ -178,22 +180,25 @@ impl Laboratory {
 
     /// Selects the conventional diagram for a built-in scenario's protocol, unless the user has chosen other views.
     /// A paper's run always opens in the view of its figure.
-    fn choose_views(&mut self, next: &Document) {
-        let usual = |document: &Document| {
+    fn choose_views(&mut self, next_scenario: &Document) {
+        let default_views = |document: &Document| {
             if let Some(run) = papers::by_title(document.name()) {
-                return Views::named(run.view);
+                return Views::from_name(run.view);
             }
-            let is_built = scenarios::by_name(document.name()).is_some();
-            let by_phase = document.parsed().is_some_and(|scenario| scenario.protocol.presentation().by_phase);
-            if is_built && by_phase { Views::Round } else { Views::Both }
+            let is_built_in = scenarios::by_name(document.name()).is_some();
+            let votes_in_phases = document.parsed().is_some_and(|scenario| scenario.protocol.presentation().by_phase);
+            if is_built_in && votes_in_phases { Views::Round } else { Views::Both }
         };
-        if self.player.views == usual(&self.player.run().scenario) || papers::by_title(next.name()).is_some() {
-            self.player.views = usual(next);
+
+        if self.player.views == default_views(&self.player.run().scenario)
+            || papers::by_title(next_scenario.name()).is_some()
+        {
+            self.player.views = default_views(next_scenario);
         }
     }
 
     /// Continues the run of the first screen's `player`. Undo leads through its faults to the Laboratory's own run.
-    pub(super) fn adopt(&mut self, mut player: Player) {
+    pub(super) fn adopt_player(&mut self, mut player: Player) {
         player.inherit_history(&mut self.player);
         player.step_access = StepAccess::All;
         self.editor.logs = None;
@@ -202,7 +207,7 @@ impl Laboratory {
 
     /// Stops all work before another screen uses the source.
     pub(super) fn suspend(&mut self) {
-        self.breaking.cancel();
+        self.search.cancel();
         self.player.suspend();
     }
 }

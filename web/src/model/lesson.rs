@@ -12,7 +12,7 @@ use quorumscope_core::types::Time;
 use quorumscope_figure::Panel;
 use quorumscope_lab::scenario::Scenario;
 
-use super::cursor::CursorPosition;
+use super::cursor::CursorLocation;
 use super::selection::Views;
 use super::stepper::StepAccess;
 use super::{Action, Effect, Player, Preferences};
@@ -33,6 +33,9 @@ const WINDOW_RATIO: f64 = 1.8;
 
 /// The minimum duration of a page when sizing the timeline window.
 const MIN_WINDOW: Micros = Micros(40_000.0);
+
+/// A time before the start of every run, which means that no choice has been evaluated yet.
+const NOT_EVALUATED: Micros = Micros(-1.0);
 
 /// The screen of a lesson.
 pub struct LessonScreen {
@@ -55,16 +58,16 @@ pub struct LessonState {
     pub phase: Phase,
     /// Whether the list of lessons covers the page.
     pub listing: bool,
-    /// When each choice came true, in the run up to `judged`.
+    /// When each choice came true, in the run up to `evaluated_until`.
     met_at: Vec<Option<Time>>,
-    judged: Micros,
+    evaluated_until: Micros,
 }
 
 /// The phase of a lesson page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// The run waits for a prediction.
-    Asked,
+    AwaitingPrediction,
     /// The run is playing until the answer is known.
     Running,
     /// The run has given this answer; `None` if no choice came true.
@@ -94,10 +97,10 @@ impl LessonState {
             lesson,
             page,
             chosen: None,
-            phase: Phase::Asked,
+            phase: Phase::AwaitingPrediction,
             listing: false,
             met_at: Vec::new(),
-            judged: Micros(-1.0),
+            evaluated_until: NOT_EVALUATED,
         }
     }
 
@@ -108,7 +111,7 @@ impl LessonState {
 
     /// Returns the text of the open page.
     #[must_use]
-    pub fn words(&self) -> &Page {
+    pub fn page_text(&self) -> &Page {
         &self.lesson.file.pages[self.page]
     }
 
@@ -120,7 +123,7 @@ impl LessonState {
 
     /// The built-in lesson after this one.
     #[must_use]
-    pub fn following(&self) -> Option<Arc<Lesson>> {
+    pub fn next_lesson(&self) -> Option<Arc<Lesson>> {
         lessons::nth(self.lesson.number? + 1)
     }
 
@@ -131,38 +134,38 @@ impl LessonState {
     }
 
     /// The number of captions up to a time.
-    fn captions_by(&self, time: Micros) -> usize {
+    fn caption_count_at(&self, time: Micros) -> usize {
         self.slide().captions.partition_point(|(at, _)| Micros::from(*at) <= time)
     }
 
     /// The caption at a time. There is none after the page's end, where the lesson does not know the run.
     fn caption(&self, time: Micros) -> Option<&str> {
-        let index = self.captions_by(time).checked_sub(1)?;
+        let index = self.caption_count_at(time).checked_sub(1)?;
         let (_, text) = self.slide().captions.get(index)?;
-        if self.phase == Phase::Asked {
+        if self.phase == Phase::AwaitingPrediction {
             return None;
         }
         let (_, end) = self.outcome();
-        (time <= end).then_some(text)
+        if time <= end { Some(text) } else { None }
     }
 }
 
 /// Returns the first page of a lesson whose answer the learner has not seen.
-fn first_unseen(progress: &str, lesson: &Lesson) -> Option<usize> {
+fn first_unseen_page(progress: &str, lesson: &Lesson) -> Option<usize> {
     progress::results(progress, lesson).iter().position(|result| *result == PageResult::Unseen)
 }
 
 /// Returns the page at which a lesson resumes. A finished lesson restarts.
 #[must_use]
 pub fn resume_page(progress: &str, lesson: &Lesson) -> usize {
-    first_unseen(progress, lesson).unwrap_or(0)
+    first_unseen_page(progress, lesson).unwrap_or(0)
 }
 
 /// Returns the most recent lesson if it is unfinished, or else the next unfinished one.
 pub(super) fn next_unfinished(progress: &str) -> Option<Arc<Lesson>> {
-    let last = progress.rsplit(' ').next().and_then(|word| word.split('=').next());
-    let from = lessons::BUILT_IN.iter().position(|lesson| Some(lesson.id) == last).unwrap_or(0);
-    (from..).map_while(lessons::nth).find(|lesson| first_unseen(progress, lesson).is_some())
+    let recent_id = progress.rsplit(' ').next().and_then(|item| item.split('=').next());
+    let first_index = lessons::BUILT_IN.iter().position(|lesson| Some(lesson.id) == recent_id).unwrap_or(0);
+    (first_index..).map_while(lessons::nth).find(|lesson| first_unseen_page(progress, lesson).is_some())
 }
 
 impl LessonScreen {
@@ -182,8 +185,8 @@ impl LessonScreen {
 
     pub(super) fn reduce(&mut self, action: Action, preferences: &Preferences) -> Vec<Effect> {
         match action {
-            Action::Learn(action) => return self.on_lesson_action(action, preferences),
-            Action::Frame(elapsed_ms) => return self.frame(elapsed_ms),
+            Action::Lesson(action) => return self.on_lesson_action(action, preferences),
+            Action::Frame(elapsed_ms) => return self.play_frame(elapsed_ms),
             // A lesson has no menu for a message, so playback need not pause.
             Action::Select(selection) => self.player.selection = selection,
             Action::Response(Response::Choices(choices)) => self.on_choices(&choices),
@@ -196,13 +199,16 @@ impl LessonScreen {
         match action {
             LessonAction::List(listing) => self.show_list(listing),
             LessonAction::Forward | LessonAction::Back if self.state.listing => self.state.listing = false,
-            LessonAction::Forward => return self.forward(preferences),
-            LessonAction::Back => return self.back(),
+            LessonAction::Forward => return self.go_forward(preferences),
+            LessonAction::Back => return self.go_back(),
             LessonAction::Predict(choice) => {
                 let state = &mut self.state;
-                if state.phase == Phase::Asked && !state.listing && choice < state.words().choices.len() {
+                if state.phase == Phase::AwaitingPrediction
+                    && !state.listing
+                    && choice < state.page_text().choices.len()
+                {
                     state.chosen = Some(choice);
-                    self.play();
+                    self.start_playback();
                 }
             }
             // These may change the screen, so the model handles them.
@@ -237,19 +243,19 @@ impl LessonScreen {
         // The debugger would give away the answer.
         player.step_access = StepAccess::None;
         player.run_mut().choices.clone_from(&slide.choices);
-        player.start(self.state.scenario(), Some(CursorPosition::at(Micros::from(slide.start))))
+        player.start(self.state.scenario(), Some(CursorLocation::at(Micros::from(slide.start))))
     }
 
-    fn play(&mut self) {
+    fn start_playback(&mut self) {
         self.state.phase = Phase::Running;
         self.player.playback.playing = true;
     }
 
-    fn forward(&mut self, preferences: &Preferences) -> Vec<Effect> {
+    fn go_forward(&mut self, preferences: &Preferences) -> Vec<Effect> {
         let lesson = Arc::clone(&self.state.lesson);
         let next_page = self.state.page + 1;
         match self.state.phase {
-            Phase::Asked => self.play(),
+            Phase::AwaitingPrediction => self.start_playback(),
             Phase::Running => {
                 let (_, end) = self.state.outcome();
                 // While the run opens, the cursor still belongs to the previous page.
@@ -260,8 +266,8 @@ impl LessonScreen {
                 };
             }
             Phase::Answered(_) if next_page < lesson.slides.len() => return self.open_page(lesson, next_page),
-            Phase::Answered(_) => match self.state.following() {
-                Some(following) => return self.open_page(following, 0),
+            Phase::Answered(_) => match self.state.next_lesson() {
+                Some(next_lesson) => return self.open_page(next_lesson, 0),
                 None if preferences.is_embedded => return self.open_page(lesson, 0),
                 None => self.show_list(true),
             },
@@ -269,35 +275,34 @@ impl LessonScreen {
         Vec::new()
     }
 
-    fn back(&mut self) -> Vec<Effect> {
+    fn go_back(&mut self) -> Vec<Effect> {
         let lesson = Arc::clone(&self.state.lesson);
         let page = self.state.page;
-        if self.state.phase != Phase::Asked {
+        if self.state.phase != Phase::AwaitingPrediction {
             return self.open_page(lesson, page);
         }
         if page > 0 {
             return self.open_page(lesson, page - 1);
         }
-        let Some(previous) = lesson.number.and_then(|number| lessons::nth(number.checked_sub(1)?)) else {
-            return Vec::new();
-        };
-        let last_page = previous.slides.len() - 1;
-        self.open_page(previous, last_page)
+        let previous_number = lesson.number.and_then(|number| number.checked_sub(1));
+        let Some(previous_lesson) = previous_number.and_then(lessons::nth) else { return Vec::new() };
+        let last_page = previous_lesson.slides.len() - 1;
+        self.open_page(previous_lesson, last_page)
     }
 
     /// Stores which choices have come true in the known run.
     fn on_choices(&mut self, choices: &[Expectation]) {
         let run = self.player.run();
         // These are the choices of an earlier page.
-        if run.awaited > 0 {
+        if run.pending_opens > 0 {
             return;
         }
         let met_at = |choice: &Expectation| if choice.held == Some(true) { choice.settled } else { None };
         self.state.met_at = choices.iter().map(met_at).collect();
-        self.state.judged = run.cursor.known;
+        self.state.evaluated_until = run.cursor.known_until;
     }
 
-    fn frame(&mut self, elapsed_ms: f64) -> Vec<Effect> {
+    fn play_frame(&mut self, elapsed_ms: f64) -> Vec<Effect> {
         let Some(frame_ms) = self.player.begin_frame(elapsed_ms) else { return Vec::new() };
         let awaits_answer = self.state.phase == Phase::Running;
         let mut time = self.player.time_after(frame_ms, awaits_answer);
@@ -311,17 +316,18 @@ impl LessonScreen {
     fn limit_by_captions(&self, time: Micros, elapsed_ms: f64) -> Micros {
         let now = self.player.run().cursor.time;
         let captions = &self.state.slide().captions;
-        let next_index = self.state.captions_by(now);
+        let next_index = self.state.caption_count_at(now);
         let current_caption = next_index.checked_sub(1).and_then(|index| captions.get(index));
+
         let limit = match (current_caption, captions.get(next_index)) {
-            (Some((from, text)), Some((to, _))) => {
+            (Some((shown_at, text)), Some((next_at, _))) => {
                 let word_count = text.split(' ').count();
                 let reading_ms = CAPTION_BASE_MS + CAPTION_WORD_MS * word_count as f64;
-                let caption_end = Micros::from(*to);
-                let duration = caption_end - Micros::from(*from);
+                let caption_end = Micros::from(*next_at);
+                let duration = caption_end - Micros::from(*shown_at);
                 (now + duration * elapsed_ms / reading_ms).min(caption_end)
             }
-            (None, Some((to, _))) => Micros::from(*to),
+            (None, Some((next_at, _))) => Micros::from(*next_at),
             (_, None) => time,
         };
         let (_, end) = self.state.outcome();
@@ -329,16 +335,16 @@ impl LessonScreen {
     }
 
     /// Reveals the answer once the cursor has reached the page's end, and records the result in `progress`.
-    pub(super) fn reveal(&mut self, progress: &mut String) -> Vec<Effect> {
+    pub(super) fn reveal_answer(&mut self, progress: &mut String) -> Vec<Effect> {
         let Self { player, state } = self;
         if state.phase != Phase::Running || player.is_computing() {
             return Vec::new();
         }
         let run = player.run();
         let (answer, end) = state.outcome();
-        let end = if run.finished { end.min(run.cursor.known) } else { end };
+        let end = if run.is_finished { end.min(run.cursor.known_until) } else { end };
         let now = run.cursor.time;
-        let is_undecided = answer.is_none() && state.judged <= end && !run.finished;
+        let is_undecided = answer.is_none() && state.evaluated_until <= end && !run.is_finished;
         if now < end || is_undecided {
             return Vec::new();
         }
@@ -346,19 +352,20 @@ impl LessonScreen {
         let mut effects = vec![Effect::ShowAnswer];
         let result = match state.chosen {
             None => PageResult::Watched,
-            chosen if chosen == answer => PageResult::Correct,
+            prediction if prediction == answer => PageResult::Correct,
             Some(_) => PageResult::Wrong,
         };
-        if let Some(updated) = progress::record(progress, &state.lesson, state.page, result) {
+        if let Some(updated) = progress::with_result(progress, &state.lesson, state.page, result) {
             effects.push(Effect::SaveProgress(updated.clone()));
             *progress = updated;
         }
+
         // The timeline shows this page, and a little of what follows.
         let start = Micros::from(state.slide().start);
         player.zoom.reset(Some((end - start).max(MIN_WINDOW) * WINDOW_RATIO));
-        player.halt();
+        player.stop_playback();
         if now > end {
-            player.seek_known(end);
+            player.seek_within_known(end);
         }
         player.step_access = StepAccess::All;
         state.phase = Phase::Answered(answer);

@@ -14,32 +14,32 @@ use crate::{lessons, link, scenarios, words};
 const FRAME_MS: f64 = 16.0;
 
 /// Plays until the page pauses by itself. Returns the viewing time in milliseconds.
-fn watch(page: &mut Page) -> f64 {
+fn play_until_paused(page: &mut Page) -> f64 {
     let mut viewing_ms = 0.0;
     while page.model.player().playback.playing {
-        page.run(Action::Frame(FRAME_MS));
+        page.dispatch(Action::Frame(FRAME_MS));
         viewing_ms += FRAME_MS;
-        assert!(viewing_ms < 120_000.0, "it never ends: {}", page.model.name());
+        assert!(viewing_ms < 120_000.0, "it never ends: {}", page.model.run_name());
     }
     viewing_ms
 }
 
-fn learn(page: &mut Page, action: LessonAction) {
-    page.run(Action::Learn(action));
+fn dispatch_lesson_action(page: &mut Page, action: LessonAction) {
+    page.dispatch(Action::Lesson(action));
 }
 
-fn open(id: &str, number: usize) -> Page {
-    let mut page = Page::open();
-    learn(&mut page, LessonAction::Open(lessons::by_id(id).expect("it is built in"), number));
+fn open_lesson_page(id: &str, page_index: usize) -> Page {
+    let mut page = Page::with_first_scenario();
+    dispatch_lesson_action(&mut page, LessonAction::Open(lessons::by_id(id).expect("it is built in"), page_index));
     page
 }
 
 fn lesson_position(page: &Page) -> (&'static str, usize, Phase) {
-    let learning = page.model.lesson().expect("a lesson is open");
-    (learning.lesson.id().unwrap_or_default(), learning.page, learning.phase)
+    let state = page.model.lesson().expect("a lesson is open");
+    (state.lesson.id().unwrap_or_default(), state.page, state.phase)
 }
 
-fn phase(page: &Page) -> Phase {
+fn current_phase(page: &Page) -> Phase {
     page.model.lesson().expect("a lesson is open").phase
 }
 
@@ -52,8 +52,8 @@ fn progress_label(page: &Page, lesson: &lessons::Lesson) -> String {
 fn list_counts_only_seen_pages_and_correct_predictions() {
     let lesson = lessons::by_id("why-agree").expect("it is built in");
     let answers: Vec<usize> = lesson.check().filter_map(|checked| checked.answer).collect();
-    let mut page = Page::open();
-    for (number, is_correct, expected) in [
+    let mut page = Page::with_first_scenario();
+    for (page_index, is_correct, expected) in [
         (2, None, "1 of 3 pages watched"),
         (0, Some(false), "2 of 3 pages seen, 0 correct"),
         (1, Some(true), "3 of 3 pages seen, 1 correct"),
@@ -61,15 +61,15 @@ fn list_counts_only_seen_pages_and_correct_predictions() {
         (2, Some(true), "3 of 3 pages seen, 2 correct"),
         (0, Some(true), "✓ all 3 correct"),
     ] {
-        learn(&mut page, LessonAction::Open(lesson.clone(), number));
+        dispatch_lesson_action(&mut page, LessonAction::Open(lesson.clone(), page_index));
         let action = match is_correct {
             None => LessonAction::Forward,
-            Some(true) => LessonAction::Predict(answers[number]),
-            Some(false) if answers[number] == 0 => LessonAction::Predict(1),
+            Some(true) => LessonAction::Predict(answers[page_index]),
+            Some(false) if answers[page_index] == 0 => LessonAction::Predict(1),
             Some(false) => LessonAction::Predict(0),
         };
-        learn(&mut page, action);
-        learn(&mut page, LessonAction::Forward);
+        dispatch_lesson_action(&mut page, action);
+        dispatch_lesson_action(&mut page, LessonAction::Forward);
         assert_eq!(progress_label(&page, &lesson), expected);
     }
 }
@@ -77,38 +77,38 @@ fn list_counts_only_seen_pages_and_correct_predictions() {
 /// A presenter remote is enough for all lessons, and each page stops at the same time as its check.
 #[test]
 fn forward_key_completes_all_lessons() {
-    let mut page = Page::open();
+    let mut page = Page::with_first_scenario();
     page.navigate("#learn");
     for lesson in lessons::all() {
-        for (number, checked) in lesson.check().enumerate() {
+        for (page_index, checked) in lesson.check().enumerate() {
             let id = lesson.id().expect("it is built in");
-            assert_eq!(lesson_position(&page), (id, number, Phase::Asked));
-            learn(&mut page, LessonAction::Forward);
+            assert_eq!(lesson_position(&page), (id, page_index, Phase::AwaitingPrediction));
+            dispatch_lesson_action(&mut page, LessonAction::Forward);
             assert!(
-                page.model.player().playback.playing || lesson.slides[number].start == checked.end,
-                "{id} {number}"
+                page.model.player().playback.playing || lesson.slides[page_index].start == checked.end,
+                "{id} {page_index}"
             );
             if page.model.player().playback.playing {
-                learn(&mut page, LessonAction::Forward);
+                dispatch_lesson_action(&mut page, LessonAction::Forward);
             }
-            assert_eq!(lesson_position(&page), (id, number, Phase::Answered(checked.answer)));
-            assert_eq!(page.model.run().cursor.time, Micros::from(checked.end), "{id} {number}");
-            assert!(!page.model.player().playback.playing, "{id} {number}");
-            learn(&mut page, LessonAction::Forward);
+            assert_eq!(lesson_position(&page), (id, page_index, Phase::Answered(checked.answer)));
+            assert_eq!(page.model.run().cursor.time, Micros::from(checked.end), "{id} {page_index}");
+            assert!(!page.model.player().playback.playing, "{id} {page_index}");
+            dispatch_lesson_action(&mut page, LessonAction::Forward);
         }
         let pages = lesson.slides.len();
         assert_eq!(progress_label(&page, &lesson), format!("{pages} of {pages} pages watched"));
     }
-    assert!(page.model.lesson().is_some_and(|learning| learning.listing));
+    assert!(page.model.lesson().is_some_and(|state| state.listing));
 }
 
 #[test]
 fn first_election_completes_with_readable_captions() {
-    let mut page = open("first-election", 0);
-    learn(&mut page, LessonAction::Predict(0));
+    let mut page = open_lesson_page("first-election", 0);
+    dispatch_lesson_action(&mut page, LessonAction::Predict(0));
     let mut captions = Vec::new();
     while page.model.player().playback.playing {
-        page.run(Action::Frame(FRAME_MS));
+        page.dispatch(Action::Frame(FRAME_MS));
         if let Some(caption) = page.lesson().caption() {
             captions.push(caption.to_owned());
         }
@@ -120,56 +120,57 @@ fn first_election_completes_with_readable_captions() {
     for frames in &frames_by_caption[..frames_by_caption.len() - 1] {
         assert!(frames.len() as f64 * FRAME_MS > 1_800.0);
     }
-    assert_eq!(phase(&page), Phase::Answered(Some(3)));
+    assert_eq!(current_phase(&page), Phase::Answered(Some(3)));
     assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(4)));
 }
 
 #[test]
 fn back_returns_to_question_then_previous_page() {
-    let mut page = open("log-replication", 0);
+    let mut page = open_lesson_page("log-replication", 0);
     let start = page.model.run().cursor.time;
-    learn(&mut page, LessonAction::Predict(7));
-    assert_eq!(phase(&page), Phase::Asked, "there is no such choice");
-    learn(&mut page, LessonAction::Predict(0));
-    learn(&mut page, LessonAction::Predict(1));
-    watch(&mut page);
-    assert_eq!(page.model.lesson().and_then(|learning| learning.chosen), Some(0), "a prediction stands");
-    learn(&mut page, LessonAction::Back);
-    assert_eq!(lesson_position(&page), ("log-replication", 0, Phase::Asked));
+    dispatch_lesson_action(&mut page, LessonAction::Predict(7));
+    assert_eq!(current_phase(&page), Phase::AwaitingPrediction, "there is no such choice");
+    dispatch_lesson_action(&mut page, LessonAction::Predict(0));
+    dispatch_lesson_action(&mut page, LessonAction::Predict(1));
+    play_until_paused(&mut page);
+    assert_eq!(page.model.lesson().and_then(|state| state.chosen), Some(0), "a prediction stands");
+    dispatch_lesson_action(&mut page, LessonAction::Back);
+    assert_eq!(lesson_position(&page), ("log-replication", 0, Phase::AwaitingPrediction));
     assert_eq!(page.model.run().cursor.time, start);
-    learn(&mut page, LessonAction::Back);
-    assert_eq!(lesson_position(&page), ("first-election", 3, Phase::Asked));
+    dispatch_lesson_action(&mut page, LessonAction::Back);
+    assert_eq!(lesson_position(&page), ("first-election", 3, Phase::AwaitingPrediction));
 }
 
 #[test]
 fn resume_opens_next_unanswered_page() {
-    for (progress, id, number) in [
+    for (progress, id, page_index) in [
         ("", "why-agree", 0),
         ("first-election=4 figure-8=2", "figure-8", 2),
         ("split-vote=3 log-replication=9", "log-repair", 0),
         ("figure-8=cx-w", "figure-8", 2),
         ("gone=1 =", "why-agree", 0),
     ] {
-        let mut page = Page::open();
+        let mut page = Page::with_first_scenario();
         page.model.preferences.progress = progress.into();
         page.navigate("#learn");
-        assert_eq!(lesson_position(&page), (id, number, Phase::Asked), "{progress}");
+        assert_eq!(lesson_position(&page), (id, page_index, Phase::AwaitingPrediction), "{progress}");
     }
 }
 
 #[test]
 fn skip_takes_effect_although_the_run_is_still_opening() {
-    let mut page = open("pbft-normal-case", 0);
-    learn(&mut page, LessonAction::Forward);
-    learn(&mut page, LessonAction::Forward);
-    for number in 1..4 {
+    let mut page = open_lesson_page("pbft-normal-case", 0);
+    dispatch_lesson_action(&mut page, LessonAction::Forward);
+    dispatch_lesson_action(&mut page, LessonAction::Forward);
+    for page_index in 1..4 {
         // Next page, watch and skip, all before the worker responds.
         let mut effects = Vec::new();
         for _ in 0..3 {
-            effects.extend(page.model.update(Action::Learn(LessonAction::Forward)));
+            effects.extend(page.model.update(Action::Lesson(LessonAction::Forward)));
             effects.extend(page.model.update(Action::Frame(FRAME_MS)));
             assert_eq!(page.lesson().caption(), None, "the cursor is still in the previous run");
         }
+
         let mut responses = Vec::new();
         for effect in effects {
             if let Effect::Send(request) = effect {
@@ -177,12 +178,12 @@ fn skip_takes_effect_although_the_run_is_still_opening() {
             }
         }
         for response in responses {
-            page.run(Action::Response(response));
+            page.dispatch(Action::Response(response));
         }
 
-        let mut reference = open("pbft-normal-case", number);
-        learn(&mut reference, LessonAction::Forward);
-        watch(&mut reference);
+        let mut reference = open_lesson_page("pbft-normal-case", page_index);
+        dispatch_lesson_action(&mut reference, LessonAction::Forward);
+        play_until_paused(&mut reference);
         assert_eq!(lesson_position(&page), lesson_position(&reference));
         assert_eq!(page.model.run().cursor.time, reference.model.run().cursor.time);
     }
@@ -190,14 +191,14 @@ fn skip_takes_effect_although_the_run_is_still_opening() {
 
 #[test]
 fn leaving_lesson_keeps_cursor_and_drops_question() {
-    let mut page = open("cut-off-leader", 3);
+    let mut page = open_lesson_page("cut-off-leader", 3);
     assert_eq!(link::make(&page.model, true).as_deref(), Some("#learn=cut-off-leader/4&lecture"));
-    learn(&mut page, LessonAction::Forward);
-    watch(&mut page);
-    let moment = page.model.run().cursor.place();
-    learn(&mut page, LessonAction::Leave);
+    dispatch_lesson_action(&mut page, LessonAction::Forward);
+    play_until_paused(&mut page);
+    let moment = page.model.run().cursor.location();
+    dispatch_lesson_action(&mut page, LessonAction::Leave);
     assert_eq!(page.model.lesson(), None);
-    assert_eq!(page.model.run().cursor.place(), moment);
+    assert_eq!(page.model.run().cursor.location(), moment);
     assert!(page.model.run().scenario.text().contains("majority-quorum"));
     assert!(page.model.run().expectations.is_empty());
 }
@@ -207,28 +208,31 @@ fn unanswered_question_ends_at_last_deadline() {
     let text = "name = 'Alone'\nprotocol = 'raft'\nnodes = 1\nstep = [{ at = '1ms', expect = { leaders = 0 } }]\n\
                 [[page]]\nat = '0ms'\ntext = 'One node.'\nask = 'How many lead?'\nwhy = 'None.'\n\
                 choices = [{ say = 'Two', by = '9s', leaders = 2 }, { say = 'Three', at = '1s', leaders = 3 }]";
-    let mut page = Page::open();
-    learn(&mut page, LessonAction::Open(lessons::Lesson::read(text).expect("it is a lesson").into(), 0));
-    learn(&mut page, LessonAction::Predict(0));
-    learn(&mut page, LessonAction::Forward);
-    assert_eq!(phase(&page), Phase::Answered(None));
+    let mut page = Page::with_first_scenario();
+    dispatch_lesson_action(
+        &mut page,
+        LessonAction::Open(lessons::Lesson::read(text).expect("it is a lesson").into(), 0),
+    );
+    dispatch_lesson_action(&mut page, LessonAction::Predict(0));
+    dispatch_lesson_action(&mut page, LessonAction::Forward);
+    assert_eq!(current_phase(&page), Phase::Answered(None));
     assert_eq!(page.model.run().cursor.time, Micros(9e6));
 }
 
 #[test]
 fn election_playback_takes_about_four_seconds() {
     for id in ["first-election", "leader-lost", "log-replication", "check-quorum", "wide-area"] {
-        let mut page = Page::open();
-        page.run(Action::Open {
+        let mut page = Page::with_first_scenario();
+        page.dispatch(Action::Open {
             scenario: scenarios::by_id(id).expect("a built-in scenario").toml.into(),
             at: Some(Micros::ZERO),
         });
         let deadline = page.model.run().cursor.first_deadline().expect("a timer ends");
-        page.run(Action::Seek(deadline - Micros(1_000.0)));
-        page.run(Action::TogglePlay);
+        page.dispatch(Action::Seek(deadline - Micros(1_000.0)));
+        page.dispatch(Action::TogglePlay);
         let mut viewing_ms = 0.0;
         while page.model.run().cursor.view.leader().is_none() {
-            page.run(Action::Frame(FRAME_MS));
+            page.dispatch(Action::Frame(FRAME_MS));
             viewing_ms += FRAME_MS;
         }
         // The first scenario has no pre-vote, which saves a round trip.
@@ -239,42 +243,44 @@ fn election_playback_takes_about_four_seconds() {
 
 #[test]
 fn playback_fast_forwards_only_idle_periods() {
-    let mut page = Page::open();
-    page.run(Action::Open {
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Open {
         scenario: scenarios::by_id("leader-lost").expect("a built-in scenario").toml.into(),
         at: None,
     });
-    page.run(Action::TogglePlay);
+    page.dispatch(Action::TogglePlay);
     let mut fast_forwarded_us = 0.0;
     let mut viewing_ms = 0.0;
-    let leaders = |page: &Page| {
+    let elections_so_far = |page: &Page| {
         let marks = page.model.run().cursor.marks.marks.iter().filter(|mark| mark.kind == MarkKind::Leader);
         marks.filter(|mark| Micros::from(mark.at) <= page.model.run().cursor.time).count()
     };
-    while leaders(&page) < 2 {
-        let before = page.model.run().cursor.time;
-        page.run(Action::Frame(FRAME_MS));
+
+    while elections_so_far(&page) < 2 {
+        let previous_time = page.model.run().cursor.time;
+        page.dispatch(Action::Frame(FRAME_MS));
         viewing_ms += FRAME_MS;
-        let elapsed = page.model.run().cursor.time - before;
+        let elapsed = page.model.run().cursor.time - previous_time;
         if page.model.player().is_fast_forwarding() {
             fast_forwarded_us += elapsed.0;
             let latest_event_time = Micros::from(page.model.run().cursor.latest.at);
-            assert!(latest_event_time <= before, "fast-forwarding skips no event: {before:?}");
+            assert!(latest_event_time <= previous_time, "fast-forwarding skips no event: {previous_time:?}");
         } else {
             assert!(elapsed <= page.model.player().playback.speed.span(FRAME_MS) * 1.01);
         }
     }
+
     assert!(fast_forwarded_us > 50_000.0, "{fast_forwarded_us} µs");
     assert!(viewing_ms < 20_000.0, "from the crash to the next leader: {viewing_ms} ms");
 }
 
 #[test]
 fn playback_keeps_normal_speed_after_last_event() {
-    let mut page = Page::open();
+    let mut page = Page::with_first_scenario();
     page.seek(Micros(5_000_000.0));
-    page.run(Action::TogglePlay);
+    page.dispatch(Action::TogglePlay);
     for _ in 0..500 {
-        page.run(Action::Frame(FRAME_MS));
+        page.dispatch(Action::Frame(FRAME_MS));
         assert!(!page.model.player().is_fast_forwarding());
     }
 }
@@ -282,13 +288,13 @@ fn playback_keeps_normal_speed_after_last_event() {
 #[test]
 fn scenarios_open_at_key_moment_with_hint() {
     for built_in in scenarios::embeddable().filter(|built_in| built_in.at > 0).step_by(crate::sweep::stride()) {
-        let mut page = Page::open();
-        page.run(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });
-        let before = Micros::from_millis(f64::from(built_in.at)) - page.model.run().cursor.time;
-        assert!(before > Micros::ZERO, "{}: {before:?}", built_in.title);
-        assert!(before <= page.model.player().playback.speed.span(1_000.0), "{}: {before:?}", built_in.title);
+        let mut page = Page::with_first_scenario();
+        page.dispatch(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });
+        let lead_time = Micros::from_millis(f64::from(built_in.at)) - page.model.run().cursor.time;
+        assert!(lead_time > Micros::ZERO, "{}: {lead_time:?}", built_in.title);
+        assert!(lead_time <= page.model.player().playback.speed.span(1_000.0), "{}: {lead_time:?}", built_in.title);
         assert_eq!(page.model.laboratory.first_suggestion(), Some(built_in.tries[0]));
-        page.run(Action::StepForward);
+        page.dispatch(Action::StepForward);
         assert_eq!(page.model.laboratory.first_suggestion(), None, "{}", built_in.title);
     }
 }
@@ -301,16 +307,17 @@ fn study_minutes(ids: &[&str]) -> f64 {
     const THINKING_MS: f64 = 6_000.0;
     let mut minutes = 0.0;
     for id in ids {
-        for (number, lesson_page) in lessons::by_id(id).expect("it is built in").file.pages.iter().enumerate() {
+        for (page_index, lesson_page) in lessons::by_id(id).expect("it is built in").file.pages.iter().enumerate() {
             let choices = lesson_page.choices.iter().map(|choice| &choice.statement);
             let words = [&lesson_page.text.text, &lesson_page.question.text, &lesson_page.explanation.text]
                 .into_iter()
                 .chain(choices);
             minutes += words.map(|text| text.split(' ').count()).sum::<usize>() as f64 / WORDS_PER_MINUTE;
-            let mut page = open(id, number);
-            learn(&mut page, LessonAction::Predict(0));
-            let viewing_ms = watch(&mut page);
-            assert!(viewing_ms < 40_000.0, "{id} page {number}: {viewing_ms} ms");
+
+            let mut page = open_lesson_page(id, page_index);
+            dispatch_lesson_action(&mut page, LessonAction::Predict(0));
+            let viewing_ms = play_until_paused(&mut page);
+            assert!(viewing_ms < 40_000.0, "{id} page {page_index}: {viewing_ms} ms");
             minutes += (viewing_ms + THINKING_MS) / 60_000.0;
         }
     }

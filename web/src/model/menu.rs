@@ -64,12 +64,12 @@ pub struct Menu {
     pub items: Vec<MenuItem>,
 }
 
-fn item(id: &'static str, label: &str, action: Action) -> MenuItem {
+fn action_item(id: &'static str, label: &str, action: Action) -> MenuItem {
     MenuItem { id, label: label.into(), action }
 }
 
-fn command(id: &'static str, label: &str, command: Command) -> MenuItem {
-    item(id, label, Action::Act(command))
+fn command_item(id: &'static str, label: &str, command: Command) -> MenuItem {
+    action_item(id, label, Action::Execute(command))
 }
 
 /// The partition that adds a side with only `node`. `None` if the node is already isolated, or if a link within a side
@@ -96,7 +96,7 @@ impl Model {
     pub fn menu(&self, has_details: bool) -> Option<Menu> {
         if let Screen::Challenge(screen) = &self.screen {
             return if screen.game.challenge.is_hard() {
-                self.hard_menu(screen)
+                self.hard_challenge_menu(screen)
             } else {
                 self.challenge_menu(&screen.game)
             };
@@ -104,6 +104,7 @@ impl Model {
         if !self.is_laboratory() || self.player().tool != Tool::Select {
             return None;
         }
+
         let subject = self.player().selection?;
         let page = if matches!(subject, Selection::Node(_)) { self.player().menu_page } else { MenuPage::Main };
         let mut items = match subject {
@@ -117,10 +118,11 @@ impl Model {
             },
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
         };
+
         if has_details && page == MenuPage::Main {
-            items.push(item("details", act::DETAILS, Action::Sheet(Some(self.panel_for(subject)))));
+            items.push(action_item("details", act::DETAILS, Action::Sheet(Some(self.panel_for(subject)))));
         }
-        (!items.is_empty()).then_some(Menu { subject, page, items })
+        if items.is_empty() { None } else { Some(Menu { subject, page, items }) }
     }
 
     /// Returns one page of a node's menu. Empty if the node does not exist at the cursor.
@@ -128,14 +130,14 @@ impl Model {
     pub fn node_items(&self, id: NodeId, page: MenuPage) -> Vec<MenuItem> {
         let view = &self.run().cursor.view;
         let Some(node) = view.nodes.get(&id) else { return Vec::new() };
-        let mut items = vec![item("menu-back", act::BACK, Action::Menu(MenuPage::Main))];
+        let mut items = vec![action_item("menu-back", act::BACK, Action::Menu(MenuPage::Main))];
         match page {
             MenuPage::Main => return self.common_items(id, node),
             MenuPage::More => items.append(&mut self.rare_items(id, node)),
             MenuPage::Links => {
-                for other in view.nodes.keys().filter(|other| **other != id) {
-                    let select = Action::Select(Some(Selection::Link(id, *other)));
-                    items.push(item("menu-link", &act::on_link(act::LINK, id, *other), select));
+                for peer in view.nodes.keys().filter(|peer| **peer != id) {
+                    let select = Action::Select(Some(Selection::Link(id, *peer)));
+                    items.push(action_item("menu-link", &act::on_link(act::LINK, id, *peer), select));
                 }
             }
             MenuPage::Messages => {
@@ -144,7 +146,7 @@ impl Model {
                     view.messages.iter().filter(|(_, message)| message.from == endpoint || message.to == endpoint);
                 for ((record, copy), message) in messages.take(MAX_LISTED_MESSAGES) {
                     let select = Action::Select(Some(Selection::Message(*record, *copy)));
-                    items.push(item("menu-message", &act::message(message), select));
+                    items.push(action_item("menu-message", &act::message(message), select));
                 }
             }
             MenuPage::Attacks => {}
@@ -154,112 +156,124 @@ impl Model {
 
     fn common_items(&self, id: NodeId, node: &NodeView) -> Vec<MenuItem> {
         let view = &self.run().cursor.view;
-        let offers = self.run().offered().for_node(view, id);
+        let capabilities = self.run().capabilities().for_node(view, id);
         let mut items = Vec::new();
-        if offers.crash {
+        if capabilities.crash {
             items.push(match node.liveness {
-                Liveness::Up | Liveness::Paused => command("menu-crash", act::CRASH, Command::Crash(id)),
+                Liveness::Up | Liveness::Paused => command_item("menu-crash", act::CRASH, Command::Crash(id)),
                 Liveness::Down | Liveness::Crashed | Liveness::Halted => {
-                    command("menu-restart", act::RESTART, Command::Restart(id))
+                    command_item("menu-restart", act::RESTART, Command::Restart(id))
                 }
             });
         }
-        if offers.pause && node.liveness == Liveness::Up {
-            items.push(command("menu-timeout", act::TIMEOUT, Command::Timeout(id)));
+        if capabilities.pause && node.liveness == Liveness::Up {
+            items.push(command_item("menu-timeout", act::TIMEOUT, Command::Timeout(id)));
         }
-        if offers.pause && node.liveness == Liveness::Paused {
-            items.push(command("menu-resume", act::RESUME, Command::Resume(id)));
+        if capabilities.pause && node.liveness == Liveness::Paused {
+            items.push(command_item("menu-resume", act::RESUME, Command::Resume(id)));
         }
         // The other nodes of the side are chosen in the cluster picture.
-        if offers.network && view.nodes.len() > 1 && self.shows_cluster() {
-            items.push(item("menu-partition", act::PARTITION, Action::Tool(Tool::Partition(small_sort::set([id])))));
+        if capabilities.network && view.nodes.len() > 1 && self.shows_cluster() {
+            items.push(action_item(
+                "menu-partition",
+                act::PARTITION,
+                Action::Tool(Tool::Partition(small_sort::set([id]))),
+            ));
         }
-        if offers.past && offers.crash && !view_model::attacks(view).is_empty() {
+        if capabilities.is_replayable && capabilities.crash && !view_model::attacks(view).is_empty() {
             let label = if node.is_byzantine { act::LIE_OTHERWISE } else { act::LIE };
-            items.push(item("menu-attacks", label, Action::Menu(MenuPage::Attacks)));
+            items.push(action_item("menu-attacks", label, Action::Menu(MenuPage::Attacks)));
         }
+
         if items.is_empty() {
             return self.rare_items(id, node);
         }
-        items.push(item("menu-more", act::MORE, Action::Menu(MenuPage::More)));
+        items.push(action_item("menu-more", act::MORE, Action::Menu(MenuPage::More)));
         items
     }
 
     fn rare_items(&self, id: NodeId, node: &NodeView) -> Vec<MenuItem> {
         let view = &self.run().cursor.view;
-        let offers = self.run().offered().for_node(view, id);
-        let mut items = vec![item("menu-messages", act::MESSAGES, Action::Menu(MenuPage::Messages))];
-        if offers.network && view.nodes.len() > 1 {
-            items.push(item("menu-links", act::LINKS, Action::Menu(MenuPage::Links)));
+        let capabilities = self.run().capabilities().for_node(view, id);
+        let mut items = vec![action_item("menu-messages", act::MESSAGES, Action::Menu(MenuPage::Messages))];
+        if capabilities.network && view.nodes.len() > 1 {
+            items.push(action_item("menu-links", act::LINKS, Action::Menu(MenuPage::Links)));
             if let Some(sides) = sides_isolating(view, id) {
-                items.push(command("menu-isolate", act::ISOLATE, Command::Partition(sides)));
+                items.push(command_item("menu-isolate", act::ISOLATE, Command::Partition(sides)));
             }
             if !view.cut.is_empty() {
-                items.push(command("menu-heal", act::HEAL_ALL, Command::Heal));
+                items.push(command_item("menu-heal", act::HEAL_ALL, Command::Heal));
             }
         }
+
         if node.liveness == Liveness::Up {
-            if offers.pause {
-                items.push(command("menu-pause", act::PAUSE, Command::Pause(id)));
+            if capabilities.pause {
+                items.push(command_item("menu-pause", act::PAUSE, Command::Pause(id)));
             }
-            if offers.snapshot {
-                items.push(command("menu-snapshot", act::SNAPSHOT, Command::Snapshot(id)));
+            if capabilities.snapshot {
+                items.push(command_item("menu-snapshot", act::SNAPSHOT, Command::Snapshot(id)));
             }
             if let Some(from) = node.status.leader
                 && from != id
-                && offers.transfer
+                && capabilities.transfer
                 && view.members().is_voter(id)
             {
-                items.push(command("menu-transfer", act::TRANSFER, Command::Transfer { from, to: id }));
+                items.push(command_item("menu-transfer", act::TRANSFER, Command::Transfer { from, to: id }));
             }
         }
-        if offers.pause {
-            let disk = |latency| Command::Disk { node: id, latency };
-            items.push(command("menu-disk-slow", act::DISK_SLOW, disk((SLOW_DISK, SLOW_DISK))));
-            items.push(command("menu-disk-hang", act::DISK_HANG, disk((HUNG_LATENCY, HUNG_LATENCY))));
-            items.push(command("menu-disk-normal", act::DISK_NORMAL, disk(NORMAL_DISK)));
+
+        if capabilities.pause {
+            let set_disk_latency = |latency| Command::Disk { node: id, latency };
+            items.push(command_item("menu-disk-slow", act::DISK_SLOW, set_disk_latency((SLOW_DISK, SLOW_DISK))));
+            items.push(command_item("menu-disk-hang", act::DISK_HANG, set_disk_latency((HUNG_LATENCY, HUNG_LATENCY))));
+            items.push(command_item("menu-disk-normal", act::DISK_NORMAL, set_disk_latency(NORMAL_DISK)));
         }
         items
     }
 
     /// Offers both directions, which lie too close together for a finger to choose between them.
     fn link_items(&self, from: NodeId, to: NodeId) -> Vec<MenuItem> {
-        if !self.run().offers().network {
+        if !self.run().source_capabilities().network {
             return Vec::new();
         }
-        let toggle = |from, to| {
+        let toggle_item = |from, to| {
             let direction = Direction { from: Endpoint::Node(from), to: Endpoint::Node(to) };
             if is_cut(&self.run().cursor.view, from, to) {
-                command("menu-heal-link", &act::on_link(act::HEAL, from, to), Command::HealLink(direction))
+                command_item("menu-heal-link", &act::on_link(act::HEAL, from, to), Command::HealLink(direction))
             } else {
-                command("menu-cut", &act::on_link(act::CUT, from, to), Command::Cut(direction))
+                command_item("menu-cut", &act::on_link(act::CUT, from, to), Command::Cut(direction))
             }
         };
-        vec![toggle(from, to), toggle(to, from)]
+        vec![toggle_item(from, to), toggle_item(to, from)]
     }
 
     fn message_items(&self, id: RecordId, copy: u32, message: &MessageView) -> Vec<MenuItem> {
-        if !self.run().offers().messages {
+        if !self.run().source_capabilities().messages {
             return Vec::new();
         }
         let cursor = &self.run().cursor;
-        if let Some((_, first)) = cursor.view.resolve_copy(id, super::cursor::instant(cursor.time))
-            && first != copy
+        if let Some((_, first_copy)) = cursor.view.resolve_copy(id, super::cursor::to_record_time(cursor.time))
+            && first_copy != copy
         {
-            return vec![item("menu-first-copy", act::FIRST_COPY, Action::Select(Some(Selection::Message(id, first))))];
+            return vec![action_item(
+                "menu-first-copy",
+                act::FIRST_COPY,
+                Action::Select(Some(Selection::Message(id, first_copy))),
+            )];
         }
-        let mut items = vec![command("menu-drop", act::DROP, Command::Drop(id))];
+
+        let mut items = vec![command_item("menu-drop", act::DROP, Command::Drop(id))];
         if !message.held {
-            items.push(command("menu-hold", act::HOLD, Command::Hold(id)));
+            items.push(command_item("menu-hold", act::HOLD, Command::Hold(id)));
         }
         let can_receive = match message.to {
             Endpoint::Node(to) => cursor.view.nodes.get(&to).is_some_and(|node| node.liveness == Liveness::Up),
             Endpoint::Client(_) => true,
         };
         if can_receive {
-            items.push(command("menu-deliver", act::DELIVER, Command::Deliver(id)));
+            items.push(command_item("menu-deliver", act::DELIVER, Command::Deliver(id)));
         }
-        items.push(command("menu-duplicate", act::DUPLICATE, Command::Duplicate(id)));
+        items.push(command_item("menu-duplicate", act::DUPLICATE, Command::Duplicate(id)));
         items
     }
 
@@ -268,13 +282,13 @@ impl Model {
         let subject = Selection::Node(*nodes.first()?);
         let mut items = Vec::new();
         for kind in 0..game.challenge.file.moves.len() {
-            let next = Move::new(kind, nodes.clone());
-            if game.challenge.allows(&game.attempt.moves, &next).is_ok() {
-                let action = Action::Challenge(ChallengeAction::Move(next.clone()));
-                items.push(item("menu-move", &game.challenge.label(&next), action));
+            let candidate = Move::new(kind, nodes.clone());
+            if game.challenge.allows(&game.attempt.moves, &candidate).is_ok() {
+                let action = Action::Challenge(ChallengeAction::Move(candidate.clone()));
+                items.push(action_item("menu-move", &game.challenge.label(&candidate), action));
             }
         }
-        (!items.is_empty()).then_some(Menu { subject, page: MenuPage::Main, items })
+        if items.is_empty() { None } else { Some(Menu { subject, page: MenuPage::Main, items }) }
     }
 }
 

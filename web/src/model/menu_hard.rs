@@ -1,78 +1,85 @@
-//! The menus of a hard challenge. They sort the attempt's offers by node, link and message, and add no move.
+//! The menus of a hard challenge. They sort the attempt's legal moves by node, link and message, and add no move.
 
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::challenges::{Control, MessageName, Move, MoveKind};
 
-use super::{Action, ChallengeAction, Game, Menu, MenuItem, MenuPage, Model, Selection, item};
+use super::{Action, ChallengeAction, Game, Menu, MenuItem, MenuPage, Model, Selection, action_item};
 use crate::model::challenge::ChallengeScreen;
 use crate::words::{act, challenge as words};
 
 /// The further pages of a node's menu: page, item id and label.
-const PAGES: [(MenuPage, &str, &str); 3] = [
+const SUBPAGES: [(MenuPage, &str, &str); 3] = [
     (MenuPage::More, "menu-attacks", words::ATTACKS),
     (MenuPage::Links, "menu-links", act::LINKS),
     (MenuPage::Messages, "menu-messages", act::MESSAGES),
 ];
 
 impl Model {
-    pub(super) fn hard_menu(&self, screen: &ChallengeScreen) -> Option<Menu> {
+    pub(super) fn hard_challenge_menu(&self, screen: &ChallengeScreen) -> Option<Menu> {
         let game = &screen.game;
         let subject = self.player().selection?;
-        if !self.run().has_arrived() || screen.finished_turns() < game.attempt.moves.len() {
+        if !self.run().has_reached_seek_target() || screen.finished_turns() < game.attempt.moves.len() {
             return None;
         }
+
         let page = self.player().menu_page;
         let items = match subject {
             Selection::Node(node) => self.hard_node_items(game, node, page),
-            Selection::Link(from, to) => self.offered_moves(game, &|offer, kind| {
+            Selection::Link(from, to) => self.move_items(game, &|legal_move, kind| {
                 matches!(kind.control, Some(Control::Cut | Control::HealLink))
-                    && offer.nodes == [from.min(to), from.max(to)]
+                    && legal_move.nodes == [from.min(to), from.max(to)]
             }),
             Selection::Message(id, copy) => {
                 let name = MessageName::of(&self.run().cursor.view, (id, copy))?;
-                self.offered_moves(game, &|offer, _| offer.message == Some(name))
+                self.move_items(game, &|legal_move, _| legal_move.message == Some(name))
             }
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
         };
-        (!items.is_empty()).then_some(Menu { subject, page, items })
+        if items.is_empty() { None } else { Some(Menu { subject, page, items }) }
     }
 
     fn hard_node_items(&self, game: &Game, node: NodeId, page: MenuPage) -> Vec<MenuItem> {
         if page == MenuPage::Messages {
             return self.node_items(node, page);
         }
-        let mut items = self.offered_moves(game, &|offer, kind| page_of(offer, kind, node) == Some(page));
+        let mut items = self.move_items(game, &|legal_move, kind| page_of(legal_move, kind, node) == Some(page));
         if page != MenuPage::Main {
-            items.insert(0, item("menu-back", act::BACK, Action::Menu(MenuPage::Main)));
+            items.insert(0, action_item("menu-back", act::BACK, Action::Menu(MenuPage::Main)));
             return items;
         }
-        for (other, id, label) in PAGES {
+
+        for (subpage, id, label) in SUBPAGES {
             // Each page begins with a Back item.
-            if self.hard_node_items(game, node, other).len() > 1 {
-                items.push(item(id, label, Action::Menu(other)));
+            if self.hard_node_items(game, node, subpage).len() > 1 {
+                items.push(action_item(id, label, Action::Menu(subpage)));
             }
         }
         items
     }
 
-    fn offered_moves(&self, game: &Game, is_wanted: &dyn Fn(&Move, &MoveKind) -> bool) -> Vec<MenuItem> {
+    fn move_items(&self, game: &Game, is_wanted: &dyn Fn(&Move, &MoveKind) -> bool) -> Vec<MenuItem> {
         let mut items = Vec::new();
-        for offer in &game.attempt.offers {
-            if is_wanted(offer, &game.challenge.file.moves[offer.kind]) {
-                let action = Action::Challenge(ChallengeAction::Move(offer.clone()));
-                items.push(item("menu-move", &game.challenge.label_in(offer, &self.run().cursor.view), action));
+        for legal_move in &game.attempt.offers {
+            if is_wanted(legal_move, &game.challenge.file.moves[legal_move.kind]) {
+                let action = Action::Challenge(ChallengeAction::Move(legal_move.clone()));
+                items.push(action_item(
+                    "menu-move",
+                    &game.challenge.label_in(legal_move, &self.run().cursor.view),
+                    action,
+                ));
             }
         }
         items
     }
 }
 
-/// Returns the page of the menu of `node` that has the move `offer`, if any.
-fn page_of(offer: &Move, kind: &MoveKind, node: NodeId) -> Option<MenuPage> {
+/// Returns the page of the menu of `node` that has the move `legal_move`, if any.
+fn page_of(legal_move: &Move, kind: &MoveKind, node: NodeId) -> Option<MenuPage> {
     if let Some(attacker) = &kind.by {
-        return (attacker.text.parse().ok() == Some(node)).then_some(MenuPage::More);
+        let is_attacker = attacker.text.parse().ok() == Some(node);
+        return if is_attacker { Some(MenuPage::More) } else { None };
     }
-    if !offer.nodes.contains(&node) {
+    if !legal_move.nodes.contains(&node) {
         return None;
     }
     let is_link = matches!(kind.control, Some(Control::Partition | Control::Cut | Control::HealLink));

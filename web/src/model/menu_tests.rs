@@ -12,10 +12,10 @@ const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
 const NODE: NodeId = NodeId(2);
 
 /// Opens a run at its first message between nodes, and returns that message's key.
-fn open(protocol: &str) -> (Page, (RecordId, u32)) {
-    let mut page = Page::open();
+fn open_at_first_message(protocol: &str) -> (Page, (RecordId, u32)) {
+    let mut page = Page::with_first_scenario();
     let scenario = format!("protocol = '{protocol}'\nnodes = 4\nuntil = '600ms'\n[[client]]");
-    page.run(Action::Open { scenario: scenario.as_str().into(), at: Some(Micros::ZERO) });
+    page.dispatch(Action::Open { scenario: scenario.as_str().into(), at: Some(Micros::ZERO) });
     for time_ms in 1..500 {
         page.seek(Micros::from_millis(f64::from(time_ms)));
         let is_between_nodes =
@@ -36,29 +36,36 @@ fn item_ids(page: &Page) -> Vec<&'static str> {
     menu_items(page).iter().map(|item| item.id).collect()
 }
 
-fn press(page: &mut Page, id: &str) {
+fn click_item(page: &mut Page, id: &str) {
     let item = menu_items(page).into_iter().find(|item| item.id == id).expect(id);
-    page.run(item.action);
+    page.dispatch(item.action);
 }
 
 #[test]
 fn simulator_accepts_every_offered_command() {
     for protocol in PROTOCOLS {
-        let (mut page, (id, copy)) = open(protocol);
-        let mut offered = page.model.node_items(NODE, MenuPage::More);
+        let (mut page, (id, copy)) = open_at_first_message(protocol);
+        let mut offered_items = page.model.node_items(NODE, MenuPage::More);
         for selection in [Selection::Node(NODE), Selection::Link(NODE, NodeId(3)), Selection::Message(id, copy)] {
-            page.run(Action::Select(Some(selection)));
-            offered.extend(menu_items(&page));
+            page.dispatch(Action::Select(Some(selection)));
+            offered_items.extend(menu_items(&page));
         }
-        let has_attacks = offered.iter().any(|item| item.id == "menu-attacks");
+        let has_attacks = offered_items.iter().any(|item| item.id == "menu-attacks");
         assert_eq!(has_attacks, !["raft", "paxos"].contains(&protocol), "{protocol}");
-        offered.retain(|item| matches!(item.action, Action::Act(_)));
-        assert!(offered.len() >= 13, "{protocol}: {offered:?}");
-        for item in offered {
-            let before = page.model.run().scenario.clone();
-            page.run(item.action);
-            assert_ne!(page.model.run().scenario, before, "{protocol}, {}: {:?}", item.id, page.model.player().notice);
-            page.run(Action::Undo);
+
+        offered_items.retain(|item| matches!(item.action, Action::Execute(_)));
+        assert!(offered_items.len() >= 13, "{protocol}: {offered_items:?}");
+        for item in offered_items {
+            let original_scenario = page.model.run().scenario.clone();
+            page.dispatch(item.action);
+            assert_ne!(
+                page.model.run().scenario,
+                original_scenario,
+                "{protocol}, {}: {:?}",
+                item.id,
+                page.model.player().notice
+            );
+            page.dispatch(Action::Undo);
         }
     }
 }
@@ -67,7 +74,7 @@ fn simulator_accepts_every_offered_command() {
 #[test]
 fn held_message_stays_parked_until_released() {
     for protocol in PROTOCOLS {
-        let (mut page, key) = open(protocol);
+        let (mut page, key) = open_at_first_message(protocol);
         let (id, copy) = key;
         let parked_progress = |page: &Page| {
             let message = page.model.run().cursor.view.messages.get(&key)?;
@@ -76,42 +83,44 @@ fn held_message_stays_parked_until_released() {
             }
             Some(progress(message, page.model.run().cursor.time, Pace::Smooth))
         };
+
         let select = Action::Select(Some(Selection::Message(id, copy)));
-        page.run(Action::TogglePlay);
-        page.run(select.clone());
-        press(&mut page, "menu-hold");
-        let position = parked_progress(&page).expect(protocol);
-        let later = page.model.run().cursor.time + Micros(80_000.0);
+        page.dispatch(Action::TogglePlay);
+        page.dispatch(select.clone());
+        click_item(&mut page, "menu-hold");
+        let held_progress = parked_progress(&page).expect(protocol);
+
+        let later_time = page.model.run().cursor.time + Micros(80_000.0);
         page.seek(Micros::ZERO);
         assert_eq!(parked_progress(&page), None, "{protocol}");
-        page.seek(later);
-        assert_eq!(parked_progress(&page), Some(position), "{protocol}");
+        page.seek(later_time);
+        assert_eq!(parked_progress(&page), Some(held_progress), "{protocol}");
 
-        page.run(Action::Open { scenario: page.model.run().scenario.text().into(), at: Some(later) });
-        page.run(select);
+        page.dispatch(Action::Open { scenario: page.model.run().scenario.text().into(), at: Some(later_time) });
+        page.dispatch(select);
         for release in ["menu-deliver", "menu-drop"] {
-            assert_eq!(parked_progress(&page), Some(position), "{protocol}");
+            assert_eq!(parked_progress(&page), Some(held_progress), "{protocol}");
             assert_eq!(item_ids(&page), ["menu-drop", "menu-deliver", "menu-duplicate"]);
-            press(&mut page, release);
+            click_item(&mut page, release);
             assert!(!page.model.run().cursor.view.messages.contains_key(&key), "{protocol}, {release}");
-            page.run(Action::Undo);
+            page.dispatch(Action::Undo);
         }
     }
 }
 
 #[test]
 fn paused_receiver_is_offered_no_delivery() {
-    let (mut page, (id, copy)) = open("raft");
+    let (mut page, (id, copy)) = open_at_first_message("raft");
     let Endpoint::Node(receiver) = page.model.run().cursor.view.messages[&(id, copy)].to else { panic!("not a node") };
-    page.run(Action::Act(Command::Pause(receiver)));
-    page.run(Action::Select(Some(Selection::Message(id, copy))));
+    page.dispatch(Action::Execute(Command::Pause(receiver)));
+    page.dispatch(Action::Select(Some(Selection::Message(id, copy))));
     assert_eq!(item_ids(&page), ["menu-drop", "menu-hold", "menu-duplicate"]);
 }
 
 #[test]
 fn menu_is_limited_to_source_capabilities() {
-    let (mut page, (id, copy)) = open("pbft");
-    page.run(Action::Act(Command::Pause(NODE)));
+    let (mut page, (id, copy)) = open_at_first_message("pbft");
+    page.dispatch(Action::Execute(Command::Pause(NODE)));
     let daemons = Capabilities { crash: true, ..Capabilities::LIVE };
     for (origin, node_item_ids) in [
         (Origin::Trace("run.qs-trace".into()), &["menu-messages"][..]),
@@ -129,45 +138,49 @@ fn menu_is_limited_to_source_capabilities() {
 
 #[test]
 fn challenge_menu_has_only_permitted_moves() {
-    let mut page = Page::open();
-    page.run(Action::Challenge(ChallengeAction::Open(by_id("two-leaders").expect("built in"), String::new())));
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Challenge(ChallengeAction::Open(by_id("two-leaders").expect("built in"), String::new())));
     assert_eq!(menu_items(&page), []);
-    page.run(Action::Choose(NODE));
+    page.dispatch(Action::ToggleNode(NODE));
     let has_timeout = |page: &Page| menu_items(page).iter().any(|item| item.label.starts_with("Time out n2"));
     assert!(has_timeout(&page), "{:?}", menu_items(&page));
-    page.run(Action::Choose(NodeId(3)));
+    page.dispatch(Action::ToggleNode(NodeId(3)));
     assert!(!has_timeout(&page), "a timeout takes one node");
-    press(&mut page, "menu-move");
+    click_item(&mut page, "menu-move");
     assert_eq!(page.model.game().expect("open").attempt.moves[0].nodes, [NODE, NodeId(3)]);
 }
 
 #[test]
 fn drop_removes_only_the_selected_copy() {
     for is_held in [false, true] {
-        let (mut page, (id, _)) = open("raft");
+        let (mut page, (id, _)) = open_at_first_message("raft");
         if is_held {
-            page.run(Action::Act(Command::Hold(id)));
+            page.dispatch(Action::Execute(Command::Hold(id)));
         }
-        page.run(Action::Act(Command::Duplicate(id)));
-        let copies = |page: &Page| {
+        page.dispatch(Action::Execute(Command::Duplicate(id)));
+        let copies_in_flight = |page: &Page| {
             let keys = page.model.run().cursor.view.messages.keys();
             keys.filter(|(message, _)| *message == id).map(|(_, copy)| *copy).collect::<Vec<_>>()
         };
         let view = &page.model.run().cursor.view;
-        let (_, first) = view.resolve_copy(id, view.at).expect("it is in flight");
-        let later = copies(&page).into_iter().find(|copy| *copy != first).expect("two copies");
-        page.run(Action::Select(Some(Selection::Message(id, later))));
+        let (_, first_copy) = view.resolve_copy(id, view.at).expect("it is in flight");
+        let later_copy = copies_in_flight(&page).into_iter().find(|copy| *copy != first_copy).expect("two copies");
+
+        page.dispatch(Action::Select(Some(Selection::Message(id, later_copy))));
         assert_eq!(item_ids(&page), ["menu-first-copy"]);
-        press(&mut page, "menu-first-copy");
-        press(&mut page, "menu-drop");
-        assert_eq!(copies(&page), [later], "held: {is_held}");
+        click_item(&mut page, "menu-first-copy");
+        click_item(&mut page, "menu-drop");
+        assert_eq!(copies_in_flight(&page), [later_copy], "held: {is_held}");
     }
 }
 
 #[test]
 fn isolate_is_not_offered_if_it_would_heal_a_link() {
-    let (mut page, _) = open("raft");
-    page.run(Action::Act(Command::Cut(Direction { from: Endpoint::Node(NODE), to: Endpoint::Node(NodeId(1)) })));
+    let (mut page, _) = open_at_first_message("raft");
+    page.dispatch(Action::Execute(Command::Cut(Direction {
+        from: Endpoint::Node(NODE),
+        to: Endpoint::Node(NodeId(1)),
+    })));
     let is_offered = |node| page.model.node_items(node, MenuPage::More).iter().any(|item| item.id == "menu-isolate");
     assert!(is_offered(NODE));
     assert!(!is_offered(NodeId(4)));

@@ -3,9 +3,9 @@
 //! [`Model::update`] takes an action, and [`Model::navigate`] a route. Both return effects, so all logic runs in native
 //! tests. The components render the model and dispatch actions, and the application executes the effects.
 //!
-//! Exactly one [`Screen`] is shown. Each screen has its own [`Player`], which plays its [`Run`], so no screen can change
-//! another one's run, selection or undo history. `navigation` changes the screen, and `queries` has the queries that
-//! depend on it.
+//! Exactly one [`Screen`] is shown. Each screen has its own [`Player`], which plays its [`Run`], so no screen can
+//! change another one's run, selection or undo history. `navigation` changes the screen, and `queries` has the queries
+//! that depend on it.
 
 use crate::scene::motion::{Micros, Pace};
 use crate::source::{Capabilities, Response};
@@ -69,9 +69,9 @@ pub struct Model {
     /// The settings that apply to all screens.
     pub preferences: Preferences,
     /// Whether the screen is covered, so that the audience looks at the speaker. Any navigation uncovers it.
-    pub blank: bool,
+    pub is_blank: bool,
     /// The scenario list's filter text and highlighted index. `None` while the list is closed.
-    pub list: Option<(String, usize)>,
+    pub scenario_list: Option<(String, usize)>,
 }
 
 /// A screen of the page, with its state.
@@ -99,7 +99,7 @@ pub struct Preferences {
     /// Whether the side panel leaves enough space for the cluster. If not, selecting a node does not open it.
     pub is_wide: bool,
     /// Whether two views fit on the stage.
-    pub has_two: bool,
+    pub fits_two_views: bool,
     /// Whether the page is embedded in another site. The reader then cannot leave its content.
     pub is_embedded: bool,
     /// The learner's progress, in the format of [`lesson::progress`].
@@ -114,9 +114,9 @@ pub struct Notice {
     /// The message text.
     pub text: String,
     /// Whether the notice reports an error.
-    pub bad: bool,
+    pub is_error: bool,
     /// Whether the notice has an Undo button.
-    pub undo: bool,
+    pub offers_undo: bool,
 }
 
 /// A run that is being computed. The page shows it once it reaches its opening moment.
@@ -125,7 +125,7 @@ pub struct Computing {
     /// The name of the run.
     pub name: String,
     /// The time simulated so far.
-    pub known: Micros,
+    pub known_until: Micros,
     /// The time at which the run will open.
     pub until: Micros,
 }
@@ -133,18 +133,24 @@ pub struct Computing {
 impl Model {
     /// Creates a model that shows the Laboratory without a run.
     #[must_use]
-    pub fn new(offers: Capabilities, pace: Pace) -> Self {
+    pub fn new(capabilities: Capabilities, pace: Pace) -> Self {
         let preferences = Preferences {
             pace,
             lecture: false,
             has_class: false,
             is_wide: true,
-            has_two: true,
+            fits_two_views: true,
             is_embedded: false,
             progress: String::new(),
             solved: String::new(),
         };
-        Self { screen: Screen::Laboratory, laboratory: Laboratory::new(offers), preferences, blank: false, list: None }
+        Self {
+            screen: Screen::Laboratory,
+            laboratory: Laboratory::new(capabilities),
+            preferences,
+            is_blank: false,
+            scenario_list: None,
+        }
     }
 
     /// The player of the shown screen.
@@ -203,16 +209,17 @@ impl Model {
     /// Applies one action and returns its effects.
     pub fn update(&mut self, action: Action) -> Vec<Effect> {
         let run_number = self.player().run_number;
-        let mut before = self.run().cursor.time;
+        let mut previous_time = self.run().cursor.time;
         let is_frame = matches!(action, Action::Frame(_));
         let mut effects = if self.is_laboratory() { self.laboratory.before_action(&action) } else { Vec::new() };
         self.choose_panel(&action);
         effects.extend(self.reduce(action));
+
         // The times of two runs cannot be compared.
         if self.player().run_number != run_number {
-            before = self.run().cursor.time;
+            previous_time = self.run().cursor.time;
         }
-        effects.extend(self.settle(before, is_frame));
+        effects.extend(self.update_derived_state(previous_time, is_frame));
         effects
     }
 
@@ -228,25 +235,25 @@ impl Model {
                 self.preferences.lecture = true;
             }
             Action::Blank(blank) => {
-                self.blank = blank;
+                self.is_blank = blank;
                 // A challenge has no control that could resume playback.
                 if blank && self.game().is_none() {
                     self.player_mut().playback.playing = false;
                 }
             }
-            Action::List(list) => self.list = list,
+            Action::ScenarioList(list) => self.scenario_list = list,
             Action::SaveTrace => return vec![Effect::Save],
             Action::Share { lecture } => return vec![Effect::Share { lecture }],
             Action::Open { scenario, at } => {
-                let place = at.map(cursor::CursorPosition::at);
-                return self.enter_laboratory().open(scenario, place);
+                let location = at.map(cursor::CursorLocation::at);
+                return self.enter_laboratory().open(scenario, location);
             }
             Action::Trace(trace) => {
                 let is_wide = self.preferences.is_wide;
                 self.enter_laboratory().open_trace(trace, is_wide);
             }
-            Action::Learn(LessonAction::Open(lesson, page)) => return self.show_lesson(lesson, page),
-            Action::Learn(LessonAction::Leave) => return self.continue_lesson_in_laboratory(),
+            Action::Lesson(LessonAction::Open(lesson, page)) => return self.show_lesson(lesson, page),
+            Action::Lesson(LessonAction::Leave) => return self.continue_lesson_in_laboratory(),
             Action::Challenge(ChallengeAction::Open(challenge, moves)) => {
                 return self.show_challenge(challenge, &moves);
             }
@@ -269,23 +276,25 @@ impl Model {
         }
     }
 
-    /// Brings the derived state of the shown screen up to date, after its cursor has moved from the time `before`.
-    fn settle(&mut self, before: Micros, is_frame: bool) -> Vec<Effect> {
+    /// Brings the derived state of the shown screen up to date, after its cursor has moved from `previous_time`.
+    fn update_derived_state(&mut self, previous_time: Micros, is_frame: bool) -> Vec<Effect> {
         let mut effects =
-            if self.is_laboratory() { self.laboratory.follow_search(before, is_frame) } else { Vec::new() };
+            if self.is_laboratory() { self.laboratory.sync_search(previous_time, is_frame) } else { Vec::new() };
+
         let player = self.player_mut();
-        effects.extend(player.follow_stepper());
-        effects.extend(player.follow_pair());
+        effects.extend(player.sync_stepper());
+        effects.extend(player.sync_pair());
         effects.extend(match &mut self.screen {
-            Screen::Home(home) => home.follow_cursor(),
-            Screen::Lesson(lesson) => lesson.reveal(&mut self.preferences.progress),
-            Screen::Challenge(challenge) => challenge.follow_turn(),
+            Screen::Home(home) => home.sync_with_cursor(),
+            Screen::Lesson(lesson) => lesson.reveal_answer(&mut self.preferences.progress),
+            Screen::Challenge(challenge) => challenge.sync_turn(),
             Screen::ChallengeList(_) => Vec::new(),
             Screen::Laboratory => self.laboratory.after_action(&self.preferences),
         });
+
         self.close_unavailable_panel();
         let views = self.shown_views();
-        self.player_mut().follow_cursor(before, views);
+        self.player_mut().sync_with_cursor(previous_time, views);
         effects
     }
 }

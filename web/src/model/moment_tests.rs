@@ -11,7 +11,7 @@ use quorumscope_lab::presentation::timeline::MarkKind;
 use quorumscope_lab::scenario::Scenario;
 
 use super::selection::{Selection, Views};
-use super::tests::{Page, opened};
+use super::tests::{Page, open_built_in_at};
 use super::*;
 use crate::source::Response;
 use crate::{scenarios, words};
@@ -24,12 +24,12 @@ struct ManualPage {
 
 impl ManualPage {
     fn open(scenario: &str, at: Micros) -> Self {
-        let mut manual_page = Self { page: Page::open(), responses: VecDeque::new() };
-        manual_page.request(scenario, at);
+        let mut manual_page = Self { page: Page::with_first_scenario(), responses: VecDeque::new() };
+        manual_page.request_run(scenario, at);
         manual_page
     }
 
-    fn request(&mut self, scenario: &str, at: Micros) {
+    fn request_run(&mut self, scenario: &str, at: Micros) {
         for effect in self.page.model.update(Action::Open { scenario: scenario.into(), at: Some(at) }) {
             if let Effect::Send(request) = effect {
                 self.page.engine.handle(request, &mut |response| self.responses.push_back(response));
@@ -37,9 +37,9 @@ impl ManualPage {
         }
     }
 
-    fn deliver_one(&mut self) -> bool {
+    fn deliver_next_response(&mut self) -> bool {
         let Some(response) = self.responses.pop_front() else { return false };
-        self.page.run(Action::Response(response));
+        self.page.dispatch(Action::Response(response));
         true
     }
 }
@@ -48,13 +48,14 @@ impl ManualPage {
 fn requested_run_stays_hidden_until_computed() {
     let built_in = scenarios::by_id("leader-lost").expect("a built-in scenario");
     let mut manual_page = ManualPage::open(built_in.toml, Micros(1_100_000.0));
-    assert_eq!(manual_page.page.model.name(), scenarios::first().title, "another run is still seen");
+    assert_eq!(manual_page.page.model.run_name(), scenarios::first().title, "another run is still seen");
+
     let mut response_count = 0;
     while manual_page.page.model.run().cursor.view.name != built_in.title {
         let computing = manual_page.page.model.player().computing().expect("the run is still being computed");
         assert_eq!(computing.name.as_str(), built_in.title);
         assert_eq!(computing.until, Micros(1_100_000.0));
-        assert!(manual_page.deliver_one(), "the run never appeared");
+        assert!(manual_page.deliver_next_response(), "the run never appeared");
         response_count += 1;
     }
     assert!(response_count > 4, "the run needs several responses");
@@ -66,8 +67,8 @@ fn requested_run_stays_hidden_until_computed() {
 fn later_of_two_requested_runs_is_shown() {
     let toml = |id| scenarios::by_id(id).expect("a built-in scenario").toml;
     let mut manual_page = ManualPage::open(toml("leader-lost"), Micros(1_100_000.0));
-    manual_page.request(toml("lossy"), Micros(700_000.0));
-    while manual_page.deliver_one() {}
+    manual_page.request_run(toml("lossy"), Micros(700_000.0));
+    while manual_page.deliver_next_response() {}
     let model = &manual_page.page.model;
     assert_eq!(model.run().cursor.view.name.as_str(), "Lossy network");
     assert_eq!(model.run().cursor.time, Micros(700_000.0));
@@ -78,17 +79,17 @@ fn later_of_two_requested_runs_is_shown() {
 fn commands_are_ignored_while_computing() {
     let mut manual_page =
         ManualPage::open(scenarios::by_id("leader-lost").expect("a built-in scenario").toml, Micros(1_100_000.0));
-    assert!(manual_page.page.model.update(Action::Act(Command::Crash(NodeId(1)))).is_empty());
+    assert!(manual_page.page.model.update(Action::Execute(Command::Crash(NodeId(1)))).is_empty());
 }
 
 #[test]
 fn undo_to_another_run_resets_ui_state() {
-    let mut page = opened("wide-area", Micros(6_000_000.0));
+    let mut page = open_built_in_at("wide-area", Micros(6_000_000.0));
     let speed = page.model.player().playback.speed;
-    page.run(Action::Select(Some(Selection::Node(NodeId(5)))));
-    page.run(Action::Debug(debugger::DebugAction::Filter("n5".into())));
-    page.run(Action::Note("Who is far away?".into()));
-    page.run(Action::Undo);
+    page.dispatch(Action::Select(Some(Selection::Node(NodeId(5)))));
+    page.dispatch(Action::Debug(debugger::DebugAction::Filter("n5".into())));
+    page.dispatch(Action::Note("Who is far away?".into()));
+    page.dispatch(Action::Undo);
     let Player { selection, debugger, note, .. } = page.model.player();
     assert!(selection.is_none());
     assert!(debugger.filter.is_empty());
@@ -100,8 +101,8 @@ fn undo_to_another_run_resets_ui_state() {
 fn opening_past_the_end_clamps_cursor() {
     let toml = scenarios::by_id("leader-lost").expect("a built-in scenario").toml;
     let end = Micros::from(Scenario::from_toml(toml).expect("it is a scenario").until);
-    let mut page = Page::open();
-    page.run(Action::Open { scenario: toml.into(), at: Some(end + Micros(1_000_000.0)) });
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Open { scenario: toml.into(), at: Some(end + Micros(1_000_000.0)) });
     assert_eq!(page.model.player().computing(), None);
     assert_eq!(page.model.run().cursor.time, end);
 }
@@ -112,7 +113,7 @@ fn expectation_verdict_appears_once_settled() {
     let mut held_count = 0;
     let mut hidden_count = 0;
     for built_in in scenarios::all() {
-        let mut page = opened(built_in.id, Micros::ZERO);
+        let mut page = open_built_in_at(built_in.id, Micros::ZERO);
         page.seek(Micros(4_500_000.0));
         let expectations = page.model.run().expectations.clone();
         for (index, expectation) in expectations.iter().enumerate() {
@@ -121,13 +122,13 @@ fn expectation_verdict_appears_once_settled() {
             let held = expectation.held;
             settled_count += 1;
 
-            page.run(Action::Seek(at));
+            page.dispatch(Action::Seek(at));
             assert_eq!(page.model.run().verdicts()[index], held, "{}", built_in.id);
             if held == Some(true) {
                 held_count += 1;
             }
 
-            page.run(Action::Seek(at - Micros(1.0)));
+            page.dispatch(Action::Seek(at - Micros(1.0)));
             if at > Micros::ZERO {
                 assert_eq!(page.model.run().verdicts()[index], None, "{}: no verdict before {at:?}", built_in.id);
                 hidden_count += 1;
@@ -140,79 +141,86 @@ fn expectation_verdict_appears_once_settled() {
 
 #[test]
 fn future_message_is_unsent_and_unexplained() {
-    let mut page = opened("pbft-silent-primary", Micros(20_000.0));
-    page.run(Action::Views(Views::Lanes));
+    let mut page = open_built_in_at("pbft-silent-primary", Micros(20_000.0));
+    page.dispatch(Action::Views(Views::Lanes));
     let flights = page.model.run().cursor.lanes.flights.clone();
     let waits_for_disk = |flight: &&Flight| {
         page.model.run().cursor.view.nodes.values().any(|node| node.waiting.contains_key(&flight.key.0))
     };
     let (waiting_id, waiting_copy) = flights.iter().find(waits_for_disk).expect("one waits for its sender's disk").key;
     let later_flight = flights.last().filter(|flight| flight.departed.0 > 20_000).expect("one leaves later");
-    page.run(Action::Select(Some(Selection::Message(waiting_id, waiting_copy))));
+
+    page.dispatch(Action::Select(Some(Selection::Message(waiting_id, waiting_copy))));
     assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Disk));
-    page.run(Action::Select(Some(Selection::Message(later_flight.key.0, later_flight.key.1))));
+
+    let (later_id, later_copy) = later_flight.key;
+    page.dispatch(Action::Select(Some(Selection::Message(later_id, later_copy))));
     assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Until(later_flight.departed)));
-    assert!(page.model.run().insight.why.is_empty());
+    assert!(page.model.run().insight.explanations.is_empty());
     assert!(page.model.run().insight.chain.is_empty());
-    page.run(Action::Seek(Micros::from(later_flight.departed)));
+
+    // From its departure on, the message no longer counts as unsent.
+    page.dispatch(Action::Seek(Micros::from(later_flight.departed)));
     assert_eq!(page.model.run().insight.unsent, None);
     assert!(page.model.run().cursor.view.messages.contains_key(&later_flight.key));
-    page.run(Action::Seek(Micros(1_000_000.0)));
+    page.dispatch(Action::Seek(Micros(1_000_000.0)));
     assert!(page.model.run().insight.unsent.is_none());
     assert!(!page.model.run().cursor.view.messages.contains_key(&later_flight.key));
 }
 
 #[test]
 fn reopening_same_scenario_adds_no_undo_entry() {
-    let mut page = Page::open();
-    page.run(Action::Open { scenario: crate::link::LinkContent::of(scenarios::first()).scenario, at: None });
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Open { scenario: crate::link::LinkContent::of(scenarios::first()).scenario, at: None });
     assert!(!page.model.player().can_undo());
-    page.run(Action::Act(Command::Crash(NodeId(1))));
-    page.run(Action::Open { scenario: crate::link::LinkContent::of(scenarios::first()).scenario, at: None });
+    page.dispatch(Action::Execute(Command::Crash(NodeId(1))));
+    page.dispatch(Action::Open { scenario: crate::link::LinkContent::of(scenarios::first()).scenario, at: None });
     assert!(page.model.player().can_undo());
-    page.run(Action::Undo);
+    page.dispatch(Action::Undo);
     assert!(page.model.run().scenario.text().contains("crash"), "undo restores the manual crash");
 }
 
 #[test]
 fn hybrid_fallback_hint_is_not_view_change() {
-    let mut page = opened("hybrid-under-attack", Micros(2_200_000.0));
+    let mut page = open_built_in_at("hybrid-under-attack", Micros(2_200_000.0));
     let mut hints = Vec::new();
     while page.model.run().cursor.time < Micros(2_330_000.0) {
         if page.model.run().cursor.view.leader().is_none() {
-            hints.push(hint::next(
+            hints.push(hint::next_hint(
                 &page.model.run().cursor.view,
                 false,
-                page.model.run().offered(),
+                page.model.run().capabilities(),
                 words::hints::Device::Keyboard,
             ));
         }
-        page.run(Action::StepForward);
+        page.dispatch(Action::StepForward);
     }
     assert!(!hints.is_empty(), "the run has a leaderless period");
-    assert!(hints.iter().all(|line| line.starts_with("Two-round mode has ended and PBFT has not begun")), "{hints:?}");
+    assert!(hints.iter().all(|hint| hint.starts_with("Two-round mode has ended and PBFT has not begun")), "{hints:?}");
 }
 
 #[test]
 fn byzantine_fault_has_distinct_timeline_mark() {
-    let mut page = opened("hybrid-under-attack", Micros(1_400_000.0));
+    let mut page = open_built_in_at("hybrid-under-attack", Micros(1_400_000.0));
     page.seek(Micros(1_600_000.0));
     let mark_kinds = |page: &Page| {
         let marks = page.model.run().cursor.marks.marks.iter().filter(|mark| mark.at.0 == 1_500_000);
         marks.map(|mark| mark.kind).collect::<Vec<_>>()
     };
     assert!(mark_kinds(&page).contains(&MarkKind::Lie), "{:?}", mark_kinds(&page));
-    page.run(Action::Act(Command::Pause(NodeId(3))));
+    page.dispatch(Action::Execute(Command::Pause(NodeId(3))));
     let marks = &page.model.run().cursor.marks.marks;
     assert!(marks.iter().any(|mark| mark.node == Some(NodeId(3)) && mark.kind == MarkKind::Fault), "{marks:?}");
 }
 
 #[test]
 fn truncated_export_keeps_newest_records_after_gap() {
-    let mut page = opened("leader-lost", Micros(500_000.0));
+    let mut page = open_built_in_at("leader-lost", Micros(500_000.0));
     let cursor = &mut page.model.player_mut().run_mut().cursor;
     let all_records = cursor.records(u64::MAX);
     assert_eq!(cursor.records(10), all_records, "without a full state, no record can be dropped");
+
+    // With a full state near the end, the export can start there.
     let state = NodeState {
         incarnation: Incarnation(1),
         up: true,
@@ -226,8 +234,9 @@ fn truncated_export_keeps_newest_records_after_gap() {
     let last = all_records.last().expect("something has happened").clone();
     let full_state = Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..last.clone() };
     cursor.push(vec![full_state.clone(), last.clone()], last.at);
+
     let exported = cursor.records(10);
-    assert!(matches!(&exported[0].body, Body::Began(began) if began.nodes.len() == 5), "{exported:?}");
+    assert!(matches!(&exported[0].body, Body::Began(header) if header.nodes.len() == 5), "{exported:?}");
     assert_eq!(exported[1].body, Body::Gap { missing: Some(all_records.len() as u64) });
     assert_eq!(exported[2..], [full_state, last]);
 }
@@ -249,16 +258,16 @@ fn pbft_defaults_to_round_view() {
     assert_eq!(views_after_opening(Some(Views::Log), "pbft-normal-case"), Views::Log);
 }
 
-fn opened_at_300_ms(id: &str) -> Page {
-    let mut page = Page::open();
-    page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: Some(Micros(300_000.0)) });
+fn open_at_300_ms(id: &str) -> Page {
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: Some(Micros(300_000.0)) });
     page
 }
 
 #[test]
 fn single_decree_paxos_timeline_is_leaderless() {
     for (id, leaderless) in [("paxos-single-decree", true), ("paxos-stable-leader", false)] {
-        let marks = opened_at_300_ms(id).model.run().cursor.marks.clone();
+        let marks = open_at_300_ms(id).model.run().cursor.marks.clone();
         assert!(marks.marks.iter().any(|mark| mark.kind == MarkKind::Leader), "{id}");
         assert_eq!(marks.leaderless, leaderless, "{id}");
     }
@@ -267,8 +276,8 @@ fn single_decree_paxos_timeline_is_leaderless() {
 #[test]
 fn lecture_mode_keeps_hotstuff_chain_visible() {
     for (id, shown) in [("hotstuff-chain", Views::Both), ("paxos-single-decree", Views::Ring)] {
-        let mut model = opened_at_300_ms(id).model;
-        model.preferences.has_two = false;
+        let mut model = open_at_300_ms(id).model;
+        model.preferences.fits_two_views = false;
         assert_eq!(model.shown_views(), Views::Ring, "{id}");
         model.update(Action::Lecture(true));
         assert_eq!(model.shown_views(), shown, "{id}");

@@ -25,14 +25,16 @@ impl Model {
     /// Shows the target of a route, and returns the effects.
     pub fn navigate(&mut self, route: Route) -> Vec<Effect> {
         let mut effects = if self.is_laboratory() { self.laboratory.finish_edits() } else { Vec::new() };
-        self.blank = false;
+        self.is_blank = false;
         self.player_mut().notice = None;
+
         if self.ends_lecture(&route.target) {
             self.preferences.lecture = false;
         }
         self.preferences.lecture |= route.lecture;
-        effects.extend(self.show(route.target));
-        effects.extend(self.settle(self.run().cursor.time, false));
+
+        effects.extend(self.show_target(route.target));
+        effects.extend(self.update_derived_state(self.run().cursor.time, false));
         effects
     }
 
@@ -44,7 +46,7 @@ impl Model {
         names_run && !continues_home && !self.preferences.has_class
     }
 
-    fn show(&mut self, target: Target) -> Vec<Effect> {
+    fn show_target(&mut self, target: Target) -> Vec<Effect> {
         match target {
             Target::Home { protocol, template } => self.show_home(protocol, template),
             Target::Laboratory if self.is_laboratory() => self.open_first_scenario(),
@@ -80,7 +82,7 @@ impl Model {
         match self.take_screen() {
             Screen::Home(home) => {
                 if self.laboratory.player.run().is_empty() && (keeps_watched_run || home.has_visitor_faults()) {
-                    self.laboratory.adopt(home.player);
+                    self.laboratory.adopt_player(home.player);
                     self.laboratory.suspend();
                 }
             }
@@ -92,8 +94,8 @@ impl Model {
 
     /// Removes the shown screen and everything that covers it.
     fn take_screen(&mut self) -> Screen {
-        self.blank = false;
-        self.list = None;
+        self.is_blank = false;
+        self.scenario_list = None;
         core::mem::replace(&mut self.screen, Screen::Laboratory)
     }
 
@@ -119,14 +121,14 @@ impl Model {
 
     /// Moves from another screen to the Laboratory: with the first screen's run, its own run, or the first scenario.
     fn show_laboratory(&mut self) -> Vec<Effect> {
-        let own_run = self.laboratory.player.run();
-        if self.home().is_some_and(|home| home.replaces(own_run)) {
+        let laboratory_run = self.laboratory.player.run();
+        if self.home().is_some_and(|home| home.should_replace(laboratory_run)) {
             if let Screen::Home(home) = self.take_screen() {
-                self.laboratory.adopt(home.player);
+                self.laboratory.adopt_player(home.player);
             }
             return Vec::new();
         }
-        if own_run.is_empty() { self.open_first_scenario() } else { self.enter_laboratory().player.resume() }
+        if laboratory_run.is_empty() { self.open_first_scenario() } else { self.enter_laboratory().player.resume() }
     }
 
     /// Reports an invalid link to a run. The screens that have no run to keep open give way to the Laboratory.
@@ -192,29 +194,31 @@ impl Model {
     pub(super) fn continue_lesson_in_laboratory(&mut self) -> Vec<Effect> {
         let Screen::Lesson(LessonScreen { player, state }) = &self.screen else { return Vec::new() };
         let scenario = state.scenario();
-        let place = player.destination();
+        let location = player.destination();
         let views = if player.views == Views::Ring { Views::Both } else { player.views };
         let sheet = player.sheet;
+
         let laboratory = self.enter_laboratory();
         laboratory.player.views = views;
         laboratory.player.sheet = sheet;
-        laboratory.open(scenario, Some(place))
+        laboratory.open(scenario, Some(location))
     }
 
     /// Opens `challenge` at the end of `moves`. If they are rejected, opens it at its start and says why.
     pub(super) fn show_challenge(&mut self, challenge: Arc<Challenge>, moves: &str) -> Vec<Effect> {
-        let mut problem = None;
+        let mut rejection = None;
         let attempt = link::replay(&challenge, moves).or_else(|reason| {
-            problem = Some(reason);
+            rejection = Some(reason);
             link::replay(&challenge, "")
         });
         let Ok(attempt) = attempt else {
-            self.reject_challenge(&problem.unwrap_or_default());
+            self.reject_challenge(&rejection.unwrap_or_default());
             return Vec::new();
         };
+
         let mut screen = ChallengeScreen::new(self.next_player(), challenge, attempt);
         let effects = screen.start();
-        if let Some(reason) = problem {
+        if let Some(reason) = rejection {
             screen.player.report_error(notice::and(&reason, words::challenge::STARTS_OVER));
         }
         self.screen = Screen::Challenge(screen);

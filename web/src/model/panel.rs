@@ -17,7 +17,7 @@ impl Model {
 
         let needs_full_width = matches!(
             action,
-            Action::Pair(PairAction::Open(_)) | Action::Break(SearchAction::Find) | Action::Lecture(true)
+            Action::Pair(PairAction::Open(_)) | Action::Search(SearchAction::Find) | Action::Lecture(true)
         );
         if needs_full_width {
             self.player_mut().sheet = None;

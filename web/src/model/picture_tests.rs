@@ -17,14 +17,14 @@ use crate::words::{failures, hints::Device};
 use crate::{scenarios, sweep};
 
 fn open_challenge(id: &str, moves: &str) -> Page {
-    let mut page = Page::open();
-    page.run(Action::Challenge(ChallengeAction::Open(challenges::by_id(id).expect(id), moves.into())));
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Challenge(ChallengeAction::Open(challenges::by_id(id).expect(id), moves.into())));
     assert!(page.model.player().notice.is_none(), "{id}/{moves}");
     page
 }
 
 /// Draws the cluster, and checks that nothing covers a label.
-fn picture(view: &View, details: Details) -> Vec<Shape> {
+fn draw_cluster(view: &View, details: Details) -> Vec<Shape> {
     let layout = Layout::new(Size::default().into(), &details.cast(view));
     let shapes = ClusterPicture::new(view, layout, details, false).nodes(&Highlights::default());
     assert_eq!(faults(&shapes, Size::default(), &[]), [""; 0]);
@@ -32,7 +32,7 @@ fn picture(view: &View, details: Details) -> Vec<Shape> {
 }
 
 /// All texts and test ids in `shapes`, one per line.
-fn contents(shapes: &[Shape]) -> String {
+fn texts_and_ids(shapes: &[Shape]) -> String {
     let mut lines = String::new();
     for shape in shapes {
         if let Geometry::Text(_, text, _) = &shape.geometry {
@@ -41,7 +41,7 @@ fn contents(shapes: &[Shape]) -> String {
         if let Some(id) = shape.hooks.as_ref().and_then(|hooks| hooks.test.as_deref()) {
             lines.extend([id, "\n"]);
         }
-        lines += &contents(shape.children());
+        lines += &texts_and_ids(shape.children());
     }
     lines
 }
@@ -52,7 +52,7 @@ fn prepared_figure(name: &str) -> Figure {
     figure
 }
 
-fn mentions(text: &str, nouns: &[&str]) -> bool {
+fn mentions_any(text: &str, nouns: &[&str]) -> bool {
     let text = glossary::plain(text).to_lowercase();
     text.split(|letter: char| !letter.is_alphabetic()).any(|word| nouns.contains(&word.trim_end_matches('s')))
 }
@@ -81,10 +81,11 @@ fn every_wrong_attempt_leaves_an_explanation() {
     for built_in in challenges::all() {
         for moves in &built_in.wrong {
             let link = challenges::link::make(&built_in, moves);
-            let page = open_challenge(built_in.id().expect("an id"), link.split_once('/').expect("moves").1);
+            let (_, encoded_moves) = link.split_once('/').expect("moves");
+            let page = open_challenge(built_in.id().expect("an id"), encoded_moves);
             assert!(page.challenge().turn_outcome().is_some(), "{link}");
             let model = &page.model;
-            let picture_text = contents(&picture(&model.run().cursor.view, built_in.show.details));
+            let picture_text = texts_and_ids(&draw_cluster(&model.run().cursor.view, built_in.show.details));
             assert!(
                 model.run().cursor.view.failures.iter().all(|failure| picture_text.contains(&failure.reason)),
                 "{link}"
@@ -98,9 +99,9 @@ fn every_wrong_attempt_leaves_an_explanation() {
 fn missing_entry_is_highlighted_until_the_next_move() {
     for (moves, count) in [("timeout.n5", 2), ("timeout.n5/partition.n4", 0), ("timeout.n2", 0)] {
         let view = open_challenge("elect-n5", moves).model.run().cursor.view.clone();
-        let tails = picture(&view, Details { entries: true, ..Details::default() });
+        let tails = draw_cluster(&view, Details { entries: true, ..Details::default() });
         for shapes in [tails, logs::draw(&view, Size::default(), None, None)] {
-            assert_eq!(contents(&shapes).matches("decisive-entry").count(), count, "{moves}");
+            assert_eq!(texts_and_ids(&shapes).matches("decisive-entry").count(), count, "{moves}");
         }
     }
 }
@@ -113,8 +114,8 @@ fn rejections_are_explained_outside_challenges() {
     ] {
         let lesson = lessons::by_id(id).expect(id);
         let slide = &lesson.slides[number - 1];
-        let mut page = Page::open();
-        page.run(Action::Open { scenario: slide.scenario.clone().into(), at: Some(Micros::from(slide.until)) });
+        let mut page = Page::with_first_scenario();
+        page.dispatch(Action::Open { scenario: slide.scenario.clone().into(), at: Some(Micros::from(slide.until)) });
         let text = failures::sentences(&page.model.run().cursor.view.failures);
         assert!(text.ends_with(reason), "{id}: {text}");
     }
@@ -123,11 +124,12 @@ fn rejections_are_explained_outside_challenges() {
 #[test]
 fn stale_read_shows_two_intervals() {
     let view = open_challenge("stale-read", "partition.n1/timeout.n2/write.n2/read.n1").model.run().cursor.view.clone();
-    let picture_text = contents(&picture(&view, Details::default()));
+    let picture_text = texts_and_ids(&draw_cluster(&view, Details::default()));
     for text in ["violation-banner", "linearizability is violated", "Ann wrote x=new", "then Bob read x=old"] {
         assert!(picture_text.contains(text), "{text}: {picture_text}");
     }
     assert_eq!(picture_text.matches("interval").count(), 2);
+
     for (name, title) in [
         ("stale-read/1", Some("this read mode allows it")),
         ("stale-read/2", None),
@@ -135,7 +137,7 @@ fn stale_read_shows_two_intervals() {
     ] {
         let mut figure = prepared_figure(name);
         let Script { end, details, .. } = *figure.script();
-        let picture_text = contents(&picture(figure.view(end), details));
+        let picture_text = texts_and_ids(&draw_cluster(figure.view(end), details));
         assert_eq!(picture_text.lines().find_map(|line| line.strip_prefix("Stale read: ")), title, "{name}");
     }
 }
@@ -143,23 +145,29 @@ fn stale_read_shows_two_intervals() {
 /// A hint or a suggestion stands below the cluster, the lanes or the round, so it cannot refer to their shapes.
 #[test]
 fn hints_name_no_shape_of_a_single_view() {
-    let check = |text: &str| {
-        assert!(!mentions(text, &["dot", "arc", "ring", "bar", "arrow", "mask", "grid", "dashed"]), "{text}");
+    let assert_names_no_shape = |text: &str| {
+        assert!(!mentions_any(text, &["dot", "arc", "ring", "bar", "arrow", "mask", "grid", "dashed"]), "{text}");
         assert!(!text.contains("on the right"), "{text}");
         assert!(!text.contains("on the left"), "{text}");
     };
+
     for suggestion in scenarios::all().flat_map(|built_in| built_in.tries) {
-        check(suggestion);
+        assert_names_no_shape(suggestion);
     }
     for id in scenarios::all().map(|built_in| built_in.id).step_by(sweep::stride()).chain(["paxos-duelling-proposers"])
     {
-        let mut page = Page::open();
-        page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: None });
+        let mut page = Page::with_first_scenario();
+        page.dispatch(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: None });
         let cursor = &mut page.model.player_mut().run_mut().cursor;
         for mark in &cursor.marks.clone().marks {
-            cursor.go_to(cursor.after_event(mark.position), Micros::ZERO);
+            cursor.seek_position(cursor.event_end(mark.position), Micros::ZERO);
             for playing in [false, true] {
-                check(&hint::next(&cursor.view, playing, Capabilities::SIMULATION, Device::Keyboard));
+                assert_names_no_shape(&hint::next_hint(
+                    &cursor.view,
+                    playing,
+                    Capabilities::SIMULATION,
+                    Device::Keyboard,
+                ));
             }
         }
     }
@@ -175,11 +183,13 @@ fn lesson_pages_mention_only_what_they_draw() {
             let has_cluster = show.picture == Panel::Cluster && show.small != lessons::Panels::Table;
             let has_table = show.below == Some(Panel::Logs) && show.small != lessons::Panels::Picture;
             let has_cut = !figure.view(slide.until).cut.is_empty();
+
             let opening_text = (slide.start, page.text.text.clone());
             for (at, text) in slide.captions.iter().chain([&opening_text]) {
                 let view = figure.view(*at);
                 let shortest_timer =
                     motion::timers(view, Micros::from(*at)).map(|(_, remaining)| remaining).reduce(f64::min);
+
                 for (nouns, is_drawn) in [
                     (&["arc", "timer"][..], has_cluster && show.details.timers && shortest_timer.is_some()),
                     (&["crown"], show.details.roles && view.leader().is_some()),
@@ -187,7 +197,7 @@ fn lesson_pages_mention_only_what_they_draw() {
                     (&["log"], has_table || show.details.entries),
                     (&["link", "hear", "partition", "partitioned"], has_cut),
                 ] {
-                    assert!(is_drawn || !mentions(text, nouns), "{name} draws none of {nouns:?}: {text}");
+                    assert!(is_drawn || !mentions_any(text, nouns), "{name} draws none of {nouns:?}: {text}");
                 }
                 assert!(
                     !text.contains("about to expire") || shortest_timer.is_some_and(|remaining| remaining < 0.25),

@@ -24,7 +24,7 @@ use crate::source::Response;
 use crate::words;
 
 /// The minimum interval between screen reader announcements, in milliseconds.
-const NARRATION_MS: f64 = 1_500.0;
+const MIN_NARRATION_INTERVAL_MS: f64 = 1_500.0;
 
 /// The runs of a screen, and the state of the controls that act on them.
 #[derive(Default)]
@@ -62,7 +62,7 @@ pub struct Player {
 
 /// The state of the source, which the next player needs in order to ignore the responses to the previous one.
 pub(super) struct Handover {
-    awaited: u32,
+    pending_opens: u32,
     run_number: u32,
     comparison: u32,
     has_second_engine: bool,
@@ -91,7 +91,7 @@ impl Player {
     #[must_use]
     pub fn computing(&self) -> Option<Computing> {
         let (name, until) = self.playback.opening.as_ref()?;
-        Some(Computing { name: name.clone(), known: self.run().cursor.known, until: *until })
+        Some(Computing { name: name.clone(), known_until: self.run().cursor.known_until, until: *until })
     }
 
     /// Whether a requested run is not shown yet.
@@ -108,20 +108,20 @@ impl Player {
     }
 
     /// Whether a board or a log fits below the ring. HotStuff's single row of blocks also fits in lecture mode.
-    pub(super) fn fits_both(&self, preferences: &Preferences) -> bool {
+    pub(super) fn fits_two_views(&self, preferences: &Preferences) -> bool {
         let is_one_chain = self.pair().is_none() && self.run().cursor.view.protocol_name() == ProtocolName::HotStuff;
-        preferences.has_two || (preferences.lecture && is_one_chain)
+        preferences.fits_two_views || (preferences.lecture && is_one_chain)
     }
 
-    /// The views that the stage shows. Unless `has_both` is set, `single` replaces [`Views::Both`].
-    pub(super) fn shown_views(&self, has_both: bool, single: Views) -> Views {
-        let views = self.views.shown(self.board_kind().is_some());
-        if views == Views::Both && !has_both { single } else { views }
+    /// The views that the stage shows. Unless `fits_two_views` is set, `single_view` replaces [`Views::Both`].
+    pub(super) fn shown_views(&self, fits_two_views: bool, single_view: Views) -> Views {
+        let views = self.views.or_fallback(self.board_kind().is_some());
+        if views == Views::Both && !fits_two_views { single_view } else { views }
     }
 
     /// Shows a notice that reports an error.
     pub fn report_error(&mut self, text: String) {
-        self.notice = Some(Notice { text, bad: true, undo: false });
+        self.notice = Some(Notice { text, is_error: true, offers_undo: false });
     }
 
     /// Applies an action that means the same on every screen, and ignores the others.
@@ -136,8 +136,8 @@ impl Player {
             }
             Action::StepForward => return self.step_forward(),
             Action::StepBack => self.step_back(),
-            Action::NextMark => return self.jump(true),
-            Action::PreviousMark => return self.jump(false),
+            Action::NextMark => return self.jump_to_next_mark(),
+            Action::PreviousMark => return self.jump_to_previous_mark(),
             Action::Seek(time) => return self.seek(time),
             Action::PlayToMark => return self.play_to_mark(),
             Action::ToEnd => self.seek_to_end(),
@@ -146,16 +146,16 @@ impl Player {
             Action::Select(selection) => self.select(selection),
             Action::Menu(page) => self.open_menu_page(page),
             Action::Tool(tool) => return self.set_tool(tool),
-            Action::Choose(node) => self.choose(node),
-            Action::Split => return self.split(),
+            Action::ToggleNode(node) => self.toggle_partition_node(node),
+            Action::ConfirmPartition => return self.confirm_partition(),
             Action::Views(views) => {
                 self.views = views;
                 return self.prefetch_round();
             }
             Action::Sheet(sheet) => self.sheet = sheet,
-            Action::Act(command) => return self.act(command),
-            Action::Break(SearchAction::Switch(rule, is_on)) => return self.switch_rule(rule, is_on),
-            Action::Debug(action) => return self.debug(action),
+            Action::Execute(command) => return self.execute(command),
+            Action::Search(SearchAction::Switch(rule, is_on)) => return self.switch_rule(rule, is_on),
+            Action::Debug(action) => return self.on_debug_action(action),
             Action::Step(action) => self.on_step_action(action),
             Action::Undo => return self.undo_or_redo(true),
             Action::Redo => return self.undo_or_redo(false),
@@ -166,7 +166,7 @@ impl Player {
             Action::Lecture(_)
             | Action::PresentClass
             | Action::Blank(_)
-            | Action::List(_)
+            | Action::ScenarioList(_)
             | Action::SaveTrace
             | Action::Share { .. }
             | Action::Open { .. }
@@ -174,14 +174,14 @@ impl Player {
             // These belong to another screen.
             Action::Frame(_)
             | Action::ToggleDemoClient
-            | Action::Break(_)
+            | Action::Search(_)
             | Action::Edit(_)
             | Action::RunAgain
             | Action::Extension(..)
             | Action::Guide(_)
             | Action::Pair(_)
             | Action::Home(_)
-            | Action::Learn(_)
+            | Action::Lesson(_)
             | Action::Challenge(_) => {}
         }
         Vec::new()
@@ -194,16 +194,16 @@ impl Player {
         }
         if matches!(action, Action::Response(Response::Opened { .. })) {
             let run = self.run_mut();
-            run.awaited = run.awaited.saturating_sub(1);
+            run.pending_opens = run.pending_opens.saturating_sub(1);
         }
         Vec::new()
     }
 
-    /// Updates everything that depends on the cursor, which has moved from the time `before`.
-    pub(super) fn follow_cursor(&mut self, before: Micros, views: Views) {
-        self.follow_events();
-        self.follow_zoom(before);
-        self.notify_skipped(before);
+    /// Updates everything that depends on the cursor, which has moved from `previous_time`.
+    pub(super) fn sync_with_cursor(&mut self, previous_time: Micros, views: Views) {
+        self.sync_event_list();
+        self.sync_zoom(previous_time);
+        self.notify_skipped(previous_time);
         self.update_narration();
         for side in Side::BOTH {
             let Some(run) = self.runs.side_mut(side) else { continue };
@@ -216,23 +216,24 @@ impl Player {
     }
 
     /// Shows a notice when the cursor passes a skipped step. A comparison lists those instead.
-    fn notify_skipped(&mut self, before: Micros) {
+    fn notify_skipped(&mut self, previous_time: Micros) {
         let Runs::One(run) = &self.runs else { return };
-        let is_passed = |at: Time| Micros::from(at) > before && Micros::from(at) <= run.cursor.time;
+        let is_passed = |at: Time| Micros::from(at) > previous_time && Micros::from(at) <= run.cursor.time;
         if let Some((at, reason)) = run.skipped.iter().rfind(|(at, _)| is_passed(*at)) {
-            self.notice = Some(Notice { text: words::notice::skipped(*at, reason), bad: false, undo: false });
+            self.notice =
+                Some(Notice { text: words::notice::skipped(*at, reason), is_error: false, offers_undo: false });
         }
     }
 
     /// Updates the explanations and the narration if the selection or the position has changed.
     fn update_narration(&mut self) {
         let run = self.runs.inspected_mut();
-        if !run.explain(self.selection) {
+        if !run.update_insight(self.selection) {
             return;
         }
         // Rate-limit announcements during playback so that each can be heard.
         if let Some(headline) = &run.cursor.latest.headline
-            && (!self.playback.playing || self.playback.silent_ms >= NARRATION_MS)
+            && (!self.playback.playing || self.playback.silent_ms >= MIN_NARRATION_INTERVAL_MS)
             && self.narration != *headline
         {
             self.narration.clone_from(headline);
@@ -243,7 +244,7 @@ impl Player {
     /// Returns the state of the source for the player that is shown next.
     pub(super) fn hand_over(&mut self) -> Handover {
         Handover {
-            awaited: self.runs.side_mut(Side::A).map_or(0, |run| run.awaited),
+            pending_opens: self.runs.side_mut(Side::A).map_or(0, |run| run.pending_opens),
             run_number: self.run_number,
             comparison: self.comparisons.number,
             has_second_engine: self.comparisons.has_second_engine,
@@ -253,7 +254,7 @@ impl Player {
     /// Takes over the source from the player that was shown before.
     pub(super) fn take_over(&mut self, handover: &Handover) {
         if let Some(run) = self.runs.side_mut(Side::A) {
-            run.awaited = handover.awaited;
+            run.pending_opens = handover.pending_opens;
         }
         self.run_number = handover.run_number + 1;
         self.comparisons.number = handover.comparison;
@@ -273,7 +274,7 @@ impl Player {
         }
     }
 
-    /// Computes the runs again, and returns to the place at which they were suspended.
+    /// Computes the runs again, and returns to the location at which they were suspended.
     pub(super) fn resume(&mut self) -> Vec<Effect> {
         self.claim_second_engine();
         let mut effects = Vec::new();
@@ -283,13 +284,13 @@ impl Player {
             }
         }
         if !effects.is_empty() {
-            self.reopen();
+            self.mark_as_computing();
         }
         effects
     }
 
     /// Marks the open run as being computed, up to the cursor.
-    pub(super) fn reopen(&mut self) {
+    pub(super) fn mark_as_computing(&mut self) {
         let run = self.run();
         self.playback.opening = Some((run.scenario.name().to_owned(), run.cursor.time));
     }

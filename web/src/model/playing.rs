@@ -4,18 +4,18 @@
 //! without listed events and slows down before the next one. If records are missing, the player requests them and
 //! remembers the cursor's destination until they arrive.
 
-use super::cursor::CursorPosition;
+use super::cursor::CursorLocation;
 use super::selection::Views;
 use super::speed::Speed;
 use super::{Effect, Player};
 use crate::scene::motion::Micros;
 
 /// The duration that is simulated initially, and ahead of the cursor.
-pub(super) const AHEAD: Micros = Micros(1_500_000.0);
+pub(super) const SIMULATE_AHEAD: Micros = Micros(1_500_000.0);
 /// A run opens this long before its key moment, in milliseconds of playback at its default speed.
-pub(super) const BEFORE_MS: f64 = 900.0;
+pub(super) const OPENING_LEAD_MS: f64 = 900.0;
 /// How long to play before a mark, in milliseconds of real time. An election takes about this long to watch.
-pub(super) const LEAD_MS: f64 = 4_000.0;
+pub(super) const MARK_LEAD_MS: f64 = 4_000.0;
 /// How much playback to request ahead of the cursor, in milliseconds of real time.
 const PREFETCH_MS: f64 = 4_000.0;
 /// The minimum lead of the simulation over the cursor, so that the end of an idle period is known in advance.
@@ -35,7 +35,7 @@ pub(super) enum SeekTarget {
     /// The moment at which clients send their operation with this 1-based ordinal.
     Operation(usize),
     /// A specific time and position.
-    Place(CursorPosition),
+    Location(CursorLocation),
     /// One event further.
     Step,
     /// The next mark, or else the end of the known records.
@@ -57,9 +57,9 @@ pub struct Playback {
     /// The name of a requested run that is not shown yet, and the time at which it will open.
     pub(super) opening: Option<(String, Micros)>,
     /// The key moment at which the run opened. `None` if a link or an action specified the time.
-    pub(super) key: Option<Micros>,
+    pub(super) key_moment: Option<Micros>,
     /// Whether the last frame was in an idle period.
-    fast_forwarding: bool,
+    is_fast_forwarding: bool,
     /// The milliseconds of playback since the last announcement for screen readers.
     pub(super) silent_ms: f64,
 }
@@ -72,8 +72,8 @@ impl Default for Playback {
             following: false,
             segment_start: None,
             opening: None,
-            key: None,
-            fast_forwarding: false,
+            key_moment: None,
+            is_fast_forwarding: false,
             silent_ms: 0.0,
         }
     }
@@ -89,7 +89,7 @@ impl Player {
     /// Whether playback is fast-forwarding through an idle period.
     #[must_use]
     pub fn is_fast_forwarding(&self) -> bool {
-        self.playback.playing && self.playback.fast_forwarding
+        self.playback.playing && self.playback.is_fast_forwarding
     }
 
     /// Whether the page shows the present of a live cluster.
@@ -98,15 +98,19 @@ impl Player {
         self.playback.following && self.playback.playing
     }
 
-    /// The cursor's place, or the place to which it will move once the records have arrived.
-    pub(super) fn destination(&self) -> CursorPosition {
-        if let Some(SeekTarget::Place(place)) = self.run().goal { place } else { self.run().cursor.place() }
+    /// The cursor's location, or the location to which it will move once the records have arrived.
+    pub(super) fn destination(&self) -> CursorLocation {
+        if let Some(SeekTarget::Location(location)) = self.run().seek_target {
+            location
+        } else {
+            self.run().cursor.location()
+        }
     }
 
     /// Returns the duration of a frame in milliseconds, or `None` if the frame must not move the cursor.
     pub(super) fn begin_frame(&mut self, elapsed_ms: f64) -> Option<f64> {
         // While a run opens, the cursor and `finished` may still belong to the previous one.
-        if !self.playback.playing || (self.is_computing() && !self.run().has_arrived()) {
+        if !self.playback.playing || (self.is_computing() && !self.run().has_reached_seek_target()) {
             return None;
         }
         let frame_ms = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
@@ -120,7 +124,7 @@ impl Player {
         let now = self.run().cursor.time;
         let speed = self.playback.speed;
         let idle_end = self.idle_until(awaits_answer);
-        self.playback.fast_forwarding = idle_end.is_some();
+        self.playback.is_fast_forwarding = idle_end.is_some();
         match idle_end {
             Some(end) => (now + speed.fast_span(frame_ms)).min(end),
             None => now + speed.span(frame_ms),
@@ -129,10 +133,10 @@ impl Player {
 
     /// Advances the cursor to `time`, and pauses at the end of a segment or of the run.
     pub(super) fn end_frame(&mut self, time: Micros) -> Vec<Effect> {
-        self.advance(self.within_pair(time));
+        self.advance(self.clamp_to_pair(time));
         self.end_segment();
         let run = self.run();
-        if run.finished && run.cursor.time >= run.cursor.known {
+        if run.is_finished && run.cursor.time >= run.cursor.known_until {
             self.playback.playing = false;
         }
         self.prefetch()
@@ -144,24 +148,24 @@ impl Player {
         if speed.span(1.0) >= Speed::REAL.span(1.0) {
             return None;
         }
-        let (previous, next) = self.surrounding_events();
+        let (previous_event, next_event) = self.surrounding_events();
         let run = self.run();
         // After the last step there may be no further event to fast-forward to.
         let last_step = run.scenario.steps().last().map_or(Micros::ZERO, |step| Micros::from(step.at));
-        if next >= run.cursor.known && run.cursor.known > last_step && !awaits_answer {
+        if next_event >= run.cursor.known_until && run.cursor.known_until > last_step && !awaits_answer {
             return None;
         }
-        speed.idle_until(run.cursor.time, (previous, next), self.playback.fast_forwarding)
+        speed.idle_until(run.cursor.time, (previous_event, next_event), self.playback.is_fast_forwarding)
     }
 
     /// Requests more of the run if the cursor nears the end of the known records.
     pub(super) fn prefetch(&mut self) -> Vec<Effect> {
-        let ahead = AHEAD.min(self.playback.speed.span(PREFETCH_MS)).max(MIN_LOOKAHEAD);
+        let lookahead = SIMULATE_AHEAD.min(self.playback.speed.span(PREFETCH_MS)).max(MIN_LOOKAHEAD);
         let run = self.run_mut();
-        if run.is_live() || run.cursor.time + ahead <= run.requested_until || run.finished {
+        if run.is_live() || run.cursor.time + lookahead <= run.requested_until || run.is_finished {
             return Vec::new();
         }
-        run.request_until(run.cursor.time + ahead * 2.0)
+        run.request_until(run.cursor.time + lookahead * 2.0)
     }
 
     /// The round view shows a whole round, so it needs records beyond the cursor even while paused.
@@ -169,16 +173,17 @@ impl Player {
         if self.views == Views::Round && !self.is_computing() { self.prefetch() } else { Vec::new() }
     }
 
-    pub(super) fn halt(&mut self) {
+    /// Pauses playback, and abandons any pending seek.
+    pub(super) fn stop_playback(&mut self) {
         self.playback.playing = false;
         self.playback.following = false;
         self.playback.opening = None;
         self.playback.segment_start = None;
-        self.run_mut().goal = None;
+        self.run_mut().seek_target = None;
     }
 
     /// Moves the cursor to a time within the known records.
-    pub(super) fn seek_known(&mut self, time: Micros) {
+    pub(super) fn seek_within_known(&mut self, time: Micros) {
         let linger = self.linger();
         self.run_mut().cursor.seek(time, linger);
     }
@@ -190,17 +195,17 @@ impl Player {
     }
 
     /// Moves the cursor to `position`, and to the time of the record before it.
-    pub(super) fn go_to(&mut self, position: u64) {
+    pub(super) fn seek_position(&mut self, position: u64) {
         let linger = self.linger();
-        self.run_mut().cursor.go_to(position, linger);
+        self.run_mut().cursor.seek_position(position, linger);
     }
 
     /// Seeks to a time, and requests more of the run if necessary.
     pub(super) fn seek(&mut self, time: Micros) -> Vec<Effect> {
         self.playback.following = false;
         self.playback.segment_start = None;
-        self.seek_known(time);
-        if time <= self.run().cursor.known || !self.can_extend() {
+        self.seek_within_known(time);
+        if time <= self.run().cursor.known_until || !self.can_extend() {
             return self.prefetch();
         }
         self.seek_on_arrival(time)
@@ -208,47 +213,47 @@ impl Player {
 
     /// Whether the source can compute more records on request.
     fn can_extend(&self) -> bool {
-        !self.run().is_live() && !self.run().finished
+        !self.run().is_live() && !self.run().is_finished
     }
 
     /// Requests the run up to a time, and seeks there when its records arrive.
     pub(super) fn seek_on_arrival(&mut self, time: Micros) -> Vec<Effect> {
         let run = self.run_mut();
-        run.goal = Some(SeekTarget::Place(CursorPosition::at(time)));
-        run.request_until(time + AHEAD)
+        run.seek_target = Some(SeekTarget::Location(CursorLocation::at(time)));
+        run.request_until(time + SIMULATE_AHEAD)
     }
 
-    /// Requests the records after the known ones, and moves to `goal` when they arrive.
-    fn extend_to(&mut self, goal: SeekTarget) -> Vec<Effect> {
+    /// Requests the records after the known ones, and moves to `seek_target` when they arrive.
+    fn extend_to(&mut self, seek_target: SeekTarget) -> Vec<Effect> {
         let run = self.run_mut();
-        run.goal = Some(goal);
-        run.request_until(run.cursor.known + AHEAD)
+        run.seek_target = Some(seek_target);
+        run.request_until(run.cursor.known_until + SIMULATE_AHEAD)
     }
 
     /// Seeks to the end of the requested records, some of which may still be in flight.
     pub(super) fn seek_to_end(&mut self) {
         let run = self.run_mut();
         let time = run.requested_until.floor();
-        let known = run.cursor.known;
-        let expects_records = run.awaited > 0 || (!run.finished && known < time);
+        let known_until = run.cursor.known_until;
+        let expects_records = run.pending_opens > 0 || (!run.is_finished && known_until < time);
         if run.file().is_none() && expects_records {
-            run.goal = Some(SeekTarget::Place(CursorPosition::at(time)));
+            run.seek_target = Some(SeekTarget::Location(CursorLocation::at(time)));
         }
-        self.seek_known(known);
+        self.seek_within_known(known_until);
     }
 
     /// Plays to the next mark and pauses, or jumps there if already doing so. Skips all but the end of a long idle
     /// period. This is the presenter's "next" action.
     pub(super) fn play_to_mark(&mut self) -> Vec<Effect> {
         if self.run().is_live() || (self.playback.playing && self.playback.segment_start.is_some()) {
-            return self.jump(true);
+            return self.jump_to_next_mark();
         }
-        let lead = self.playback.speed.span(LEAD_MS);
+        let lead_time = self.playback.speed.span(MARK_LEAD_MS);
         let cursor = &self.run().cursor;
-        if let Some(next) = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)
-            && Micros::from(next.at) - cursor.time > lead
+        if let Some(next_mark) = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)
+            && Micros::from(next_mark.at) - cursor.time > lead_time
         {
-            self.seek_known(Micros::from(next.at) - lead);
+            self.seek_within_known(Micros::from(next_mark.at) - lead_time);
         }
         self.playback.segment_start = Some(self.run().cursor.position);
         self.playback.playing = true;
@@ -258,16 +263,16 @@ impl Player {
     /// Pauses if play-to-next-mark has reached its mark.
     fn end_segment(&mut self) {
         if let Some(start) = self.playback.segment_start
-            && let Some(target) = self.mark_after(start)
+            && let Some(target) = self.next_mark_position(start)
             && self.run().cursor.position >= target
         {
-            self.halt();
-            self.go_to(target);
+            self.stop_playback();
+            self.seek_position(target);
         }
     }
 
     pub(super) fn step_forward(&mut self) -> Vec<Effect> {
-        self.halt();
+        self.stop_playback();
         let mut effects = self.prefetch();
         let linger = self.linger();
         let has_moved = self.run_mut().cursor.step_forward(linger);
@@ -278,44 +283,53 @@ impl Player {
     }
 
     pub(super) fn step_back(&mut self) {
-        self.halt();
+        self.stop_playback();
         let linger = self.linger();
         self.run_mut().cursor.step_back(linger);
     }
 
-    pub(super) fn jump(&mut self, forward: bool) -> Vec<Effect> {
-        self.halt();
-        let target = if forward { self.mark_after(self.run().cursor.position) } else { self.mark_before() };
-        match target {
-            Some(target) => self.go_to(target),
-            None if forward && self.can_extend() => return self.extend_to(SeekTarget::Mark),
-            None if forward => self.seek_known(self.run().cursor.known),
-            None => self.seek_known(Micros::ZERO),
+    /// Pauses at the next mark, or else at the end of the run.
+    pub(super) fn jump_to_next_mark(&mut self) -> Vec<Effect> {
+        self.stop_playback();
+        match self.next_mark_position(self.run().cursor.position) {
+            Some(target) => self.seek_position(target),
+            None if self.can_extend() => return self.extend_to(SeekTarget::Mark),
+            None => self.seek_within_known(self.run().cursor.known_until),
+        }
+        self.prefetch()
+    }
+
+    /// Pauses at the previous mark, or else at the start of the run.
+    pub(super) fn jump_to_previous_mark(&mut self) -> Vec<Effect> {
+        self.stop_playback();
+        match self.previous_mark_position() {
+            Some(target) => self.seek_position(target),
+            None => self.seek_within_known(Micros::ZERO),
         }
         self.prefetch()
     }
 
     /// The position right after the next mark's event. There the list of events and the picture agree.
-    fn mark_after(&self, position: u64) -> Option<u64> {
+    fn next_mark_position(&self, position: u64) -> Option<u64> {
         let cursor = &self.run().cursor;
-        let next = cursor.marks.marks.iter().find(|mark| mark.position > position)?;
-        Some(cursor.after_event(next.position))
+        let next_mark = cursor.marks.marks.iter().find(|mark| mark.position > position)?;
+        Some(cursor.event_end(next_mark.position))
     }
 
     /// The position right after the last mark's event that ends before the cursor.
-    fn mark_before(&self) -> Option<u64> {
+    fn previous_mark_position(&self) -> Option<u64> {
         let cursor = &self.run().cursor;
         let earlier_marks = cursor.marks.marks.iter().rev().filter(|mark| mark.position < cursor.position);
-        earlier_marks.map(|mark| cursor.after_event(mark.position)).find(|target| *target < cursor.position)
+        earlier_marks.map(|mark| cursor.event_end(mark.position)).find(|target| *target < cursor.position)
     }
 
-    /// Moves the cursor to its goal once the records have arrived.
-    pub(super) fn arrive(&mut self) -> Vec<Effect> {
+    /// Moves the cursor to its seek target once the records have arrived.
+    pub(super) fn move_to_seek_target(&mut self) -> Vec<Effect> {
         let linger = self.linger();
         let run = self.runs.inspected_mut();
-        match run.goal {
-            Some(SeekTarget::Place(_)) => {
-                if run.arrive_at_place(linger) {
+        match run.seek_target {
+            Some(SeekTarget::Location(_)) => {
+                if run.move_to_target_location(linger) {
                     self.playback.opening = None;
                     return self.prefetch_round();
                 }
@@ -323,30 +337,30 @@ impl Player {
             Some(SeekTarget::FirstDeadline) => {
                 self.playback.opening = None;
                 if let Some(deadline) = run.cursor.first_deadline() {
-                    run.goal = None;
-                    run.cursor.seek(deadline - self.playback.speed.span(BEFORE_MS), linger);
-                    self.playback.key = Some(run.cursor.time);
+                    run.seek_target = None;
+                    run.cursor.seek(deadline - self.playback.speed.span(OPENING_LEAD_MS), linger);
+                    self.playback.key_moment = Some(run.cursor.time);
                 } else {
                     run.cursor.seek(Micros::ZERO, linger);
                 }
             }
             Some(SeekTarget::Operation(ordinal)) => {
-                if let Some(time) = run.cursor.operation_sent(ordinal) {
-                    run.goal = None;
+                if let Some(time) = run.cursor.operation_send_time(ordinal) {
+                    run.seek_target = None;
                     self.playback.opening = None;
                     run.cursor.seek(time, linger);
                 }
             }
             Some(SeekTarget::Step) => {
                 if run.cursor.step_forward(linger) {
-                    run.goal = None;
+                    run.seek_target = None;
                 }
             }
             Some(SeekTarget::Mark) => {
-                run.goal = None;
-                match self.mark_after(self.run().cursor.position) {
-                    Some(target) => self.go_to(target),
-                    None => self.seek_known(self.run().cursor.known),
+                run.seek_target = None;
+                match self.next_mark_position(self.run().cursor.position) {
+                    Some(target) => self.seek_position(target),
+                    None => self.seek_within_known(self.run().cursor.known_until),
                 }
             }
             Some(SeekTarget::Breakpoint(_)) | None => {}

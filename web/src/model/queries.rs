@@ -9,7 +9,7 @@ use crate::lessons::PageDisplay;
 impl Model {
     /// The panels and details that the open lesson page or challenge selects.
     #[must_use]
-    pub fn display(&self) -> Option<&PageDisplay> {
+    pub fn page_display(&self) -> Option<&PageDisplay> {
         match self.lesson() {
             Some(lesson) => Some(&lesson.slide().show),
             None => Some(&self.game()?.challenge.show),
@@ -23,7 +23,7 @@ impl Model {
             return self.laboratory.shown_views(&self.preferences);
         }
         let player = self.player();
-        player.shown_views(player.fits_both(&self.preferences), Views::Ring)
+        player.shown_views(player.fits_two_views(&self.preferences), Views::Ring)
     }
 
     /// Whether the stage shows the cluster picture.
@@ -46,7 +46,7 @@ impl Model {
 
     /// In lecture mode, the latest event as one sentence.
     #[must_use]
-    pub fn sentence(&self) -> Option<&str> {
+    pub fn lecture_sentence(&self) -> Option<&str> {
         let player = self.player();
         let cursor = &player.run().cursor;
         // The hint describes a violation in the terms of the picture.
@@ -59,7 +59,7 @@ impl Model {
 
     /// The name of the shown run. Before the first is shown, the name of the run being computed.
     #[must_use]
-    pub fn name(&self) -> String {
+    pub fn run_name(&self) -> String {
         let view = &self.run().cursor.view;
         match &self.player().playback.opening {
             Some((name, _)) if view.nodes.is_empty() => name.clone(),

@@ -11,7 +11,7 @@ impl Player {
             Response::Second { pair, response } if pair == self.comparisons.number => {
                 self.on_side_response(Side::B, *response)
             }
-            response if self.pair().is_some() && response.is_of_a_run() => self.on_side_response(Side::A, response),
+            response if self.pair().is_some() && response.concerns_run() => self.on_side_response(Side::A, response),
             response => self.on_inspected_response(response),
         }
     }
@@ -23,7 +23,7 @@ impl Player {
         }
 
         match &response {
-            Response::Acted { .. } => self.history.confirm_command(),
+            Response::Executed { .. } => self.history.confirm_command(),
             Response::Rejected { reason } => {
                 self.history.unconfirmed = None;
                 self.report_error(reason.clone());
@@ -35,14 +35,14 @@ impl Player {
             }
             Response::Detached { reason } => {
                 if self.playback.following {
-                    self.seek_known(self.run().cursor.known);
+                    self.seek_within_known(self.run().cursor.known_until);
                 }
-                self.halt();
+                self.stop_playback();
                 self.report_error(reason.clone());
             }
             Response::Finished { problem } => {
-                // The run shows its end instead of a later place.
-                if matches!(self.run().goal, Some(SeekTarget::Place(_))) {
+                // The run shows its end instead of a later location.
+                if matches!(self.run().seek_target, Some(SeekTarget::Location(_))) {
                     self.playback.opening = None;
                 }
                 if let Some(problem) = problem {
@@ -64,6 +64,6 @@ impl Player {
         let has_records = matches!(response, Response::Records { .. });
         let linger = self.linger();
         let effects = self.run_mut().on_response(response, linger);
-        if has_records { self.arrive() } else { effects }
+        if has_records { self.move_to_seek_target() } else { effects }
     }
 }

@@ -8,10 +8,10 @@ use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{Scenario, StepSummary};
 
 use super::Effect;
-use super::cursor::{Cursor, CursorPosition, instant};
+use super::cursor::{Cursor, CursorLocation, to_record_time};
 use super::guide::Guide;
 use super::insight::Insight;
-use super::playing::{AHEAD, SeekTarget};
+use super::playing::{SIMULATE_AHEAD, SeekTarget};
 use super::selection::Selection;
 use crate::document::Document;
 use crate::scene::motion::Micros;
@@ -52,12 +52,12 @@ pub struct Run {
     /// Steps that were skipped, and why.
     pub skipped: Vec<(Time, String)>,
     pub(super) guide: Option<Guide>,
-    /// The cursor's `shown` counter and the selection that `insight` explains.
-    explained: (u64, Option<Selection>),
+    /// The cursor's `view_version` counter and the selection that `insight` explains.
+    insight_key: (u64, Option<Selection>),
     /// Operations that the user has proposed, which may still wait for a client to send them.
-    pub(super) pending: Vec<(Time, ClientOperation)>,
+    pub(super) proposed_operations: Vec<(Time, ClientOperation)>,
     /// The nodes that the user has crashed, with the times.
-    pub(super) crashed: Vec<(Time, NodeId)>,
+    pub(super) manual_crashes: Vec<(Time, NodeId)>,
     /// The last command and its time, until the source has responded.
     pub(super) last_command: Option<(Time, Command)>,
     /// The choices of a lesson's question, as expectations for the source.
@@ -65,32 +65,32 @@ pub struct Run {
     /// The number of the comparison, if the source's second engine computes this run.
     pub(super) comparison: Option<u32>,
     /// The scenario that will replace `scenario` once the source has opened it.
-    pub(super) requested: Option<Document>,
+    pub(super) requested_scenario: Option<Document>,
     pub(super) requested_until: Micros,
     /// The number of runs that the engine has been asked for and has not opened yet. Only the last one is shown.
-    pub(super) awaited: u32,
+    pub(super) pending_opens: u32,
     /// The cursor's destination once the records have arrived.
-    pub(super) goal: Option<SeekTarget>,
+    pub(super) seek_target: Option<SeekTarget>,
     /// Whether the source has sent the last record.
-    pub(super) finished: bool,
+    pub(super) is_finished: bool,
 }
 
 impl Run {
     /// The capabilities of the source.
     #[must_use]
-    pub fn offers(&self) -> Capabilities {
+    pub fn source_capabilities(&self) -> Capabilities {
         match self.origin {
             Origin::Simulation => Capabilities::SIMULATION,
             Origin::Trace(_) => Capabilities::RECORDED,
-            Origin::Live(offers) => offers,
+            Origin::Live(capabilities) => capabilities,
             Origin::Disconnected => Capabilities::LIVE,
         }
     }
 
     /// The capabilities that apply to the current view.
     #[must_use]
-    pub fn offered(&self) -> Capabilities {
-        self.offers().within(&self.cursor.view)
+    pub fn capabilities(&self) -> Capabilities {
+        self.source_capabilities().for_protocol(&self.cursor.view)
     }
 
     /// Whether the records come from a live cluster, connected or not.
@@ -119,37 +119,37 @@ impl Run {
 
     /// Whether rules can be switched. A live cluster and a trace file have no switches.
     #[must_use]
-    pub fn has_switches(&self) -> bool {
+    pub fn has_rule_switches(&self) -> bool {
         matches!(self.origin, Origin::Simulation) && self.scenario.parsed().is_some()
     }
 
     /// Whether nothing has been opened or requested.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        matches!(self.origin, Origin::Simulation) && self.scenario.is_empty() && self.requested.is_none()
+        matches!(self.origin, Origin::Simulation) && self.scenario.is_empty() && self.requested_scenario.is_none()
     }
 
     /// Whether the cursor has reached its requested destination.
     #[must_use]
-    pub fn has_arrived(&self) -> bool {
-        self.goal.is_none()
+    pub fn has_reached_seek_target(&self) -> bool {
+        self.seek_target.is_none()
     }
 
     /// The results of the expectations at the cursor. Those settled later count as open.
     #[must_use]
     pub fn verdicts(&self) -> Vec<Option<bool>> {
-        let verdict = |expected: &Expectation| {
-            let is_settled = expected.settled.is_some_and(|at| Micros::from(at) <= self.cursor.time);
-            if is_settled { expected.held } else { None }
+        let verdict = |expectation: &Expectation| {
+            let is_settled = expectation.settled.is_some_and(|at| Micros::from(at) <= self.cursor.time);
+            if is_settled { expectation.held } else { None }
         };
         self.expectations.iter().map(verdict).collect()
     }
 
     /// The operations requested up to the cursor that no client has sent yet.
     #[must_use]
-    pub fn pending(&self) -> Vec<String> {
+    pub fn unsent_operations(&self) -> Vec<String> {
         let mut unsent = Vec::new();
-        for (at, requested) in &self.pending {
+        for (at, requested) in &self.proposed_operations {
             let mut operations = self.cursor.view.clients.values().flat_map(|client| &client.operations);
             let was_sent = operations.any(|sent| *sent.operation == *requested && sent.invoked_at >= *at);
             if Micros::from(*at) <= self.cursor.time && !was_sent {
@@ -160,77 +160,81 @@ impl Run {
     }
 
     /// Updates `insight` if the selection or the position has changed, and returns whether it has.
-    pub(super) fn explain(&mut self, selection: Option<Selection>) -> bool {
-        let now = (self.cursor.shown, selection);
-        if self.explained == now {
+    pub(super) fn update_insight(&mut self, selection: Option<Selection>) -> bool {
+        let key = (self.cursor.view_version, selection);
+        if self.insight_key == key {
             return false;
         }
-        self.explained = now;
-        self.insight = Shared::new(self.cursor.about(selection, &self.crashed));
+        self.insight_key = key;
+        self.insight = Shared::new(self.cursor.explain_selection(selection, &self.manual_crashes));
         true
     }
 
     /// Addresses a request to this run's engine.
     fn send(&self, request: Request) -> Vec<Effect> {
-        vec![Effect::Send(match self.comparison {
+        let addressed_request = match self.comparison {
             Some(pair) => Request::Second { pair, request: Some(Box::new(request)) },
             None => request,
-        })]
+        };
+        vec![Effect::Send(addressed_request)]
     }
 
-    /// Requests `scenario` from its start up to `until`. The cursor then moves to `goal`.
-    pub(super) fn load(&mut self, scenario: Document, until: Micros, goal: SeekTarget) -> Vec<Effect> {
-        let request =
-            Request::Open { scenario: scenario.text().into(), until: instant(until), choices: self.choices.clone() };
+    /// Requests `scenario` from its start up to `until`. The cursor then moves to `seek_target`.
+    pub(super) fn load(&mut self, scenario: Document, until: Micros, seek_target: SeekTarget) -> Vec<Effect> {
+        let request = Request::Open {
+            scenario: scenario.text().into(),
+            until: to_record_time(until),
+            choices: self.choices.clone(),
+        };
         self.last_command = None;
-        self.requested = Some(scenario);
+        self.requested_scenario = Some(scenario);
         self.requested_until = until;
-        self.awaited += 1;
-        self.goal = Some(goal);
+        self.pending_opens += 1;
+        self.seek_target = Some(seek_target);
         self.send(request)
     }
 
     /// Requests the records up to `time`.
     pub(super) fn request_until(&mut self, time: Micros) -> Vec<Effect> {
         self.requested_until = time;
-        self.send(Request::Until(instant(time)))
+        self.send(Request::Until(to_record_time(time)))
     }
 
     /// Requests a command at the cursor's time.
-    pub(super) fn act(&mut self, command: Command) -> Vec<Effect> {
+    pub(super) fn execute(&mut self, command: Command) -> Vec<Effect> {
         // A live cluster may need this command to reach its breakpoint.
         if !self.is_live() {
-            self.goal = None;
+            self.seek_target = None;
         }
         if let Command::Propose { operation, .. } = &command
             && let Some(operation) = AnyCommand::decode(operation)
         {
-            self.pending.push((instant(self.cursor.time), ClientOperation::new(operation, None)));
+            self.proposed_operations.push((to_record_time(self.cursor.time), ClientOperation::new(operation, None)));
         }
         if let Command::Crash(node) = command {
             // A live cluster is ahead of the cursor.
-            let at = if self.is_live() { self.cursor.known } else { self.cursor.time };
-            self.crashed.push((instant(at), node));
+            let at = if self.is_live() { self.cursor.known_until } else { self.cursor.time };
+            self.manual_crashes.push((to_record_time(at), node));
         }
-        self.send_command(instant(self.cursor.time), command)
+        self.send_command(to_record_time(self.cursor.time), command)
     }
 
     fn send_command(&mut self, at: Time, command: Command) -> Vec<Effect> {
         self.last_command = Some((at, command.clone()));
-        self.send(Request::Act { at, command })
+        self.send(Request::Execute { at, command })
     }
 
     /// Whether a response belongs to an abandoned run. The source keeps sending those until the next run opens.
     pub(super) fn is_stale(&mut self, response: &Response) -> bool {
         let has_failed = matches!(response, Response::Failed { .. });
-        let begins = has_failed || matches!(response, Response::Opened { .. });
-        if begins {
-            self.awaited = self.awaited.saturating_sub(1);
+        let is_start_of_run = has_failed || matches!(response, Response::Opened { .. });
+        if is_start_of_run {
+            self.pending_opens = self.pending_opens.saturating_sub(1);
         }
-        if self.awaited > 0 && !has_failed {
+        if self.pending_opens > 0 && !has_failed {
             return true;
         }
-        let replaces_file = begins && self.goal.is_some();
+        let replaces_file = is_start_of_run && self.seek_target.is_some();
         self.file().is_some() && !replaces_file
     }
 
@@ -238,32 +242,32 @@ impl Run {
     pub(super) fn on_response(&mut self, response: Response, linger: Micros) -> Vec<Effect> {
         match response {
             Response::Opened { scenario } => self.reset(Origin::Simulation, scenario.as_str().into()),
-            Response::Records { records, known } => self.cursor.push(records, known),
-            Response::Acted { at, scenario } => return self.on_command_applied(at, scenario.as_str().into()),
+            Response::Records { records, known_until } => self.cursor.push(records, known_until),
+            Response::Executed { at, scenario } => return self.on_command_applied(at, scenario.as_str().into()),
             Response::Rejected { .. } => {
                 if matches!(self.last_command.take(), Some((_, Command::Propose { .. }))) {
-                    self.pending.pop();
+                    self.proposed_operations.pop();
                 }
             }
             Response::Failed { .. } => {
-                if self.awaited == 0 {
-                    self.requested = None;
+                if self.pending_opens == 0 {
+                    self.requested_scenario = None;
                 }
             }
             Response::Skipped { at, reason } => self.skipped.push((at, reason)),
-            Response::Attached { offers } => self.origin = Origin::Live(offers),
+            Response::Attached { capabilities } => self.origin = Origin::Live(capabilities),
             Response::Detached { .. } => {
                 self.origin = Origin::Disconnected;
-                self.pending.clear();
+                self.proposed_operations.clear();
             }
             Response::Expectations(expectations) => self.expectations = Shared::new(expectations),
             Response::Steps(steps) => self.steps = Shared::new(steps),
             Response::Finished { .. } => {
-                self.finished = true;
-                // If the goal lies after the end of the run, show the end.
-                if matches!(self.goal, Some(SeekTarget::Place(_))) {
-                    self.goal = None;
-                    self.cursor.seek(self.cursor.known, linger);
+                self.is_finished = true;
+                // If the seek target lies after the end of the run, show the end.
+                if matches!(self.seek_target, Some(SeekTarget::Location(_))) {
+                    self.seek_target = None;
+                    self.cursor.seek(self.cursor.known_until, linger);
                 }
             }
             // The screen that asked for these handles them, unless it has been left.
@@ -274,24 +278,24 @@ impl Run {
 
     fn on_command_applied(&mut self, at: Time, scenario: Document) -> Vec<Effect> {
         self.last_command = None;
-        self.skipped.retain(|(skipped, _)| *skipped <= at);
-        self.crashed.retain(|(crashed, _)| *crashed <= at);
-        self.pending.retain(|(proposed, _)| *proposed <= at);
+        self.skipped.retain(|(skipped_at, _)| *skipped_at <= at);
+        self.manual_crashes.retain(|(crashed_at, _)| *crashed_at <= at);
+        self.proposed_operations.retain(|(proposed_at, _)| *proposed_at <= at);
         self.store_scenario(scenario);
-        self.finished = false;
+        self.is_finished = false;
         self.cursor.truncate_after(at);
-        self.goal = Some(SeekTarget::Place(CursorPosition::at(Micros::from(at))));
-        self.request_until(self.cursor.time + AHEAD)
+        self.seek_target = Some(SeekTarget::Location(CursorLocation::at(Micros::from(at))));
+        self.request_until(self.cursor.time + SIMULATE_AHEAD)
     }
 
-    /// Moves the cursor to the place that it is waiting for, and returns whether the records have reached that.
-    pub(super) fn arrive_at_place(&mut self, linger: Micros) -> bool {
-        let Some(SeekTarget::Place(place)) = self.goal else { return false };
-        if self.cursor.known < place.time {
+    /// Moves the cursor to the location that it is waiting for, and returns whether the records have reached that.
+    pub(super) fn move_to_target_location(&mut self, linger: Micros) -> bool {
+        let Some(SeekTarget::Location(location)) = self.seek_target else { return false };
+        if self.cursor.known_until < location.time {
             return false;
         }
-        self.goal = None;
-        self.cursor.go_back_to(place, linger);
+        self.seek_target = None;
+        self.cursor.seek_location(location, linger);
         true
     }
 
@@ -299,11 +303,11 @@ impl Run {
     pub(super) fn reset(&mut self, origin: Origin, scenario: Document) {
         self.origin = origin;
         self.store_scenario(scenario);
-        self.requested = None;
-        self.finished = false;
+        self.requested_scenario = None;
+        self.is_finished = false;
         self.expectations = Shared::default();
         self.skipped.clear();
-        self.pending.clear();
+        self.proposed_operations.clear();
         self.cursor.clear();
     }
 
@@ -311,27 +315,27 @@ impl Run {
     pub(super) fn store_scenario(&mut self, scenario: Document) {
         self.steps = Shared::new(scenario.parsed().map(Scenario::step_summaries).unwrap_or_default());
         self.subscribed = Shared::new(scenario.subscribed());
-        self.guide = Guide::of(&scenario);
+        self.guide = Guide::for_scenario(&scenario);
         self.scenario = scenario;
     }
 
-    /// Drops the records, and keeps the scenario and the cursor's place, from which [`Self::resume`] computes them
+    /// Drops the records, and keeps the scenario and the cursor's location, from which [`Self::resume`] computes them
     /// again. A trace file keeps its records, because its scenario may be missing or run differently.
     pub(super) fn suspend(&mut self) {
-        self.awaited = 0;
-        let scenario = match self.requested.take() {
+        self.pending_opens = 0;
+        let scenario = match self.requested_scenario.take() {
             Some(requested) => requested,
-            None if self.has_switches() => self.scenario.clone(),
+            None if self.has_rule_switches() => self.scenario.clone(),
             None => {
-                self.goal = None;
+                self.seek_target = None;
                 return;
             }
         };
-        match self.goal {
-            Some(SeekTarget::Place(place)) => self.cursor.time = place.time,
+        match self.seek_target {
+            Some(SeekTarget::Location(location)) => self.cursor.time = location.time,
             Some(SeekTarget::FirstDeadline | SeekTarget::Operation(_)) => {}
             Some(SeekTarget::Step | SeekTarget::Mark | SeekTarget::Breakpoint(_)) | None => {
-                self.goal = Some(SeekTarget::Place(self.cursor.place()));
+                self.seek_target = Some(SeekTarget::Location(self.cursor.location()));
             }
         }
         self.reset(Origin::Simulation, scenario);
@@ -340,9 +344,10 @@ impl Run {
     /// Requests the records that [`Self::suspend`] has dropped. Repeats a command that was in flight then, because
     /// another screen has ignored its response.
     pub(super) fn resume(&mut self) -> Vec<Effect> {
-        let Some(goal) = self.goal else { return Vec::new() };
+        let Some(seek_target) = self.seek_target else { return Vec::new() };
         let in_flight = self.last_command.take();
-        let mut effects = self.load(self.scenario.clone(), self.requested_until.max(self.cursor.time.ceil()), goal);
+        let mut effects =
+            self.load(self.scenario.clone(), self.requested_until.max(self.cursor.time.ceil()), seek_target);
         if let Some((at, command)) = in_flight {
             effects.extend(self.send_command(at, command));
         }

@@ -41,7 +41,7 @@ impl Views {
     pub fn next(self, has_board: bool, fits_two_views: bool) -> Self {
         match self {
             Self::Both => Self::Ring,
-            Self::Ring => Self::lanes(has_board),
+            Self::Ring => Self::default_lanes(has_board),
             Self::Lanes | Self::Round => Self::Log,
             Self::Log if has_board => Self::Board,
             Self::Log | Self::Board if fits_two_views => Self::Both,
@@ -51,7 +51,7 @@ impl Views {
 
     /// Returns the default lanes view. A protocol with a board votes in phases, so its default is `Round`.
     #[must_use]
-    pub fn lanes(has_board: bool) -> Self {
+    pub fn default_lanes(has_board: bool) -> Self {
         if has_board { Self::Round } else { Self::Lanes }
     }
 
@@ -67,9 +67,9 @@ impl Views {
         matches!(self, Self::Lanes | Self::Round)
     }
 
-    /// The views to show, depending on whether the run has a board.
+    /// Returns these views, or `Both` if they need a board that the run lacks.
     #[must_use]
-    pub fn shown(self, has_board: bool) -> Self {
+    pub fn or_fallback(self, has_board: bool) -> Self {
         match self {
             Self::Board if !has_board => Self::Both,
             Self::Both | Self::Ring | Self::Lanes | Self::Round | Self::Log | Self::Board => self,
@@ -84,7 +84,7 @@ impl Views {
 
     /// Whether the log, or the run's board if it has one, appears below the picture.
     #[must_use]
-    pub fn has_two(self) -> bool {
+    pub fn has_lower_view(self) -> bool {
         matches!(self, Self::Both | Self::Lanes)
     }
 
@@ -96,7 +96,7 @@ impl Views {
 
     /// Parses a name from a share link. Unknown names give `Both`.
     #[must_use]
-    pub fn named(name: &str) -> Self {
+    pub fn from_name(name: &str) -> Self {
         name.parse().unwrap_or_default()
     }
 }

@@ -10,18 +10,21 @@ use crate::scene::lanes;
 use crate::scene::motion::Micros;
 
 /// The lanes' initial time span: one PBFT request, from the client and back, in the default network.
-const INITIAL_SPAN: Micros = Micros(120_000.0);
+const INITIAL_LANES_SPAN: Micros = Micros(120_000.0);
 /// The shortest window of the timeline.
 const MIN_WINDOW: Micros = Micros(1_000.0);
 /// A shorter span of the lanes would show a single message, and a longer one would blur all messages.
-const MIN_SPAN: Micros = Micros(3_750.0);
-const MAX_SPAN: Micros = Micros(3_840_000.0);
+const MIN_LANES_SPAN: Micros = Micros(3_750.0);
+const MAX_LANES_SPAN: Micros = Micros(3_840_000.0);
 /// The ratio of a fitted timeline to the activity, which leaves space for the consequences of the last event.
 const FIT_MARGIN: f64 = 1.25;
 /// The share of a zoomed timeline that lies before the cursor.
 const CURSOR_SHARE: f64 = 0.6;
 /// The shortest fitted timeline: a few round trips in the default network.
-const MIN_FIT: Micros = Micros(200_000.0);
+const MIN_FITTED_DURATION: Micros = Micros(200_000.0);
+
+/// The script sends the numbers of a gesture as integers, multiplied by this.
+const GESTURE_SCALE: f64 = 1e6;
 
 /// A change of a time window.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -48,12 +51,12 @@ impl Gesture {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let mut numbers = text.split(' ');
-        let mut next = || Some(f64::from(numbers.next()?.parse::<i32>().ok()?) / 1e6);
-        Some(Self { factor: next()?, anchor: Some(next()?), shift: next()? })
+        let mut next_number = || Some(f64::from(numbers.next()?.parse::<i32>().ok()?) / GESTURE_SCALE);
+        Some(Self { factor: next_number()?, anchor: Some(next_number()?), shift: next_number()? })
     }
 
     /// The new start of a window whose duration changes to `duration`.
-    fn start(self, (from, to): (Micros, Micros), duration: Micros, cursor: Micros) -> Micros {
+    fn new_start(self, (from, to): (Micros, Micros), duration: Micros, cursor: Micros) -> Micros {
         let cursor_share = if (from..=to).contains(&cursor) { (cursor - from) / (to - from) } else { 0.5 };
         from + (to - from - duration) * self.anchor.unwrap_or(cursor_share) + duration * self.shift
     }
@@ -77,32 +80,38 @@ pub(super) struct Zoom {
     /// The duration that the timeline shows around the cursor. `None` fits the run's activity.
     pub(super) window: Option<Micros>,
     /// The visible duration of the lanes (the sequence diagram).
-    pub(super) span: Micros,
+    pub(super) lanes_span: Micros,
     /// The start of the timeline's window, if the user has placed it.
     timeline_start: Option<Micros>,
     /// The start of the lanes' window, if the user has placed it.
     lanes_start: Option<Micros>,
     /// The duration of the fitted timeline. It only grows, so that the scale holds during a drag or an edit.
-    fitted: Option<Micros>,
+    fitted_duration: Option<Micros>,
 }
 
 impl Default for Zoom {
     fn default() -> Self {
-        Self { window: None, span: INITIAL_SPAN, timeline_start: None, lanes_start: None, fitted: None }
+        Self {
+            window: None,
+            lanes_span: INITIAL_LANES_SPAN,
+            timeline_start: None,
+            lanes_start: None,
+            fitted_duration: None,
+        }
     }
 }
 
 impl Zoom {
     /// Returns both windows to the cursor, and sets the duration of the timeline's. The lanes keep theirs.
     pub(super) fn reset(&mut self, window: Option<Micros>) {
-        *self = Self { window, span: self.span, ..Self::default() };
+        *self = Self { window, lanes_span: self.lanes_span, ..Self::default() };
     }
 
     /// The part of a run that the lanes show.
     pub(super) fn lanes_window(&self, cursor: &Cursor) -> (Micros, Micros) {
         match self.lanes_start {
-            Some(from) => (from, from + self.span),
-            None => lanes::window(cursor.time, self.span, cursor.began),
+            Some(from) => (from, from + self.lanes_span),
+            None => lanes::window(cursor.time, self.lanes_span, cursor.start_time),
         }
     }
 }
@@ -110,76 +119,78 @@ impl Zoom {
 impl Player {
     /// The part of the run that the timeline shows.
     #[must_use]
-    pub fn shown(&self) -> (Micros, Micros) {
-        let (began, end) = self.known_range();
+    pub fn timeline_window(&self) -> (Micros, Micros) {
+        let (start_time, end) = self.known_range();
         let Some(window) = self.zoom.window else {
-            let Some(fitted) = self.zoom.fitted else { return (began, end) };
+            let Some(fitted_duration) = self.zoom.fitted_duration else { return (start_time, end) };
             let last_hit = self.debugger.hits().and_then(|hits| hits.last().copied());
-            let fitted_end = (began + fitted).max(last_hit.map_or(Micros::ZERO, Micros::from));
-            return (began, fitted_end.min(end));
+            let fitted_end = (start_time + fitted_duration).max(last_hit.map_or(Micros::ZERO, Micros::from));
+            return (start_time, fitted_end.min(end));
         };
+
         let from = self.zoom.timeline_start.unwrap_or(self.run().cursor.time - window * CURSOR_SHARE);
         if from + window >= end {
-            return ((end - window).max(began), end);
+            return ((end - window).max(start_time), end);
         }
-        let from = from.max(began);
+        let from = from.max(start_time);
         (from, (from + window).min(end))
     }
 
     fn known_range(&self) -> (Micros, Micros) {
         let run = self.run();
-        let Cursor { began, known, time, .. } = run.cursor;
-        let mut end = known.max(time).max(began + MIN_WINDOW);
+        let Cursor { start_time, known_until, time, .. } = run.cursor;
+        let mut end = known_until.max(time).max(start_time + MIN_WINDOW);
         // While an edited run is being computed again, the timeline keeps its scale.
         if self.sheet == Some(Sheet::Editor)
-            && !run.finished
+            && !run.is_finished
             && let Some(scenario) = run.scenario.parsed()
         {
             end = end.max(run.requested_until.min(Micros::from(scenario.until)));
         }
-        (began, end)
+        (start_time, end)
     }
 
     pub(super) fn on_zoom(&mut self, action: ZoomAction) {
-        let (began, end) = self.known_range();
+        let (start_time, end) = self.known_range();
         match action {
             ZoomAction::Timeline(gesture) => {
-                let (from, to) = self.shown();
+                let (from, to) = self.timeline_window();
                 let duration = ((to - from) * gesture.factor).max(MIN_WINDOW);
-                if duration >= end - began {
+                if duration >= end - start_time {
                     return self.on_zoom(ZoomAction::WholeRun);
                 }
-                let start = gesture.start((from, to), duration, self.run().cursor.time);
-                self.zoom.timeline_start = Some(start.min(end - duration));
+                let window_start = gesture.new_start((from, to), duration, self.run().cursor.time);
+                self.zoom.timeline_start = Some(window_start.min(end - duration));
                 self.zoom.window = Some(duration);
             }
             ZoomAction::Lanes(gesture) => {
-                let span = (self.zoom.span * gesture.factor).clamp(MIN_SPAN, MAX_SPAN);
+                let span = (self.zoom.lanes_span * gesture.factor).clamp(MIN_LANES_SPAN, MAX_LANES_SPAN);
                 let cursor = &self.run().cursor;
-                let start = gesture.start(self.zoom.lanes_window(cursor), span, cursor.time);
-                let start = start.min(end - span / 2.0).max(began);
-                self.zoom.lanes_start = if gesture.anchor.is_some() { Some(start) } else { None };
-                self.zoom.span = span;
+                let window_start = gesture.new_start(self.zoom.lanes_window(cursor), span, cursor.time);
+                let window_start = window_start.min(end - span / 2.0).max(start_time);
+                self.zoom.lanes_start = if gesture.anchor.is_some() { Some(window_start) } else { None };
+                self.zoom.lanes_span = span;
             }
             ZoomAction::Fit | ZoomAction::WholeRun => {
                 self.zoom.window = None;
                 self.zoom.timeline_start = None;
-                self.zoom.fitted = if action == ZoomAction::WholeRun { Some(Micros::INFINITY) } else { None };
+                self.zoom.fitted_duration = if action == ZoomAction::WholeRun { Some(Micros::INFINITY) } else { None };
             }
         }
     }
 
-    /// Fits the timeline to new activity, and brings the cursor into view if it has moved from the time `before`.
-    pub(super) fn follow_zoom(&mut self, before: Micros) {
+    /// Fits the timeline to new activity, and brings the cursor into view if it has moved from `previous_time`.
+    pub(super) fn sync_zoom(&mut self, previous_time: Micros) {
         // A live cluster has no idle future, and while a run opens the records may belong to the previous one.
-        if !self.run().is_live() && !self.is_computing() && self.run().awaited == 0 {
+        if !self.run().is_live() && !self.is_computing() && self.run().pending_opens == 0 {
             self.fit_activity();
         }
+
         let time = self.run().cursor.time;
-        if time == before {
+        if time == previous_time {
             return;
         }
-        let (from, to) = self.shown();
+        let (from, to) = self.timeline_window();
         if self.zoom.timeline_start.is_some() && !(from..=to).contains(&time) {
             self.zoom.timeline_start = Some(time - (to - from) / 2.0);
         }
@@ -191,16 +202,18 @@ impl Player {
 
     fn fit_activity(&mut self) {
         let run = self.run();
-        let elapsed = run.cursor.time - run.cursor.began;
+        let elapsed = run.cursor.time - run.cursor.start_time;
         let last_mark = |run: &Run| run.cursor.marks.marks.last().map(|mark| mark.at);
         let other_last_mark = self.pair().and_then(|pair| last_mark(&pair.other));
         let Some(latest_mark) = last_mark(run).max(other_last_mark) else {
-            self.zoom.fitted.take_if(|fitted| *fitted < elapsed);
+            self.zoom.fitted_duration.take_if(|fitted_duration| *fitted_duration < elapsed);
             return;
         };
+
         let last_activity = run.steps.iter().filter_map(|step| step.at).fold(latest_mark, Ord::max);
-        let activity = (Micros::from(last_activity) - run.cursor.began) * FIT_MARGIN;
-        let fitted = self.zoom.fitted.unwrap_or(MIN_FIT).max(activity.ceil());
-        self.zoom.fitted = Some(if elapsed > fitted { (elapsed * 2.0).ceil() } else { fitted });
+        let activity = (Micros::from(last_activity) - run.cursor.start_time) * FIT_MARGIN;
+        let fitted_duration = self.zoom.fitted_duration.unwrap_or(MIN_FITTED_DURATION).max(activity.ceil());
+        self.zoom.fitted_duration =
+            Some(if elapsed > fitted_duration { (elapsed * 2.0).ceil() } else { fitted_duration });
     }
 }

@@ -26,7 +26,7 @@ pub fn attacks(id: NodeId, state: Option<&AttackState>, view: &View, on: &Callba
         Callback::from(move |_: MouseEvent| {
             let checked = js::field::checked_values(&format!("[data-victims={name}]"));
             let against = victims.iter().filter(|victim| checked.contains(&victim.to_string())).copied().collect();
-            on.emit(Action::Act(Command::Byzantine { nodes: nodes.clone(), attacks: vec![name.into()], against }));
+            on.emit(Action::Execute(Command::Byzantine { nodes: nodes.clone(), attacks: vec![name.into()], against }));
         })
     };
     let attack_row = |(name, description): (&'static str, &'static str)| {

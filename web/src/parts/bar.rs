@@ -67,7 +67,7 @@ pub struct ViewsProps {
 pub fn views(props: &ViewsProps) -> Html {
     let view = |views: Views, text: &'static str| {
         let is_pressed = props.views == views || (props.views.has_lanes() && views.has_lanes());
-        let target = if views.has_lanes() { Views::lanes(props.board.is_some()) } else { views };
+        let target = if views.has_lanes() { Views::default_lanes(props.board.is_some()) } else { views };
         html! {
             <button aria-pressed={is_pressed.to_string()} data-testid={format!("views-{}", views.name())}
                 onclick={closing_menus(&props.on, Action::Views(target))}>{ text }</button>
@@ -159,7 +159,7 @@ pub(super) fn seed_field(scenario: &Document, reseed: &Callback<Option<u64>>, on
                 js::field::end_edit(&event, Some(&seed.to_string()));
                 reseed.emit(Some(seed));
             } else {
-                on.emit(Action::Notice(Some(Notice { text: texts::NO_SEED.into(), bad: true, undo: false })));
+                on.emit(Action::Notice(Some(Notice { text: texts::NO_SEED.into(), is_error: true, offers_undo: false })));
             }
         })
     };

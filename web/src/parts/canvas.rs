@@ -165,7 +165,7 @@ fn memoized(shape: Shape, on: &Callback<Action>, is_choosing: bool) -> Html {
     let key = shape.hooks.as_ref().and_then(|hooks| hooks.key.as_deref()).map(Into::into);
     keyed_part(key, (shape, on.clone(), is_choosing), |&(ref shape, ref on, is_choosing)| {
         let on = on.reform(move |selection| match selection {
-            Selection::Node(node) if is_choosing => Action::Choose(node),
+            Selection::Node(node) if is_choosing => Action::ToggleNode(node),
             other => Action::Select(Some(other)),
         });
         element(shape, &on)

@@ -18,7 +18,7 @@ pub fn captions(captions: &[Caption], reached: usize, on: &Callback<Action>) -> 
     let item = |(index, caption): (usize, &Caption)| {
         let is_current = Some(caption.at) == current_time;
         let is_past = index < reached;
-        let onclick = emits(on, Action::Break(SearchAction::Caption(index)));
+        let onclick = emits(on, Action::Search(SearchAction::Caption(index)));
         html! {
             <li><button class={classes!(is_past.then_some("past"))} aria-current={is_current.then_some("step")}
                 data-kind={kind(caption)} title={marks::clock(caption.at.0 as f64)} data-testid="caption" {onclick}>

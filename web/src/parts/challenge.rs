@@ -45,13 +45,13 @@ fn prose(text: &str) -> Html {
 
 /// Renders the open challenge: its task, goals, moves, hints and result.
 pub fn panel(props: &PanelProps) -> Html {
-    let Game { challenge, attempt, hints, own, .. } = &props.game;
+    let Game { challenge, attempt, hints, user_attempt, .. } = &props.game;
     let file = &challenge.file;
     let status = props.turn().status;
     let state = match status {
         Status::Open if props.finished < attempt.moves.len() => "playing",
         Status::Open => "open",
-        Status::Solved if own.is_some() => "watched",
+        Status::Solved if user_attempt.is_some() => "watched",
         Status::Solved => "solved",
         Status::Broken(_) | Status::OutOfMoves => "failed",
     };
@@ -71,7 +71,7 @@ pub fn panel(props: &PanelProps) -> Html {
             <h1>{ &file.name }</h1>
             { for file.task.text.split("\n\n").map(|text| html! { <p class="idea">{ prose(text) }</p> }) }
             { goals(props) }
-            if status == Status::Open && own.is_none() {
+            if status == Status::Open && user_attempt.is_none() {
                 { move_buttons(props) }
                 if challenge.is_hard() { <p class="how">{ words::HOW_TO_PLAY }</p> }
             }
@@ -131,7 +131,7 @@ fn move_buttons(props: &PanelProps) -> Html {
     let node = |node: NodeId| {
         html! {
             <button aria-pressed={props.selected.contains(&node).to_string()} data-testid={format!("select-{node}")}
-                onclick={emits(&props.on, Action::Choose(node))}>{ node.to_string() }</button>
+                onclick={emits(&props.on, Action::ToggleNode(node))}>{ node.to_string() }</button>
         }
     };
     let button = |(index, kind): (usize, &MoveKind)| {
@@ -173,7 +173,7 @@ fn move_buttons(props: &PanelProps) -> Html {
 }
 
 fn result(props: &PanelProps) -> Html {
-    let Game { challenge, attempt, own, .. } = &props.game;
+    let Game { challenge, attempt, user_attempt, .. } = &props.game;
     let file = &challenge.file;
     let turn = props.turn();
     let problem = match turn.status {
@@ -191,7 +191,7 @@ fn result(props: &PanelProps) -> Html {
     }
 
     let heading: String =
-        if own.is_some() { words::WATCHED.into() } else { words::solved(challenge.score(&attempt.moves), file.par) };
+        if user_attempt.is_some() { words::WATCHED.into() } else { words::solved(challenge.score(&attempt.moves), file.par) };
     let next = challenge.index.and_then(|index| challenges::nth(index + 1));
     let open_in_laboratory =
         Action::Open { scenario: attempt.scenario.clone().into(), at: Some(Micros::from(turn.end)) };
@@ -200,7 +200,7 @@ fn result(props: &PanelProps) -> Html {
             <h2>{ heading }</h2>
             <p>{ prose(&file.explanation.text) }if !file.source.is_empty() { { " " }<cite>{ &file.source }</cite> }</p>
             <div class="onward">
-                if own.is_none() {
+                if user_attempt.is_none() {
                     if let Some(next) = next { <a href={link::make(&next, &[])} data-testid="next-challenge">{ words::NEXT }</a> }
                     <button data-testid="copy-solution" onclick={emits(&props.on, Action::Share { lecture: false })}>{ words::COPY }</button>
                 }
@@ -212,14 +212,14 @@ fn result(props: &PanelProps) -> Html {
 
 /// Renders undo, start over, hint and solution. They use `aria-disabled`, so that they keep the keyboard focus.
 fn attempt_buttons(props: &PanelProps) -> Html {
-    let Game { challenge, attempt, hints, own, .. } = &props.game;
+    let Game { challenge, attempt, hints, user_attempt, .. } = &props.game;
     let hint_count = challenge.file.hints.len();
     let button = |id: &'static str, text: String, is_disabled: bool, action| {
         html! { <button data-testid={id} aria-disabled={is_disabled.to_string()} onclick={props.send(action)}>{ text }</button> }
     };
     html! {
         <div class="ways">
-            if own.is_some() {
+            if user_attempt.is_some() {
                 { button("stop-watching", words::STOP_WATCHING.into(), false, ChallengeAction::Undo) }
             } else {
                 { button("undo-move", words::UNDO.into(), attempt.moves.is_empty(), ChallengeAction::Undo) }

@@ -3,7 +3,7 @@
 use yew::prelude::*;
 
 use crate::js;
-use crate::source::live::pasted;
+use crate::source::live::find_pasted_link;
 use crate::words::live as words;
 
 const LINK_FIELD: &str = "live-link";
@@ -24,7 +24,7 @@ pub fn ConnectPage(props: &Props) -> Html {
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
             let text = js::field::value(LINK_FIELD);
-            let link = pasted(&text);
+            let link = find_pasted_link(&text);
             is_invalid.set(link.is_none());
             if let Some(link) = link {
                 js::tab::go(link);

@@ -210,7 +210,7 @@ fn RequestForms(props: &RequestProps) -> Html {
         } else {
             Command::Propose { to, operation: encoded }
         };
-        on.emit(Action::Act(command));
+        on.emit(Action::Execute(command));
     });
     let submit = |kind: RequestKind| {
         send.reform(move |event: SubmitEvent| {
@@ -287,7 +287,7 @@ pub struct ChecksProps {
 
 /// The properties that are checked after every event, and the scenario's expectations.
 pub fn checks(props: &ChecksProps) -> Html {
-    if !props.offers.past {
+    if !props.offers.is_replayable {
         return html! { <section class="checks"><p class="quiet">{ words::LIVE }</p></section> };
     }
     if props.computing {

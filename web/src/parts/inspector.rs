@@ -113,7 +113,7 @@ fn why(props: &Props) -> Html {
             </section>
         }
     };
-    props.insight.why.iter().map(answer).collect()
+    props.insight.explanations.iter().map(answer).collect()
 }
 
 fn event_button(at: Time, text: &str, action: Action, props: &Props) -> Html {
@@ -136,7 +136,7 @@ fn node_details(id: NodeId, props: &Props) -> Html {
     let status = &node.status;
     let is_up = matches!(node.liveness, Liveness::Up | Liveness::Paused);
     let durable_log = node.durable.0.min(node.last_index().0);
-    let silent_since = if is_up && !props.offers.past { props.insight.silent_since } else { None };
+    let silent_since = if is_up && !props.offers.is_replayable { props.insight.silent_since } else { None };
     let members = props.view.members_at(node);
     let cluster_members = props.view.members();
     let rounds = props.insight.rounds.as_ref();
@@ -155,7 +155,7 @@ fn node_details(id: NodeId, props: &Props) -> Html {
             if !status.progress.is_empty() { { progress(id, node, props) } }
             { why(props) }{ latest_steps(props) }
             <dl class="values">
-                if let Some(lies) = &props.insight.lies { { row(inspect::LIES, attack_rows(lies, props)) } }
+                if let Some(lies) = &props.insight.attack { { row(inspect::LIES, attack_rows(lies, props)) } }
                 if let Some(verdict) = verdict { { row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::at(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
                 if let Some(threat) = view_model::threat(&props.view, node) { { row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
                 if props.view.change_mechanism() == ChangeMechanism::ByEpochs { { row(inspect::EPOCH, words::inspector::epoch(node.epoch(), props.view.epoch, is_up)) } }
@@ -202,7 +202,7 @@ fn attack_rows(lies: &AttackState, props: &Props) -> Html {
 
 /// Whether edges are available. They need a simulation, and a state machine with parts to subscribe to.
 fn supports_edges(props: &Props) -> bool {
-    props.offers.past && props.machine != MachineKind::Cluster && props.view.protocol_name().supports(Feature::Edges)
+    props.offers.is_replayable && props.machine != MachineKind::Cluster && props.view.protocol_name().supports(Feature::Edges)
 }
 
 /// An edge's subscriptions. The configuration has only range numbers, so the names come from the subscription requests.

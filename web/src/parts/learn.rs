@@ -39,16 +39,16 @@ fn with_unbroken_commands(text: &str) -> String {
 pub fn page(props: &PageProps) -> Html {
     let PageProps { learning, on, .. } = props;
     let LessonState { lesson, page, chosen, phase, .. } = learning;
-    let texts = learning.words();
-    let send = |action: LessonAction| emits(on, Action::Learn(action));
+    let texts = learning.page_text();
+    let send = |action: LessonAction| emits(on, Action::Lesson(action));
     let choice = |(index, statement): (usize, &String)| {
         let class = match phase {
             Phase::Answered(answer) if *answer == Some(index) => Some("ok"),
             Phase::Answered(_) if *chosen == Some(index) => Some("bad"),
-            Phase::Answered(_) | Phase::Running | Phase::Asked => None,
+            Phase::Answered(_) | Phase::Running | Phase::AwaitingPrediction => None,
         };
         html! {
-            <button {class} aria-pressed={(*chosen == Some(index)).to_string()} aria-disabled={(*phase != Phase::Asked).to_string()}
+            <button {class} aria-pressed={(*chosen == Some(index)).to_string()} aria-disabled={(*phase != Phase::AwaitingPrediction).to_string()}
                 data-testid={format!("choice-{index}")} onclick={send(LessonAction::Predict(index))}>{ with_unbroken_commands(statement) }</button>
         }
     };
@@ -56,19 +56,19 @@ pub fn page(props: &PageProps) -> Html {
     let open_search = {
         let on = on.clone();
         Callback::from(move |_: MouseEvent| {
-            on.emit(Action::List(Some((String::new(), 0))));
-            on.emit(Action::Learn(LessonAction::List(true)));
+            on.emit(Action::ScenarioList(Some((String::new(), 0))));
+            on.emit(Action::Lesson(LessonAction::List(true)));
         })
     };
     let has_short_choices = texts.choices.iter().all(|choice| choice.statement.len() <= MAX_SHORT_CHOICE);
     let state = match phase {
-        Phase::Asked => "asked",
+        Phase::AwaitingPrediction => "asked",
         Phase::Running => "running",
         Phase::Answered(_) => "answered",
     };
     let is_finished = matches!(phase, Phase::Answered(_)) && page + 1 == lesson.slides.len();
     // A newcomer's first screen has only the question.
-    let is_first_question = lesson.number == Some(0) && *page == 0 && *phase == Phase::Asked;
+    let is_first_question = lesson.number == Some(0) && *page == 0 && *phase == Phase::AwaitingPrediction;
 
     html! {
         <div class="page" data-testid="page" data-lesson={lesson.id()} data-page={page.to_string()} data-link={lessons::link::make(lesson, *page)} data-phase={state}>
@@ -101,21 +101,21 @@ pub fn page(props: &PageProps) -> Html {
 
 /// Renders the navigation buttons: back, forward and open in the laboratory.
 fn navigation(PageProps { learning, playing, is_embedded, on }: &PageProps) -> Html {
-    let send = |action: LessonAction| emits(on, Action::Learn(action));
+    let send = |action: LessonAction| emits(on, Action::Lesson(action));
     let forward_label = match learning.phase {
-        Phase::Asked => words::WATCH,
+        Phase::AwaitingPrediction => words::WATCH,
         Phase::Running => words::SKIP,
         Phase::Answered(_) if learning.page + 1 < learning.lesson.slides.len() => words::NEXT,
-        Phase::Answered(_) if learning.following().is_some() => words::NEXT_LESSON,
+        Phase::Answered(_) if learning.next_lesson().is_some() => words::NEXT_LESSON,
         Phase::Answered(_) if *is_embedded => crate::words::challenge::RESTART,
         Phase::Answered(_) => words::LESSONS,
     };
     let (back_label, action) = match learning.phase {
-        Phase::Asked => (words::BACK, Action::Learn(LessonAction::Back)),
+        Phase::AwaitingPrediction => (words::BACK, Action::Lesson(LessonAction::Back)),
         Phase::Running => (if *playing { words::PAUSE } else { words::PLAY }, Action::TogglePlay),
-        Phase::Answered(_) => (words::AGAIN, Action::Learn(LessonAction::Back)),
+        Phase::Answered(_) => (words::AGAIN, Action::Lesson(LessonAction::Back)),
     };
-    let is_first = learning.phase == Phase::Asked && learning.page == 0 && learning.lesson.number.is_none();
+    let is_first = learning.phase == Phase::AwaitingPrediction && learning.page == 0 && learning.lesson.number.is_none();
     let is_answered = matches!(learning.phase, Phase::Answered(_));
     html! {
         <div class="ways">
@@ -147,7 +147,7 @@ pub fn list(props: &ListProps) -> Html {
         let results = progress::results(&props.progress, &lesson);
         let is_done = results.iter().all(|result| *result == PageResult::Correct);
         let page = lesson::resume_page(&props.progress, &lesson);
-        let open = emits(&props.on, Action::Learn(LessonAction::Open(Arc::clone(&lesson), page)));
+        let open = emits(&props.on, Action::Lesson(LessonAction::Open(Arc::clone(&lesson), page)));
         html! {
             <li><button aria-current={(lesson.number == props.open).then_some("true")} data-testid={lesson.id().map(|id| format!("lesson-{id}"))} onclick={open}>
                 <i>{ lesson.number.unwrap_or_default() }</i><b>{ &lesson.file.name }</b><span>{ &lesson.file.about }</span>
@@ -164,7 +164,7 @@ pub fn list(props: &ListProps) -> Html {
     html! {
         <>
             <div class="place"><h1>{ words::LESSONS }</h1>
-                <button id="close-lessons" onclick={emits(&props.on, Action::Learn(LessonAction::List(false)))}>{ words::CLOSE }</button>
+                <button id="close-lessons" onclick={emits(&props.on, Action::Lesson(LessonAction::List(false)))}>{ words::CLOSE }</button>
             </div>
             <p>{ words::INVITATION }</p>
             { part(picker::Props { label: words::SEARCH, name: String::new(), list: props.search.clone(), on: props.on.clone() }, picker::picker) }

@@ -9,7 +9,7 @@ use crate::words::live as words;
 
 /// Renders the line.
 pub fn live_status((status, on): &(LiveStatus, Callback<Action>)) -> Html {
-    let (speed, episode) = match &status.playback {
+    let (speed, episode) = match &status.pacing {
         Some(Pacing::SlowMotion(episode)) => (words::SLOW_MOTION, Some(words::episode(episode, status.protocol))),
         Some(Pacing::CatchingUp) => (words::CATCHING_UP, None),
         Some(Pacing::RealTime) => (words::REAL_TIME, None),

@@ -113,7 +113,7 @@ pub fn actions_of_member(id: NodeId, view: &Shared<View>, can_subscribe: bool, o
         let mut edits = LiteMap::new();
         edits.insert(id, edit);
         let command = Command::Reconfigure { node: leader, change: combine_edits(&edits) };
-        let click = emits(on, Action::Act(command));
+        let click = emits(on, Action::Execute(command));
         html! { <button data-testid={edit.name()} onclick={click}>{ edit.label(mechanism) }</button> }
     };
     html! {
@@ -152,7 +152,7 @@ fn subscription(id: NodeId, leader: NodeId, on: &Callback<Action>) -> Html {
         event.prevent_default();
         let keys = ranges(&field::value(KEYS_FIELD));
         if !keys.is_empty() {
-            on.emit(Action::Act(Command::Subscribe { node: leader, edges: vec![id], keys }));
+            on.emit(Action::Execute(Command::Subscribe { node: leader, edges: vec![id], keys }));
         }
     });
     html! {
@@ -199,17 +199,17 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
 
             if leaves_no_voter(&view, &edits) {
                 // Keep the choices, so that the user can correct them.
-                on.emit(Action::Notice(Some(Notice { text: act::NOBODY_VOTES.into(), bad: true, undo: false })));
+                on.emit(Action::Notice(Some(Notice { text: act::NOBODY_VOTES.into(), is_error: true, offers_undo: false })));
                 return;
             }
             if edits.is_empty() {
-                on.emit(Action::Notice(Some(Notice { text: act::NOTHING_CHOSEN.into(), bad: true, undo: false })));
+                on.emit(Action::Notice(Some(Notice { text: act::NOTHING_CHOSEN.into(), is_error: true, offers_undo: false })));
                 return;
             }
             for node in view.nodes.keys() {
                 field::set_value(&field_id(*node), "");
             }
-            on.emit(Action::Act(Command::Reconfigure { node: leader, change: combine_edits(&edits) }));
+            on.emit(Action::Execute(Command::Reconfigure { node: leader, change: combine_edits(&edits) }));
         })
     };
     html! {

@@ -77,7 +77,7 @@ pub fn menu(Props { menu, surroundings, form, on }: &Props) -> Html {
                 <>{ for menu.items.iter().enumerate().map(button) }</>
                 if has_no_messages { <p class="quiet">{ act::NO_MESSAGES }</p> }
                 if let Some(((view, insight), node)) = form.as_ref().zip(menu.subject.node()) {
-                    { attacks(node, insight.lies.as_ref(), view, on) }
+                    { attacks(node, insight.attack.as_ref(), view, on) }
                 }
             </div>
         </div>

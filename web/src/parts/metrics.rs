@@ -43,11 +43,11 @@ impl Cell {
 }
 
 fn per_command(tally: &Tally, protocol: ProtocolName) -> Cell {
-    let Some(tenths) = tally.tenths_per_command(tally.replication()) else {
+    let Some(tenths) = tally.tenths_per_command(tally.replication_messages()) else {
         return Cell::plain(0, words::NO_VALUE.into(), words::NO_COMMANDS.into());
     };
     let part = |((traffic, kind), name): ((Traffic, &'static str), &str)| {
-        let count = tally.sent(traffic);
+        let count = tally.message_count(traffic);
         let tenths = tally.tenths_per_command(count).unwrap_or_default();
         BarPart { kind, count, label: format!("{} {name}", words::tenths(tenths)) }
     };
@@ -58,14 +58,14 @@ fn per_command(tally: &Tally, protocol: ProtocolName) -> Cell {
 
 fn all_messages(tally: &Tally) -> Cell {
     let counts = [
-        ("replication", tally.replication()),
-        ("election", tally.sent(Traffic::Election)),
-        ("heartbeat", tally.sent(Traffic::Heartbeat)),
-        ("other", tally.sent(Traffic::Other)),
+        ("replication", tally.replication_messages()),
+        ("election", tally.message_count(Traffic::Election)),
+        ("heartbeat", tally.message_count(Traffic::Heartbeat)),
+        ("other", tally.message_count(Traffic::Other)),
     ];
     let part = |((kind, count), name)| BarPart { kind, count, label: format!("{} {name}", words::count(count)) };
     let parts = counts.into_iter().zip(words::PURPOSES).map(part).collect();
-    Cell { parts, ..Cell::plain(tally.total(), words::count(tally.total()), String::new()) }
+    Cell { parts, ..Cell::plain(tally.total_messages(), words::count(tally.total_messages()), String::new()) }
 }
 
 fn latency(tally: &Tally) -> Cell {

@@ -155,7 +155,7 @@ pub fn about(AboutProps { inspected, setup, skipped, is_expanded, on }: &AboutPr
         html! { <li>{ text }if let Some(reason) = reason { <small>{ reason }</small> }</li> }
     };
     let side = |side: Side| {
-        let only = &setup.only[side.index()];
+        let only = &setup.exclusive[side.index()];
         let skipped = &skipped[side.index()];
         let tolerance = setup.tolerance.as_ref().map(|both| &both[side.index()]);
         html! {

@@ -47,7 +47,7 @@ impl Handlers {
     fn set_list(&self, list: Option<(String, usize)>) {
         js::field::set_value(FIELD, list.as_ref().map_or(&self.name, |(query, _)| query));
         self.list.replace(list.clone());
-        self.on.emit(Action::List(list));
+        self.on.emit(Action::ScenarioList(list));
     }
 
     /// Opens a result. The choice is complete, so the keys return to the page, where Space plays the run.
@@ -60,7 +60,7 @@ impl Handlers {
             Target::Link(address) => {
                 // The address does not change if its page is already open behind the list of lessons.
                 if address.starts_with(lessons::link::PREFIX) {
-                    self.on.emit(Action::Learn(LessonAction::List(false)));
+                    self.on.emit(Action::Lesson(LessonAction::List(false)));
                 }
                 js::shell::go_to(address);
             }

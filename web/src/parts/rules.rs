@@ -11,7 +11,7 @@ use super::icons::{Icon, glyph};
 use crate::document::Document;
 use crate::js;
 use crate::model::Action;
-use crate::model::breaking::{PinOrigin, PinnedViolation, Search, SearchAction, witnessed};
+use crate::model::breaking::{PinOrigin, PinnedViolation, Search, SearchAction, fallback_witness_rule};
 use crate::model::extensions::Extension;
 use crate::model::pair::{CompareWith, PairAction};
 use crate::source::captions::CaptionKind;
@@ -38,13 +38,13 @@ impl Switches {
 
     fn button(&self, text: &'static str, name: &'static str, action: SearchAction) -> Html {
         let class = matches!(action, SearchAction::Find | SearchAction::Caption(_)).then_some("primary");
-        html! { <button {class} data-testid={name} onclick={emits(&self.on, Action::Break(action))}>{ text }</button> }
+        html! { <button {class} data-testid={name} onclick={emits(&self.on, Action::Search(action))}>{ text }</button> }
     }
 
     /// Renders a rule's switch and description, followed by its citation if `with_citation`.
     fn switch(&self, rule: Rule, with_citation: bool) -> Html {
         let (is_on, (sentence, section)) = (!self.scenario.off().contains(&rule), words::description(rule));
-        let onclick = emits(&self.on, Action::Break(SearchAction::Switch(rule, !is_on)));
+        let onclick = emits(&self.on, Action::Search(SearchAction::Switch(rule, !is_on)));
         let is_unused = matches!(rule, Rule::CheckQuorum | Rule::VoteLease)
             && self.scenario.parsed().and_then(|scenario| Extension::CheckQuorum.nodes_using(scenario)) == Some(0);
         html! {
@@ -92,7 +92,7 @@ pub fn list(switches: &Switches) -> Html {
     };
     let find = switches.on.reform(|_: MouseEvent| {
         js::dialog::close(LIST);
-        Action::Break(SearchAction::Find)
+        Action::Search(SearchAction::Find)
     });
     let close = Callback::from(|_: MouseEvent| js::dialog::close(LIST));
     // The content fills the dialog, so only a click on the backdrop reaches the dialog's close handler.
@@ -142,16 +142,16 @@ pub fn strip(props: &StripProps) -> Html {
     let is_busy = search.as_ref().is_some_and(|search| search.phase.is_busy());
     let pin = if search.is_none() { pin.as_ref() } else { None };
     let witness =
-        pin.filter(|pin| matches!(pin.origin, PinOrigin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
+        pin.filter(|pin| matches!(pin.origin, PinOrigin::Search { .. })).and_then(|pin| fallback_witness_rule(&pin.blamed));
     let is_witness = pin.is_some_and(|pin| matches!(pin.origin, PinOrigin::Witness { runs: 0 }));
     let is_violated = pin.is_some_and(|pin| {
-        pin.found.captions.iter().take(*reached).any(|caption| caption.kind == CaptionKind::Violation)
+        pin.counterexample.captions.iter().take(*reached).any(|caption| caption.kind == CaptionKind::Violation)
     });
 
     // One button changes its function, so that it keeps the keyboard focus from the search to the last caption.
     let main_button = match pin {
         _ if is_busy => switches.button(words::CANCEL, "cancel-search", SearchAction::Cancel),
-        Some(pin) if *reached == pin.found.captions.len() => {
+        Some(pin) if *reached == pin.counterexample.captions.len() => {
             switches.button(words::REPLAY, "replay", SearchAction::Replay)
         }
         Some(_) => switches.button(words::NEXT, "next-caption", SearchAction::Caption(*reached)),
@@ -163,10 +163,10 @@ pub fn strip(props: &StripProps) -> Html {
                 <button data-testid="compare-rule" onclick={emits(&switches.on, Action::Pair(PairAction::Open(CompareWith::Rule(*rule))))}>{ words::COMPARE }</button>
             }
             if let Some(rule) = witness {
-                <button title={words::WITNESS_TITLE} data-testid="play-witness" onclick={emits(&switches.on, Action::Break(SearchAction::Witness(rule)))}>{ words::WITNESS }</button>
+                <button title={words::WITNESS_TITLE} data-testid="play-witness" onclick={emits(&switches.on, Action::Search(SearchAction::Witness(rule)))}>{ words::WITNESS }</button>
             }
             if is_witness {
-                <button title={words::SEARCH_TITLE} data-testid="search-runs" onclick={emits(&switches.on, Action::Break(SearchAction::Search))}>{ words::SEARCH }</button>
+                <button title={words::SEARCH_TITLE} data-testid="search-runs" onclick={emits(&switches.on, Action::Search(SearchAction::Search))}>{ words::SEARCH }</button>
             }
         </>
     };
@@ -177,7 +177,7 @@ pub fn strip(props: &StripProps) -> Html {
                     if let Some(pin) = pin { { pinned(pin) } }
                     if let Some(search) = search { <p class={classes!("searching", is_busy.then_some("busy"))} data-testid="search-state">{ words::search(search) }</p> }
                 </div>
-                if let Some(pin) = pin { { captions(&pin.found.captions, *reached, &switches.on) } }
+                if let Some(pin) = pin { { captions(&pin.counterexample.captions, *reached, &switches.on) } }
                 <div class="rules-off" data-testid="rule-off">{ for off.iter().map(|rule| switches.switch(*rule, true)) }</div>
             </div>
             if switches.movable {
@@ -187,7 +187,7 @@ pub fn strip(props: &StripProps) -> Html {
                         <details><summary data-testid="pin-origin">{ words::ORIGIN }</summary><div><p class="origin">{ words::origin(pin) }</p>{ other_buttons }</div></details>
                     } else if !is_busy { { other_buttons } }
                     if search.is_some() && !is_busy {
-                        <button class="square" aria-label={inspect::CLOSE} onclick={emits(&switches.on, Action::Break(SearchAction::Cancel))}>{ glyph(Icon::Close) }</button>
+                        <button class="square" aria-label={inspect::CLOSE} onclick={emits(&switches.on, Action::Search(SearchAction::Cancel))}>{ glyph(Icon::Close) }</button>
                     }
                 </div>
             }
@@ -203,7 +203,7 @@ fn pinned(pin: &PinnedViolation) -> Html {
     };
     html! {
         <div data-testid="pin" data-origin={origin}>
-            <p><strong title={words::happens(&pin.found)}>{ words::headline(&pin.found) }</strong></p>
+            <p><strong title={words::happens(&pin.counterexample)}>{ words::headline(&pin.counterexample) }</strong></p>
         </div>
     }
 }

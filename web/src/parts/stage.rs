@@ -398,7 +398,7 @@ fn tools(props: &ToolsProps) -> Html {
     if let Tool::Partition(chosen) = &props.tool {
         return html! {
             <div class="tools deciding">
-                <button class="primary" data-testid="split" disabled={chosen.is_empty() || chosen.len() >= props.nodes} onclick={send(Action::Split)}>
+                <button class="primary" data-testid="split" disabled={chosen.is_empty() || chosen.len() >= props.nodes} onclick={send(Action::ConfirmPartition)}>
                     { words::split(chosen) }
                 </button>
                 <button data-testid="cancel" onclick={send(Action::Tool(Tool::Select))}>{ act::CANCEL }</button>
@@ -408,10 +408,10 @@ fn tools(props: &ToolsProps) -> Html {
     html! {
         <div class="tools">
             if props.offers.network && props.is_cut {
-                <button data-testid="heal" onclick={send(Action::Act(Command::Heal))}>{ act::HEAL }</button>
+                <button data-testid="heal" onclick={send(Action::Execute(Command::Heal))}>{ act::HEAL }</button>
             }
             // A disabled button is invisible but keeps its space, so that the other does not move under the pointer.
-            if props.offers.past && (props.can_undo || props.can_redo) {
+            if props.offers.is_replayable && (props.can_undo || props.can_redo) {
                 <button class="square" title={act::UNDO} aria-label={act::UNDO} data-testid="undo" disabled={!props.can_undo} onclick={send(Action::Undo)}>{ glyph(Icon::Undo) }</button>
                 <button class="square" title={act::REDO} aria-label={act::REDO} data-testid="redo" disabled={!props.can_redo} onclick={send(Action::Redo)}>{ glyph(Icon::Redo) }</button>
             }
@@ -440,7 +440,7 @@ pub fn hint_line(props: &HintProps) -> Html {
     let text = match &props.instead {
         Some(instead) => instead.clone(),
         None if props.choosing => act::PARTITION_HINT.to_owned(),
-        None => hint::next(&props.view, props.playing, props.offers, device),
+        None => hint::next_hint(&props.view, props.playing, props.offers, device),
     };
     let text = props.view.tabs.with_names(&text, quorumscope_figure::glossary::literal);
     html! { <p class="hint" data-testid="hint">{ explained(&text) }</p> }

@@ -36,7 +36,7 @@ pub(super) struct Backlog {
     records: Vec<Record>,
     wire_bytes: usize,
     /// The smallest difference so far between the page's clock and the stream's, in milliseconds.
-    min_offset: Option<f64>,
+    min_offset_ms: Option<f64>,
     /// Whether the previous batch was late.
     was_late: bool,
 }
@@ -44,23 +44,24 @@ pub(super) struct Backlog {
 impl Backlog {
     /// Adds a batch that the relay sent at `sent_at` on the stream's clock, and that arrives at `now_ms` on the page's.
     pub(super) fn push(&mut self, records: Vec<Record>, wire_bytes: usize, sent_at: Time, now_ms: f64) -> Delivery {
-        let offset = now_ms - sent_at.0 as f64 / 1_000.0;
-        let min_offset = self.min_offset.map_or(offset, |min_offset| min_offset.min(offset));
-        self.min_offset = Some(min_offset);
-        let lag = offset - min_offset;
+        let offset_ms = now_ms - sent_at.0 as f64 / 1_000.0;
+        let min_offset_ms = self.min_offset_ms.map_or(offset_ms, |min_offset_ms| min_offset_ms.min(offset_ms));
+        self.min_offset_ms = Some(min_offset_ms);
+        let lag_ms = offset_ms - min_offset_ms;
 
         let is_first = self.records.is_empty();
         self.records.extend(records);
         self.wire_bytes += wire_bytes;
 
-        let is_late = lag > MAX_LAG_MS;
+        let is_late = lag_ms > MAX_LAG_MS;
         let has_caught_up = self.was_late && !is_late;
         self.was_late = is_late;
         let is_full = self.records.len() >= MAX_RECORDS || self.wire_bytes >= MAX_BYTES;
         if has_caught_up || is_full {
             Delivery::Now
         } else if is_first {
-            Delivery::After(if is_late { lag.min(MAX_HOLD_MS) as i32 } else { MERGE_MS })
+            let delay_ms = if is_late { lag_ms.min(MAX_HOLD_MS) as i32 } else { MERGE_MS };
+            Delivery::After(delay_ms)
         } else {
             Delivery::Scheduled
         }

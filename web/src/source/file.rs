@@ -45,7 +45,7 @@ impl Trace {
     pub async fn read(file: String, text: &str) -> Result<Self, String> {
         let bytes = read(text).await.map_err(|error| match error.as_string() {
             Some(problem) => format!("{file}, {problem}."),
-            None => not_loaded(&error).into(),
+            None => load_error_notice(&error).into(),
         })?;
         let (scenario, records) =
             postcard::from_bytes(&Uint8Array::from(bytes).to_vec()).map_err(|error| format!("{file}: {error}."))?;
@@ -63,21 +63,21 @@ impl Trace {
 ///
 /// # Errors
 /// The module cannot be fetched.
-pub async fn text(view: &View, scenario: &str, records: &[Record]) -> Result<String, String> {
+pub async fn format_trace(view: &View, scenario: &str, records: &[Record]) -> Result<String, String> {
     let bytes = postcard::to_allocvec(records).map_err(|error| error.to_string())?;
-    let text = write(&view.protocol, &view.name, scenario, &bytes).await.map_err(|error| not_loaded(&error))?;
+    let text = write(&view.protocol, &view.name, scenario, &bytes).await.map_err(|error| load_error_notice(&error))?;
     text.as_string().ok_or_else(|| notice::NO_TRACES.into())
 }
 
 /// The notice for a module that did not load. `traces.js` throws the server's status if it got one.
-fn not_loaded(error: &JsValue) -> &'static str {
+fn load_error_notice(error: &JsValue) -> &'static str {
     const SERVICE_UNAVAILABLE: f64 = 503.0;
     if error.as_f64() == Some(SERVICE_UNAVAILABLE) { notice::TRACES_NOT_BUILT } else { notice::NO_TRACES }
 }
 
 /// The file name for a run.
 #[must_use]
-pub fn name(view: &View) -> String {
+pub fn name_for_run(view: &View) -> String {
     let sanitize = |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '-' };
     let name: String = view.name.chars().map(sanitize).collect();
     format!("{}.qs-trace", name.trim_matches('-'))
@@ -89,6 +89,6 @@ mod tests {
 
     #[test]
     fn file_name_derives_from_run_name() {
-        assert_eq!(name(&View { name: "A run!".into(), ..View::default() }), "a-run.qs-trace");
+        assert_eq!(name_for_run(&View { name: "A run!".into(), ..View::default() }), "a-run.qs-trace");
     }
 }

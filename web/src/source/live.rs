@@ -24,10 +24,10 @@ use crate::link::{self, Credentials, Target};
 use crate::words::{live as words, notice};
 
 /// The relay's WebSocket path for browsers.
-const PATH: &str = "/live";
+const RELAY_PATH: &str = "/live";
 
 /// The fragment that joins the remembered cluster.
-const FRAGMENT: &str = "#live";
+const LIVE_FRAGMENT: &str = "#live";
 
 /// The `sessionStorage` key for the fragment with the accepted room and token.
 const STORAGE_KEY: &str = "quorumscope.live";
@@ -48,11 +48,11 @@ impl Attachment {
     #[must_use]
     pub fn from_url() -> Option<Self> {
         let Target::Live(credentials) = link::parse(&js::fragment()).target else { return None };
-        let remembered = || parse_credentials(&js::tab::load_session(STORAGE_KEY)?);
-        let Credentials { room, token } = credentials.or_else(remembered).unwrap_or_default();
+        let stored_credentials = || parse_credentials(&js::tab::load_session(STORAGE_KEY)?);
+        let Credentials { room, token } = credentials.or_else(stored_credentials).unwrap_or_default();
         let (host, is_encrypted) = js::host()?;
         let scheme = if is_encrypted { "wss" } else { "ws" };
-        Some(Self { url: format!("{scheme}://{host}{PATH}"), room, token })
+        Some(Self { url: format!("{scheme}://{host}{RELAY_PATH}"), room, token })
     }
 
     /// Returns the error message for a failed connection. Empty if the URL names no cluster.
@@ -71,10 +71,11 @@ fn parse_credentials(fragment: &str) -> Option<Credentials> {
 
 /// The link to a live cluster in a pasted text, which may be the whole line that `serve` prints.
 #[must_use]
-pub fn pasted(text: &str) -> Option<&str> {
+pub fn find_pasted_link(text: &str) -> Option<&str> {
     let link = text.split_whitespace().find(|word| word.starts_with("http://") || word.starts_with("https://"))?;
-    let credentials = parse_credentials(link.get(link.find('#')?..)?)?;
-    (!credentials.token.is_empty()).then_some(link)
+    let fragment = link.get(link.find('#')?..)?;
+    let credentials = parse_credentials(fragment)?;
+    if credentials.token.is_empty() { None } else { Some(link) }
 }
 
 /// The number of every background command. The user's commands count from 1.
@@ -83,19 +84,19 @@ const BACKGROUND_COMMAND: u64 = 0;
 /// A connection to a live cluster.
 pub struct LiveSource {
     socket: Option<WebSocket>,
-    state: Rc<RefCell<State>>,
+    state: Rc<RefCell<ConnectionState>>,
     _listeners: Vec<Closure<dyn FnMut(JsValue)>>,
 }
 
 #[derive(Default)]
-struct State {
+struct ConnectionState {
     /// The number of the user's latest command.
     command_number: u64,
     /// The time up to which the stream is complete.
-    known: Time,
+    known_until: Time,
     backlog: Backlog,
     /// The relay's last error. If the relay then closes the connection, this is the reason.
-    problem: Option<String>,
+    last_error: Option<String>,
     /// Whether the relay has accepted the token.
     is_admitted: bool,
 }
@@ -104,7 +105,7 @@ impl LiveSource {
     /// Connects to the relay. The result is reported through `respond`.
     #[must_use]
     pub fn open(attachment: Attachment, respond: Callback<Response>) -> Self {
-        let state = Rc::new(RefCell::new(State::default()));
+        let state = Rc::new(RefCell::new(ConnectionState::default()));
         let socket = if attachment.token.is_empty() { None } else { WebSocket::new(&attachment.url).ok() };
         let Some(socket) = socket else {
             respond.emit(Response::Detached { reason: attachment.connection_error().into() });
@@ -120,7 +121,7 @@ impl LiveSource {
 
         let on_open = {
             let socket = socket.clone();
-            Closure::<dyn FnMut(JsValue)>::new(move |_| send(&socket, &hello))
+            Closure::<dyn FnMut(JsValue)>::new(move |_| send_frame(&socket, &hello))
         };
         let on_message = {
             let state = Rc::clone(&state);
@@ -130,7 +131,7 @@ impl LiveSource {
                 let Some(bytes) = bytes.filter(|data| data.is_instance_of::<js_sys::ArrayBuffer>()) else { return };
                 let bytes = js_sys::Uint8Array::new(&bytes).to_vec();
                 match Frame::decode(&bytes) {
-                    Ok(frame) => receive(frame, bytes.len(), &state, &respond),
+                    Ok(frame) => on_frame(frame, bytes.len(), &state, &respond),
                     Err(error) => respond.emit(Response::Failed { reason: error.to_string() }),
                 }
             })
@@ -139,7 +140,7 @@ impl LiveSource {
             let state = Rc::clone(&state);
             Closure::<dyn FnMut(JsValue)>::new(move |_| {
                 let mut state = state.borrow_mut();
-                let problem = state.problem.take();
+                let problem = state.last_error.take();
                 let is_admitted = state.is_admitted;
                 drop(state);
                 let reason = match problem {
@@ -163,20 +164,20 @@ impl LiveSource {
 }
 
 /// Translates a relay frame into a `Response`.
-fn receive(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<State>>, respond: &Callback<Response>) {
+fn on_frame(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<ConnectionState>>, respond: &Callback<Response>) {
     match frame {
-        Frame::Cluster(cluster) => respond.emit(Response::Attached { offers: offers(&cluster) }),
+        Frame::Cluster(cluster) => respond.emit(Response::Attached { capabilities: capabilities_of(&cluster) }),
         Frame::Records(Records { at, records, .. }) => {
             let newest = records.iter().map(|record| record.at).max().unwrap_or_default();
-            let known = at.max(newest).max(state.borrow().known);
-            state.borrow_mut().known = known;
-            let delivery = state.borrow_mut().backlog.push(records, wire_bytes, known, js::now_ms());
+            let known_until = at.max(newest).max(state.borrow().known_until);
+            state.borrow_mut().known_until = known_until;
+            let delivery = state.borrow_mut().backlog.push(records, wire_bytes, known_until, js::now_ms());
             match delivery {
-                Delivery::Now => deliver(state, respond),
+                Delivery::Now => deliver_backlog(state, respond),
                 Delivery::After(milliseconds) => {
                     let state = Rc::clone(state);
                     let respond = respond.clone();
-                    js::after(milliseconds, move || deliver(&state, &respond));
+                    js::after(milliseconds, move || deliver_backlog(&state, &respond));
                 }
                 Delivery::Scheduled => {}
             }
@@ -184,18 +185,18 @@ fn receive(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<State>>, respond:
         Frame::Done { number: BACKGROUND_COMMAND, .. } => {}
         Frame::Done { problem: Some(problem), .. } => respond.emit(Response::Rejected { reason: problem.text }),
         Frame::Problem(problem) => {
-            state.borrow_mut().problem = Some(problem.text.clone());
+            state.borrow_mut().last_error = Some(problem.text.clone());
             respond.emit(Response::Rejected { reason: problem.text });
         }
         Frame::Done { problem: None, .. } => {
-            respond.emit(Response::Acted { at: state.borrow().known, scenario: String::new() });
+            respond.emit(Response::Executed { at: state.borrow().known_until, scenario: String::new() });
         }
         Frame::Welcome(_) => {
             state.borrow_mut().is_admitted = true;
             let fragment = js::fragment();
             let route = link::parse(&fragment);
             if matches!(route.target, Target::Live(Some(_))) && js::tab::store_session(STORAGE_KEY, &fragment) {
-                js::set_fragment(&link::with_lecture(FRAGMENT, route.lecture), false);
+                js::set_fragment(&link::with_lecture(LIVE_FRAGMENT, route.lecture), false);
             }
         }
         // These are not meant for a controller, so ignore them.
@@ -214,33 +215,33 @@ fn receive(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<State>>, respond:
     }
 }
 
-fn deliver(state: &RefCell<State>, respond: &Callback<Response>) {
-    let known = state.borrow().known;
+fn deliver_backlog(state: &RefCell<ConnectionState>, respond: &Callback<Response>) {
+    let known_until = state.borrow().known_until;
     let (records, wire_bytes) = state.borrow_mut().backlog.take();
     if !records.is_empty() {
-        respond.emit(Response::Streamed { records, known, wire_bytes });
+        respond.emit(Response::Streamed { records, known_until, wire_bytes });
     }
 }
 
-fn offers(cluster: &ClusterInfo) -> Capabilities {
-    let can = |ability| cluster.abilities.contains(&ability);
+fn capabilities_of(cluster: &ClusterInfo) -> Capabilities {
+    let supports = |capability| cluster.abilities.contains(&capability);
     Capabilities {
-        past: false,
-        propose: can(Capability::Propose),
-        crash: can(Capability::Crash),
-        pause: can(Capability::Pause) && can(Capability::Timeout),
-        snapshot: can(Capability::Snapshot),
-        network: can(Capability::Links),
+        is_replayable: false,
+        propose: supports(Capability::Propose),
+        crash: supports(Capability::Crash),
+        pause: supports(Capability::Pause) && supports(Capability::Timeout),
+        snapshot: supports(Capability::Snapshot),
+        network: supports(Capability::Links),
         messages: false,
-        transfer: can(Capability::Transfer),
-        reads: can(Capability::Read),
-        members: can(Capability::Members),
+        transfer: supports(Capability::Transfer),
+        reads: supports(Capability::Read),
+        members: supports(Capability::Members),
         // Only `serve` can pause nodes, because they run in its process.
-        demo_writes: can(Capability::Pause) && cluster.store == StoreKind::Memory,
+        demo_writes: supports(Capability::Pause) && cluster.store == StoreKind::Memory,
     }
 }
 
-fn send(socket: &WebSocket, frame: &Frame) {
+fn send_frame(socket: &WebSocket, frame: &Frame) {
     // A closing socket reports that with its own event.
     let _ = socket.send_with_u8_array(&frame.encode());
 }
@@ -248,16 +249,16 @@ fn send(socket: &WebSocket, frame: &Frame) {
 impl Source for LiveSource {
     fn request(&mut self, request: Request) {
         match request {
-            Request::Act { command, .. } => {
+            Request::Execute { command, .. } => {
                 let mut state = self.state.borrow_mut();
                 state.command_number += 1;
                 if let Some(socket) = &self.socket {
-                    send(socket, &Frame::Command { number: state.command_number, command });
+                    send_frame(socket, &Frame::Command { number: state.command_number, command });
                 }
             }
             Request::Background(command) => {
                 if let Some(socket) = &self.socket {
-                    send(socket, &Frame::Command { number: BACKGROUND_COMMAND, command });
+                    send_frame(socket, &Frame::Command { number: BACKGROUND_COMMAND, command });
                 }
             }
             // A live cluster cannot be replayed or run ahead.
@@ -265,7 +266,7 @@ impl Source for LiveSource {
         }
     }
 
-    fn offers(&self) -> Capabilities {
+    fn capabilities(&self) -> Capabilities {
         Capabilities::LIVE
     }
 }
@@ -299,9 +300,9 @@ mod tests {
     #[test]
     fn pasted_link_requires_http_room_and_token() {
         let link = "http://127.0.0.1:8080/#live=main&token=abc";
-        assert_eq!(pasted(&format!("live cluster  {link}\n")), Some(link));
+        assert_eq!(find_pasted_link(&format!("live cluster  {link}\n")), Some(link));
         for text in ["", "abc", "http://127.0.0.1:8080/", "http://a/#live=main", "javascript:f()//#live=a&token=b"] {
-            assert_eq!(pasted(text), None, "{text}");
+            assert_eq!(find_pasted_link(text), None, "{text}");
         }
     }
 

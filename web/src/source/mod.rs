@@ -42,7 +42,7 @@ pub enum Request {
     /// Produce all records up to this time.
     Until(Time),
     /// Execute a command at this time. This replaces everything after it.
-    Act {
+    Execute {
         /// The time at which to execute the command.
         at: Time,
         /// The command.
@@ -74,10 +74,10 @@ pub enum Response {
         /// The new records, in order.
         records: Vec<Record>,
         /// Every record up to this time is known now.
-        known: Time,
+        known_until: Time,
     },
     /// The command was executed. All records after `at` are invalid.
-    Acted {
+    Executed {
         /// The command's time.
         at: Time,
         /// The updated scenario, with the command as a step.
@@ -119,7 +119,7 @@ pub enum Response {
     /// The page has attached to a live cluster.
     Attached {
         /// The cluster's capabilities.
-        offers: Capabilities,
+        capabilities: Capabilities,
     },
     /// The state of the search with this number.
     Searched(u32, targeted_search::SearchReply),
@@ -128,7 +128,7 @@ pub enum Response {
         /// The new records, in order.
         records: Vec<Record>,
         /// Every record up to this time is known now.
-        known: Time,
+        known_until: Time,
         /// The total size of the frames that held the records.
         wire_bytes: usize,
     },
@@ -137,12 +137,12 @@ pub enum Response {
 impl Response {
     /// Whether the response concerns a simulated run rather than the source itself.
     #[must_use]
-    pub fn is_of_a_run(&self) -> bool {
+    pub fn concerns_run(&self) -> bool {
         matches!(
             self,
             Self::Opened { .. }
                 | Self::Records { .. }
-                | Self::Acted { .. }
+                | Self::Executed { .. }
                 | Self::Rejected { .. }
                 | Self::Failed { .. }
                 | Self::Skipped { .. }
@@ -171,7 +171,7 @@ pub struct Expectation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Capabilities {
     /// The run can be replayed and edited, which enables scenarios, undo and links.
-    pub past: bool,
+    pub is_replayable: bool,
     /// Clients can send requests.
     pub propose: bool,
     /// Nodes can be crashed and restarted.
@@ -197,7 +197,7 @@ pub struct Capabilities {
 impl Capabilities {
     /// A simulation has all capabilities.
     pub const SIMULATION: Self = Self {
-        past: true,
+        is_replayable: true,
         propose: true,
         crash: true,
         pause: true,
@@ -212,7 +212,7 @@ impl Capabilities {
 
     /// The capabilities that the running protocol supports.
     #[must_use]
-    pub fn within(self, view: &View) -> Self {
+    pub fn for_protocol(self, view: &View) -> Self {
         let protocol = view.protocol_name();
         Self {
             snapshot: self.snapshot && protocol.supports(Feature::ManualSnapshots),
@@ -229,11 +229,11 @@ impl Capabilities {
     }
 
     /// The capabilities of a run from a file: another run can replace it.
-    pub const RECORDED: Self = Self { past: true, ..Self::LIVE };
+    pub const RECORDED: Self = Self { is_replayable: true, ..Self::LIVE };
 
     /// A live cluster has no capabilities until it reports them.
     pub const LIVE: Self = Self {
-        past: false,
+        is_replayable: false,
         propose: false,
         crash: false,
         pause: false,
@@ -253,5 +253,5 @@ pub trait Source {
     fn request(&mut self, request: Request);
 
     /// Returns the source's capabilities.
-    fn offers(&self) -> Capabilities;
+    fn capabilities(&self) -> Capabilities;
 }

@@ -15,9 +15,9 @@ use yew::Callback;
 use super::{Capabilities, Expectation, Request, Response, Source};
 
 /// The interval between the newest copies of the run.
-const MIN_SPACING: TimeDelta = TimeDelta::from_millis(250);
+const MIN_KEYFRAME_SPACING: TimeDelta = TimeDelta::from_millis(250);
 /// The interval between old copies. An edit in the past reruns at most about this much.
-const MAX_SPACING: TimeDelta = TimeDelta::from_secs(4);
+const MAX_KEYFRAME_SPACING: TimeDelta = TimeDelta::from_secs(4);
 /// The most copies to keep. The oldest are dropped, and their moments are rerun from the start.
 const MAX_KEYFRAMES: usize = 240;
 /// The virtual time covered by one batch of records, so that the page can render between batches.
@@ -31,17 +31,17 @@ const LONG_SEEK: TimeDelta = TimeDelta::from_secs(4);
 pub struct Engine {
     run: Option<Run>,
     keyframes: VecDeque<Run>,
-    start: Option<Run>,
+    initial_run: Option<Run>,
     searcher: super::targeted_search::Searcher,
     /// The engine of the second run of a pair.
-    second: Option<Box<Self>>,
+    second_engine: Option<Box<Self>>,
     /// How many of the run's last expectations are choices of a question. They are not part of the scenario.
     choice_count: usize,
 }
 
 impl Engine {
-    /// Handles a request and passes each response to `out`.
-    pub fn handle(&mut self, request: Request, out: &mut dyn FnMut(Response)) {
+    /// Handles a request and passes each response to `respond`.
+    pub fn handle(&mut self, request: Request, respond: &mut dyn FnMut(Response)) {
         match request {
             Request::Open { scenario, until, choices } => {
                 self.choice_count = choices.matches("[[expect]]").count();
@@ -50,37 +50,37 @@ impl Engine {
                     self.choice_count = 0;
                     parsed = Scenario::from_toml(&scenario);
                 }
-                self.open(parsed.and_then(|scenario| Run::new(&scenario)), until, out);
+                self.open(parsed.and_then(|scenario| Run::new(&scenario)), until, respond);
             }
-            Request::Search(number, request) => out(Response::Searched(number, self.searcher.handle(request))),
-            Request::Second { request: None, .. } => self.second = None,
+            Request::Search(number, request) => respond(Response::Searched(number, self.searcher.handle(request))),
+            Request::Second { request: None, .. } => self.second_engine = None,
             Request::Second { pair, request: Some(request) } => {
-                let mut out = |response| out(Response::Second { pair, response: Box::new(response) });
-                self.second.get_or_insert_default().handle(*request, &mut out);
+                let mut respond = |response| respond(Response::Second { pair, response: Box::new(response) });
+                self.second_engine.get_or_insert_default().handle(*request, &mut respond);
             }
-            Request::Until(until) => self.run_until(until, out),
-            Request::Act { at, command } => self.act(at, command, out),
+            Request::Until(until) => self.run_until(until, respond),
+            Request::Execute { at, command } => self.execute(at, command, respond),
             // A scenario has its own clients.
             Request::Background(_) => {}
         }
     }
 
-    fn open(&mut self, run: Result<Run, ScenarioError>, until: Time, out: &mut dyn FnMut(Response)) {
+    fn open(&mut self, run: Result<Run, ScenarioError>, until: Time, respond: &mut dyn FnMut(Response)) {
         match run {
             Ok(mut run) => {
                 // After an edit or with another seed, a step may name a leader that does not exist. The run skips it.
                 run.set_lenient(true);
-                out(Response::Opened { scenario: self.scenario_text(&run) });
+                respond(Response::Opened { scenario: self.scenario_text(&run) });
                 self.keyframes.clear();
-                self.start = Some(run.clone());
+                self.initial_run = Some(run.clone());
                 self.run = Some(run);
-                self.run_until(until, out);
+                self.run_until(until, respond);
             }
-            Err(error) => out(Response::Failed { reason: error.to_string() }),
+            Err(error) => respond(Response::Failed { reason: error.to_string() }),
         }
     }
 
-    fn run_until(&mut self, until: Time, out: &mut dyn FnMut(Response)) {
+    fn run_until(&mut self, until: Time, respond: &mut dyn FnMut(Response)) {
         let Some(run) = &mut self.run else { return };
         loop {
             let now = run.simulation().now();
@@ -88,53 +88,53 @@ impl Engine {
             let batch_end = (now + batch).min(until).max(now);
             run.run_until(batch_end);
             let records = run.take_records();
-            let known = run.simulation().now().max(batch_end);
+            let known_until = run.simulation().now().max(batch_end);
             for (at, error) in run.take_skipped() {
-                out(Response::Skipped { at, reason: error.message });
+                respond(Response::Skipped { at, reason: error.message });
             }
-            out(Response::Records { records, known });
+            respond(Response::Records { records, known_until });
 
             let last_keyframe_at = self.keyframes.back().map_or(Time(0), |keyframe| keyframe.simulation().now());
-            if known - last_keyframe_at >= spacing(known, until.min(run.until())) {
-                thin_out(&mut self.keyframes, known);
+            if known_until - last_keyframe_at >= keyframe_spacing(known_until, until.min(run.until())) {
+                thin_out_keyframes(&mut self.keyframes, known_until);
                 self.keyframes.push_back(run.clone());
                 if self.keyframes.len() > MAX_KEYFRAMES {
                     self.keyframes.pop_front();
                 }
             }
 
-            if known >= until || run.finished() {
+            if known_until >= until || run.finished() {
                 break;
             }
         }
 
-        let mut results = expectations(run);
+        let mut results = expectation_results(run);
         // The expectations of steps follow the scenario's own.
         let end = run.scenario().expect.len();
         let choices = results.drain(end - self.choice_count..end).collect();
-        out(Response::Steps(run.step_summaries()));
-        out(Response::Expectations(results));
-        out(Response::Choices(choices));
+        respond(Response::Steps(run.step_summaries()));
+        respond(Response::Expectations(results));
+        respond(Response::Choices(choices));
         if run.finished() {
-            out(Response::Finished { problem: run.error().map(ToString::to_string) });
+            respond(Response::Finished { problem: run.error().map(ToString::to_string) });
         }
     }
 
     /// Rewinds to `at`, executes the command, and continues from there.
-    fn act(&mut self, at: Time, command: Command, out: &mut dyn FnMut(Response)) {
+    fn execute(&mut self, at: Time, command: Command, respond: &mut dyn FnMut(Response)) {
         let Some(mut run) = self.run_at(at) else { return };
         match run.command(command) {
             Ok(()) => {
                 while self.keyframes.back().is_some_and(|keyframe| keyframe.simulation().now() > at) {
                     self.keyframes.pop_back();
                 }
-                out(Response::Acted { at, scenario: self.scenario_text(&run) });
-                out(Response::Records { records: run.take_records(), known: at });
+                respond(Response::Executed { at, scenario: self.scenario_text(&run) });
+                respond(Response::Records { records: run.take_records(), known_until: at });
                 // Older keyframes lack this step, so a seek to a later moment must start here.
                 self.keyframes.push_back(run.clone());
                 self.run = Some(run);
             }
-            Err(error) => out(Response::Rejected { reason: error.to_string() }),
+            Err(error) => respond(Response::Rejected { reason: error.to_string() }),
         }
     }
 
@@ -147,8 +147,8 @@ impl Engine {
 
     /// Reconstructs the run at time `at`, discarding the records up to then.
     fn run_at(&self, at: Time) -> Option<Run> {
-        let newest_first = self.run.iter().chain(self.keyframes.iter().rev()).chain(&self.start);
-        let mut run = newest_first.into_iter().find(|run| run.simulation().now() <= at)?.clone();
+        let mut newest_first = self.run.iter().chain(self.keyframes.iter().rev()).chain(&self.initial_run);
+        let mut run = newest_first.find(|run| run.simulation().now() <= at)?.clone();
         run.run_until(at);
         run.take_records();
         run.take_skipped();
@@ -158,30 +158,31 @@ impl Engine {
 
 /// The interval between copies around the time `at`, once the run has reached `now`. A copy can take megabytes, and
 /// most edits are recent, so the interval grows with the age.
-fn spacing(at: Time, now: Time) -> TimeDelta {
-    TimeDelta(now.0.saturating_sub(at.0) / 2).clamp(MIN_SPACING, MAX_SPACING)
+fn keyframe_spacing(at: Time, now: Time) -> TimeDelta {
+    TimeDelta(now.0.saturating_sub(at.0) / 2).clamp(MIN_KEYFRAME_SPACING, MAX_KEYFRAME_SPACING)
 }
 
 /// Drops the copies whose neighbours are close enough. A copy with an edit stays, because its predecessor lacks that.
-fn thin_out(keyframes: &mut VecDeque<Run>, now: Time) {
+fn thin_out_keyframes(keyframes: &mut VecDeque<Run>, now: Time) {
     for index in (1..keyframes.len().saturating_sub(1)).rev() {
         let previous = &keyframes[index - 1];
         let has_edit = keyframes[index].scenario().steps.len() != previous.scenario().steps.len();
-        let from = previous.simulation().now();
-        if !has_edit && keyframes[index + 1].simulation().now() - from <= spacing(from, now) {
+        let previous_time = previous.simulation().now();
+        if !has_edit && keyframes[index + 1].simulation().now() - previous_time <= keyframe_spacing(previous_time, now)
+        {
             keyframes.remove(index);
         }
     }
 }
 
-fn expectations(run: &Run) -> Vec<Expectation> {
-    let expected = run.expectations().iter().zip(run.expectation_sentences()).map(|(expectation, text)| Expectation {
+fn expectation_results(run: &Run) -> Vec<Expectation> {
+    let results = run.expectations().iter().zip(run.expectation_sentences()).map(|(expectation, text)| Expectation {
         text,
         held: expectation.held,
         detail: expectation.detail.clone(),
         settled: expectation.settled,
     });
-    expected.collect()
+    results.collect()
 }
 
 /// An engine on the main thread. Responses arrive in a later task, as they do from a worker.
@@ -206,7 +207,7 @@ impl Source for LocalSource {
         crate::js::after(0, move || engine.borrow_mut().handle(request, &mut |response| respond.emit(response)));
     }
 
-    fn offers(&self) -> Capabilities {
+    fn capabilities(&self) -> Capabilities {
         Capabilities::SIMULATION
     }
 }
@@ -223,7 +224,7 @@ mod tests {
         let scenario = "protocol = 'raft'\nnodes = 3\nuntil = '30s'".into();
         let crash_at = Time(1_100_000);
         engine.handle(Request::Open { scenario, until: crash_at, choices: String::new() }, &mut drop);
-        engine.handle(Request::Act { at: crash_at, command: Command::Crash(NodeId(1)) }, &mut drop);
+        engine.handle(Request::Execute { at: crash_at, command: Command::Crash(NodeId(1)) }, &mut drop);
         for batch in 5..=80 {
             engine.handle(Request::Until(Time(batch * BATCH.0)), &mut drop);
         }

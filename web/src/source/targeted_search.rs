@@ -80,7 +80,7 @@ pub struct SearchReply {
     /// The number of seeds tried so far.
     pub runs: usize,
     /// The number of steps in the first failing run, before shrinking.
-    pub from: usize,
+    pub original_steps: usize,
     /// The search's phase or result.
     pub progress: SearchProgress,
 }
@@ -95,7 +95,7 @@ pub enum SearchProgress {
     /// The search has ended with this counterexample.
     Found(Counterexample),
     /// The search has ended without a counterexample.
-    Nothing,
+    NotFound,
     /// The counterexample of a [`SearchRequest::Explain`], with its captions.
     Explained(Counterexample),
 }
@@ -119,7 +119,7 @@ pub struct Counterexample {
 
 /// Returns the URL of a rule's witness relative to the wasm module, or `None` if the rule has none.
 #[must_use]
-pub fn witness_address(rule: Rule) -> Option<String> {
+pub fn witness_url(rule: Rule) -> Option<String> {
     if WITHOUT_WITNESS.contains(&rule) {
         return None;
     }
@@ -155,29 +155,33 @@ impl Searcher {
             }
             SearchRequest::More | SearchRequest::Finish => {}
             SearchRequest::Witness { rule, scenario } => {
-                return SearchReply { runs: 0, from: 0, progress: final_progress(witness(&rule, &scenario)) };
+                return SearchReply {
+                    runs: 0,
+                    original_steps: 0,
+                    progress: final_progress(witness_counterexample(&rule, &scenario)),
+                };
             }
             SearchRequest::Explain(mut counterexample) => {
                 if let Ok(scenario) = Scenario::from_toml(&counterexample.scenario) {
                     counterexample.captions = captions::explain(&scenario, &counterexample, &scenario.rules_off);
                 }
-                return SearchReply { runs: 0, from: 0, progress: SearchProgress::Explained(counterexample) };
+                return SearchReply { runs: 0, original_steps: 0, progress: SearchProgress::Explained(counterexample) };
             }
         }
 
         let Some(mut search) = self.search.take() else {
-            return SearchReply { runs: 0, from: 0, progress: SearchProgress::Nothing };
+            return SearchReply { runs: 0, original_steps: 0, progress: SearchProgress::NotFound };
         };
         let has_more_work = !is_cancelled && search.run_slice();
         let progress = if !has_more_work {
-            final_progress(search.result())
+            final_progress(search.best_counterexample())
         } else if let Some(shrinker) = &search.shrinker {
             SearchProgress::Shrinking(shrinker.best().steps.len())
         } else {
             SearchProgress::Trying
         };
 
-        let reply = SearchReply { runs: search.runs, from: search.steps_before_shrinking, progress };
+        let reply = SearchReply { runs: search.runs, original_steps: search.steps_before_shrinking, progress };
         if has_more_work {
             self.search = Some(search);
         }
@@ -188,7 +192,7 @@ impl Searcher {
 fn final_progress(result: Option<Counterexample>) -> SearchProgress {
     match result {
         Some(counterexample) => SearchProgress::Found(counterexample),
-        None => SearchProgress::Nothing,
+        None => SearchProgress::NotFound,
     }
 }
 
@@ -201,8 +205,8 @@ impl TargetedSearch {
     /// Does one slice of work. Returns whether there is more to do.
     fn run_slice(&mut self) -> bool {
         if let Some(shrinker) = &mut self.shrinker {
-            let end = shrinker.events() + SLICE_EVENTS;
-            while shrinker.events() < end {
+            let event_limit = shrinker.events() + SLICE_EVENTS;
+            while shrinker.events() < event_limit {
                 if !shrinker.step() {
                     return false;
                 }
@@ -212,8 +216,8 @@ impl TargetedSearch {
 
         // The targeted searches are tuned for these cluster sizes.
         let nodes = if self.protocol.signs() { 4 } else { 5 };
-        let end = self.events + SLICE_EVENTS;
-        while self.events < end {
+        let event_limit = self.events + SLICE_EVENTS;
+        while self.events < event_limit {
             let scenario = generate_targeted(self.protocol, nodes, self.next_seed, &self.plan, &self.rules_off);
             self.next_seed += 1;
             // A reader knows keys and values. The commands of the other state machines would need explaining.
@@ -246,24 +250,24 @@ impl TargetedSearch {
         }
     }
 
-    fn result(&self) -> Option<Counterexample> {
+    fn best_counterexample(&self) -> Option<Counterexample> {
         let shrinker = self.shrinker.as_ref()?;
         let (name, about) = words::rules::found(&self.rules_off, shrinker.property());
-        counterexample(Scenario { name, about, ..shrinker.best().clone() }, shrinker.property(), &self.rules_off)
+        build_counterexample(Scenario { name, about, ..shrinker.best().clone() }, shrinker.property(), &self.rules_off)
     }
 }
 
 /// The violation that a witness expects.
-fn witness(rule: &str, text: &str) -> Option<Counterexample> {
+fn witness_counterexample(rule: &str, toml: &str) -> Option<Counterexample> {
     let rule = Rule::named(rule)?;
-    let mut scenario = Scenario::from_toml(text).ok()?;
+    let mut scenario = Scenario::from_toml(toml).ok()?;
     let Fact::Violation(Some(property_name)) = scenario.expect.first()?.facts.first()?.clone() else { return None };
     scenario.about = words::rules::witness(rule, &scenario.about);
-    counterexample(scenario, &property_name, &[rule])
+    build_counterexample(scenario, &property_name, &[rule])
 }
 
 /// The violation of `property_name` in a scenario, unless it also occurs with the `blamed` rules on.
-fn counterexample(mut scenario: Scenario, property_name: &str, blamed: &[Rule]) -> Option<Counterexample> {
+fn build_counterexample(mut scenario: Scenario, property_name: &str, blamed: &[Rule]) -> Option<Counterexample> {
     let violation = violation_of(&scenario, property_name)?;
     let mut with_rules_on = scenario.clone();
     with_rules_on.rules_off.retain(|rule| !blamed.contains(rule));

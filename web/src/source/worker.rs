@@ -28,7 +28,7 @@ pub struct Props {
 pub struct WorkerSource {
     worker: Worker,
     /// Requests queued until the worker is ready. `None` afterwards.
-    queue: Rc<RefCell<Option<Vec<Request>>>>,
+    queued_requests: Rc<RefCell<Option<Vec<Request>>>>,
     _on_message: Closure<dyn FnMut(MessageEvent)>,
     _on_error: Closure<dyn FnMut()>,
 }
@@ -44,7 +44,7 @@ pub fn open(props: &Props, on_response: Callback<Response>) -> Box<dyn Source> {
 
 impl WorkerSource {
     fn open(worker: Worker, on_response: Callback<Response>) -> Self {
-        let queue = Rc::new(RefCell::new(Some(Vec::new())));
+        let queued_requests = Rc::new(RefCell::new(Some(Vec::new())));
         let on_error = {
             let on_response = on_response.clone();
             Closure::<dyn FnMut()>::new(move || on_response.emit(Response::Failed { reason: notice::NO_WORKER.into() }))
@@ -52,34 +52,34 @@ impl WorkerSource {
         worker.set_onerror(Some(on_error.as_ref().unchecked_ref()));
 
         let on_message = {
-            let queue = queue.clone();
+            let queued_requests = queued_requests.clone();
             let worker = worker.clone();
             Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
                 let data = event.data();
                 if data.is_string() {
                     // The worker is ready, so send the queued requests.
-                    for request in queue.borrow_mut().take().unwrap_or_default() {
-                        send(&worker, &request);
+                    for request in queued_requests.borrow_mut().take().unwrap_or_default() {
+                        post_request(&worker, &request);
                     }
-                } else if let Some(response) = decode(&data) {
+                } else if let Some(response) = decode_response(&data) {
                     on_response.emit(response);
                 }
             })
         };
         worker.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
-        Self { worker, queue, _on_message: on_message, _on_error: on_error }
+        Self { worker, queued_requests, _on_message: on_message, _on_error: on_error }
     }
 }
 
 impl Source for WorkerSource {
     fn request(&mut self, request: Request) {
-        match self.queue.borrow_mut().as_mut() {
-            Some(queue) => queue.push(request),
-            None => send(&self.worker, &request),
+        match self.queued_requests.borrow_mut().as_mut() {
+            Some(queued_requests) => queued_requests.push(request),
+            None => post_request(&self.worker, &request),
         }
     }
 
-    fn offers(&self) -> Capabilities {
+    fn capabilities(&self) -> Capabilities {
         Capabilities::SIMULATION
     }
 }
@@ -90,7 +90,7 @@ impl Drop for WorkerSource {
     }
 }
 
-fn send(worker: &Worker, request: &Request) {
+fn post_request(worker: &Worker, request: &Request) {
     if let Ok(bytes) = postcard::to_allocvec(request) {
         // Posting fails only if the worker is gone, and then nothing waits for it.
         let _ = worker.post_message(&js_sys::Uint8Array::from(bytes.as_slice()));
@@ -101,7 +101,7 @@ fn bytes_of(data: &JsValue) -> Option<Vec<u8>> {
     Some(data.dyn_ref::<js_sys::Uint8Array>()?.to_vec())
 }
 
-fn decode(data: &JsValue) -> Option<Response> {
+fn decode_response(data: &JsValue) -> Option<Response> {
     postcard::from_bytes(&bytes_of(data)?).ok()
 }
 
@@ -110,14 +110,14 @@ fn decode(data: &JsValue) -> Option<Response> {
 pub fn serve() -> bool {
     let Ok(scope) = js_sys::global().dyn_into::<DedicatedWorkerGlobalScope>() else { return false };
     let mut engine = Engine::default();
-    let page = scope.clone();
+    let page_port = scope.clone();
     let on_message = Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
         let Some(bytes) = bytes_of(&event.data()) else { return };
         let Ok(request) = postcard::from_bytes::<Request>(&bytes) else { return };
         engine.handle(request, &mut |response| {
             if let Ok(bytes) = postcard::to_allocvec(&response) {
                 // If the page is gone, the worker will end in a moment too.
-                let _ = page.post_message(&js_sys::Uint8Array::from(bytes.as_slice()));
+                let _ = page_port.post_message(&js_sys::Uint8Array::from(bytes.as_slice()));
             }
         });
     });

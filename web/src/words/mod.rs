@@ -35,9 +35,9 @@ pub use timeline::{marks, time};
 /// The text that replaces a run while it is being computed.
 #[must_use]
 pub fn computing(computing: &crate::model::Computing) -> String {
-    let crate::model::Computing { name, known, until } = computing;
+    let crate::model::Computing { name, known_until, until } = computing;
     let progress = if until.0 > 0.0 {
-        format!(" up to {}; {} done", marks::clock(until.0), marks::clock(known.min(*until).0))
+        format!(" up to {}; {} done", marks::clock(until.0), marks::clock(known_until.min(*until).0))
     } else {
         String::new()
     };

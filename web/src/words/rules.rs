@@ -106,7 +106,7 @@ pub fn unknown(name: &str) -> String {
 #[must_use]
 pub fn search(search: &Search) -> String {
     let runs = counted(search.runs, "random run");
-    let cause = match search.off.len() {
+    let cause = match search.rules_off.len() {
         0 => "",
         1 => " caused by disabling this rule",
         _ => " caused by disabling these rules",
@@ -114,17 +114,17 @@ pub fn search(search: &Search) -> String {
     let no_violation = format!("In {runs}, the search found no violation{cause}.");
     match &search.phase {
         Phase::Trying => format!("Trying runs with random faults: {} so far.", search.runs),
-        Phase::Shrinking { from, steps } => {
-            format!("Run {} has a violation. Shrinking it: {steps} of {} left.", search.runs, counted(*from, "step"))
+        Phase::Shrinking { original_steps, steps } => {
+            format!("Run {} has a violation. Shrinking it: {steps} of {} left.", search.runs, counted(*original_steps, "step"))
         }
         Phase::Witness(_) => "Loading the rule's witness.".into(),
-        Phase::Nothing if search.off.is_empty() => {
+        Phase::NotFound if search.rules_off.is_empty() => {
             format!("{no_violation} All rules are on. A few runs prove nothing; switch a rule off to see a violation.")
         }
-        Phase::Nothing if search.off.iter().all(|rule| rule.kind() == RuleKind::Liveness) => {
+        Phase::NotFound if search.rules_off.iter().all(|rule| rule.kind() == RuleKind::Liveness) => {
             format!("{no_violation} No witness exists either: the cluster slows down but still makes progress.")
         }
-        Phase::Nothing => format!("{no_violation} No witness exists either: only a unit test shows the attack."),
+        Phase::NotFound => format!("{no_violation} No witness exists either: only a unit test shows the attack."),
         Phase::FetchFailed if search.runs == 0 => FETCH_FAILED.into(),
         Phase::FetchFailed => format!("{no_violation} {FETCH_FAILED}"),
     }
@@ -223,10 +223,10 @@ fn expand_abbreviation(word: &str, protocol: ProtocolName) -> String {
 #[must_use]
 pub fn origin(pin: &PinnedViolation) -> String {
     let mut text = match pin.origin {
-        PinOrigin::Search { runs, from } => {
+        PinOrigin::Search { runs, original_steps } => {
             let remaining_steps = pin.scenario.steps().len();
-            let shrunk = if remaining_steps < from {
-                format!(", and shrank the run from {from} steps to {remaining_steps}")
+            let shrunk = if remaining_steps < original_steps {
+                format!(", and shrank the run from {original_steps} steps to {remaining_steps}")
             } else {
                 String::new()
             };

@@ -13,7 +13,7 @@ use quorumscope_lab::view::Liveness;
 use super::*;
 use crate::keys;
 use crate::lessons::{self, Lesson};
-use crate::model::cursor::instant;
+use crate::model::cursor::to_record_time;
 use crate::model::home::{Fault, HomeAction};
 use crate::model::pair::CompareWith;
 use crate::model::selection::{Selection, Sheet};
@@ -140,7 +140,7 @@ impl Tab {
     }
 
     fn error(&self) -> Option<&str> {
-        self.model.player().notice.as_ref().filter(|notice| notice.bad).map(|notice| notice.text.as_str())
+        self.model.player().notice.as_ref().filter(|notice| notice.is_error).map(|notice| notice.text.as_str())
     }
 }
 
@@ -169,7 +169,7 @@ fn tiny_trace() -> Trace {
 }
 
 fn crash(node: u32) -> Action {
-    Action::Act(Command::Crash(NodeId(node)))
+    Action::Execute(Command::Crash(NodeId(node)))
 }
 
 #[test]
@@ -206,13 +206,13 @@ fn navigation_ends_blank_screen() {
     tab.follow("#laboratory");
     tab.press("lecture", "");
     tab.press("blank", "");
-    assert!(tab.model.blank);
+    assert!(tab.model.is_blank);
     tab.back();
     assert!(tab.model.home().is_some());
-    assert!(!tab.model.blank);
+    assert!(!tab.model.is_blank);
     tab.follow("#laboratory");
     assert!(tab.model.is_laboratory());
-    assert!(!tab.model.blank);
+    assert!(!tab.model.is_blank);
     assert_eq!(tab.liveness().len(), 5);
 }
 
@@ -221,7 +221,7 @@ fn back_to_laboratory_link_opens_first_scenario() {
     let mut tab = Tab::load("#laboratory");
     tab.follow(&tiny_link());
     tab.back();
-    assert_eq!(tab.model.name(), crate::scenarios::first().title);
+    assert_eq!(tab.model.run_name(), crate::scenarios::first().title);
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn lesson_continues_in_laboratory_above_its_run() {
     let mut tab = Tab::load(&tiny_link());
     tab.run(crash(2));
     tab.follow(&lessons::link::make(&tiny_lesson(), 0));
-    tab.run(Action::Learn(LessonAction::Leave));
+    tab.run(Action::Lesson(LessonAction::Leave));
     assert!(tab.model.is_laboratory());
     assert!(tab.url().starts_with(share::PREFIX));
     assert_eq!(tab.liveness(), [Liveness::Up]);
@@ -326,7 +326,7 @@ fn invalid_link_shows_one_reason_and_keeps_run() {
     ] {
         tab.follow(fragment);
         assert_eq!(tab.error(), Some(notice::and(reason, notice::GOES_ON).as_str()), "{fragment}");
-        assert_eq!(tab.model.name(), "Tiny 1", "{fragment}");
+        assert_eq!(tab.model.run_name(), "Tiny 1", "{fragment}");
         assert!(!tab.model.player().can_undo(), "{fragment}");
     }
     tab.follow("#protocol=zab");
@@ -347,8 +347,8 @@ fn generate_edit(rng: &mut Rng) -> Action {
     let side = choose(rng, &Side::BOTH);
     let rule = Rule::named("raft.majority-quorum").expect("a rule");
     match rng.below(16) {
-        0..=2 => Action::Act(Command::Crash(node)),
-        3 => Action::Act(Command::Restart(node)),
+        0..=2 => Action::Execute(Command::Crash(node)),
+        3 => Action::Execute(Command::Restart(node)),
         4 | 5 => Action::Undo,
         6 => Action::Redo,
         7 | 8 => Action::Seek(Micros(rng.below(20_000) as f64)),
@@ -376,7 +376,7 @@ fn generate_distraction(rng: &mut Rng) -> Action {
         Action::Select(Some(Selection::Node(NodeId(1)))),
         Action::Note("Elsewhere".into()),
         Action::Blank(true),
-        Action::Learn(LessonAction::Predict(0)),
+        Action::Lesson(LessonAction::Predict(0)),
         Action::Challenge(ChallengeAction::Hint),
         Action::Home(HomeAction::Inject(Fault::CrashLeader)),
     ];
@@ -425,8 +425,8 @@ fn make_excursion(tab: &mut Tab, rng: &mut Rng, lesson: &str) -> bool {
 /// commands, unless the run has been computed from its text since then, as after an undo or an excursion.
 fn accepts_command(tab: &Tab) -> bool {
     let player = tab.model.player();
-    let now = instant(player.run().cursor.time);
-    let runs = player.both().unwrap_or([player.run(); 2]);
+    let now = to_record_time(player.run().cursor.time);
+    let runs = player.both_runs().unwrap_or([player.run(); 2]);
     runs.iter().all(|run| run.file().is_none() && run.scenario.steps().iter().all(|step| step.at <= now))
 }
 
@@ -436,13 +436,13 @@ fn assert_same(tab: &Tab, reference: &Tab, seed: u64) {
         let player = tab.model.player();
         let run = player.run();
         let inspected_run =
-            (run.scenario.text().to_owned(), run.file().map(str::to_owned), run.cursor.place(), tab.liveness());
+            (run.scenario.text().to_owned(), run.file().map(str::to_owned), run.cursor.location(), tab.liveness());
         let other_run = player
             .pair()
-            .map(|pair| (pair.inspected, pair.other.scenario.text().to_owned(), pair.other.cursor.place()));
+            .map(|pair| (pair.inspected, pair.other.scenario.text().to_owned(), pair.other.cursor.location()));
         let history = (player.can_undo(), player.can_redo(), player.is_computing());
         let settings = (player.views, player.sheet, player.selection, player.note.clone(), player.playback.speed);
-        let screen = (tab.model.is_laboratory(), tab.model.blank, player.playback.playing);
+        let screen = (tab.model.is_laboratory(), tab.model.is_blank, player.playback.playing);
         (inspected_run, other_run, history, settings, screen)
     };
     assert_eq!(describe(tab), describe(reference), "seed {seed}");
@@ -465,7 +465,7 @@ fn laboratory_survives_generated_excursions() {
         tab.is_slow = true;
         for _ in 0..8 {
             let edit = generate_edit(&mut rng);
-            if matches!(edit, Action::Act(_)) && !accepts_command(&reference) {
+            if matches!(edit, Action::Execute(_)) && !accepts_command(&reference) {
                 continue;
             }
             reference.run(edit.clone());

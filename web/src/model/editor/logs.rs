@@ -82,7 +82,7 @@ impl LogRow {
         self.entries = self.terms().map(String::from).collect();
     }
 
-    fn set(&mut self, field: LogField, text: &str) {
+    fn set_field(&mut self, field: LogField, text: &str) {
         match field {
             LogField::Term => self.term = text.trim().into(),
             LogField::Vote => self.vote = text.trim().into(),
@@ -94,15 +94,16 @@ impl LogRow {
     }
 
     fn write_to(&self, setup: &mut NodeSetup) -> Result<(), String> {
-        let parse = |text: &str| text.parse().map(Term).map_err(|_| words::not_a_term(self.node, text));
+        let parse_term = |text: &str| text.parse().map(Term).map_err(|_| words::not_a_term(self.node, text));
         setup.log.clear();
         for term in self.terms() {
-            setup.log.push(parse(term)?);
+            setup.log.push(parse_term(term)?);
         }
         if setup.log.len() > MAX_ENTRIES {
             return Err(words::too_long(self.node, MAX_ENTRIES));
         }
-        setup.term = if self.term.is_empty() { None } else { Some(parse(&self.term)?) };
+
+        setup.term = if self.term.is_empty() { None } else { Some(parse_term(&self.term)?) };
         setup.voted_for = self.vote.trim_start_matches('n').parse().ok().map(NodeId);
         if setup.voted_for.is_none() && !self.vote.is_empty() {
             return Err(words::not_a_node(self.node, &self.vote));
@@ -119,7 +120,7 @@ impl LogDraft {
     }
 
     /// Returns a scenario with the settings of `base` that begins in the drafted state.
-    fn scenario(&self, base: &Scenario) -> Result<Scenario, String> {
+    fn to_scenario(&self, base: &Scenario) -> Result<Scenario, String> {
         let mut scenario = base.clone();
         scenario.name = words::NAME.into();
         scenario.about = words::ABOUT.into();
@@ -128,6 +129,7 @@ impl LogDraft {
         scenario.committed = LogIndex::ZERO;
         // Opening the sessions would add entries to the logs.
         scenario.machine.open_sessions = base.clients.iter().map(|client| client.id).max();
+
         scenario.own.clear();
         for row in &self.rows {
             let existing = base.own.iter().find(|setup| setup.node == row.node);
@@ -140,9 +142,10 @@ impl LogDraft {
 }
 
 /// Reads the nodes' state. Returns `None` if a log is too long, or if its terms alone do not describe it.
-fn rows(view: &View) -> Option<Vec<LogRow>> {
+fn read_rows(view: &View) -> Option<Vec<LogRow>> {
     let last_term = |node: &NodeView| node.log.last().map(|entry| entry.term);
-    let highest = view.nodes.values().filter_map(last_term).max().unwrap_or_default();
+    let highest_term = view.nodes.values().filter_map(last_term).max().unwrap_or_default();
+
     let mut rows = Vec::new();
     for (id, node) in &view.nodes {
         let has_configuration = node.log.iter().any(|entry| entry.kind == EntryKind::Configuration);
@@ -156,7 +159,7 @@ fn rows(view: &View) -> Option<Vec<LogRow>> {
         };
         rows.push(LogRow {
             node: *id,
-            term: if term == highest { String::new() } else { term.0.to_string() },
+            term: if term == highest_term { String::new() } else { term.0.to_string() },
             vote: vote.map(|candidate| candidate.to_string()).unwrap_or_default(),
             entries: node.log.iter().map(|entry| entry.term.0.to_string()).collect(),
         });
@@ -176,7 +179,7 @@ impl Laboratory {
         match edit {
             LogEdit::Open => self.open_log_editor(preferences),
             LogEdit::Close => self.editor.logs = None,
-            LogEdit::Type(node, field, text) => self.edit_row(node, &|row| row.set(field, &text)),
+            LogEdit::Type(node, field, text) => self.edit_row(node, &|row| row.set_field(field, &text)),
             LogEdit::Leave(node) => {
                 if let Some(row) = self.log_row(node) {
                     row.split_entries();
@@ -184,7 +187,8 @@ impl Laboratory {
             }
             LogEdit::Append(node) => self.edit_row(node, &|row| {
                 row.split_entries();
-                row.entries.push(row.entries.last().map_or("1", String::as_str).into());
+                let last_term = row.entries.last().map_or("1", String::as_str).to_owned();
+                row.entries.push(last_term);
             }),
             LogEdit::Remove(node) => self.edit_row(node, &|row| {
                 row.split_entries();
@@ -194,9 +198,11 @@ impl Laboratory {
     }
 
     /// Reads the draft again after a change from elsewhere, such as an undo. Closes it once the run moves on.
-    pub(super) fn follow_logs(&mut self, preferences: &Preferences) {
+    pub(super) fn sync_log_draft(&mut self, preferences: &Preferences) {
         let Some(draft) = &self.editor.logs else { return };
-        let is_settled = self.player.run().awaited == 0 && self.player.run().has_arrived() && !self.editor.is_ahead();
+        let is_settled = self.player.run().pending_opens == 0
+            && self.player.run().has_reached_seek_target()
+            && !self.editor.has_unsent_edit();
         if self.player.playback.playing || !self.has_editable_logs() || !self.shows_logs(preferences) {
             self.editor.logs = None;
         } else if is_settled && draft.base != self.player.run().scenario {
@@ -208,7 +214,7 @@ impl Laboratory {
 
     fn shows_logs(&self, preferences: &Preferences) -> bool {
         let views = self.shown_views(preferences);
-        views == Views::Log || (views.has_two() && preferences.has_two)
+        views == Views::Log || (views.has_lower_view() && preferences.fits_two_views)
     }
 
     fn open_log_editor(&mut self, preferences: &Preferences) {
@@ -220,21 +226,22 @@ impl Laboratory {
         if !preferences.is_wide || self.player.sheet == Some(Sheet::Editor) {
             self.player.sheet = None;
         }
+
         if self.editor.logs.is_none() {
             self.player.report_error(words::not_editable(MAX_ENTRIES));
-        } else if !preferences.has_two || !preferences.is_wide || !self.shows_logs(preferences) {
+        } else if !preferences.fits_two_views || !preferences.is_wide || !self.shows_logs(preferences) {
             self.player.views = Views::Log;
         }
     }
 
     fn read_logs(&mut self) {
-        let draft = |rows| LogDraft {
+        let new_draft = |rows| LogDraft {
             rows,
             error: None,
             base: self.player.run().scenario.clone(),
             time: self.player.run().cursor.time,
         };
-        self.editor.logs = rows(&self.player.run().cursor.view).map(draft);
+        self.editor.logs = read_rows(&self.player.run().cursor.view).map(new_draft);
     }
 
     fn log_row(&mut self, node: NodeId) -> Option<&mut LogRow> {
@@ -244,12 +251,13 @@ impl Laboratory {
     fn edit_row(&mut self, node: NodeId, edit: &dyn Fn(&mut LogRow)) {
         let Some(row) = self.log_row(node) else { return };
         edit(row);
+
         let Some(base) = self.player.run().scenario.parsed() else { return };
         let Some(mut draft) = self.editor.logs.take() else { return };
-        match draft.scenario(base) {
+        match draft.to_scenario(base) {
             Ok(scenario) => {
-                self.change(Document::from(scenario).prolonged(), true);
-                self.player.seek_known(Micros::ZERO);
+                self.replace_scenario(Document::from(scenario).prolonged(), true);
+                self.player.seek_within_known(Micros::ZERO);
                 self.player.selection = None;
                 draft = LogDraft { error: None, base: self.player.run().scenario.clone(), time: Micros::ZERO, ..draft };
             }
@@ -267,19 +275,19 @@ mod tests {
     use crate::model::tests::Page;
     use crate::scenarios;
 
-    fn edit(page: &mut Page, edit: LogEdit) {
-        page.run(Action::Edit(EditAction::Logs(edit)));
+    fn dispatch_edit(page: &mut Page, edit: LogEdit) {
+        page.dispatch(Action::Edit(EditAction::Logs(edit)));
     }
 
-    fn enter(page: &mut Page, node: u32, field: LogField, text: &str) {
-        edit(page, LogEdit::Type(NodeId(node), field, text.into()));
-        edit(page, LogEdit::Leave(NodeId(node)));
+    fn type_and_leave(page: &mut Page, node: u32, field: LogField, text: &str) {
+        dispatch_edit(page, LogEdit::Type(NodeId(node), field, text.into()));
+        dispatch_edit(page, LogEdit::Leave(NodeId(node)));
     }
 
-    fn editing(id: &str) -> Page {
-        let mut page = Page::open();
-        page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: None });
-        edit(&mut page, LogEdit::Open);
+    fn open_in_log_editor(id: &str) -> Page {
+        let mut page = Page::with_first_scenario();
+        page.dispatch(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: None });
+        dispatch_edit(&mut page, LogEdit::Open);
         page
     }
 
@@ -287,42 +295,43 @@ mod tests {
         page.model.laboratory.editor.logs.as_ref().expect("the editor is open")
     }
 
-    fn log(page: &Page, node: u32) -> Vec<u64> {
+    fn log_terms(page: &Page, node: u32) -> Vec<u64> {
         page.model.run().cursor.view.nodes[&NodeId(node)].log.iter().map(|entry| entry.term.0).collect()
     }
 
     /// In Figure 8 (c), n5 has crashed in term 3, and the others are in terms 3 and 4.
     #[test]
     fn edit_restarts_from_the_shown_state() {
-        let mut page = editing("raft-figure-8d");
+        let mut page = open_in_log_editor("raft-figure-8d");
         let before = (page.model.run().scenario.clone(), page.model.run().cursor.time);
-        edit(&mut page, LogEdit::Append(NodeId(5)));
+        dispatch_edit(&mut page, LogEdit::Append(NodeId(5)));
         assert_eq!(draft(&page).error, None);
-        assert_eq!((log(&page, 1), log(&page, 5)), (vec![1, 2, 4], vec![1, 3, 3]));
+        assert_eq!((log_terms(&page, 1), log_terms(&page, 5)), (vec![1, 2, 4], vec![1, 3, 3]));
         let status = &page.model.run().cursor.view.nodes[&NodeId(5)].status;
         assert_eq!((status.term, status.voted_for), (Term(3), Some(NodeId(5))));
         assert!(page.model.run().scenario.steps().is_empty());
-        page.run(Action::Undo);
+
+        page.dispatch(Action::Undo);
         assert_eq!((page.model.run().scenario.clone(), page.model.run().cursor.time), before);
         assert_eq!(draft(&page).rows[4].entries, ["1", "3"]);
     }
 
     #[test]
     fn field_takes_several_terms_or_none() {
-        let mut page = editing("first-election");
-        enter(&mut page, 2, LogField::Entry(0), "1 1, 2 3");
-        enter(&mut page, 2, LogField::Entry(1), "");
-        edit(&mut page, LogEdit::Remove(NodeId(2)));
-        enter(&mut page, 2, LogField::Term, "9");
-        assert_eq!(log(&page, 2), [1, 2]);
+        let mut page = open_in_log_editor("first-election");
+        type_and_leave(&mut page, 2, LogField::Entry(0), "1 1, 2 3");
+        type_and_leave(&mut page, 2, LogField::Entry(1), "");
+        dispatch_edit(&mut page, LogEdit::Remove(NodeId(2)));
+        type_and_leave(&mut page, 2, LogField::Term, "9");
+        assert_eq!(log_terms(&page, 2), [1, 2]);
         assert_eq!(page.model.run().cursor.view.nodes[&NodeId(2)].status.term, Term(9));
-        page.run(Action::TogglePlay);
+        page.dispatch(Action::TogglePlay);
         assert!(page.model.laboratory.editor.logs.is_none());
     }
 
     #[test]
     fn impossible_draft_is_explained_and_kept() {
-        let mut page = editing("raft-figure-7");
+        let mut page = open_in_log_editor("raft-figure-7");
         let before = page.model.run().scenario.clone();
         for (field, text, reason) in [
             (LogField::Term, "2", "cannot be in term 2"),
@@ -332,7 +341,7 @@ mod tests {
             (LogField::Entry(4), &"4 ".repeat(MAX_ENTRIES), "more than 40"),
             (LogField::Entry(0), "x", "is not a term"),
         ] {
-            enter(&mut page, 3, field, text);
+            type_and_leave(&mut page, 3, field, text);
             assert!(
                 draft(&page).error.as_ref().is_some_and(|error| error.contains(reason)),
                 "{:?}",
@@ -345,7 +354,7 @@ mod tests {
     #[test]
     fn snapshots_and_configurations_are_not_editable() {
         for id in ["raft-figure-11", "raft-figure-12"] {
-            let page = editing(id);
+            let page = open_in_log_editor(id);
             assert!(page.model.laboratory.editor.logs.is_none() && page.model.player().notice.is_some(), "{id}");
         }
     }

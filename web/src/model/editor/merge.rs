@@ -31,18 +31,21 @@ struct Table<'a> {
 
 /// Applies the difference between the canonical texts `before` and `after` to `text`.
 pub(super) fn merge(text: &str, before: &str, after: &str, prefer: Prefer) -> String {
-    let mut user_tables = split(text);
-    let old = split(before);
-    let new = split(after);
-    if user_tables.len().max(old.len()).max(new.len()) > MAX_TABLES {
+    let mut user_tables = split_tables(text);
+    let old_tables = split_tables(before);
+    let new_tables = split_tables(after);
+    if user_tables.len().max(old_tables.len()).max(new_tables.len()) > MAX_TABLES {
         return text.into();
     }
-    merge_settings(&mut user_tables, &old, &new, prefer);
-    merge_arrays(&mut user_tables, &old, &new, prefer);
+
+    merge_settings(&mut user_tables, &old_tables, &new_tables, prefer);
+    merge_arrays(&mut user_tables, &old_tables, &new_tables, prefer);
+
     let mut merged = String::new();
     for table in &user_tables {
-        for line in table.leading_lines.iter().copied().chain(table.header).chain(table.body.iter().map(String::as_str))
-        {
+        let head_lines = table.leading_lines.iter().copied().chain(table.header);
+        let body_lines = table.body.iter().map(String::as_str);
+        for line in head_lines.chain(body_lines) {
             merged.push_str(line);
             merged.push('\n');
         }
@@ -51,21 +54,27 @@ pub(super) fn merge(text: &str, before: &str, after: &str, prefer: Prefer) -> St
 }
 
 /// Merges the tables that occur once, such as `[network]`.
-fn merge_settings<'a>(user_tables: &mut Vec<Table<'a>>, old: &[Table<'a>], new: &[Table<'a>], prefer: Prefer) {
-    let body = |tables: &[Table], name: &str| {
+fn merge_settings<'a>(
+    user_tables: &mut Vec<Table<'a>>,
+    old_tables: &[Table<'a>],
+    new_tables: &[Table<'a>],
+    prefer: Prefer,
+) {
+    let body_of = |tables: &[Table], name: &str| {
         tables.iter().find(|table| table.name() == name).map(|table| table.body.clone()).unwrap_or_default()
     };
-    let removed = old.iter().filter(|table| new.iter().all(|other| other.name() != table.name()));
-    for table in new.iter().chain(removed).filter(|table| !table.is_array_item()) {
+    let removed = old_tables.iter().filter(|table| new_tables.iter().all(|other| other.name() != table.name()));
+    for table in new_tables.iter().chain(removed).filter(|table| !table.is_array_item()) {
         let name = table.name();
-        let before = body(old, &name);
-        let after = body(new, &name);
+        let old_body = body_of(old_tables, &name);
+        let new_body = body_of(new_tables, &name);
         if let Some(user_table) = user_tables.iter_mut().find(|table| table.name() == name) {
-            user_table.apply_change(&before, &after, prefer);
+            user_table.apply_change(&old_body, &new_body, prefer);
             continue;
         }
+
         let mut added = Table { leading_lines: vec![""], header: table.header, body: Vec::new() };
-        added.apply_change(&before, &after, prefer);
+        added.apply_change(&old_body, &new_body, prefer);
         if !added.body.is_empty() {
             let first_array_item = user_tables.iter().position(Table::is_array_item).unwrap_or(user_tables.len());
             user_tables.insert(first_array_item, added);
@@ -74,35 +83,50 @@ fn merge_settings<'a>(user_tables: &mut Vec<Table<'a>>, old: &[Table<'a>], new: 
 }
 
 /// Merges the arrays of tables, such as `[[step]]`.
-fn merge_arrays<'a>(user_tables: &mut Vec<Table<'a>>, old: &[Table<'a>], new: &[Table<'a>], prefer: Prefer) {
-    let removed = only_in(old, new);
-    let added = only_in(new, old);
+fn merge_arrays<'a>(
+    user_tables: &mut Vec<Table<'a>>,
+    old_tables: &[Table<'a>],
+    new_tables: &[Table<'a>],
+    prefer: Prefer,
+) {
+    let removed = array_items_only_in(old_tables, new_tables);
+    let added = array_items_only_in(new_tables, old_tables);
 
     // One table that replaces another is a moved step. Changing it in place keeps its comments.
-    if let (&[from], &[to]) = (&removed[..], &added[..])
-        && old[from].header == new[to].header
-        && let Some(index) = find(user_tables, &old[from]).or_else(|| find_by_order(user_tables, old, from))
+    if let (&[old_index], &[new_index]) = (&removed[..], &added[..])
+        && old_tables[old_index].header == new_tables[new_index].header
+        && let Some(index) = find_by_content(user_tables, &old_tables[old_index])
+            .or_else(|| find_by_order(user_tables, old_tables, old_index))
     {
-        user_tables[index].apply_change(&old[from].body, &new[to].body, prefer);
+        user_tables[index].apply_change(&old_tables[old_index].body, &new_tables[new_index].body, prefer);
         return;
     }
-    for table in removed.into_iter().map(|index| &old[index]) {
-        if let Some(index) = find(user_tables, table) {
+
+    for table in removed.into_iter().map(|index| &old_tables[index]) {
+        if let Some(index) = find_by_content(user_tables, table) {
             let mut deleted = user_tables.remove(index);
             // Keep the comments above the table, which may describe the tables after it too.
             deleted.leading_lines.retain(|line| !line.trim().is_empty());
             user_tables[index - 1].body.extend(deleted.leading_lines.into_iter().map(String::from));
         }
     }
+
     for index in added {
-        let neighbour = |at: usize| find(user_tables, new.get(at).filter(|table| table.header == new[index].header)?);
-        let place = neighbour(index - 1).map(|before| before + 1).or_else(|| neighbour(index + 1));
-        user_tables.insert(place.unwrap_or(user_tables.len()), new[index].clone());
+        // Insert the table after its predecessor in the array, or else before its successor.
+        let find_neighbour = |neighbour_index: usize| {
+            let neighbour = new_tables.get(neighbour_index).filter(|table| table.header == new_tables[index].header)?;
+            find_by_content(user_tables, neighbour)
+        };
+        let insert_at = match find_neighbour(index - 1) {
+            Some(predecessor) => predecessor + 1,
+            None => find_neighbour(index + 1).unwrap_or(user_tables.len()),
+        };
+        user_tables.insert(insert_at, new_tables[index].clone());
     }
 }
 
 /// The indexes of the array items that `tables` has and `others` lacks. Each is above 0, the index of the root table.
-fn only_in(tables: &[Table], others: &[Table]) -> Vec<usize> {
+fn array_items_only_in(tables: &[Table], others: &[Table]) -> Vec<usize> {
     let mut unmatched: Vec<&Table> = others.iter().collect();
     let mut indexes = Vec::new();
     for (index, table) in tables.iter().enumerate().filter(|(_, table)| table.is_array_item()) {
@@ -115,22 +139,22 @@ fn only_in(tables: &[Table], others: &[Table]) -> Vec<usize> {
 }
 
 /// Finds the table with the same header and keys as `wanted`, ignoring comments and spaces.
-fn find(tables: &[Table], wanted: &Table) -> Option<usize> {
+fn find_by_content(tables: &[Table], wanted: &Table) -> Option<usize> {
     let content = wanted.content();
     tables.iter().position(|table| table.content() == content)
 }
 
-/// Finds the counterpart of `old[index]` by counting, if the user has neither added nor removed such a table.
-fn find_by_order(user_tables: &[Table], old: &[Table], index: usize) -> Option<usize> {
-    let name = old[index].name();
+/// Finds the counterpart of `old_tables[index]` by counting, if the user has neither added nor removed such a table.
+fn find_by_order(user_tables: &[Table], old_tables: &[Table], index: usize) -> Option<usize> {
+    let name = old_tables[index].name();
     let indexes_in = |tables: &[Table]| (0..tables.len()).filter(|at| tables[*at].name() == name).collect::<Vec<_>>();
-    let own_indexes = indexes_in(user_tables);
-    let old_indexes = indexes_in(old);
-    if own_indexes.len() != old_indexes.len() {
+    let user_indexes = indexes_in(user_tables);
+    let old_indexes = indexes_in(old_tables);
+    if user_indexes.len() != old_indexes.len() {
         return None;
     }
     let rank = old_indexes.iter().position(|old_index| *old_index == index)?;
-    own_indexes.get(rank).copied()
+    user_indexes.get(rank).copied()
 }
 
 impl Table<'_> {
@@ -147,25 +171,27 @@ impl Table<'_> {
     }
 
     /// Sets, adds and removes the keys that differ between two canonical bodies.
-    fn apply_change(&mut self, before: &[String], after: &[String], prefer: Prefer) {
-        let position = |lines: &[String], name: &str| lines.iter().position(|line| key(line) == name);
-        let removed = before.iter().filter(|line| position(after, key(line)).is_none());
-        for name in after.iter().chain(removed).map(|line| key(line)) {
-            let old = position(before, name).map(|index| &before[index]);
-            let new = position(after, name).map(|index| &after[index]);
-            let user_index = position(&self.body, name);
-            let is_untouched = user_index.map(|index| normalize(&self.body[index])) == old.map(|line| normalize(line));
+    fn apply_change(&mut self, old_body: &[String], new_body: &[String], prefer: Prefer) {
+        let find_key = |lines: &[String], name: &str| lines.iter().position(|line| key_of(line) == name);
+        let removed = old_body.iter().filter(|line| find_key(new_body, key_of(line)).is_none());
+        for name in new_body.iter().chain(removed).map(|line| key_of(line)) {
+            let old_line = find_key(old_body, name).map(|index| &old_body[index]);
+            let new_line = find_key(new_body, name).map(|index| &new_body[index]);
+            let user_index = find_key(&self.body, name);
+            let is_untouched =
+                user_index.map(|index| normalize(&self.body[index])) == old_line.map(|line| normalize(line));
             let keeps_user_line = !is_untouched && prefer == Prefer::Text;
-            if old == new || keeps_user_line {
+            if old_line == new_line || keeps_user_line {
                 continue;
             }
-            match (user_index, new) {
-                (Some(index), Some(new)) => {
+
+            match (user_index, new_line) {
+                (Some(index), Some(new_line)) => {
                     let (_, comment) = split_comment(&self.body[index]);
-                    self.body[index] = format!("{new}{comment}");
+                    self.body[index] = format!("{new_line}{comment}");
                 }
                 (Some(index), None) => _ = self.body.remove(index),
-                (None, Some(new)) => self.body.push(new.clone()),
+                (None, Some(new_line)) => self.body.push(new_line.clone()),
                 (None, None) => {}
             }
         }
@@ -173,7 +199,7 @@ impl Table<'_> {
 }
 
 /// Splits a text at its table headers. The first table is the root.
-fn split(text: &str) -> Vec<Table<'_>> {
+fn split_tables(text: &str) -> Vec<Table<'_>> {
     let mut tables = Vec::new();
     let mut table = Table::default();
     // Blank lines and comments, which belong to the next table if a header follows them.
@@ -230,7 +256,7 @@ fn normalize(line: &str) -> String {
     without_comment(line).split_whitespace().collect()
 }
 
-fn key(line: &str) -> &str {
+fn key_of(line: &str) -> &str {
     without_comment(line).split('=').next().unwrap_or_default().trim().trim_matches('"')
 }
 

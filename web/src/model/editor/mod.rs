@@ -9,7 +9,7 @@ use std::rc::Rc;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{Scenario, ScenarioError};
 
-use super::cursor::CursorPosition;
+use super::cursor::CursorLocation;
 use super::playing::SeekTarget;
 use super::selection::Selection;
 use super::selection::Sheet;
@@ -29,7 +29,7 @@ use merge::{Prefer, merge};
 use sliders::Setting;
 
 /// While the editor is open, the run is computed this far beyond its last step, so that the timeline shows all steps.
-const BEYOND_LAST_STEP: Micros = Micros(500_000.0);
+const MARGIN_AFTER_LAST_STEP: Micros = Micros(500_000.0);
 /// The limit of that computation, which every edit repeats. Playing or seeking reaches later steps.
 const MAX_HORIZON: Micros = Micros(20_000_000.0);
 
@@ -92,7 +92,7 @@ pub struct Editor {
 struct Drag {
     setting: Setting,
     /// The scenario from before the drag.
-    origin: Document,
+    initial_scenario: Document,
 }
 
 struct Draft {
@@ -119,7 +119,7 @@ impl Editor {
     }
 
     /// Whether the source still runs an older scenario than the model has.
-    pub(super) fn is_ahead(&self) -> bool {
+    pub(super) fn has_unsent_edit(&self) -> bool {
         self.unsent.is_some()
     }
 }
@@ -128,7 +128,7 @@ impl Laboratory {
     /// Whether the run has a scenario that the user may edit.
     #[must_use]
     pub fn is_editable(&self) -> bool {
-        self.player.run().has_switches() && self.player.pair().is_none()
+        self.player.run().has_rule_switches() && self.player.pair().is_none()
     }
 
     /// Whether the editor is shown.
@@ -146,9 +146,11 @@ impl Laboratory {
         }
     }
 
-    pub(super) fn edit(&mut self, action: EditAction, preferences: &Preferences) {
+    pub(super) fn on_edit_action(&mut self, action: EditAction, preferences: &Preferences) {
+        if !self.is_editable() {
+            return;
+        }
         match action {
-            _ if !self.is_editable() => {}
             EditAction::Type(text) => self.set_text(text),
             // `before_action` has applied the text.
             EditAction::Idle => {}
@@ -161,25 +163,26 @@ impl Laboratory {
                     self.apply_text();
                 }
             }
-            EditAction::Slide(setting, value) => self.slide(setting, value),
+            EditAction::Slide(setting, value) => self.move_slider(setting, value),
             EditAction::Logs(edit) => self.edit_logs(edit, preferences),
             EditAction::Release => self.editor.drag = None,
             EditAction::SelectStep(index) => self.editor.step = Some(index),
             EditAction::MoveStep(index, to) => {
                 self.editor.step = Some(index);
                 if let Some(scenario) = self.player.run().scenario.parsed()
-                    && let Some((changed, new_index)) = steps::moved(scenario, index, to)
-                    && self.try_change(&changed, words::NOT_MOVED, true)
+                    && let Some((changed, new_index)) = steps::move_step(scenario, index, to)
+                    && self.try_replace_scenario(&changed, words::NOT_MOVED, true)
                 {
                     self.editor.step = Some(new_index);
                 }
             }
             EditAction::DeleteStep(index) => {
                 if let Some(scenario) = self.player.run().scenario.parsed()
-                    && let Some(changed) = steps::deleted(scenario, index)
-                    && self.try_change(&changed, words::NOT_DELETED, true)
+                    && let Some(changed) = steps::delete_step(scenario, index)
+                    && self.try_replace_scenario(&changed, words::NOT_DELETED, true)
                 {
-                    self.player.notice = Some(Notice { text: words::DELETED.into(), bad: false, undo: true });
+                    self.player.notice =
+                        Some(Notice { text: words::DELETED.into(), is_error: false, offers_undo: true });
                 }
             }
         }
@@ -217,30 +220,33 @@ impl Laboratory {
     /// Keeps the source and the text in step with the scenario.
     pub(super) fn after_action(&mut self, preferences: &Preferences) -> Vec<Effect> {
         // The source has just confirmed an older edit.
-        if let Some(unsent) = self.editor.unsent.clone().filter(|unsent| *unsent != self.player.run().scenario) {
+        if let Some(unsent) = self.editor.unsent.clone()
+            && unsent != self.player.run().scenario
+        {
             self.player.run_mut().store_scenario(unsent);
         }
-        self.follow_scenario();
-        self.follow_logs(preferences);
-        if self.player.run().awaited > 0 || matches!(self.player.run().goal, Some(SeekTarget::Place(_))) {
-            return Vec::new();
-        }
-        if self.editor.is_ahead() {
-            return self.send_edit();
-        }
-        if !self.is_editing()
-            || self.player.run().finished
-            || self.last_step_horizon() <= self.player.run().requested_until
+        self.merge_scenario_into_draft();
+        self.sync_log_draft(preferences);
+
+        if self.player.run().pending_opens > 0 || matches!(self.player.run().seek_target, Some(SeekTarget::Location(_)))
         {
             return Vec::new();
         }
+        if self.editor.has_unsent_edit() {
+            return self.send_edit();
+        }
+
+        // The editor's timeline shows all steps, so the run must reach the last one.
         let horizon = self.last_step_horizon();
+        if !self.is_editing() || self.player.run().is_finished || horizon <= self.player.run().requested_until {
+            return Vec::new();
+        }
         self.player.run_mut().request_until(horizon)
     }
 
     fn last_step_horizon(&self) -> Micros {
         let Some(last_step) = self.player.run().scenario.steps().last() else { return Micros::ZERO };
-        (Micros::from(last_step.at) + BEYOND_LAST_STEP).min(MAX_HORIZON)
+        (Micros::from(last_step.at) + MARGIN_AFTER_LAST_STEP).min(MAX_HORIZON)
     }
 
     fn set_text(&mut self, text: Rc<str>) {
@@ -256,7 +262,7 @@ impl Laboratory {
         let Some(mut draft) = self.editor.draft.take() else { return };
         draft.status = match Scenario::from_toml(&draft.text) {
             Ok(scenario) => {
-                if self.change(scenario.into(), true) {
+                if self.replace_scenario(scenario.into(), true) {
                     TextStatus::Applied
                 } else {
                     TextStatus::Unapplied
@@ -267,25 +273,25 @@ impl Laboratory {
         self.editor.draft = Some(Draft { base: self.player.run().scenario.clone(), is_dirty: false, ..draft });
     }
 
-    fn slide(&mut self, setting: Setting, value: u64) {
+    fn move_slider(&mut self, setting: Setting, value: u64) {
         let drag = self.editor.drag.take().filter(|drag| drag.setting == setting);
         // Starting from the same scenario for a whole drag keeps rounding errors from adding up.
-        let origin = match &drag {
-            Some(drag) => drag.origin.clone(),
+        let initial_scenario = match &drag {
+            Some(drag) => drag.initial_scenario.clone(),
             None => self.player.run().scenario.clone(),
         };
-        if let Some(changed) = origin.parsed().map(|scenario| setting.applied(scenario, value)) {
-            self.try_change(&changed, words::NOT_SET, drag.is_none());
+        if let Some(changed) = initial_scenario.parsed().map(|scenario| setting.apply_to(scenario, value)) {
+            self.try_replace_scenario(&changed, words::NOT_SET, drag.is_none());
         }
-        if drag.is_some() || origin != self.player.run().scenario {
-            self.editor.drag = Some(Drag { setting, origin });
+        if drag.is_some() || initial_scenario != self.player.run().scenario {
+            self.editor.drag = Some(Drag { setting, initial_scenario });
         }
     }
 
     /// Runs a changed scenario if a file or a link with it would be valid. Otherwise a notice gives the reason.
-    fn try_change(&mut self, changed: &Scenario, failure: &str, is_undo_step: bool) -> bool {
+    fn try_replace_scenario(&mut self, changed: &Scenario, failure: &str, is_undo_step: bool) -> bool {
         match Scenario::from_toml(&changed.to_toml()) {
-            Ok(scenario) => self.change(scenario.into(), is_undo_step),
+            Ok(scenario) => self.replace_scenario(scenario.into(), is_undo_step),
             Err(error) => {
                 self.player.report_error(words::rejected(failure, &error));
                 false
@@ -294,7 +300,7 @@ impl Laboratory {
     }
 
     /// Replaces the scenario. Returns false, and changes nothing, while another scenario is being opened.
-    fn change(&mut self, scenario: Document, is_undo_step: bool) -> bool {
+    fn replace_scenario(&mut self, scenario: Document, is_undo_step: bool) -> bool {
         if self.player.is_computing() {
             return false;
         }
@@ -314,19 +320,21 @@ impl Laboratory {
     /// Asks the source to compute the edited scenario, with the cursor at the same time.
     fn send_edit(&mut self) -> Vec<Effect> {
         let Some(scenario) = self.editor.unsent.take() else { return Vec::new() };
-        let place = CursorPosition::at(self.player.run().cursor.time);
-        let until = self.player.run().requested_until.max(self.last_step_horizon()).max(place.time.ceil());
-        self.player.load(scenario, until, SeekTarget::Place(place))
+        let location = CursorLocation::at(self.player.run().cursor.time);
+        let until = self.player.run().requested_until.max(self.last_step_horizon()).max(location.time.ceil());
+        self.player.load(scenario, until, SeekTarget::Location(location))
     }
 
     /// Carries a change of the scenario that did not come from the text over into the text.
-    fn follow_scenario(&mut self) {
-        let Some(draft) = self.editor.draft.as_mut().filter(|draft| draft.base != self.player.run().scenario) else {
+    fn merge_scenario_into_draft(&mut self) {
+        let Some(draft) = &mut self.editor.draft else { return };
+        if draft.base == self.player.run().scenario {
             return;
-        };
+        }
         if draft.base.name() != self.player.run().scenario.name() {
             return self.set_draft_aside();
         }
+
         let was_applied = draft.status == TextStatus::Applied && !draft.is_dirty;
         let prefer = if was_applied { Prefer::Change } else { Prefer::Text };
         let typed_text = Rc::clone(&draft.text);
@@ -337,6 +345,7 @@ impl Laboratory {
             Ok(_) => TextStatus::Unapplied,
             Err(error) => TextStatus::Invalid(error),
         };
+
         // The merge could not follow the text's layout. The canonical text has everything but that layout and comments.
         if was_applied && draft.status != TextStatus::Applied {
             self.editor.set_aside = Some((draft.base.name().into(), typed_text));
@@ -346,9 +355,9 @@ impl Laboratory {
 
     /// Removes the draft, and keeps its text if the undo history does not have its content or its comments.
     fn set_draft_aside(&mut self) {
-        let is_unique =
+        let is_worth_keeping =
             |draft: &Draft| draft.is_dirty || draft.status != TextStatus::Applied || draft.text.contains('#');
-        if let Some(draft) = self.editor.draft.take().filter(is_unique) {
+        if let Some(draft) = self.editor.draft.take().filter(is_worth_keeping) {
             self.editor.set_aside = Some((draft.base.name().into(), draft.text));
         }
     }

@@ -9,7 +9,7 @@ use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::sim::NodeSetup;
 
 /// A value of more than this many times the last stop gets no slider. Scenarios use such values to disable a timer.
-const REACH: u64 = 10;
+const MAX_OVERSHOOT_FACTOR: u64 = 10;
 const MICROS_PER_MS: u64 = 1_000;
 const PPM_PER_PERCENT: u64 = 10_000;
 
@@ -66,16 +66,16 @@ impl Setting {
     }
 
     /// Returns a copy of `scenario` in which this setting has `value`. Nodes that override the setting keep theirs.
-    pub(super) fn applied(self, scenario: &Scenario, value: u64) -> Scenario {
+    pub(super) fn apply_to(self, scenario: &Scenario, value: u64) -> Scenario {
         let mut changed = scenario.clone();
         let protocol = scenario.protocol;
         match self {
-            Self::Latency => changed.network.latency = scaled(scenario.network.latency, value),
+            Self::Latency => changed.network.latency = scale_range(scenario.network.latency, value),
             Self::Loss => changed.network.drop_ppm = u32::try_from(value).unwrap_or(u32::MAX),
             Self::Timeout | Self::Spread | Self::Heartbeat => {
-                let cluster_value = self.timer(&mut changed.settings, protocol);
+                let cluster_value = self.timer_value(&mut changed.settings, protocol);
                 for node_settings in changed.own.iter_mut().flat_map(NodeSetup::all_settings_mut) {
-                    if self.timer(node_settings, protocol) == cluster_value {
+                    if self.timer_value(node_settings, protocol) == cluster_value {
                         self.set_timer(node_settings, protocol, value);
                     }
                 }
@@ -86,7 +86,7 @@ impl Setting {
     }
 
     /// The value and the upper bound of a timer setting. `None` if the protocol lacks it.
-    fn timer(self, settings: &mut Settings, protocol: ProtocolName) -> Option<(u64, Option<u64>)> {
+    fn timer_value(self, settings: &mut Settings, protocol: ProtocolName) -> Option<(u64, Option<u64>)> {
         let timers = settings.timers(protocol)?;
         let (low, high) = timers.timeout;
         let upper_bound = if protocol.signs() { None } else { Some(high.0) };
@@ -121,12 +121,12 @@ impl Setting {
 /// The sliders for a scenario's protocol.
 #[must_use]
 pub fn sliders(scenario: &Scenario) -> Vec<Slider> {
-    let all = [Setting::Latency, Setting::Loss, Setting::Timeout, Setting::Spread, Setting::Heartbeat];
-    all.into_iter().filter_map(|setting| slider(scenario, setting)).collect()
+    let settings = [Setting::Latency, Setting::Loss, Setting::Timeout, Setting::Spread, Setting::Heartbeat];
+    settings.into_iter().filter_map(|setting| slider_for(scenario, setting)).collect()
 }
 
 /// The slider for `setting`. `None` if the protocol lacks the setting, or if its value is far beyond the stops.
-fn slider(scenario: &Scenario, setting: Setting) -> Option<Slider> {
+fn slider_for(scenario: &Scenario, setting: Setting) -> Option<Slider> {
     let protocol = scenario.protocol;
     let mut settings = scenario.settings.clone();
     let timeout_key = settings.timers(protocol).map_or("", |timers| timers.key);
@@ -136,7 +136,7 @@ fn slider(scenario: &Scenario, setting: Setting) -> Option<Slider> {
             (low, Some(high))
         }
         Setting::Loss => (scenario.network.drop_ppm.into(), None),
-        Setting::Timeout | Setting::Spread | Setting::Heartbeat => setting.timer(&mut settings, protocol)?,
+        Setting::Timeout | Setting::Spread | Setting::Heartbeat => setting.timer_value(&mut settings, protocol)?,
     };
 
     let is_valid = |stop: &u64| {
@@ -145,15 +145,15 @@ fn slider(scenario: &Scenario, setting: Setting) -> Option<Slider> {
         candidate.is_valid(protocol)
     };
     let stops: Vec<u64> = setting.stops().filter(is_valid).collect();
-    if stops.len() < 2 || value > stops.last()? * REACH {
+    if stops.len() < 2 || value > stops.last()? * MAX_OVERSHOOT_FACTOR {
         return None;
     }
     Some(Slider { setting, timeout_key, value, upper, stops })
 }
 
 /// Scales a range so that it starts at `low`. The upper bound is rounded to whole milliseconds.
-fn scaled((from, to): (TimeDelta, TimeDelta), low: u64) -> (TimeDelta, TimeDelta) {
-    let high = to.0.saturating_mul(low).checked_div(from.0).unwrap_or(to.0);
+fn scale_range((old_low, old_high): (TimeDelta, TimeDelta), low: u64) -> (TimeDelta, TimeDelta) {
+    let high = old_high.0.saturating_mul(low).checked_div(old_low.0).unwrap_or(old_high.0);
     let rounded_high = high.saturating_add(MICROS_PER_MS / 2) / MICROS_PER_MS * MICROS_PER_MS;
     (TimeDelta(low), TimeDelta(rounded_high.max(low)))
 }

@@ -22,7 +22,7 @@ pub enum Fault {
     /// Put the leader on the minority side of a partition, or heal the partition.
     TogglePartition,
     /// Make one more node Byzantine, the leader if it is still honest.
-    Lie,
+    AddByzantine,
 }
 
 impl Fault {
@@ -33,20 +33,20 @@ impl Fault {
             Self::Toggle(node) if crashed_nodes(view).any(|crashed| crashed == node) => vec![Command::Restart(node)],
             Self::Toggle(node) => vec![Command::Crash(node)],
             Self::RestartAll => crashed_nodes(view).map(Command::Restart).collect(),
-            Self::TogglePartition if view.cut.is_empty() => vec![Command::Partition(sides(view))],
+            Self::TogglePartition if view.cut.is_empty() => vec![Command::Partition(partition_sides(view))],
             Self::TogglePartition => vec![Command::Heal],
-            Self::Lie => add_byzantine(view).into_iter().collect(),
+            Self::AddByzantine => add_byzantine_command(view).into_iter().collect(),
         }
     }
 }
 
 /// The commands that give a healthy cluster the faults of the one in `view`.
-pub fn reproduce(view: &View) -> Vec<Command> {
+pub fn commands_to_reproduce(view: &View) -> Vec<Command> {
     let mut commands: Vec<Command> = crashed_nodes(view).map(Command::Crash).collect();
     if !view.cut.is_empty() {
         commands.push(Command::Partition(ring::groups(view)));
     }
-    if let Some(command) = attack(view, byzantine_nodes(view)) {
+    if let Some(command) = attack_command(view, byzantine_nodes(view)) {
         commands.push(command);
     }
     commands
@@ -60,7 +60,7 @@ fn byzantine_nodes(view: &View) -> Vec<NodeId> {
     view.nodes.iter().filter(|(_, node)| node.is_byzantine).map(|(id, _)| *id).collect()
 }
 
-fn add_byzantine(view: &View) -> Option<Command> {
+fn add_byzantine_command(view: &View) -> Option<Command> {
     let mut nodes = byzantine_nodes(view);
     if !view.is_bft() || nodes.len() >= MAX_BYZANTINE {
         return None;
@@ -69,12 +69,12 @@ fn add_byzantine(view: &View) -> Option<Command> {
         |id: &NodeId| view.nodes.get(id).is_some_and(|node| node.liveness == Liveness::Up && !node.is_byzantine);
     let mut candidates = view.leader().into_iter().chain(view.nodes.keys().copied());
     nodes.push(candidates.find(is_honest_and_up)?);
-    attack(view, nodes)
+    attack_command(view, nodes)
 }
 
 /// Gives each of `nodes` a twin, which talks to the last honest node. Twins that receive the same requests may
 /// agree, so the nodes also falsify their replies.
-fn attack(view: &View, nodes: Vec<NodeId>) -> Option<Command> {
+fn attack_command(view: &View, nodes: Vec<NodeId>) -> Option<Command> {
     if nodes.is_empty() {
         return None;
     }
@@ -88,10 +88,11 @@ fn attack(view: &View, nodes: Vec<NodeId>) -> Option<Command> {
 }
 
 /// Splits off the leader with as many nodes as the others can do without. Crashed nodes join the leader first.
-fn sides(view: &View) -> Vec<Vec<NodeId>> {
+fn partition_sides(view: &View) -> Vec<Vec<NodeId>> {
     // Tolerating f faults takes 3f + 1 nodes in a Byzantine protocol, and 2f + 1 otherwise.
     let nodes_per_fault = if view.is_bft() { 3 } else { 2 };
     let max_faults = view.nodes.len().saturating_sub(1) / nodes_per_fault;
+
     let mut minority: Vec<NodeId> = Vec::new();
     // A client that times out tries the next node, which must not redirect it to the leader that is cut off.
     let leader = view.leader();
@@ -102,6 +103,7 @@ fn sides(view: &View) -> Vec<Vec<NodeId>> {
             minority.push(node);
         }
     }
+
     let majority = view.nodes.keys().copied().filter(|node| !minority.contains(node)).collect();
     vec![minority, majority]
 }

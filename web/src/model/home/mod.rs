@@ -14,7 +14,7 @@ use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
 use quorumscope_lab::view::{Liveness, MessageView, View};
 
-use super::cursor::{CursorPosition, Recent};
+use super::cursor::{CursorLocation, Recent};
 use super::playing::SeekTarget;
 use super::speed::Speed;
 use super::stepper::StepAccess;
@@ -70,9 +70,9 @@ pub struct Home {
     /// The number of committed writes. A write that a retry has put into the log twice counts once.
     pub committed: u64,
     /// The latest time that the visitor has seen. The source computes further ahead.
-    reached: Micros,
+    furthest_time: Micros,
     /// The cursor's time after the last action.
-    time: Micros,
+    cursor_time: Micros,
     announcements: Announcements,
     /// Whether a message that is worth following is in flight or waits for a disk.
     is_busy: bool,
@@ -95,8 +95,8 @@ impl Home {
             view: Shared::default(),
             recent: Shared::default(),
             committed: 0,
-            reached: Micros::ZERO,
-            time: Micros::ZERO,
+            furthest_time: Micros::ZERO,
+            cursor_time: Micros::ZERO,
             announcements: Announcements::default(),
             is_busy: false,
             inherited_faults: Vec::new(),
@@ -109,8 +109,8 @@ impl Home {
     }
 
     /// The start and end of the timeline.
-    pub fn span(&self) -> (Micros, Micros) {
-        let steps = (self.reached / TIMELINE_STEP).floor() + 1.0;
+    pub fn timeline_window(&self) -> (Micros, Micros) {
+        let steps = (self.furthest_time / TIMELINE_STEP).floor() + 1.0;
         (Micros::ZERO, TIMELINE_STEP * steps)
     }
 
@@ -122,7 +122,7 @@ impl Home {
 
     /// Whether the Laboratory continues this screen's run instead of `laboratory_run`. A run that the visitor has only
     /// watched must not replace one that they have worked on.
-    pub(super) fn replaces(&self, laboratory_run: &Run) -> bool {
+    pub(super) fn should_replace(&self, laboratory_run: &Run) -> bool {
         if laboratory_run.is_empty() {
             return true;
         }
@@ -134,14 +134,14 @@ impl Home {
     /// Otherwise starts a new run.
     pub(super) fn open(&mut self, protocol: Option<ProtocolName>, laboratory: &Player) -> Vec<Effect> {
         let run = laboratory.run();
-        if let Some(SeekTarget::Place(place)) = run.goal
+        if let Some(SeekTarget::Location(location)) = run.seek_target
             && let Some(scenario) = run.scenario.parsed()
             && laboratory.pair().is_none()
             && protocol.is_none_or(|protocol| protocol == scenario.protocol)
             && is_home_run(scenario)
         {
             self.protocol = scenario.protocol;
-            let effects = self.load(run.scenario.clone(), Some(place));
+            let effects = self.load(run.scenario.clone(), Some(location));
             self.player.playback.speed = laboratory.playback.speed;
             return effects;
         }
@@ -157,11 +157,11 @@ impl Home {
         match action {
             Action::Home(HomeAction::Start(protocol)) => self.start(protocol, Vec::new()),
             Action::Home(HomeAction::Inject(fault)) => self.inject(fault.commands(&self.player.run().cursor.view)),
-            Action::Frame(elapsed_ms) => self.frame(elapsed_ms),
+            Action::Frame(elapsed_ms) => self.play_frame(elapsed_ms),
             // A step would cancel the seek to the start of a new run.
             Action::StepForward | Action::StepBack if self.player.is_computing() => Vec::new(),
             // Without this limit, the timeline would keep growing under a pointer at its end.
-            Action::Seek(time) => self.player.seek(time.min(self.reached)),
+            Action::Seek(time) => self.player.seek(time.min(self.furthest_time)),
             action => self.player.reduce(action),
         }
     }
@@ -171,24 +171,25 @@ impl Home {
         let speed = self.player.playback.speed;
         let scenario = self.template.clone().unwrap_or_else(|| scenario_of(protocol));
         let effects = self.load(scenario, None);
-        self.player.run_mut().goal = Some(SeekTarget::Operation(OPENING_WRITE));
+        self.player.run_mut().seek_target = Some(SeekTarget::Operation(OPENING_WRITE));
         if !self.view.nodes.is_empty() {
             self.player.playback.speed = speed;
         }
+
         // The old picture and its score stay until the new run has opened.
         self.protocol = protocol;
         self.recent = Shared::default();
-        self.reached = Micros::ZERO;
-        self.time = Micros::ZERO;
+        self.furthest_time = Micros::ZERO;
+        self.cursor_time = Micros::ZERO;
         self.announcements = Announcements::default();
         self.inherited_faults = inherited_faults;
         effects
     }
 
     /// Requests a run without pausing.
-    fn load(&mut self, scenario: Document, place: Option<CursorPosition>) -> Vec<Effect> {
+    fn load(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
         let was_playing = self.player.playback.playing;
-        let effects = self.player.start(scenario, place);
+        let effects = self.player.start(scenario, location);
         self.player.playback.playing = was_playing;
         effects
     }
@@ -197,36 +198,37 @@ impl Home {
         if commands.is_empty() || self.player.is_computing() {
             return Vec::new();
         }
-        self.announcements = Announcements::of(&commands);
-        self.reached = self.player.run().cursor.time;
+        self.announcements = Announcements::for_commands(&commands);
+        self.furthest_time = self.player.run().cursor.time;
         self.player.playback.playing = true;
         let mut effects = Vec::new();
         for command in commands {
-            effects.extend(self.player.act(command));
+            effects.extend(self.player.execute(command));
         }
         effects
     }
 
     /// Plays `elapsed_ms` milliseconds of real time.
-    fn frame(&mut self, elapsed_ms: f64) -> Vec<Effect> {
+    fn play_frame(&mut self, elapsed_ms: f64) -> Vec<Effect> {
         let Some(frame_ms) = self.player.begin_frame(elapsed_ms) else { return Vec::new() };
         let run = self.player.run();
         // The records after a command's time are about to be replaced.
-        if self.player.history.unconfirmed.is_some() || !run.has_arrived() {
+        if self.player.history.unconfirmed.is_some() || !run.has_reached_seek_target() {
             return Vec::new();
         }
         if run.cursor.time >= MAX_AGE {
-            let effects = self.start(self.protocol, faults::reproduce(&run.cursor.view));
-            self.player.notice = Some(Notice { text: words::RENEWED.into(), bad: false, undo: false });
+            let effects = self.start(self.protocol, faults::commands_to_reproduce(&run.cursor.view));
+            self.player.notice = Some(Notice { text: words::RENEWED.into(), is_error: false, offers_undo: false });
             return effects;
         }
+
         let slow_step = self.player.playback.speed.span(frame_ms);
         let fast_step = (slow_step * IDLE_SPEEDUP).min(Speed::REAL.span(frame_ms)).max(slow_step);
         let step = if self.is_busy { slow_step } else { fast_step };
         self.player.advance(run.cursor.time + step);
 
         let cursor = &self.player.run().cursor;
-        self.time = cursor.time;
+        self.cursor_time = cursor.time;
         self.announcements.advance(frame_ms);
         if self.view != cursor.view {
             self.announcements.observe(&self.view, &cursor.view);
@@ -235,27 +237,30 @@ impl Home {
     }
 
     /// Brings the picture and the score up to date with the cursor after an action.
-    pub(super) fn follow_cursor(&mut self) -> Vec<Effect> {
+    pub(super) fn sync_with_cursor(&mut self) -> Vec<Effect> {
         let run = self.player.run();
-        if self.player.is_computing() || !run.has_arrived() || run.awaited > 0 {
+        if self.player.is_computing() || !run.has_reached_seek_target() || run.pending_opens > 0 {
             return Vec::new();
         }
+
         let cursor = &run.cursor;
         // A command rounds the time down to a whole microsecond, which is not a seek.
-        let has_jumped = (self.time - cursor.time).abs() >= Micros(1.0);
+        let has_jumped = (self.cursor_time - cursor.time).abs() >= Micros(1.0);
         if has_jumped {
             self.announcements = Announcements::default();
         }
-        self.time = cursor.time;
-        self.reached = self.reached.max(self.time);
+        self.cursor_time = cursor.time;
+        self.furthest_time = self.furthest_time.max(self.cursor_time);
+
         if self.view != cursor.view {
             let writes = cursor.committed_requests();
             self.view = cursor.view.clone();
             self.is_busy = has_activity(&self.view);
             self.committed = writes.len() as u64;
             self.recent =
-                Shared::new(cursor.recent_where(self.player.linger(), &|index| writes.last() == Some(&index)));
+                Shared::new(cursor.recent_events(self.player.linger(), &|index| writes.last() == Some(&index)));
         }
+
         let inherited_faults = core::mem::take(&mut self.inherited_faults);
         self.inject(inherited_faults)
     }
@@ -276,8 +281,12 @@ fn is_home_run(scenario: &Scenario) -> bool {
             )
         )
     };
-    let setup = |scenario: &Scenario| Scenario { steps: Vec::new(), ..scenario.clone() }.to_toml();
-    scenario.steps.iter().all(is_fault) && scenario_of(scenario.protocol).parsed().map(setup) == Some(setup(scenario))
+    if !scenario.steps.iter().all(is_fault) {
+        return false;
+    }
+    let toml_without_steps = |scenario: &Scenario| Scenario { steps: Vec::new(), ..scenario.clone() }.to_toml();
+    let built_in = scenario_of(scenario.protocol);
+    built_in.parsed().is_some_and(|built_in| toml_without_steps(built_in) == toml_without_steps(scenario))
 }
 
 /// The scenario of `protocol`, which is empty if the first screen does not offer it.
@@ -298,6 +307,7 @@ fn has_activity(view: &View) -> bool {
         };
         has_effect && !view_model::message_label(view, message, &view_model::message(content)).name.is_empty()
     };
+
     let shows_response = narration::latest_write(view).is_some_and(|(_, write)| write.completion.is_some());
     shows_response
         || view.messages.values().any(is_worth_following)

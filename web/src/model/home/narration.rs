@@ -24,33 +24,35 @@ pub struct Announcements {
 }
 
 impl Announcements {
-    /// Explains the lie among the visitor's `commands`, if there is one. The other faults are plain to see.
-    pub fn of(commands: &[Command]) -> Self {
+    /// Explains the Byzantine attack among the visitor's `commands`, if there is one. The other faults are plain to
+    /// see.
+    pub fn for_commands(commands: &[Command]) -> Self {
         let mut announcements = Self::default();
         if let Some(Command::Byzantine { nodes, against, .. }) = commands.last()
-            && let Some(liar) = nodes.last()
+            && let Some(byzantine_node) = nodes.last()
             && let [Endpoint::Node(victim)] = against[..]
         {
-            announcements.queue.push(words::lies(*liar, victim));
+            announcements.queue.push(words::lies(*byzantine_node, victim));
         }
         announcements
     }
 
     /// Announces the leaders that have stepped down and the entries that were replaced between two views.
-    pub fn observe(&mut self, before: &View, after: &View) {
-        if after.presentation().rotates {
+    pub fn observe(&mut self, old_view: &View, new_view: &View) {
+        if new_view.presentation().rotates {
             return;
         }
-        let nodes = || before.nodes.iter().filter_map(|(id, old)| Some((*id, old, after.nodes.get(id)?)));
-        for (id, old, new) in nodes() {
-            if is_leader(old) && !is_leader(new) && new.status.term > old.status.term {
-                self.queue.push(words::stepped_down(after, id, new.status.term));
+        let node_changes =
+            || old_view.nodes.iter().filter_map(|(id, old_node)| Some((*id, old_node, new_view.nodes.get(id)?)));
+        for (id, old_node, new_node) in node_changes() {
+            if is_leader(old_node) && !is_leader(new_node) && new_node.status.term > old_node.status.term {
+                self.queue.push(words::stepped_down(new_view, id, new_node.status.term));
             }
         }
         // The other protocols propose the same value again in a later term.
-        if after.protocol_name() == ProtocolName::Raft {
-            for (id, old, new) in nodes() {
-                if let Some(sentence) = replaced_entry(id, old, new, after) {
+        if new_view.protocol_name() == ProtocolName::Raft {
+            for (id, old_node, new_node) in node_changes() {
+                if let Some(sentence) = replaced_entry(id, old_node, new_node, new_view) {
                     self.queue.push(sentence);
                 }
             }
@@ -71,11 +73,12 @@ impl Announcements {
     }
 }
 
-/// Describes the first entry of node `id` that has another term in `new` than in `old`. `view` is the newer view.
-fn replaced_entry(id: NodeId, old: &NodeView, new: &NodeView, view: &View) -> Option<String> {
-    for (index, entry) in (old.base.index.0 + 1..).map(LogIndex).zip(&old.log) {
+/// Describes the first entry of node `id` that has another term in `new_node` than in `old_node`. `view` is the newer
+/// view.
+fn replaced_entry(id: NodeId, old_node: &NodeView, new_node: &NodeView, view: &View) -> Option<String> {
+    for (index, entry) in (old_node.base.index.0 + 1..).map(LogIndex).zip(&old_node.log) {
         // A snapshot can replace an entry too.
-        let term = new.entry(index).map(|entry| entry.term).or_else(|| view.decided.get(&index).copied());
+        let term = new_node.entry(index).map(|entry| entry.term).or_else(|| view.decided.get(&index).copied());
         if term.is_some_and(|term| term != entry.term) {
             return Some(words::replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
         }
@@ -106,11 +109,13 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     {
         return words::too_many_liars(byzantine.nodes.len(), view.nodes.len());
     }
+
     let groups = ring::groups(view);
     let has_quorum = |side: &Vec<_>| sides::verdict(view, side, false).has_quorum;
     if !groups.iter().any(has_quorum) {
         return words::no_quorum(view);
     }
+
     let highest_term = view.nodes.values().map(|node| node.status.term).max();
     let is_campaigning = |node: &NodeView| {
         node.liveness == Liveness::Up && node.status.role == Role::Candidate && Some(node.status.term) == highest_term
@@ -119,17 +124,19 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     if let Some(candidate) = nodes_with_quorum().find(|id| view.nodes.get(*id).is_some_and(is_campaigning)) {
         return words::campaigns(view, *candidate);
     }
+
     let Some(leader) = view.leader() else { return words::no_leader(view).into() };
     if !nodes_with_quorum().any(|node| *node == leader) {
         return words::cut_off(view, leader);
     }
     let deposed = view.nodes.iter().find(|(id, node)| **id != leader && is_leader(node));
-    if let Some((old, _)) = deposed
-        && let Some(new) = view.nodes.get(&leader)
+    if let Some((old_leader, _)) = deposed
+        && let Some(new_leader) = view.nodes.get(&leader)
         && !view.presentation().rotates
     {
-        return words::two_leaders(view, *old, leader, new.status.term);
+        return words::two_leaders(view, *old_leader, leader, new_leader.status.term);
     }
+
     let Some((client, write)) = latest_write(view) else { return words::status(view) };
     let name = view_model::client_name(client).unwrap_or_default();
     let value = view_model::request_status(write).request;

@@ -49,7 +49,7 @@ fn stored_letters<'a>(progress: &'a str, lesson: &Lesson) -> Option<&'a str> {
 /// Returns `progress` with a new result for a page, or `None` for a custom lesson. Watching a page again keeps the
 /// result of an earlier prediction.
 #[must_use]
-pub fn record(progress: &str, lesson: &Lesson, page: usize, result: PageResult) -> Option<String> {
+pub fn with_result(progress: &str, lesson: &Lesson, page: usize, result: PageResult) -> Option<String> {
     let id = lesson.id()?;
     let mut results = results(progress, lesson);
     let page_result = results.get_mut(page)?;

@@ -7,13 +7,13 @@ use quorumscope_core::record::{ClientOperation, Command};
 const KEY: &str = "tick";
 
 /// How long the view is idle before the next write, in milliseconds.
-const PAUSE_MS: f64 = 1_200.0;
+const IDLE_BEFORE_WRITE_MS: f64 = 1_200.0;
 
 #[derive(Default)]
 pub(super) struct DemoClient {
     pub(super) is_stopped: bool,
     idle_ms: f64,
-    writes: u64,
+    write_count: u64,
 }
 
 impl DemoClient {
@@ -24,18 +24,18 @@ impl DemoClient {
             return None;
         }
         self.idle_ms += elapsed_ms;
-        if self.idle_ms < PAUSE_MS {
+        if self.idle_ms < IDLE_BEFORE_WRITE_MS {
             return None;
         }
 
         self.idle_ms = 0.0;
-        self.writes += 1;
-        let operation = Operation::Set { key: KEY.into(), value: self.writes.to_string() };
+        self.write_count += 1;
+        let operation = Operation::Set { key: KEY.into(), value: self.write_count.to_string() };
         Some(Command::Propose { to: None, operation: operation.encode() })
     }
 }
 
 /// Whether `operation` is a write of this client.
-pub(super) fn is_own(operation: &ClientOperation) -> bool {
+pub(super) fn is_demo_write(operation: &ClientOperation) -> bool {
     matches!(operation.as_kv(), Some(Operation::Set { key, .. }) if key == KEY)
 }

@@ -68,7 +68,7 @@ struct Transfer {
 
 /// The episodes that have started and not ended.
 #[derive(Default)]
-pub(super) struct Detector {
+pub(super) struct EpisodeDetector {
     /// The highest term in which a node has followed a leader.
     term: Option<Term>,
     /// The time since which each node has wanted a new leader.
@@ -84,7 +84,7 @@ pub(super) struct Detector {
     last_client: Option<ClientId>,
 }
 
-impl Detector {
+impl EpisodeDetector {
     /// Whether a client that publishes records is waiting for a result.
     pub(super) fn has_waiting_client(&self, now: Time) -> bool {
         self.last_attempt.is_some_and(|at| now < at + CLIENT_TIMEOUT)
@@ -96,18 +96,17 @@ impl Detector {
             // The ends may be among the missing records.
             *self = Self::default();
         }
-        let (kind, start) = self.observe_request(record).or_else(|| self.observe_node(record, protocol))?;
-        Some(Episode { kind, start, end: record.at })
+        self.observe_request(record).or_else(|| self.observe_node(record, protocol))
     }
 
-    fn observe_request(&mut self, record: &Record) -> Option<(EpisodeKind, Time)> {
+    fn observe_request(&mut self, record: &Record) -> Option<Episode> {
         let start = record.at;
         let request = match &record.body {
             Body::RequestSent { client, number, operation, attempt, .. } => {
                 self.last_attempt = Some(start);
                 self.last_client = Some(*client);
                 if *attempt <= 1 && !operation.opens_session() {
-                    self.track(PendingRequest {
+                    self.track_request(PendingRequest {
                         id: (*client, *number),
                         start,
                         operation: Some(Arc::clone(operation)),
@@ -119,7 +118,7 @@ impl Detector {
             Body::Proposed { client, number }
                 if self.last_client != Some(*client) && !self.has_waiting_client(start) =>
             {
-                self.track(PendingRequest { id: (*client, *number), start, operation: None });
+                self.track_request(PendingRequest { id: (*client, *number), start, operation: None });
                 return None;
             }
             Body::WriteBegan(write) => {
@@ -147,10 +146,10 @@ impl Detector {
             }
             _ => return None,
         };
-        Some((EpisodeKind::Request(request.operation), request.start))
+        Some(Episode { kind: EpisodeKind::Request(request.operation), start: request.start, end: record.at })
     }
 
-    fn track(&mut self, request: PendingRequest) {
+    fn track_request(&mut self, request: PendingRequest) {
         if !self.requests.iter().any(|tracked| tracked.id == request.id) {
             push_bounded(&mut self.requests, request);
         }
@@ -162,10 +161,10 @@ impl Detector {
         self.requests.remove(index)
     }
 
-    fn observe_node(&mut self, record: &Record, protocol: ProtocolName) -> Option<(EpisodeKind, Time)> {
+    fn observe_node(&mut self, record: &Record, protocol: ProtocolName) -> Option<Episode> {
         let node = record.node?;
         match &record.body {
-            Body::Status(change) => return self.on_status(node, &change.status, protocol),
+            Body::Status(change) => return self.on_status(node, &change.status, protocol, record.at),
             Body::Crashed { .. } => {
                 self.suspicions.remove(&node);
                 self.transfers.remove(&node);
@@ -190,14 +189,14 @@ impl Detector {
                 }
                 Milestone::SnapshotInstalled => {
                     let transfer = self.transfers.remove(&node)?;
-                    return Some((EpisodeKind::Snapshot(node), transfer.start));
+                    return Some(Episode { kind: EpisodeKind::Snapshot(node), start: transfer.start, end: record.at });
                 }
             },
         }
         None
     }
 
-    fn on_status(&mut self, node: NodeId, status: &NodeStatus, protocol: ProtocolName) -> Option<(EpisodeKind, Time)> {
+    fn on_status(&mut self, node: NodeId, status: &NodeStatus, protocol: ProtocolName, now: Time) -> Option<Episode> {
         let leader = status.leader.filter(|leader| *leader != node)?;
         if self.term >= Some(status.term) {
             // A Byzantine replica may follow its leader while it requests another one.
@@ -206,16 +205,18 @@ impl Detector {
             }
             return None;
         }
+
         self.term = Some(status.term);
         let suspicions = core::mem::take(&mut self.suspicions);
         // With rotating leaders, a new view is routine unless this node has timed out.
         let winner = if protocol.presentation().rotates { None } else { Some(leader) };
         let participants = winner.into_iter().chain([node]);
-        let times = participants.filter_map(|node| suspicions.get(&node));
+        let suspicion_times = participants.filter_map(|node| suspicions.get(&node));
+
         // One replica's request for a view change can stay unanswered for any length of time.
-        let trigger = if protocol.signs() { *times.max()? } else { *times.min()? };
-        let start = *suspicions.values().filter(|at| **at + LEADER_CHANGE_WINDOW >= trigger).min()?;
-        Some((EpisodeKind::LeaderChange(winner), start))
+        let trigger_time = if protocol.signs() { *suspicion_times.max()? } else { *suspicion_times.min()? };
+        let start = *suspicions.values().filter(|at| **at + LEADER_CHANGE_WINDOW >= trigger_time).min()?;
+        Some(Episode { kind: EpisodeKind::LeaderChange(winner), start, end: now })
     }
 }
 

@@ -9,7 +9,7 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::protocols::ProtocolName;
 
-use super::cursor::instant;
+use super::cursor::to_record_time;
 use super::{Effect, Laboratory, Notice, Preferences};
 use crate::scene::motion::Micros;
 use crate::source::Request;
@@ -42,7 +42,7 @@ const MIN_CLASS_SPEED: f64 = 0.25;
 #[derive(Default)]
 pub(super) struct LiveState {
     history: history::History,
-    detector: episodes::Detector,
+    detector: episodes::EpisodeDetector,
     pacer: pacer::Pacer,
     demo_client: demo_client::DemoClient,
     /// The time of a command that the view has not reached, and the notice that confirms it until then.
@@ -53,7 +53,7 @@ pub(super) struct LiveState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LiveStatus {
     /// The speed of the view. `None` if the user has paused or rewound it.
-    pub playback: Option<Pacing>,
+    pub pacing: Option<Pacing>,
     /// Whether requests arrive too fast to replay them all.
     pub is_sampling: bool,
     /// Whether the demo client is switched on. `None` if the cluster has none.
@@ -72,7 +72,7 @@ impl Laboratory {
         }
         let is_following = self.player.follows_stream();
         Some(LiveStatus {
-            playback: if is_following { Some(self.live.pacer.playback()) } else { None },
+            pacing: if is_following { Some(self.live.pacer.pacing()) } else { None },
             is_sampling: is_following && self.live.pacer.is_sampling(),
             demo_client: if self.has_demo_client(preferences) { Some(!self.live.demo_client.is_stopped) } else { None },
             protocol: run.cursor.view.protocol_name(),
@@ -83,7 +83,7 @@ impl Laboratory {
     pub(super) fn on_live_records(
         &mut self,
         mut records: Vec<Record>,
-        known: Time,
+        known_until: Time,
         wire_bytes: usize,
         preferences: &Preferences,
     ) {
@@ -92,21 +92,23 @@ impl Laboratory {
         let cursor = &mut self.player.run_mut().cursor;
         let live = &mut self.live;
         live.history.push(&mut records, wire_bytes);
-        let count = records.len() as u64;
-        cursor.push(records, known.max(live.history.latest()));
+        let record_count = records.len() as u64;
+        cursor.push(records, known_until.max(live.history.latest_time()));
+
         let timeline = &cursor.timeline;
         let protocol = timeline.protocol();
-        let added = timeline.len().saturating_sub(count)..timeline.len();
-        for record in added.filter_map(|position| timeline.record(position)) {
+        let new_positions = timeline.len().saturating_sub(record_count)..timeline.len();
+        for record in new_positions.filter_map(|position| timeline.record(position)) {
             if let Some(episode) = live.detector.observe(record, protocol)
                 && is_paced
             {
-                live.pacer.offer(episode, cursor.time, cursor.known);
+                live.pacer.offer_episode(episode, cursor.time, cursor.known_until);
             }
         }
-        let evicted = live.history.evict();
-        if evicted > 0 {
-            cursor.drop_oldest(evicted, linger);
+
+        let evicted_count = live.history.evict();
+        if evicted_count > 0 {
+            cursor.drop_oldest(evicted_count, linger);
         }
     }
 
@@ -118,21 +120,31 @@ impl Laboratory {
             self.extrapolate(frame_ms);
             let cursor = &self.player.run().cursor;
             let min_time = cursor.time + Micros::from_millis(frame_ms) * MIN_CLASS_SPEED;
-            (cursor.known - CLASS_DELAY).max(min_time)
+            (cursor.known_until - CLASS_DELAY).max(min_time)
         } else {
             let cursor = &self.player.run().cursor;
-            self.live.pacer.advance(&cursor.timeline, cursor.time.max(cursor.began), cursor.known, elapsed_ms)
+            self.live.pacer.advance(
+                &cursor.timeline,
+                cursor.time.max(cursor.start_time),
+                cursor.known_until,
+                elapsed_ms,
+            )
         };
         self.player.advance(time);
-        if let Some((_, confirmation)) = self.live.confirmation.take_if(|(at, _)| *at <= instant(time)) {
-            self.player.notice.take_if(|notice| *notice == confirmation);
+
+        // The confirmation of a command disappears once the view has reached that command.
+        let reached_confirmation = self.live.confirmation.take_if(|(at, _)| *at <= to_record_time(time));
+        if let Some((_, confirmation)) = reached_confirmation
+            && self.player.notice.as_ref() == Some(&confirmation)
+        {
+            self.player.notice = None;
         }
 
-        let is_waiting = self.live.detector.has_waiting_client(instant(self.player.run().cursor.known));
+        let is_waiting = self.live.detector.has_waiting_client(to_record_time(self.player.run().cursor.known_until));
         let is_idle = self.has_demo_client(preferences) && self.live.pacer.is_idle() && !is_waiting;
         let Some(write) = self.live.demo_client.poll(is_idle, frame_ms) else { return Vec::new() };
         // The user's operations have ended. They would look unsent again once these writes displace them from the view.
-        self.player.run_mut().pending.clear();
+        self.player.run_mut().proposed_operations.clear();
         vec![Effect::Send(Request::Background(write))]
     }
 
@@ -143,7 +155,7 @@ impl Laboratory {
         // The notice may refer to the past moment that the user was viewing.
         self.player.notice = None;
         self.cancel_replays();
-        self.player.seek_known(self.player.run().cursor.known);
+        self.player.seek_within_known(self.player.run().cursor.known_until);
     }
 
     fn cancel_replays(&mut self) {
@@ -166,11 +178,12 @@ impl Laboratory {
         if !self.player.playback.following {
             self.player.notice = Some(Notice {
                 text: notice::done_now(&command, self.player.run().cursor.time.0),
-                bad: false,
-                undo: false,
+                is_error: false,
+                offers_undo: false,
             });
-        } else if matches!(self.live.pacer.playback(), Pacing::SlowMotion(_)) {
-            let confirmation = Notice { text: notice::done_during_replay(&command), bad: false, undo: false };
+        } else if matches!(self.live.pacer.pacing(), Pacing::SlowMotion(_)) {
+            let confirmation =
+                Notice { text: notice::done_during_replay(&command), is_error: false, offers_undo: false };
             self.player.notice = Some(confirmation.clone());
             self.live.confirmation = Some((at, confirmation));
         }
@@ -180,7 +193,7 @@ impl Laboratory {
     /// tabs have their own clients.
     fn has_demo_client(&self, preferences: &Preferences) -> bool {
         let view = &self.player.run().cursor.view;
-        self.player.run().offers().demo_writes
+        self.player.run().source_capabilities().demo_writes
             && !preferences.has_class
             && view.nodes.len() > 1
             && view.tabs.roster.tabs.is_empty()
@@ -206,18 +219,18 @@ impl Laboratory {
     #[must_use]
     pub fn live_suggestions(&self) -> Vec<&'static str> {
         let run = self.player.run();
-        let offers = run.offers();
+        let capabilities = run.source_capabilities();
         let mut suggestions = Vec::new();
-        if offers.propose {
+        if capabilities.propose {
             suggestions.push(words::TRY_WRITE);
         }
-        if offers.crash && self.has_native_node() {
+        if capabilities.crash && self.has_native_node() {
             suggestions.push(words::try_crash(run.cursor.view.protocol_name()));
         }
-        if offers.network {
+        if capabilities.network {
             suggestions.push(words::TRY_PARTITION);
         }
-        if !offers.propose && !run.is_disconnected() {
+        if !capabilities.propose && !run.is_disconnected() {
             suggestions.push(words::TRY_OUTSIDE);
         }
         suggestions
@@ -228,33 +241,35 @@ impl Laboratory {
         if self.has_slow_clocks() {
             let cursor = &mut self.player.run_mut().cursor;
             let limit = Micros::from(cursor.view.at) + MAX_EXTRAPOLATION;
-            cursor.known = (cursor.known + Micros::from_millis(elapsed_ms)).min(limit).max(cursor.known);
+            cursor.known_until =
+                (cursor.known_until + Micros::from_millis(elapsed_ms)).min(limit).max(cursor.known_until);
         }
     }
 
     /// Returns a staleness warning if the cursor is in a gap or the connection has closed.
     #[must_use]
-    pub fn age(&self) -> Option<String> {
+    pub fn staleness_warning(&self) -> Option<String> {
         let run = self.player.run();
-        let now = instant(run.cursor.time);
+        let now = to_record_time(run.cursor.time);
         if let Some(gap) = run.cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now)) {
             return Some(words::gap(*gap));
         }
         if !run.is_disconnected() {
             return None;
         }
-        Some(words::disconnected(instant(run.cursor.known)))
+        Some(words::disconnected(to_record_time(run.cursor.known_until)))
     }
 }
 
 /// Returns the start and end time of each gap. A gap lasts until the next delivered message or expired timer.
 pub(super) fn gaps(timeline: &Timeline) -> Vec<(Time, Time)> {
     let is_routine = |record: &&Record| matches!(record.body, Body::Delivered { .. } | Body::DeadlineReached);
-    let span = |mark: &Mark| {
-        let mut later_records = (mark.position..mark.position + GAP_SEARCH_LIMIT).map_while(|at| timeline.record(at));
+    let gap_period = |mark: &Mark| {
+        let mut later_records =
+            (mark.position..mark.position + GAP_SEARCH_LIMIT).map_while(|position| timeline.record(position));
         Some((mark.at, later_records.find(is_routine)?.at))
     };
-    timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Gap).filter_map(span).collect()
+    timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Gap).filter_map(gap_period).collect()
 }
 
 #[cfg(test)]
@@ -268,19 +283,19 @@ mod tests {
 
     #[test]
     fn suggestions_fit_protocol_and_source() {
-        let text = |protocol: &str, offers| {
-            let mut laboratory = Laboratory::new(offers);
+        let suggestions_for = |protocol: &str, capabilities| {
+            let mut laboratory = Laboratory::new(capabilities);
             let mut view = View { protocol: protocol.into(), ..View::default() };
             view.nodes.insert(NodeId(1), Default::default());
             laboratory.player.run_mut().cursor.view = Shared::new(view);
             laboratory.live_suggestions().concat()
         };
-        let controlled = Capabilities { past: false, ..Capabilities::SIMULATION };
+        let controlled = Capabilities { is_replayable: false, ..Capabilities::SIMULATION };
         for protocol in ["raft", "paxos", "pbft", "hotstuff", "hybrid"] {
-            assert_eq!(text(protocol, controlled).contains(" elect"), protocol == "raft");
+            assert_eq!(suggestions_for(protocol, controlled).contains(" elect"), protocol == "raft");
             for action in ["Crash", "Set a key", "partition"] {
-                assert!(text(protocol, controlled).contains(action), "{protocol}: {action}");
-                assert!(!text(protocol, Capabilities::LIVE).contains(action), "{protocol}: {action}");
+                assert!(suggestions_for(protocol, controlled).contains(action), "{protocol}: {action}");
+                assert!(!suggestions_for(protocol, Capabilities::LIVE).contains(action), "{protocol}: {action}");
             }
         }
     }

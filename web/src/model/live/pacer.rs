@@ -11,7 +11,7 @@ use quorumscope_lab::presentation::timeline::Timeline;
 use super::demo_client;
 use super::episodes::{Episode, EpisodeKind};
 use super::time_map::TimeMap;
-use crate::model::cursor::instant;
+use crate::model::cursor::to_record_time;
 use crate::scene::motion::Micros;
 
 /// The usual lag behind the stream. A shorter episode has ended before the view reaches its start.
@@ -58,7 +58,7 @@ pub enum Pacing {
 
 struct Replay {
     episode: Episode,
-    map: TimeMap,
+    time_map: TimeMap,
     /// From 0 to 1.
     progress: f64,
 }
@@ -70,31 +70,31 @@ pub(super) struct Pacer {
     replay: Option<Replay>,
     is_catching_up: bool,
     /// The end of the known records.
-    known: Micros,
-    /// `known` plus the time since it changed. An idle cluster sends no records.
+    known_until: Micros,
+    /// `known_until` plus the time since it changed. An idle cluster sends no records.
     stream_time: Micros,
     /// A lower bound on the cluster's clock, from the most punctual records.
     cluster_time: Micros,
     /// The rest of `OVERLOAD_MS`.
-    overload_ms: f64,
+    overload_left_ms: f64,
     /// The rest of `COMMAND_MS`.
-    command_ms: f64,
+    command_left_ms: f64,
     /// The rest of `SAMPLING_MS`.
-    sampling_ms: f64,
+    sampling_left_ms: f64,
 }
 
 impl Pacer {
-    pub(super) fn playback(&self) -> Pacing {
+    pub(super) fn pacing(&self) -> Pacing {
         match &self.replay {
             Some(replay) => Pacing::SlowMotion(replay.episode.clone()),
-            None if self.is_catching_up || self.overload_ms > 0.0 => Pacing::CatchingUp,
+            None if self.is_catching_up || self.overload_left_ms > 0.0 => Pacing::CatchingUp,
             None => Pacing::RealTime,
         }
     }
 
     /// Whether a request has recently passed without a replay.
     pub(super) fn is_sampling(&self) -> bool {
-        self.sampling_ms > 0.0
+        self.sampling_left_ms > 0.0
     }
 
     /// Whether a replay is running or queued.
@@ -104,95 +104,115 @@ impl Pacer {
 
     /// Whether a background request would be replayed.
     pub(super) fn is_idle(&self) -> bool {
-        !self.is_busy() && self.command_ms <= 0.0 && self.overload_ms <= 0.0
+        !self.is_busy() && self.command_left_ms <= 0.0 && self.overload_left_ms <= 0.0
     }
 
     /// Hurries towards the effects of a user's command.
     pub(super) fn on_command(&mut self) {
-        self.command_ms = COMMAND_MS;
+        self.command_left_ms = COMMAND_MS;
         self.cancel_background();
     }
 
-    /// Queues or skips an episode that has just been received. The view is at `time`.
-    pub(super) fn offer(&mut self, episode: Episode, time: Micros, known: Micros) {
-        self.drop_expired(time, known);
-        if !can_replay(&episode, time, known) {
+    /// Queues or skips an episode that has just been received. The view is at `view_time`.
+    pub(super) fn offer_episode(&mut self, episode: Episode, view_time: Micros, known_until: Micros) {
+        self.drop_expired(view_time, known_until);
+        if !can_replay(&episode, view_time, known_until) {
             return;
         }
+
         let is_accepted = if is_background(&episode) {
-            self.is_idle() && known - Micros::from(episode.end) < LATE_RECORD_AGE
+            self.is_idle() && known_until - Micros::from(episode.end) < LATE_RECORD_AGE
         } else {
             self.cancel_background();
             if !self.is_busy() {
                 // This is the effect that the user is waiting for, so it need not hurry.
-                self.command_ms = 0.0;
+                self.command_left_ms = 0.0;
             }
             // Endless episodes of one kind must not crowd out the others.
             let is_similar =
                 |queued: &Episode| queued.kind == episode.kind || (is_request(queued) && is_request(&episode));
             self.queue.len() < MAX_QUEUED && !self.queue.iter().any(is_similar)
         };
+
         if is_accepted {
             self.queue.push_back(episode);
         } else if is_request(&episode) {
-            self.sampling_ms = SAMPLING_MS;
+            self.sampling_left_ms = SAMPLING_MS;
         }
     }
 
-    /// Returns the time to show, `elapsed_ms` after a frame that showed `time`.
-    pub(super) fn advance(&mut self, timeline: &Timeline, time: Micros, known: Micros, elapsed_ms: f64) -> Micros {
-        self.cluster_time = known.max(self.cluster_time + MIN_CLOCK_RATE * elapsed_ms);
+    /// Returns the time to show, `elapsed_ms` after a frame that showed `view_time`.
+    pub(super) fn advance(
+        &mut self,
+        timeline: &Timeline,
+        view_time: Micros,
+        known_until: Micros,
+        elapsed_ms: f64,
+    ) -> Micros {
+        self.cluster_time = known_until.max(self.cluster_time + MIN_CLOCK_RATE * elapsed_ms);
         let elapsed_ms = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
-        self.overload_ms -= elapsed_ms;
-        if known > self.known && self.cluster_time - known > LATE_RECORD_AGE {
-            self.overload_ms = OVERLOAD_MS;
+        self.overload_left_ms -= elapsed_ms;
+        if known_until > self.known_until && self.cluster_time - known_until > LATE_RECORD_AGE {
+            self.overload_left_ms = OVERLOAD_MS;
             self.cancel_background();
         }
-        self.stream_time = if known > self.known { known } else { self.stream_time + Micros::from_millis(elapsed_ms) };
-        self.known = known;
-        self.command_ms -= elapsed_ms;
-        self.sampling_ms -= elapsed_ms;
-        let time = time.max(known - MAX_LAG);
-        if let Some(next) = self.advance_replay(time, elapsed_ms) {
-            return next;
+
+        self.stream_time = if known_until > self.known_until {
+            known_until
+        } else {
+            self.stream_time + Micros::from_millis(elapsed_ms)
+        };
+        self.known_until = known_until;
+        self.command_left_ms -= elapsed_ms;
+        self.sampling_left_ms -= elapsed_ms;
+
+        let view_time = view_time.max(known_until - MAX_LAG);
+        if let Some(next_time) = self.advance_replay(view_time, elapsed_ms) {
+            return next_time;
         }
 
-        self.drop_expired(time, known);
-        let target = (self.stream_time - USUAL_LAG).min(known).max(time);
-        let step = Micros::from_millis(elapsed_ms) + (target - time) * elapsed_ms / CATCH_UP_MS;
-        let next = (time + step).min(target);
+        // Without a replay, the view catches up to its usual lag.
+        self.drop_expired(view_time, known_until);
+        let target = (self.stream_time - USUAL_LAG).min(known_until).max(view_time);
+        let step = Micros::from_millis(elapsed_ms) + (target - view_time) * elapsed_ms / CATCH_UP_MS;
+        let next_time = (view_time + step).min(target);
         // After a silence the view also moves fast, but it has missed nothing.
-        if next >= target {
+        if next_time >= target {
             self.is_catching_up = false;
         }
-        let Some(episode) = self.queue.pop_front_if(|queued| replay_start(queued, time) <= next) else { return next };
-        let start = replay_start(&episode, time);
-        let map = TimeMap::new(timeline, &episode.kind, instant(start), episode.end);
-        self.replay = Some(Replay { episode, map, progress: 0.0 });
+
+        // Start the next replay once the view reaches its episode.
+        let Some(episode) = self.queue.pop_front_if(|queued| replay_start(queued, view_time) <= next_time) else {
+            return next_time;
+        };
+        let start = replay_start(&episode, view_time);
+        let time_map = TimeMap::new(timeline, &episode.kind, to_record_time(start), episode.end);
+        self.replay = Some(Replay { episode, time_map, progress: 0.0 });
         self.is_catching_up = true;
         start
     }
 
     /// Returns the replay's next time, or `None` if no replay is running any more.
-    fn advance_replay(&mut self, time: Micros, elapsed_ms: f64) -> Option<Micros> {
-        self.replay.take_if(|replay| replay.progress >= 1.0 || time > Micros::from(replay.episode.end));
+    fn advance_replay(&mut self, view_time: Micros, elapsed_ms: f64) -> Option<Micros> {
+        self.replay.take_if(|replay| replay.progress >= 1.0 || view_time > Micros::from(replay.episode.end));
         let replay = self.replay.as_mut()?;
-        let is_late = self.cluster_time - time > MAX_LAG - Micros::from_millis(MIN_REPLAY_MS);
-        let duration_ms = if is_late || self.command_ms > 0.0 || !self.queue.is_empty() {
+
+        let is_late = self.cluster_time - view_time > MAX_LAG - Micros::from_millis(MIN_REPLAY_MS);
+        let duration_ms = if is_late || self.command_left_ms > 0.0 || !self.queue.is_empty() {
             MIN_REPLAY_MS
         } else {
-            (replay.map.hops() * HOP_MS).clamp(MIN_REPLAY_MS, MAX_REPLAY_MS)
+            (replay.time_map.total_hops() * HOP_MS).clamp(MIN_REPLAY_MS, MAX_REPLAY_MS)
         };
         replay.progress += elapsed_ms / duration_ms;
-        Some(replay.map.time(replay.progress / MOVING_FRACTION).max(time))
+        Some(replay.time_map.time_at(replay.progress / MOVING_FRACTION).max(view_time))
     }
 
     /// Drops the queued episodes that can no longer be replayed.
-    fn drop_expired(&mut self, time: Micros, known: Micros) {
-        if self.queue.iter().any(|queued| is_request(queued) && !can_replay(queued, time, known)) {
-            self.sampling_ms = SAMPLING_MS;
+    fn drop_expired(&mut self, view_time: Micros, known_until: Micros) {
+        if self.queue.iter().any(|queued| is_request(queued) && !can_replay(queued, view_time, known_until)) {
+            self.sampling_left_ms = SAMPLING_MS;
         }
-        self.queue.retain(|queued| can_replay(queued, time, known));
+        self.queue.retain(|queued| can_replay(queued, view_time, known_until));
     }
 
     fn cancel_background(&mut self) {
@@ -201,14 +221,14 @@ impl Pacer {
     }
 }
 
-fn replay_start(episode: &Episode, time: Micros) -> Micros {
-    Micros::from(episode.start).max(Micros::from(episode.end) - MAX_REPLAYED).max(time)
+fn replay_start(episode: &Episode, view_time: Micros) -> Micros {
+    Micros::from(episode.start).max(Micros::from(episode.end) - MAX_REPLAYED).max(view_time)
 }
 
 /// Whether the episode ends ahead of the view, and its shortest replay would end within `MAX_LAG`.
-fn can_replay(episode: &Episode, time: Micros, known: Micros) -> bool {
+fn can_replay(episode: &Episode, view_time: Micros, known_until: Micros) -> bool {
     let end = Micros::from(episode.end);
-    end >= time && known + Micros::from_millis(MIN_REPLAY_MS) - end <= MAX_LAG
+    end >= view_time && known_until + Micros::from_millis(MIN_REPLAY_MS) - end <= MAX_LAG
 }
 
 fn is_request(episode: &Episode) -> bool {
@@ -216,5 +236,6 @@ fn is_request(episode: &Episode) -> bool {
 }
 
 fn is_background(episode: &Episode) -> bool {
-    matches!(&episode.kind, EpisodeKind::Request(operation) if operation.as_deref().is_none_or(demo_client::is_own))
+    let EpisodeKind::Request(operation) = &episode.kind else { return false };
+    operation.as_deref().is_none_or(demo_client::is_demo_write)
 }

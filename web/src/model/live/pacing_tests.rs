@@ -20,8 +20,8 @@ const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
 const FRAME_MS: u64 = 50;
 /// How long an episode must stay on the screen to be readable.
 const MIN_READABLE_MS: u64 = 1_500;
-const TEACHING: Capabilities = Capabilities { past: false, ..Capabilities::SIMULATION };
-const DAEMONS: Capabilities = Capabilities { pause: false, demo_writes: false, ..TEACHING };
+const TEACHING_CLUSTER: Capabilities = Capabilities { is_replayable: false, ..Capabilities::SIMULATION };
+const DAEMON_CLUSTER: Capabilities = Capabilities { pause: false, demo_writes: false, ..TEACHING_CLUSTER };
 
 /// An episode as the user saw it.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ struct LiveFixture {
 
 impl LiveFixture {
     /// Watches four nodes with the latencies of one machine. `client` holds the keys of their client.
-    fn new(protocol: &str, offers: Capabilities, client: &str) -> Self {
+    fn new(protocol: &str, capabilities: Capabilities, client: &str) -> Self {
         let config = match protocol {
             "raft" | "paxos" => "protocol-config = { snapshot_threshold = 8, retained_entries = 0 }",
             "hotstuff" => "signer = 'cheap'\nprotocol-config = { checkpoint_interval = 4 }",
@@ -57,7 +57,7 @@ impl LiveFixture {
         );
         let scenario = Scenario::from_toml(&text).expect("a valid scenario");
         Self {
-            model: Model::new(offers, Pace::Smooth),
+            model: Model::new(capabilities, Pace::Smooth),
             cluster: Simulation::new(scenario.setup()).expect("a valid setup"),
             now: Time(0),
             has_client_records: true,
@@ -68,18 +68,18 @@ impl LiveFixture {
     }
 
     /// A cluster whose first election has been shown.
-    fn settled(protocol: &str, offers: Capabilities) -> Self {
-        let mut live = Self::new(protocol, offers, "");
-        live.play(6_000);
+    fn after_first_election(protocol: &str, capabilities: Capabilities) -> Self {
+        let mut live = Self::new(protocol, capabilities, "");
+        live.play_ms(6_000);
         live.episodes.clear();
         live
     }
 
     fn dispatch(&mut self, action: Action) {
         for effect in self.model.update(action) {
-            if let Effect::Send(Request::Act { command, .. }) = effect {
+            if let Effect::Send(Request::Execute { command, .. }) = effect {
                 self.execute(&command);
-                self.dispatch(Action::Response(Response::Acted { at: self.now, scenario: String::new() }));
+                self.dispatch(Action::Response(Response::Executed { at: self.now, scenario: String::new() }));
             } else if let Effect::Send(Request::Background(command)) = effect {
                 self.execute(&command);
                 self.demo_writes += 1;
@@ -92,7 +92,7 @@ impl LiveFixture {
     }
 
     /// Runs the cluster, and delivers the records that real nodes would publish.
-    fn stream(&mut self, milliseconds: u64) {
+    fn stream_ms(&mut self, milliseconds: u64) {
         self.now.0 += milliseconds * 1_000;
         self.cluster.run_until(self.now);
         let mut records = self.cluster.take_records();
@@ -109,19 +109,24 @@ impl LiveFixture {
             }
             !matches!(record.body, Body::Decided { .. })
         });
-        if let Some(known) = records.last().map(|record| record.at) {
-            self.dispatch(Action::Response(Response::Streamed { records, known, wire_bytes: 0 }));
+        if let Some(known_until) = records.last().map(|record| record.at) {
+            self.dispatch(Action::Response(Response::Streamed { records, known_until, wire_bytes: 0 }));
         }
     }
 
-    fn play(&mut self, milliseconds: u64) {
+    fn play_ms(&mut self, milliseconds: u64) {
         for _ in 0..milliseconds / FRAME_MS {
-            self.stream(FRAME_MS);
+            self.stream_ms(FRAME_MS);
             self.dispatch(Action::Frame(FRAME_MS as f64));
             self.max_lag = self.max_lag.max(self.lag());
-            let Some(Pacing::SlowMotion(episode)) = self.playback() else { continue };
+
+            // Note how long each episode stays on the screen, and which messages it shows.
+            let Some(Pacing::SlowMotion(episode)) = self.pacing() else { continue };
             let cursor = &self.model.run().cursor;
-            assert!((episode.start..=episode.end).contains(&instant(cursor.time)), "the caption fits the picture");
+            assert!(
+                (episode.start..=episode.end).contains(&to_record_time(cursor.time)),
+                "the caption fits the picture"
+            );
             if self.episodes.last().is_none_or(|replay| replay.episode != episode) {
                 self.episodes.push(ShownEpisode { episode, screen_ms: 0, messages: Vec::new() });
             }
@@ -137,8 +142,8 @@ impl LiveFixture {
         }
     }
 
-    fn playback(&self) -> Option<Pacing> {
-        self.model.laboratory.live_status(&self.model.preferences)?.playback
+    fn pacing(&self) -> Option<Pacing> {
+        self.model.laboratory.live_status(&self.model.preferences)?.pacing
     }
 
     fn is_sampling(&self) -> bool {
@@ -146,7 +151,7 @@ impl LiveFixture {
     }
 
     fn lag(&self) -> Micros {
-        self.model.run().cursor.known - self.model.run().cursor.time
+        self.model.run().cursor.known_until - self.model.run().cursor.time
     }
 
     fn leader(&self) -> NodeId {
@@ -162,7 +167,7 @@ impl LiveFixture {
     }
 }
 
-fn write(value: usize) -> Command {
+fn write_command(value: usize) -> Command {
     Command::Propose { to: None, operation: Operation::Set { key: "x".into(), value: value.to_string() }.encode() }
 }
 
@@ -178,18 +183,19 @@ fn is_write(kind: &EpisodeKind, key: &str, value: &str) -> bool {
 #[test]
 fn write_is_replayed_with_real_duration() {
     for protocol in PROTOCOLS {
-        let mut live = LiveFixture::settled(protocol, DAEMONS);
-        live.dispatch(Action::Act(write(1)));
-        live.play(6_000);
+        let mut live = LiveFixture::after_first_election(protocol, DAEMON_CLUSTER);
+        live.dispatch(Action::Execute(write_command(1)));
+        live.play_ms(6_000);
         let replay = live.expect_readable(|kind| is_write(kind, "x", "1"));
         assert!(replay.messages.len() >= 4, "{protocol}: {replay:?}");
+
         let operation = live.model.run().cursor.view.clients.values().find_map(|client| client.operations.last());
         let operation = operation.expect("the write");
-        let completion = operation.completion.as_ref().expect("the write has completed");
+        let (completed_at, ..) = operation.completion.as_ref().expect("the write has completed");
         assert_eq!(operation.invoked_at, replay.episode.start);
-        assert_eq!(completion.0, replay.episode.end);
+        assert_eq!(*completed_at, replay.episode.end);
         assert_eq!(live.episodes.len(), 1, "{protocol}: {:?}", live.episodes);
-        assert_eq!(live.playback(), Some(Pacing::RealTime), "{protocol}: {:?}", live.episodes);
+        assert_eq!(live.pacing(), Some(Pacing::RealTime), "{protocol}: {:?}", live.episodes);
         assert!(!live.is_sampling(), "{protocol}");
     }
 }
@@ -197,14 +203,15 @@ fn write_is_replayed_with_real_duration() {
 #[test]
 fn leader_change_and_snapshot_are_readable() {
     for protocol in PROTOCOLS {
-        let mut live = LiveFixture::settled(protocol, DAEMONS);
+        let mut live = LiveFixture::after_first_election(protocol, DAEMON_CLUSTER);
         live.has_client_records = false;
         let old_leader = live.leader();
-        live.dispatch(Action::Act(Command::Crash(old_leader)));
+        live.dispatch(Action::Execute(Command::Crash(old_leader)));
         for value in 0..40 {
-            live.execute(&write(value));
-            live.play(300);
+            live.execute(&write_command(value));
+            live.play_ms(300);
         }
+
         let change = live.expect_readable(is_leader_change);
         let winner = if protocol == "hotstuff" { None } else { Some(live.leader()) };
         assert_eq!(change.episode.kind, EpisodeKind::LeaderChange(winner));
@@ -214,9 +221,9 @@ fn leader_change_and_snapshot_are_readable() {
         assert!(change.messages.iter().any(is_vote), "{protocol}: {change:?}");
 
         let restart_time = live.now;
-        live.dispatch(Action::Act(Command::Restart(old_leader)));
-        live.execute(&write(0));
-        live.play(12_000);
+        live.dispatch(Action::Execute(Command::Restart(old_leader)));
+        live.execute(&write_command(0));
+        live.play_ms(12_000);
         let transfer = live.expect_readable(|kind| *kind == EpisodeKind::Snapshot(old_leader));
         assert!(transfer.messages.contains(&MessageKind::Snapshot), "{protocol}: {transfer:?}");
         assert!(transfer.episode.start >= restart_time, "{protocol}: the downtime is not part of the transfer");
@@ -226,14 +233,14 @@ fn leader_change_and_snapshot_are_readable() {
 #[test]
 fn endless_load_is_sampled_and_hides_no_election() {
     for protocol in ["raft", "pbft"] {
-        let mut live = LiveFixture::new(protocol, DAEMONS, "operations = 'endless'\nthink = '50ms'");
+        let mut live = LiveFixture::new(protocol, DAEMON_CLUSTER, "operations = 'endless'\nthink = '50ms'");
         live.has_client_records = false;
-        live.play(9_000);
+        live.play_ms(9_000);
         live.expect_readable(|kind| *kind == EpisodeKind::Request(None));
         assert!(live.is_sampling());
         live.episodes.clear();
         live.execute(&Command::Crash(live.leader()));
-        live.play(5_000);
+        live.play_ms(5_000);
         live.expect_readable(is_leader_change);
         assert!(live.max_lag < Micros(4_500_000.0), "{protocol}: {:?}", live.max_lag);
     }
@@ -241,28 +248,30 @@ fn endless_load_is_sampled_and_hides_no_election() {
 
 #[test]
 fn late_stream_gets_no_samples() {
-    let mut live = LiveFixture::new("raft", DAEMONS, "operations = 'endless'");
+    let mut live = LiveFixture::new("raft", DAEMON_CLUSTER, "operations = 'endless'");
     live.has_client_records = false;
-    live.play(6_000);
+    live.play_ms(6_000);
+
     // The page's clock advances, and the stream does not.
     live.dispatch(Action::Frame(4_000.0));
     live.episodes.clear();
-    live.play(3_000);
+    live.play_ms(3_000);
     assert_eq!(live.episodes.len(), 0);
-    assert_eq!(live.playback(), Some(Pacing::CatchingUp));
-    live.stream(4_000);
-    live.play(5_000);
+    assert_eq!(live.pacing(), Some(Pacing::CatchingUp));
+
+    live.stream_ms(4_000);
+    live.play_ms(5_000);
     live.expect_readable(|kind| *kind == EpisodeKind::Request(None));
 }
 
 #[test]
 fn endless_elections_keep_lag_bounded() {
-    let mut live = LiveFixture::settled("paxos", DAEMONS);
+    let mut live = LiveFixture::after_first_election("paxos", DAEMON_CLUSTER);
     for node in (1..=4).cycle().take(60) {
         live.execute(&Command::Timeout(NodeId(node)));
-        live.play(400);
+        live.play_ms(400);
     }
-    live.play(8_000);
+    live.play_ms(8_000);
     assert!(live.episodes.len() > 8, "{:?}", live.episodes);
     assert!(live.episodes.iter().all(|replay| replay.screen_ms >= MIN_READABLE_MS), "{:?}", live.episodes);
     assert!(live.max_lag <= pacer::MAX_LAG);
@@ -271,35 +280,35 @@ fn endless_elections_keep_lag_bounded() {
 
 #[test]
 fn isolated_candidate_is_not_an_election() {
-    let mut live = LiveFixture::settled("raft", DAEMONS);
+    let mut live = LiveFixture::after_first_election("raft", DAEMON_CLUSTER);
     let follower = NodeId(live.leader().0 % 4 + 1);
     let others = (1..=4).map(NodeId).filter(|node| *node != follower).collect();
     live.execute(&Command::Partition(vec![vec![follower], others]));
-    live.play(3_000);
+    live.play_ms(3_000);
     live.execute(&Command::Heal);
-    live.play(1_000);
+    live.play_ms(1_000);
     assert!(live.episodes.is_empty(), "{:?}", live.episodes);
     let crash_time = live.now;
     live.execute(&Command::Crash(live.leader()));
-    live.play(4_000);
+    live.play_ms(4_000);
     assert!(live.expect_readable(is_leader_change).episode.start > crash_time);
 }
 
 #[test]
 fn commands_get_prompt_feedback() {
-    let mut live = LiveFixture::settled("raft", TEACHING);
-    live.play(1_000);
-    assert!(matches!(live.playback(), Some(Pacing::SlowMotion(_))), "the demo client's write");
+    let mut live = LiveFixture::after_first_election("raft", TEACHING_CLUSTER);
+    live.play_ms(1_000);
+    assert!(matches!(live.pacing(), Some(Pacing::SlowMotion(_))), "the demo client's write");
     let leader = live.leader();
-    live.dispatch(Action::Act(Command::Crash(leader)));
-    live.play(500);
+    live.dispatch(Action::Execute(Command::Crash(leader)));
+    live.play_ms(500);
     assert_eq!(live.model.run().cursor.view.nodes[&leader].liveness, Liveness::Crashed);
     assert_eq!(live.model.player().notice, None);
 
-    live.play(500);
-    live.dispatch(Action::Act(Command::Restart(leader)));
+    live.play_ms(500);
+    live.dispatch(Action::Execute(Command::Restart(leader)));
     assert!(live.model.player().notice.as_ref().is_some_and(|notice| notice.text.contains("was restarted")));
-    live.play(2_200);
+    live.play_ms(2_200);
     live.expect_readable(is_leader_change);
     assert_eq!(live.model.run().cursor.view.nodes[&leader].liveness, Liveness::Up);
     assert_eq!(live.model.player().notice, None);
@@ -308,33 +317,33 @@ fn commands_get_prompt_feedback() {
 #[test]
 fn demo_client_writes_until_stopped() {
     for protocol in PROTOCOLS {
-        let mut live = LiveFixture::settled(protocol, TEACHING);
-        live.play(10_000);
+        let mut live = LiveFixture::after_first_election(protocol, TEACHING_CLUSTER);
+        live.play_ms(10_000);
         live.expect_readable(|kind| is_write(kind, "tick", "2"));
         assert!(!live.is_sampling(), "{protocol}");
         live.dispatch(Action::ToggleDemoClient);
         live.demo_writes = 0;
-        live.play(8_000);
+        live.play_ms(8_000);
         assert_eq!(live.demo_writes, 0);
     }
 }
 
 #[test]
 fn demo_client_waits_without_quorum() {
-    let mut live = LiveFixture::settled("raft", TEACHING);
+    let mut live = LiveFixture::after_first_election("raft", TEACHING_CLUSTER);
     live.demo_writes = 0;
     live.execute(&Command::Crash(NodeId(1)));
     live.execute(&Command::Crash(NodeId(2)));
-    live.play(15_000);
+    live.play_ms(15_000);
     assert_eq!(live.demo_writes, 1);
 }
 
 #[test]
 fn daemons_and_classes_get_no_demo_writes() {
-    for (offers, has_class) in [(DAEMONS, false), (Capabilities::LIVE, false), (TEACHING, true)] {
-        let mut live = LiveFixture::new("raft", offers, "");
+    for (capabilities, has_class) in [(DAEMON_CLUSTER, false), (Capabilities::LIVE, false), (TEACHING_CLUSTER, true)] {
+        let mut live = LiveFixture::new("raft", capabilities, "");
         live.model.preferences.has_class = has_class;
-        live.play(10_000);
+        live.play_ms(10_000);
         assert_eq!(live.demo_writes, 0);
         assert_eq!(live.episodes.is_empty(), has_class, "the presenter sets the speed of a class");
     }
@@ -342,9 +351,9 @@ fn daemons_and_classes_get_no_demo_writes() {
 
 #[test]
 fn disconnect_during_replay_shows_the_last_record() {
-    let mut live = LiveFixture::settled("raft", DAEMONS);
-    live.dispatch(Action::Act(write(1)));
-    live.play(1_500);
+    let mut live = LiveFixture::after_first_election("raft", DAEMON_CLUSTER);
+    live.dispatch(Action::Execute(write_command(1)));
+    live.play_ms(1_500);
     assert!(live.lag() > Micros(1_000_000.0));
     live.dispatch(Action::Response(Response::Detached { reason: "closed".into() }));
     assert_eq!(live.lag(), Micros::ZERO);
@@ -352,32 +361,32 @@ fn disconnect_during_replay_shows_the_last_record() {
 
 #[test]
 fn view_change_does_not_start_at_an_old_suspicion() {
-    let mut live = LiveFixture::settled("pbft", DAEMONS);
+    let mut live = LiveFixture::after_first_election("pbft", DAEMON_CLUSTER);
     live.execute(&Command::Timeout(NodeId(2)));
-    live.play(10_000);
+    live.play_ms(10_000);
     let crash_time = live.now;
     live.execute(&Command::Crash(NodeId(1)));
-    live.execute(&write(1));
-    live.play(10_000);
+    live.execute(&write_command(1));
+    live.play_ms(10_000);
     assert!(live.expect_readable(is_leader_change).episode.start >= crash_time);
 }
 
 #[test]
 fn hidden_page_skips_old_episodes() {
-    let mut live = LiveFixture::settled("raft", DAEMONS);
+    let mut live = LiveFixture::after_first_election("raft", DAEMON_CLUSTER);
     live.execute(&Command::Crash(live.leader()));
     for _ in 0..20 {
-        live.stream(1_000);
+        live.stream_ms(1_000);
     }
-    live.play(1_000);
+    live.play_ms(1_000);
     assert!(live.episodes.is_empty(), "{:?}", live.episodes);
     assert!(live.lag() < Micros(500_000.0), "{:?}", live.episodes);
 }
 
 #[test]
 fn simultaneous_records_still_show_messages() {
-    let mut live = LiveFixture::settled("pbft", DAEMONS);
-    live.execute(&write(1));
+    let mut live = LiveFixture::after_first_election("pbft", DAEMON_CLUSTER);
+    live.execute(&write_command(1));
     live.now.0 += 100_000;
     live.cluster.run_until(live.now);
     let mut records = live.cluster.take_records();
@@ -387,8 +396,8 @@ fn simultaneous_records_still_show_messages() {
             *arrives = None;
         }
     }
-    live.dispatch(Action::Response(Response::Streamed { records, known: live.now, wire_bytes: 0 }));
-    live.play(5_000);
+    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, wire_bytes: 0 }));
+    live.play_ms(5_000);
     let replay = live.expect_readable(|kind| matches!(kind, EpisodeKind::Request(_)));
     assert!(replay.messages.contains(&MessageKind::Prepare), "{replay:?}");
     assert!(replay.messages.contains(&MessageKind::Commit), "{replay:?}");
@@ -398,7 +407,7 @@ fn simultaneous_records_still_show_messages() {
 #[test]
 fn large_values_evict_old_records() {
     const VALUE_BYTES: usize = 2 << 20;
-    let mut live = LiveFixture::settled("raft", DAEMONS);
+    let mut live = LiveFixture::after_first_election("raft", DAEMON_CLUSTER);
     let node = live.model.run().cursor.view.nodes[&NodeId(1)].clone();
     let entry = Entry { payload: vec![0; VALUE_BYTES].into(), ..Entry::clone(&node.log[0]) };
     let state = NodeState {
@@ -411,15 +420,17 @@ fn large_values_evict_old_records() {
         snapshot: None,
         new_disk: false,
     };
+
     let first = live.model.run().cursor.timeline.record(0).expect("the header").clone();
     let record = Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..first };
     for _ in 0..250 {
         let records = vec![Record { at: live.now, ..record.clone() }];
-        live.dispatch(Action::Response(Response::Streamed { records, known: live.now, wire_bytes: VALUE_BYTES }));
-        live.play(FRAME_MS);
+        live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, wire_bytes: VALUE_BYTES }));
+        live.play_ms(FRAME_MS);
         let cursor = &live.model.run().cursor;
-        assert_eq!(cursor.position, cursor.timeline.position_at(instant(cursor.time)));
+        assert_eq!(cursor.position, cursor.timeline.position_at(to_record_time(cursor.time)));
     }
+
     let retained = live.model.run().cursor.records(u64::MAX);
     let bytes = retained.iter().filter(|record| matches!(record.body, Body::NodeState(_))).count() * VALUE_BYTES;
     assert!((history::MAX_BYTES / 8..=history::MAX_BYTES).contains(&(bytes as u64)), "{bytes}");

@@ -33,30 +33,33 @@ struct Point {
 }
 
 impl TimeMap {
-    pub(super) fn new(timeline: &Timeline, kind: &EpisodeKind, from: Time, to: Time) -> Self {
-        let flights = flights(timeline, kind, from, to);
-        let times = small_sort::set(flights.iter().flatten().copied().chain([to]));
-        let mut points = vec![Point { hops: 0.0, time: Micros::from(from) }];
+    pub(super) fn new(timeline: &Timeline, kind: &EpisodeKind, start: Time, end: Time) -> Self {
+        let flights = find_flights(timeline, kind, start, end);
+        let times = small_sort::set(flights.iter().flatten().copied().chain([end]));
+
+        let mut points = vec![Point { hops: 0.0, time: Micros::from(start) }];
         let mut hops = 0.0;
-        let mut previous = from;
-        for time in times.into_iter().filter(|time| *time > from) {
-            let in_flight = flights.iter().filter(|[departed, arrived]| *departed <= previous && time <= *arrived);
-            let shortest = in_flight.map(|[departed, arrived]| *arrived - *departed).min().unwrap_or(to - from);
-            hops += (time - previous).0 as f64 / shortest.0 as f64;
+        let mut previous_time = start;
+        for time in times.into_iter().filter(|time| *time > start) {
+            let in_flight = flights.iter().filter(|[departed, arrived]| *departed <= previous_time && time <= *arrived);
+            let shortest_flight =
+                in_flight.map(|[departed, arrived]| *arrived - *departed).min().unwrap_or(end - start);
+            // The shortest message in flight takes one hop. Without one, the whole episode does.
+            hops += (time - previous_time).0 as f64 / shortest_flight.0 as f64;
             points.push(Point { hops, time: Micros::from(time) });
-            previous = time;
+            previous_time = time;
         }
         Self { points }
     }
 
     /// The length of the replay in hops.
-    pub(super) fn hops(&self) -> f64 {
+    pub(super) fn total_hops(&self) -> f64 {
         self.points.last().map_or(0.0, |point| point.hops)
     }
 
     /// The time at `progress`, which starts at 0. From 1 on, the result is the end.
-    pub(super) fn time(&self, progress: f64) -> Micros {
-        let hops = progress * self.hops();
+    pub(super) fn time_at(&self, progress: f64) -> Micros {
+        let hops = progress * self.total_hops();
         for pair in self.points.windows(2) {
             if let [start, end] = *pair
                 && hops < end.hops
@@ -69,13 +72,15 @@ impl TimeMap {
 }
 
 /// The departure and arrival times of the episode's messages between `from` and `to`.
-fn flights(timeline: &Timeline, kind: &EpisodeKind, from: Time, to: Time) -> Vec<[Time; 2]> {
-    let end = timeline.position_at(to);
-    let first = timeline.position_at(Time(from.0.saturating_sub(1))).max(end.saturating_sub(MAX_RECORDS));
+fn find_flights(timeline: &Timeline, kind: &EpisodeKind, from: Time, to: Time) -> Vec<[Time; 2]> {
+    let end_position = timeline.position_at(to);
+    let first_position =
+        timeline.position_at(Time(from.0.saturating_sub(1))).max(end_position.saturating_sub(MAX_RECORDS));
+
     let mut departures = LiteMap::new_vec();
     let mut flights = Vec::new();
     let mut unrelated_delivery = None;
-    for record in (first..end).filter_map(|position| timeline.record(position)) {
+    for record in (first_position..end_position).filter_map(|position| timeline.record(position)) {
         if let Body::Departed { message, .. } = &record.body {
             if let Some(departed) = departures.get_mut(message) {
                 *departed = record.at;
@@ -85,23 +90,24 @@ fn flights(timeline: &Timeline, kind: &EpisodeKind, from: Time, to: Time) -> Vec
                 Some(departed) => flights.push([*departed, record.at]),
                 None => unrelated_delivery = Some(record.id),
             }
-        } else if departures.len() < MAX_FLIGHTS && sends_message_of(record, kind, unrelated_delivery) {
+        } else if departures.len() < MAX_FLIGHTS && sends_episode_message(record, kind, unrelated_delivery) {
             departures.insert(record.id, record.at);
         }
     }
     flights
 }
 
-fn sends_message_of(record: &Record, episode: &EpisodeKind, unrelated_delivery: Option<RecordId>) -> bool {
+fn sends_episode_message(record: &Record, episode: &EpisodeKind, unrelated_delivery: Option<RecordId>) -> bool {
     let Body::Sent { message, .. } = &record.body else {
-        let is_of_client = matches!(record.body, Body::RequestSent { .. } | Body::ResponseSent { .. });
-        return is_of_client && matches!(episode, EpisodeKind::Request(Some(_)));
+        let is_client_message = matches!(record.body, Body::RequestSent { .. } | Body::ResponseSent { .. });
+        return is_client_message && matches!(episode, EpisodeKind::Request(Some(_)));
     };
     let kind = view_model::peer(message).kind;
     if kind == MessageKind::AppendReply && record.cause == unrelated_delivery {
         // The reply to a heartbeat.
         return false;
     }
+
     match episode {
         EpisodeKind::Snapshot(_) => matches!(kind, MessageKind::Snapshot | MessageKind::SnapshotReply),
         EpisodeKind::LeaderChange(_) => !matches!(kind, MessageKind::Question | MessageKind::Forwarded),

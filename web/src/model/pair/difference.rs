@@ -9,8 +9,8 @@ use quorumscope_lab::presentation::explanation;
 use quorumscope_lab::presentation::timeline::Timeline;
 
 use super::ledger::{Ledger, Reply, Request};
-use super::moving::after_event;
-use crate::model::cursor::{Cursor, instant};
+use super::moving::event_end;
+use crate::model::cursor::{Cursor, to_record_time};
 use crate::model::insight::record_by_id;
 use crate::words::pair as words;
 
@@ -26,20 +26,20 @@ pub struct Difference {
 }
 
 /// The time up to which both runs are known.
-pub(super) fn known(cursors: [&Cursor; 2]) -> Time {
-    instant(cursors[0].known.min(cursors[1].known))
+pub(super) fn both_known_until(cursors: [&Cursor; 2]) -> Time {
+    to_record_time(cursors[0].known_until.min(cursors[1].known_until))
 }
 
 /// Finds the first event that occurs in only one run, or that differs in content or time. `matching_count` counts
 /// the records known to match, so that a later call resumes there.
-pub(super) fn of_events(cursors: [&Cursor; 2], matching_count: &mut u64) -> Option<Difference> {
+pub(super) fn first_event_difference(cursors: [&Cursor; 2], matching_count: &mut u64) -> Option<Difference> {
     // The first record only names the run.
     *matching_count = (*matching_count).max(1);
     loop {
         let records =
             cursors.map(|cursor| cursor.timeline.record(matching_count.checked_sub(cursor.timeline.dropped())?));
         let at = records.iter().flatten().map(|record| record.at).min()?;
-        if at > known(cursors) {
+        if at > both_known_until(cursors) {
             return None;
         }
         let records = records.map(|record| record.filter(|record| record.at == at));
@@ -53,15 +53,15 @@ pub(super) fn of_events(cursors: [&Cursor; 2], matching_count: &mut u64) -> Opti
         // Each run's differing event spans the positions from its start to its end.
         let starts = cursors.map(|cursor| matching_count.saturating_sub(cursor.timeline.dropped()));
         let ends = [0, 1].map(|side| match records[side] {
-            Some(_) => after_event(cursors[side], starts[side] + 1),
+            Some(_) => event_end(cursors[side], starts[side] + 1),
             None => starts[side],
         });
         let events = [0, 1].map(|side| {
             let timeline = &cursors[side].timeline;
             (starts[side]..ends[side]).filter_map(|position| timeline.record(position)).collect::<Vec<_>>()
         });
-        let sentences =
-            [0, 1].map(|side| describe(&cursors[side].timeline, starts[side], at, &events[side], &events[1 - side]));
+        let sentences = [0, 1]
+            .map(|side| describe_event(&cursors[side].timeline, starts[side], at, &events[side], &events[1 - side]));
         return Some(Difference { at, sentences, positions: ends });
     }
 }
@@ -69,24 +69,30 @@ pub(super) fn of_events(cursors: [&Cursor; 2], matching_count: &mut u64) -> Opti
 /// Whether a record of each run has the same content, or at least the same description.
 fn records_agree(cursors: [&Cursor; 2], left: &Record, right: &Record) -> bool {
     let is_identical = left.node == right.node && left.body == right.body;
-    is_identical || sentence(&cursors[0].timeline, left) == sentence(&cursors[1].timeline, right)
+    is_identical || describe_record(&cursors[0].timeline, left) == describe_record(&cursors[1].timeline, right)
 }
 
-/// Describes the rest of an event, starting at position `from`. A node's note is more informative than the message or
+/// Describes the rest of an event, starting at position `start`. A node's note is more informative than the message or
 /// write that it causes, so prefer a note that the other run lacks.
-fn describe(timeline: &Timeline, from: u64, at: Time, event: &[&Record], other: &[&Record]) -> String {
+fn describe_event(
+    timeline: &Timeline,
+    start: u64,
+    at: Time,
+    event_records: &[&Record],
+    other_records: &[&Record],
+) -> String {
     let is_new_note = |record: &&&Record| {
-        matches!(record.body, Body::Event(_)) && !other.iter().any(|other| other.body == record.body)
+        matches!(record.body, Body::Event(_)) && !other_records.iter().any(|other| other.body == record.body)
     };
-    let previous = from.checked_sub(1).and_then(|previous| timeline.record(previous));
-    match event.iter().find(is_new_note).or(event.first()) {
-        Some(record) => sentence(timeline, record),
+    let previous = start.checked_sub(1).and_then(|previous| timeline.record(previous));
+    match event_records.iter().find(is_new_note).or(event_records.first()) {
+        Some(record) => describe_record(timeline, record),
         None if previous.is_some_and(|previous| previous.at == at) => words::NOTHING_MORE.into(),
         None => words::NOTHING.into(),
     }
 }
 
-fn sentence(timeline: &Timeline, record: &Record) -> String {
+fn describe_record(timeline: &Timeline, record: &Record) -> String {
     let lookup = |id: RecordId| record_by_id(timeline, id);
     let sentence = explanation::explain(record, timeline.protocol(), lookup).sentence;
     match record.body {
@@ -96,10 +102,10 @@ fn sentence(timeline: &Timeline, record: &Record) -> String {
 }
 
 /// Finds the first client response that differs between the runs in content or time.
-pub(super) fn of_responses(cursors: [&Cursor; 2], ledgers: &[Ledger; 2]) -> Option<Difference> {
+pub(super) fn first_response_difference(cursors: [&Cursor; 2], ledgers: &[Ledger; 2]) -> Option<Difference> {
     fn comparison_key<'a>(ledger: &'a Ledger, reply: &'a Reply) -> impl PartialEq + 'a {
         let request = ledger.request_of(reply);
-        (reply.at, request.client, request.plain(), reply.verdict, &reply.result)
+        (reply.at, request.client, request.comparable_operation(), reply.verdict, &reply.result)
     }
 
     let reply_pairs = ledgers[0].replies.iter().zip(&ledgers[1].replies);
@@ -114,7 +120,7 @@ pub(super) fn of_responses(cursors: [&Cursor; 2], ledgers: &[Ledger; 2]) -> Opti
         [None, None] => return None,
     };
     let at = earlier_reply.at;
-    if at > known(cursors) {
+    if at > both_known_until(cursors) {
         return None;
     }
 
@@ -131,9 +137,11 @@ fn describe_response(ledger: &Ledger, next_reply: Option<&Reply>, request: &Requ
         let answered = ledger.request_of(reply);
         return words::accepted(answered.client, &answered.operation, reply.verdict, at - answered.sent_at);
     }
-    let mut outstanding = ledger.open_at(at);
-    match outstanding.find(|other| other.client == request.client && other.plain() == request.plain()) {
+    let mut outstanding = ledger.outstanding_at(at);
+    match outstanding
+        .find(|other| other.client == request.client && other.comparable_operation() == request.comparable_operation())
+    {
         Some(pending) => words::waits(pending.client, &pending.operation),
-        None => words::not_sent(request.client, &request.plain()),
+        None => words::not_sent(request.client, &request.comparable_operation()),
     }
 }

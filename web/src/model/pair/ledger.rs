@@ -30,19 +30,19 @@ pub struct Tally {
 impl Tally {
     /// The number of messages with this purpose.
     #[must_use]
-    pub fn sent(&self, traffic: Traffic) -> u64 {
+    pub fn message_count(&self, traffic: Traffic) -> u64 {
         self.messages[traffic as usize]
     }
 
     /// The number of messages that replicate commands.
     #[must_use]
-    pub fn replication(&self) -> u64 {
-        Traffic::REPLICATION.into_iter().map(|traffic| self.sent(traffic)).sum()
+    pub fn replication_messages(&self) -> u64 {
+        Traffic::REPLICATION.into_iter().map(|traffic| self.message_count(traffic)).sum()
     }
 
     /// The number of all messages.
     #[must_use]
-    pub fn total(&self) -> u64 {
+    pub fn total_messages(&self) -> u64 {
         self.messages.iter().sum()
     }
 
@@ -96,7 +96,7 @@ pub(super) struct Ledger {
     /// The number of records read.
     records_read: u64,
     /// The totals after each sent message in the timeline.
-    sent: VecDeque<SentTotals>,
+    sent_totals: VecDeque<SentTotals>,
     sessions: Vec<SessionRequest>,
     pub(super) requests: Vec<Request>,
     pub(super) replies: Vec<Reply>,
@@ -104,7 +104,7 @@ pub(super) struct Ledger {
 
 impl Request {
     /// Returns the operation without its read consistency, because the other protocol may not support that mode.
-    pub(super) fn plain(&self) -> ClientOperation {
+    pub(super) fn comparable_operation(&self) -> ClientOperation {
         ClientOperation::clone(&self.operation).with_consistency(None)
     }
 
@@ -115,11 +115,11 @@ impl Request {
 
 impl Ledger {
     /// Reads the timeline's new records, and discards data from records that were truncated.
-    pub(super) fn follow(&mut self, timeline: &Timeline) {
+    pub(super) fn read_new_records(&mut self, timeline: &Timeline) {
         let dropped = timeline.dropped();
         let end = dropped + timeline.len();
         if end < self.records_read {
-            self.sent.retain(|totals| totals.position <= end);
+            self.sent_totals.retain(|totals| totals.position <= end);
             self.sessions.retain(|session| session.position <= end);
             self.requests.retain(|request| request.position <= end);
             self.replies.retain(|reply| reply.position <= end);
@@ -133,19 +133,19 @@ impl Ledger {
         self.records_read = end;
 
         // Of the dropped messages, only the last one's totals are still needed.
-        while self.sent.get(1).is_some_and(|totals| totals.position <= dropped) {
-            self.sent.pop_front();
+        while self.sent_totals.get(1).is_some_and(|totals| totals.position <= dropped) {
+            self.sent_totals.pop_front();
         }
     }
 
     fn count_record(&mut self, record: &Record, position: u64, timeline: &Timeline) {
         match &record.body {
             Body::Sent { message, .. } => {
-                let mut totals = self.sent.back().copied().unwrap_or_default();
+                let mut totals = self.sent_totals.back().copied().unwrap_or_default();
                 totals.position = position;
-                totals.messages[Traffic::of(message, record, timeline) as usize] += 1;
+                totals.messages[Traffic::classify(message, record, timeline) as usize] += 1;
                 totals.bytes += encode_message(message).len() as u64;
-                self.sent.push_back(totals);
+                self.sent_totals.push_back(totals);
             }
             // A client may send the same attempt to several nodes.
             Body::RequestSent { client, number, operation, attempt: 1, .. }
@@ -185,7 +185,7 @@ impl Ledger {
     fn request_index(&self, client: ClientId, number: RequestNumber) -> Option<usize> {
         // A client numbers its requests in ascending order.
         let index = self.requests.iter().rposition(|request| request.client == client && request.number <= number)?;
-        (self.requests[index].number == number).then_some(index)
+        if self.requests[index].number == number { Some(index) } else { None }
     }
 
     /// The request that a reply answers.
@@ -194,7 +194,7 @@ impl Ledger {
     }
 
     /// Returns the requests that are outstanding at `time`.
-    pub(super) fn open_at(&self, time: Time) -> impl Iterator<Item = &Request> {
+    pub(super) fn outstanding_at(&self, time: Time) -> impl Iterator<Item = &Request> {
         let is_answered =
             move |index: usize| self.replies.iter().any(|reply| reply.request == index && reply.at <= time);
         let sent = self.requests.iter().enumerate().take_while(move |(_, request)| request.sent_at <= time);
@@ -202,9 +202,9 @@ impl Ledger {
     }
 
     /// The totals of the records before a position.
-    pub(super) fn at(&self, position: u64) -> Tally {
-        let last = self.sent.partition_point(|totals| totals.position <= position).checked_sub(1);
-        let SentTotals { messages, bytes, .. } = last.map(|last| self.sent[last]).unwrap_or_default();
+    pub(super) fn tally_at(&self, position: u64) -> Tally {
+        let last = self.sent_totals.partition_point(|totals| totals.position <= position).checked_sub(1);
+        let SentTotals { messages, bytes, .. } = last.map(|last| self.sent_totals[last]).unwrap_or_default();
 
         let replies = self.replies.iter().take_while(|reply| reply.position <= position);
         let latencies: BinaryHeap<u64> = replies

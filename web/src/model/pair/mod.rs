@@ -13,9 +13,9 @@ use quorumscope_core::record::Command;
 use quorumscope_core::rules::Rule;
 use quorumscope_lab::scenario::ProtocolName;
 
-use super::cursor::{CursorPosition, instant};
+use super::cursor::{CursorLocation, to_record_time};
 use super::edits::{UNDO_LIMIT, UndoState};
-use super::playing::AHEAD;
+use super::playing::SIMULATE_AHEAD;
 use super::selection::Tool;
 use super::{Effect, Notice, Player, Run};
 use crate::document::Document;
@@ -115,7 +115,7 @@ pub struct Pair {
     /// The first difference, if the known records have one.
     pub difference: Option<Shared<Difference>>,
     /// Whether a run has dropped its oldest records before they were compared.
-    pub too_long: bool,
+    pub is_too_long: bool,
     /// The totals of both runs at the cursor.
     pub tallies: [Tally; 2],
     /// The scenarios of A and B that `setup` describes.
@@ -123,10 +123,10 @@ pub struct Pair {
     ledgers: [Ledger; 2],
     /// The number of records that are known to agree.
     matching_count: u64,
-    /// The inspected cursor's `time` and `shown` values when the other run was last synchronized.
-    followed: Option<(Micros, u64)>,
-    /// The `shown` counters of both cursors when `tallies` was last computed.
-    counted: (u64, u64),
+    /// The inspected cursor's `time` and `view_version` values when the other run was last synchronized.
+    synced_to: Option<(Micros, u64)>,
+    /// The `view_version` counters of both cursors when `tallies` was last computed.
+    tallied_versions: (u64, u64),
     /// The moment at which play-to-next-mark stops.
     segment_end: Option<moving::Moment>,
     /// The run from which the pair was opened.
@@ -134,7 +134,7 @@ pub struct Pair {
     /// The scenarios before a command that neither run has acknowledged yet.
     unconfirmed: Option<PairUndoState>,
     /// Whether either run has rejected the last command.
-    rejected: bool,
+    was_rejected: bool,
     /// The scenarios before each action.
     pub(super) undo: Vec<PairUndoState>,
     /// The scenarios that redo restores.
@@ -193,8 +193,8 @@ impl Side {
 
     /// Arranges this side's value and the other side's value in display order.
     #[must_use]
-    pub fn order<T>(self, own: T, other: T) -> [T; 2] {
-        if self == Self::A { [own, other] } else { [other, own] }
+    pub fn order<T>(self, this_side: T, other_side: T) -> [T; 2] {
+        if self == Self::A { [this_side, other_side] } else { [other_side, this_side] }
     }
 }
 
@@ -213,7 +213,7 @@ impl Pair {
 
     /// Whether the runs are compared by what their clients see, because their protocols differ.
     #[must_use]
-    pub fn by_responses(&self) -> bool {
+    pub fn compares_responses(&self) -> bool {
         self.setup.tolerance.is_some()
     }
 }
@@ -221,22 +221,22 @@ impl Pair {
 impl Player {
     /// Run A and run B, if there is a pair.
     #[must_use]
-    pub fn both(&self) -> Option<[&Run; 2]> {
+    pub fn both_runs(&self) -> Option<[&Run; 2]> {
         let Runs::Two(run, pair) = &self.runs else { return None };
         Some(pair.inspected.order(run, &pair.other))
     }
 
     /// Runs after every action. Opens a deferred comparison, and keeps the other run and its engine in step.
-    pub(super) fn follow_pair(&mut self) -> Vec<Effect> {
+    pub(super) fn sync_pair(&mut self) -> Vec<Effect> {
         let mut effects = Vec::new();
-        if self.run().awaited == 0
+        if self.run().pending_opens == 0
             && !self.is_computing()
             && let Some(deferred) = self.comparisons.deferred.take()
         {
             effects = self.on_pair_action(deferred);
         }
         if self.pair().is_some() {
-            effects.extend(self.sync_other());
+            effects.extend(self.sync_other_run());
         } else if self.comparisons.has_second_engine {
             self.comparisons.has_second_engine = false;
             effects.push(Effect::Send(Request::Second { pair: self.comparisons.number, request: None }));
@@ -249,14 +249,14 @@ impl Player {
             PairAction::Open(_) | PairAction::Beside(..) if self.pair().is_none() && self.is_computing() => {
                 self.comparisons.deferred = Some(action);
             }
-            PairAction::Open(with) => match self.scenarios_for(&with) {
+            PairAction::Open(comparison) => match self.scenarios_for(&comparison) {
                 Ok((scenarios, side)) => return self.begin_pair(scenarios, side),
                 Err(text) => self.report_error(text),
             },
-            PairAction::Beside(other, side) => {
+            PairAction::Beside(other_scenario, side) => {
                 // A link may select a step of its inspected run.
                 let selection = self.selection;
-                let effects = self.begin_pair(side.order(self.run().scenario.clone(), other), side);
+                let effects = self.begin_pair(side.order(self.run().scenario.clone(), other_scenario), side);
                 self.selection = selection;
                 return effects;
             }
@@ -280,7 +280,7 @@ impl Player {
         }
         swap(run, &mut pair.other);
         pair.inspected = side;
-        pair.followed = Some((run.cursor.time, run.cursor.shown));
+        pair.synced_to = Some((run.cursor.time, run.cursor.view_version));
         self.selection = None;
         self.playback.segment_start = None;
         if let Tool::Partition(chosen) = &mut self.tool {
@@ -289,52 +289,56 @@ impl Player {
     }
 
     /// Applies a command to both runs, or only to the inspected one if it targets a specific message.
-    pub(super) fn act_on_both(&mut self, command: Command) -> Vec<Effect> {
+    pub(super) fn execute_on_both(&mut self, command: Command) -> Vec<Effect> {
         let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
         // The pair has its own undo history.
         pair.unconfirmed = Some(PairUndoState { scenarios: pair.scenarios.clone(), time: run.cursor.time });
-        pair.rejected = false;
+        pair.was_rejected = false;
+
         let targets_message =
             matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
         let only_side = if targets_message { Some(pair.inspected) } else { None };
-        self.notice = Some(Notice { text: words::acted(only_side), bad: false, undo: true });
-        let mut effects = run.act(command.clone());
+        self.notice = Some(Notice { text: words::acted(only_side), is_error: false, offers_undo: true });
+        let mut effects = run.execute(command.clone());
         if !targets_message {
             pair.other.cursor.time = run.cursor.time;
-            effects.extend(pair.other.act(command));
+            effects.extend(pair.other.execute(command));
         }
         effects
     }
 
     pub(super) fn undo_or_redo_both(&mut self, is_undo: bool) -> Vec<Effect> {
         let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
-        let (from, to) = if is_undo { (&mut pair.undo, &mut pair.redo) } else { (&mut pair.redo, &mut pair.undo) };
-        let Some(PairUndoState { scenarios, time }) = from.pop() else { return Vec::new() };
-        to.push(PairUndoState { scenarios: pair.scenarios.clone(), time: run.cursor.time });
+        let (source_stack, target_stack) =
+            if is_undo { (&mut pair.undo, &mut pair.redo) } else { (&mut pair.redo, &mut pair.undo) };
+        let Some(PairUndoState { scenarios, time }) = source_stack.pop() else { return Vec::new() };
+        target_stack.push(PairUndoState { scenarios: pair.scenarios.clone(), time: run.cursor.time });
         self.notice = None;
-        self.load_both(scenarios, CursorPosition::at(time))
+        self.load_both(scenarios, CursorLocation::at(time))
     }
 
     pub(super) fn on_side_response(&mut self, side: Side, response: Response) -> Vec<Effect> {
         let linger = self.linger();
         let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
-        let known = if pair.inspected == side { run.cursor.known } else { pair.other.cursor.known };
+
+        let known_until = if pair.inspected == side { run.cursor.known_until } else { pair.other.cursor.known_until };
         let has_records = matches!(response, Response::Records { .. });
-        if matches!(response, Response::Opened { .. } | Response::Acted { .. }) {
+        if matches!(response, Response::Opened { .. } | Response::Executed { .. }) {
             pair.difference = None;
             pair.matching_count = 0;
-            pair.followed = None;
-        } else if known <= run.cursor.time && has_records {
-            pair.followed = None;
+            pair.synced_to = None;
+        } else if known_until <= run.cursor.time && has_records {
+            pair.synced_to = None;
         }
 
         let mut problem = None;
         if let Response::Rejected { reason } = &response {
-            problem = Some(words::rejected(if pair.rejected { None } else { Some(side) }, reason));
-            pair.rejected = true;
+            let only_side = if pair.was_rejected { None } else { Some(side) };
+            problem = Some(words::rejected(only_side, reason));
+            pair.was_rejected = true;
         } else if let Response::Failed { reason } | Response::Finished { problem: Some(reason) } = &response {
             problem = Some(words::in_run(side, reason));
-        } else if matches!(response, Response::Acted { .. })
+        } else if matches!(response, Response::Executed { .. })
             && let Some(before) = pair.unconfirmed.take()
         {
             pair.redo.clear();
@@ -349,39 +353,39 @@ impl Player {
         } else if !pair.other.is_stale(&response) {
             effects = pair.other.on_response(response, linger);
             if has_records {
-                pair.other.arrive_at_place(linger);
+                pair.other.move_to_target_location(linger);
             }
         }
         if let Some(text) = problem {
             self.report_error(text);
         }
         if let Runs::Two(run, pair) = &mut self.runs {
-            pair.count_records(run);
+            pair.process_new_records(run);
         }
         effects
     }
 
     /// Moves the other run to the cursor, updates the metrics, and requests the records that either run lacks.
-    fn sync_other(&mut self) -> Vec<Effect> {
-        if let Some(stop) = self.pair().and_then(|pair| pair.segment_end)
+    fn sync_other_run(&mut self) -> Vec<Effect> {
+        if let Some(segment_end) = self.pair().and_then(|pair| pair.segment_end)
             && self.playback.playing
-            && self.run().cursor.time >= stop.time()
+            && self.run().cursor.time >= segment_end.time()
         {
-            self.pause_at(stop);
+            self.pause_at(segment_end);
         }
         let linger = self.linger();
         let Runs::Two(run, pair) = &mut self.runs else { return Vec::new() };
         if !self.playback.playing {
             pair.segment_end = None;
         }
-        pair.follow(&run.cursor, linger);
-        pair.other.explain(None);
+        pair.sync_to_cursor(&run.cursor, linger);
+        pair.other.update_insight(None);
         pair.update_tallies(run);
 
-        let until = pair.horizon(run);
+        let until = pair.needed_until(run);
         let mut effects = Vec::new();
         for run in pair.inspected.order(run, &mut pair.other) {
-            if run.requested_until < until && !run.finished {
+            if run.requested_until < until && !run.is_finished {
                 effects.extend(run.request_until(until));
             }
             run.requested_until = until;
@@ -392,29 +396,31 @@ impl Player {
 
 impl Pair {
     /// Processes new records and scenarios, and searches them for the first divergence. `run` is the inspected run.
-    fn count_records(&mut self, run: &Run) {
-        self.counted = (0, 0);
+    fn process_new_records(&mut self, run: &Run) {
+        self.tallied_versions = (0, 0);
         let cursors = self.inspected.order(&run.cursor, &self.other.cursor);
         for (ledger, cursor) in self.ledgers.iter_mut().zip(cursors) {
-            ledger.follow(&cursor.timeline);
+            ledger.read_new_records(&cursor.timeline);
         }
         if self.awaits_response(run) {
             return;
         }
+
         let scenarios = self.inspected.order(run.scenario.clone(), self.other.scenario.clone());
         if scenarios != self.scenarios
-            && let (Some(a), Some(b)) = (scenarios[0].parsed(), scenarios[1].parsed())
+            && let (Some(scenario_a), Some(scenario_b)) = (scenarios[0].parsed(), scenarios[1].parsed())
         {
-            self.setup = Shared::new(ScenarioDiff::of([a, b]));
+            self.setup = Shared::new(ScenarioDiff::between([scenario_a, scenario_b]));
             self.scenarios = scenarios;
         }
-        self.too_long =
-            !self.by_responses() && cursors.iter().any(|cursor| cursor.timeline.dropped() > self.matching_count);
-        if self.difference.is_none() && !self.too_long && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
-            let first_difference = if self.by_responses() {
-                difference::of_responses(cursors, &self.ledgers)
+
+        self.is_too_long =
+            !self.compares_responses() && cursors.iter().any(|cursor| cursor.timeline.dropped() > self.matching_count);
+        if self.difference.is_none() && !self.is_too_long && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
+            let first_difference = if self.compares_responses() {
+                difference::first_response_difference(cursors, &self.ledgers)
             } else {
-                difference::of_events(cursors, &mut self.matching_count)
+                difference::first_event_difference(cursors, &mut self.matching_count)
             };
             self.difference = first_difference.map(Shared::new);
         }
@@ -422,30 +428,31 @@ impl Pair {
 
     /// Whether either run is waiting for its source. `run` is the inspected run.
     fn awaits_response(&self, run: &Run) -> bool {
-        run.awaited > 0 || self.other.awaited > 0
+        run.pending_opens > 0 || self.other.pending_opens > 0
     }
 
     /// Computes the totals again if either cursor has moved.
     fn update_tallies(&mut self, run: &Run) {
         let cursors = self.inspected.order(&run.cursor, &self.other.cursor);
-        let shown = (cursors[0].shown, cursors[1].shown);
-        if self.counted != shown {
-            self.counted = shown;
+        let versions = (cursors[0].view_version, cursors[1].view_version);
+        if self.tallied_versions != versions {
+            self.tallied_versions = versions;
             let position = |side: usize| cursors[side].position + cursors[side].timeline.dropped();
-            self.tallies = [0, 1].map(|side| self.ledgers[side].at(position(side)));
+            self.tallies = [0, 1].map(|side| self.ledgers[side].tally_at(position(side)));
         }
     }
 
     /// The time up to which both runs are needed. It moves on while the search for the first divergence continues.
-    fn horizon(&self, run: &Run) -> Micros {
+    fn needed_until(&self, run: &Run) -> Micros {
         let until = run.requested_until.max(self.other.requested_until);
-        let known = difference::known([&run.cursor, &self.other.cursor]);
-        if self.difference.is_some() || self.awaits_response(run) || known < instant(until) {
+        let known_until = difference::both_known_until([&run.cursor, &self.other.cursor]);
+        if self.difference.is_some() || self.awaits_response(run) || known_until < to_record_time(until) {
             return until;
         }
+
         let steps = self.scenarios.iter().filter_map(|scenario| scenario.steps().last());
         let last_step = steps.map(|step| Micros::from(step.at)).fold(Micros::ZERO, Micros::max);
         let search_end = (last_step + SEARCH_AFTER_STEPS).min(MAX_SEARCH_TIME);
-        until.max((until + AHEAD).min(search_end))
+        until.max((until + SIMULATE_AHEAD).min(search_end))
     }
 }

@@ -6,8 +6,8 @@
 use quorumscope_core::types::Time;
 
 use super::{Pair, Runs, Side};
-use crate::model::cursor::{Cursor, CursorPosition, instant};
-use crate::model::playing::LEAD_MS;
+use crate::model::cursor::{Cursor, CursorLocation, to_record_time};
+use crate::model::playing::MARK_LEAD_MS;
 use crate::model::{Action, Effect, Player};
 use crate::scene::motion::Micros;
 
@@ -36,7 +36,7 @@ fn begins_event(cursor: &Cursor, position: u64) -> bool {
 }
 
 /// The end of the event that contains the record before `position`.
-pub(super) fn after_event(cursor: &Cursor, position: u64) -> u64 {
+pub(super) fn event_end(cursor: &Cursor, position: u64) -> u64 {
     (position..cursor.timeline.len()).find(|end| begins_event(cursor, *end)).unwrap_or(cursor.timeline.len())
 }
 
@@ -51,7 +51,7 @@ fn moment_at(cursor: &Cursor, position: u64) -> Moment {
 
 /// The moment right after the event that contains the record before `position`.
 fn moment_after_event(cursor: &Cursor, position: u64) -> Moment {
-    moment_at(cursor, after_event(cursor, position))
+    moment_at(cursor, event_end(cursor, position))
 }
 
 /// The position of a run at a moment.
@@ -63,7 +63,7 @@ fn position_of(cursor: &Cursor, moment: Moment) -> u64 {
         if position >= end {
             break;
         }
-        position = after_event(cursor, position + 1);
+        position = event_end(cursor, position + 1);
     }
     position.min(end)
 }
@@ -71,7 +71,7 @@ fn position_of(cursor: &Cursor, moment: Moment) -> u64 {
 /// Returns a cursor's moment. A cursor past the last event at its time is also past all of the other run's events at
 /// that time.
 fn current_moment(cursor: &Cursor) -> Moment {
-    let time_us = instant(cursor.time).0;
+    let time_us = to_record_time(cursor.time).0;
     let next_record = cursor.timeline.record(cursor.position);
     if next_record.is_none_or(|record| record.at.0 > time_us) {
         return Moment { time_us, events: usize::MAX };
@@ -100,20 +100,20 @@ fn previous_mark(cursor: &Cursor, current: Moment) -> Option<Moment> {
 
 impl Pair {
     /// Moves the other run to `cursor`, if that has moved or the other run's records have changed.
-    pub(super) fn follow(&mut self, cursor: &Cursor, linger: Micros) {
-        let followed = Some((cursor.time, cursor.shown));
-        if self.followed == followed || self.other.awaited > 0 || self.other.cursor.marks.records == 0 {
+    pub(super) fn sync_to_cursor(&mut self, cursor: &Cursor, linger: Micros) {
+        let synced_to = Some((cursor.time, cursor.view_version));
+        if self.synced_to == synced_to || self.other.pending_opens > 0 || self.other.cursor.marks.records == 0 {
             return;
         }
-        let other = &mut self.other.cursor;
-        let position = position_of(other, current_moment(cursor));
-        if self.followed.is_none() || position != other.position {
-            other.go_back_to(CursorPosition { time: cursor.time, position: Some(position) }, linger);
+        let other_cursor = &mut self.other.cursor;
+        let position = position_of(other_cursor, current_moment(cursor));
+        if self.synced_to.is_none() || position != other_cursor.position {
+            other_cursor.seek_location(CursorLocation { time: cursor.time, position: Some(position) }, linger);
         } else {
-            other.time = cursor.time.min(other.known);
+            other_cursor.time = cursor.time.min(other_cursor.known_until);
         }
-        self.followed = followed;
-        self.other.goal = None;
+        self.synced_to = synced_to;
+        self.other.seek_target = None;
     }
 }
 
@@ -124,7 +124,8 @@ impl Player {
         let Runs::Two(run, pair) = &mut self.runs else { return None };
         let cursors = [&run.cursor, &pair.other.cursor];
         let current = cursors.map(|cursor| moment_at(cursor, cursor.position)).into_iter().max()?;
-        let known_us = instant(cursors[0].known.min(cursors[1].known)).0;
+        let known_us = to_record_time(cursors[0].known_until.min(cursors[1].known_until)).0;
+
         let target = match action {
             Action::StepForward => cursors.into_iter().filter_map(next_event).min()?,
             Action::StepBack => {
@@ -150,9 +151,9 @@ impl Player {
         let is_playing_to_mark = self.playback.playing && pair.segment_end.is_some();
         if matches!(action, Action::PlayToMark) && !is_playing_to_mark {
             pair.segment_end = Some(target);
-            let from = target.time() - self.playback.speed.span(LEAD_MS);
-            if from > run.cursor.time {
-                self.seek_known(from);
+            let play_from = target.time() - self.playback.speed.span(MARK_LEAD_MS);
+            if play_from > run.cursor.time {
+                self.seek_within_known(play_from);
             }
             self.playback.playing = true;
             self.playback.segment_start = None;
@@ -164,22 +165,22 @@ impl Player {
 
     /// Pauses both runs at a moment.
     pub(super) fn pause_at(&mut self, moment: Moment) {
-        self.halt();
+        self.stop_playback();
         let linger = self.linger();
         let Runs::Two(run, pair) = &mut self.runs else { return };
         for cursor in [&mut run.cursor, &mut pair.other.cursor] {
             let position = Some(position_of(cursor, moment));
-            cursor.go_back_to(CursorPosition { time: moment.time(), position }, linger);
+            cursor.seek_location(CursorLocation { time: moment.time(), position }, linger);
         }
         pair.segment_end = None;
-        pair.followed = Some((run.cursor.time, run.cursor.shown));
+        pair.synced_to = Some((run.cursor.time, run.cursor.view_version));
     }
 
     /// Limits playback to the slower run's known records and to the end of a play-to-next-mark segment.
-    pub(in crate::model) fn within_pair(&self, time: Micros) -> Micros {
+    pub(in crate::model) fn clamp_to_pair(&self, time: Micros) -> Micros {
         let Some(pair) = self.pair() else { return time };
         let segment_end = pair.segment_end.map_or(time, Moment::time);
-        time.min(pair.other.cursor.known).min(segment_end)
+        time.min(pair.other.cursor.known_until).min(segment_end)
     }
 
     /// The times of the last listed event before the cursor and of the next one, in either run.
@@ -189,7 +190,7 @@ impl Player {
         for side in Side::BOTH {
             if let Some(run) = self.runs.side_mut(side) {
                 previous = previous.max(Micros::from(run.cursor.latest.at));
-                next = next.min(run.cursor.next_line());
+                next = next.min(run.cursor.next_listed_event_time());
             }
         }
         (previous, next)

@@ -14,7 +14,7 @@ pub struct ScenarioDiff {
     /// The title of each run.
     pub titles: [String; 2],
     /// For each run, the settings, steps and expectations that the other one lacks.
-    pub only: [Vec<ScenarioChange>; 2],
+    pub exclusive: [Vec<ScenarioChange>; 2],
     /// How many faults each run tolerates, if the protocols differ.
     pub tolerance: Option<[String; 2]>,
 }
@@ -30,27 +30,30 @@ pub struct ScenarioChange {
 
 impl ScenarioDiff {
     /// Compares two scenarios.
-    pub(super) fn of(both: [&Scenario; 2]) -> Self {
-        let sides = [(both[0], both[1]), (both[1], both[0])];
-        let steps = sides.map(|(own, other)| multiset_difference(&own.steps, &other.steps, is_same_step));
-        let titles = [0, 1].map(|side| title(sides[side], &steps[side], &steps[1 - side]));
-        let only = [0, 1].map(|side| changes(sides[side], &steps[side]));
-        let tolerance = if both[0].protocol == both[1].protocol { None } else { Some(both.map(fault_tolerance)) };
-        Self { titles, only, tolerance }
+    pub(super) fn between(scenarios: [&Scenario; 2]) -> Self {
+        let sides = [(scenarios[0], scenarios[1]), (scenarios[1], scenarios[0])];
+        let extra_steps = sides.map(|(scenario, other_scenario)| {
+            multiset_difference(&scenario.steps, &other_scenario.steps, is_same_step)
+        });
+        let titles = [0, 1].map(|side| run_title(sides[side], &extra_steps[side], &extra_steps[1 - side]));
+        let exclusive = [0, 1].map(|side| exclusive_items(sides[side], &extra_steps[side]));
+        let tolerance =
+            if scenarios[0].protocol == scenarios[1].protocol { None } else { Some(scenarios.map(fault_tolerance)) };
+        Self { titles, exclusive, tolerance }
     }
 
     /// The number of differences.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.only.iter().map(Vec::len).sum()
+        self.exclusive.iter().map(Vec::len).sum()
     }
 }
 
-/// Returns the multiset difference of `own` and `other`.
-fn multiset_difference<'a, T>(own: &'a [T], other: &[T], is_same: fn(&T, &T) -> bool) -> Vec<&'a T> {
-    let mut remaining: Vec<&T> = own.iter().collect();
-    for item in other {
-        if let Some(index) = remaining.iter().position(|own| is_same(own, item)) {
+/// Returns the multiset difference of `items` and `removed_items`.
+fn multiset_difference<'a, T>(items: &'a [T], removed_items: &[T], is_same: fn(&T, &T) -> bool) -> Vec<&'a T> {
+    let mut remaining: Vec<&T> = items.iter().collect();
+    for item in removed_items {
+        if let Some(index) = remaining.iter().position(|candidate| is_same(candidate, item)) {
             remaining.remove(index);
         }
     }
@@ -58,52 +61,56 @@ fn multiset_difference<'a, T>(own: &'a [T], other: &[T], is_same: fn(&T, &T) -> 
 }
 
 /// Compares steps, ignoring `after`: that event count orders a step within its microsecond and is specific to one run.
-fn is_same_step(step: &Step, other: &Step) -> bool {
+fn is_same_step(step: &Step, other_step: &Step) -> bool {
     (step.at, &step.wait, &step.bind, &step.command, &step.expect)
-        == (other.at, &other.wait, &other.bind, &other.command, &other.expect)
+        == (other_step.at, &other_step.wait, &other_step.bind, &other_step.command, &other_step.expect)
 }
 
 /// Builds a run's title from its most significant difference.
-fn title((own, other): (&Scenario, &Scenario), steps: &[&Step], other_steps: &[&Step]) -> String {
-    let disabled = multiset_difference(&own.rules_off, &other.rules_off, PartialEq::eq);
-    let enabled = multiset_difference(&other.rules_off, &own.rules_off, PartialEq::eq);
-    if own.protocol != other.protocol {
-        words::protocol_title(own.protocol, own.nodes.len())
-    } else if own.name != other.name {
-        own.name.clone()
+fn run_title((scenario, other_scenario): (&Scenario, &Scenario), steps: &[&Step], other_steps: &[&Step]) -> String {
+    let disabled = multiset_difference(&scenario.rules_off, &other_scenario.rules_off, PartialEq::eq);
+    let enabled = multiset_difference(&other_scenario.rules_off, &scenario.rules_off, PartialEq::eq);
+
+    if scenario.protocol != other_scenario.protocol {
+        words::protocol_title(scenario.protocol, scenario.nodes.len())
+    } else if scenario.name != other_scenario.name {
+        scenario.name.clone()
     } else if !disabled.is_empty() || !enabled.is_empty() {
         words::rules_title(if disabled.is_empty() { &enabled } else { &disabled }, disabled.is_empty())
-    } else if own.seed != other.seed {
-        words::seed_title(own.seed)
+    } else if scenario.seed != other_scenario.seed {
+        words::seed_title(scenario.seed)
     } else if let Some(first) = steps.first().or(other_steps.first()) {
         let count = if steps.is_empty() { other_steps.len() } else { steps.len() };
         words::steps_title(first, count - 1, !steps.is_empty())
     } else {
-        own.name.clone()
+        scenario.name.clone()
     }
 }
 
-fn changes((own, other): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<ScenarioChange> {
-    let plain = |text: String| ScenarioChange { text, reason: None };
-    let lines = [own, other].map(settings);
+fn exclusive_items((scenario, other_scenario): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<ScenarioChange> {
+    let without_reason = |text: String| ScenarioChange { text, reason: None };
+    let lines = [scenario, other_scenario].map(setting_lines);
     let settings = multiset_difference(&lines[0], &lines[1], PartialEq::eq).into_iter().map(|line| {
-        let rule = own.rules_off.iter().find(|rule| line.contains(&format!(" {} =", rule.name())));
+        let rule = scenario.rules_off.iter().find(|rule| line.contains(&format!(" {} =", rule.name())));
         ScenarioChange { text: line.clone(), reason: rule.map(|rule| words::rule_text(*rule)) }
     });
+
     let steps = steps.iter().map(|step| {
         let reason = match &step.command {
-            _ if own.protocol == other.protocol => None,
+            _ if scenario.protocol == other_scenario.protocol => None,
             Some(command) if names_a_message(command) => Some(words::OWN_MESSAGE.into()),
-            Some(_) | None => lacks(other, step),
+            Some(_) | None => lacks(other_scenario, step),
         };
         ScenarioChange { text: words::step(step), reason }
     });
-    let expected = multiset_difference(&own.expect, &other.expect, PartialEq::eq).into_iter().map(Expect::text);
-    settings.chain(steps).chain(expected.map(|text| plain(words::expectation(&text)))).collect()
+
+    let expectations =
+        multiset_difference(&scenario.expect, &other_scenario.expect, PartialEq::eq).into_iter().map(Expect::text);
+    settings.chain(steps).chain(expectations.map(|text| without_reason(words::expectation(&text)))).collect()
 }
 
 /// The settings of a scenario that are not defaults, each with its table.
-fn settings(scenario: &Scenario) -> Vec<String> {
+fn setting_lines(scenario: &Scenario) -> Vec<String> {
     let without_script = Scenario {
         name: String::new(),
         about: String::new(),
@@ -112,6 +119,7 @@ fn settings(scenario: &Scenario) -> Vec<String> {
         ..scenario.clone()
     };
     let text = without_script.to_toml();
+
     let mut table = "";
     let mut lines = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with("protocol =")) {

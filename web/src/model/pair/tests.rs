@@ -35,43 +35,43 @@ read = { key = "x", how = "index" }
 "#;
 
 fn open_at(scenario: &str, time: Micros) -> Page {
-    let mut page = Page::open();
-    page.run(Action::Open { scenario: scenario.into(), at: Some(time) });
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Open { scenario: scenario.into(), at: Some(time) });
     page
 }
 
-fn send(page: &mut Page, action: PairAction) {
-    page.run(Action::Pair(action));
+fn dispatch_pair_action(page: &mut Page, action: PairAction) {
+    page.dispatch(Action::Pair(action));
 }
 
 /// The run without a crash beside the run in which n1 crashes at 650 ms.
 fn crash_comparison() -> Page {
     let mut page = open_at(THREE_NODES, Micros(650_000.0));
-    page.run(Action::Act(Command::Crash(NodeId(1))));
-    send(&mut page, PairAction::Open(CompareWith::Before));
+    page.dispatch(Action::Execute(Command::Crash(NodeId(1))));
+    dispatch_pair_action(&mut page, PairAction::Open(CompareWith::Before));
     page
 }
 
 fn protocol_comparison(protocol: ProtocolName) -> Page {
     let mut page = open_at(THREE_NODES, Micros(500_000.0));
-    send(&mut page, PairAction::Open(CompareWith::Protocol(protocol)));
+    dispatch_pair_action(&mut page, PairAction::Open(CompareWith::Protocol(protocol)));
     page
 }
 
-fn pair(page: &Page) -> &Pair {
+fn current_pair(page: &Page) -> &Pair {
     page.model.player().pair().unwrap_or_else(|| panic!("no pair: {:?}", page.model.player().notice))
 }
 
 fn of_both<T>(page: &Page, read: impl Fn(&crate::model::Run) -> T) -> [T; 2] {
-    page.model.player().both().expect("a pair").map(read)
+    page.model.player().both_runs().expect("a pair").map(read)
 }
 
-fn is_down(run: &crate::model::Run, node: u32) -> bool {
+fn is_crashed(run: &crate::model::Run, node: u32) -> bool {
     run.cursor.view.nodes[&NodeId(node)].liveness == Liveness::Crashed
 }
 
 /// Runs a scenario on its own and returns its records.
-fn records(scenario: &Document) -> Vec<Record> {
+fn simulate_alone(scenario: &Document) -> Vec<Record> {
     let mut run = Run::new(scenario.parsed().expect("a scenario")).expect("it runs");
     run.set_lenient(true);
     run.run_to_end();
@@ -81,15 +81,16 @@ fn records(scenario: &Document) -> Vec<Record> {
 #[test]
 fn before_and_after_diverge_at_command() {
     let mut page = crash_comparison();
-    assert_eq!(pair(&page).setup.titles, ["Without “crash n1” at 650.0 ms", "With “crash n1” at 650.0 ms"]);
-    let difference = pair(&page).difference.clone().expect("they differ");
+    assert_eq!(current_pair(&page).setup.titles, ["Without “crash n1” at 650.0 ms", "With “crash n1” at 650.0 ms"]);
+    let difference = current_pair(&page).difference.clone().expect("they differ");
     assert_eq!(difference.at, Time(650_000));
     assert_eq!(difference.sentences, [words::NOTHING, "n1 crashed. The data on its disk survives."]);
-    page.run(Action::Seek(Micros(100_000.0)));
-    assert_eq!(of_both(&page, |run| is_down(run, 1)), [false, false]);
-    send(&mut page, PairAction::ToDifference);
+
+    page.dispatch(Action::Seek(Micros(100_000.0)));
+    assert_eq!(read_both_runs(&page, |run| is_crashed(run, 1)), [false, false]);
+    dispatch_pair_action(&mut page, PairAction::ToDifference);
     assert_eq!(
-        of_both(&page, |run| (run.cursor.time, is_down(run, 1))),
+        read_both_runs(&page, |run| (run.cursor.time, is_crashed(run, 1))),
         [(Micros(650_000.0), false), (Micros(650_000.0), true)]
     );
 }
@@ -97,61 +98,73 @@ fn before_and_after_diverge_at_command() {
 #[test]
 fn stepping_visits_both_runs_and_is_reversible() {
     let mut page = crash_comparison();
-    page.run(Action::Seek(Micros(630_000.0)));
-    page.run(Action::StepForward);
-    let mut position_history = vec![of_both(&page, |run| run.cursor.position)];
+    page.dispatch(Action::Seek(Micros(630_000.0)));
+    page.dispatch(Action::StepForward);
+    let mut position_history = vec![read_both_runs(&page, |run| run.cursor.position)];
     while page.model.run().cursor.time < Micros(760_000.0) {
-        page.run(Action::StepForward);
-        let before = position_history[position_history.len() - 1];
-        let after = of_both(&page, |run| run.cursor.position);
-        let cursors = page.model.player().both().expect("a pair").map(|run| &run.cursor);
-        assert!(after != before);
+        page.dispatch(Action::StepForward);
+        let old_positions = position_history[position_history.len() - 1];
+        let new_positions = read_both_runs(&page, |run| run.cursor.position);
+        let cursors = page.model.player().both_runs().expect("a pair").map(|run| &run.cursor);
+        assert!(new_positions != old_positions);
         assert_eq!(cursors[0].time, cursors[1].time);
         for side in 0..2 {
-            let next_position = moving::after_event(cursors[side], before[side] + 1);
-            assert!(after[side] == before[side] || after[side] == next_position, "a run advances by at most one event");
+            let next_position = moving::event_end(cursors[side], old_positions[side] + 1);
+            assert!(
+                new_positions[side] == old_positions[side] || new_positions[side] == next_position,
+                "a run advances by at most one event"
+            );
         }
-        assert!(cursors[0].time >= Micros(650_000.0) || after[0] == after[1], "equal runs stay in step");
-        position_history.push(after);
+        assert!(
+            cursors[0].time >= Micros(650_000.0) || new_positions[0] == new_positions[1],
+            "equal runs stay in step"
+        );
+        position_history.push(new_positions);
     }
+
+    // Stepping back visits the same positions in reverse order.
     position_history.pop();
-    while let Some(before) = position_history.pop() {
-        page.run(Action::StepBack);
-        assert_eq!(of_both(&page, |run| run.cursor.position), before);
+    while let Some(old_positions) = position_history.pop() {
+        page.dispatch(Action::StepBack);
+        assert_eq!(read_both_runs(&page, |run| run.cursor.position), old_positions);
     }
 }
 
 #[test]
 fn marks_and_playback_cover_both_runs() {
     let mut page = crash_comparison();
-    let marks = of_both(&page, |run| run.cursor.marks.marks.iter().map(|mark| mark.at.0).collect::<Vec<_>>());
+    let marks = read_both_runs(&page, |run| run.cursor.marks.marks.iter().map(|mark| mark.at.0).collect::<Vec<_>>());
     assert_ne!(marks[0], marks[1]);
-    page.run(Action::Seek(Micros::ZERO));
+    page.dispatch(Action::Seek(Micros::ZERO));
     let mut stops = Vec::new();
     for _ in marks.concat() {
-        page.run(Action::NextMark);
+        page.dispatch(Action::NextMark);
         stops.push(page.model.run().cursor.time.whole());
     }
     assert!(marks.concat().iter().all(|mark| stops.contains(mark)), "{marks:?} {stops:?}");
-    page.run(Action::Seek(Micros(649_000.0)));
-    page.run(Action::PlayToMark);
+
+    // Playing to the next mark pauses both runs there.
+    page.dispatch(Action::Seek(Micros(649_000.0)));
+    page.dispatch(Action::PlayToMark);
     for _ in 0..40 {
-        page.run(Action::Frame(16.0));
+        page.dispatch(Action::Frame(16.0));
     }
     assert_eq!(
-        of_both(&page, |run| run.cursor.time),
+        read_both_runs(&page, |run| run.cursor.time),
         [Micros(650_000.0); 2],
-        "a presenter's leg ends at the next mark"
+        "playback pauses at the next mark"
     );
-    page.run(Action::TogglePlay);
+
+    // Free playback keeps both cursors at the same time.
+    page.dispatch(Action::TogglePlay);
     for _ in 0..200 {
-        page.run(Action::Frame(100.0));
+        page.dispatch(Action::Frame(100.0));
     }
     let time = page.model.run().cursor.time;
     assert!(time > Micros(800_000.0));
-    for run in page.model.player().both().expect("a pair") {
+    for run in page.model.player().both_runs().expect("a pair") {
         assert_eq!(run.cursor.time, time);
-        assert_eq!(run.cursor.position, run.cursor.timeline.position_at(instant(time)));
+        assert_eq!(run.cursor.position, run.cursor.timeline.position_at(to_record_time(time)));
     }
 }
 
@@ -160,48 +173,57 @@ fn command_and_undo_apply_to_both_runs() {
     for side in Side::BOTH {
         let mut page = crash_comparison();
         assert!(!page.model.player().can_undo());
-        send(&mut page, PairAction::Inspect(side));
-        page.run(Action::Seek(Micros(750_000.0)));
-        let titles = pair(&page).setup.titles.clone();
-        page.run(Action::Act(Command::Crash(NodeId(2))));
-        assert_eq!(of_both(&page, |run| [1, 2].map(|node| is_down(run, node))), [[false, true], [true, true]]);
-        assert_eq!(pair(&page).setup.titles, titles);
-        page.run(Action::Undo);
-        assert_eq!(of_both(&page, |run| [1, 2].map(|node| is_down(run, node))), [[false, false], [true, false]]);
-        page.run(Action::Redo);
-        assert_eq!(of_both(&page, |run| is_down(run, 2)), [true, true]);
-        page.run(Action::Act(Command::Restart(NodeId(1))));
+        dispatch_pair_action(&mut page, PairAction::Inspect(side));
+        page.dispatch(Action::Seek(Micros(750_000.0)));
+        let titles = current_pair(&page).setup.titles.clone();
+        page.dispatch(Action::Execute(Command::Crash(NodeId(2))));
+        assert_eq!(
+            read_both_runs(&page, |run| [1, 2].map(|node| is_crashed(run, node))),
+            [[false, true], [true, true]]
+        );
+        assert_eq!(current_pair(&page).setup.titles, titles);
+        page.dispatch(Action::Undo);
+        assert_eq!(
+            read_both_runs(&page, |run| [1, 2].map(|node| is_crashed(run, node))),
+            [[false, false], [true, false]]
+        );
+        page.dispatch(Action::Redo);
+        assert_eq!(read_both_runs(&page, |run| is_crashed(run, 2)), [true, true]);
+
+        // A command that only run B accepts becomes another difference.
+        page.dispatch(Action::Execute(Command::Restart(NodeId(1))));
         let notice = page.model.player().notice.as_ref().expect("n1 is up in run A");
         assert!(notice.text.starts_with("Run A rejected"), "{notice:?}");
-        assert_eq!(pair(&page).setup.only[1].len(), 2, "the list has what only one run did");
+        assert_eq!(current_pair(&page).setup.exclusive[1].len(), 2, "the list has what only one run did");
     }
 }
 
 #[test]
 fn message_command_affects_only_its_run() {
     let mut page = protocol_comparison(ProtocolName::Paxos);
-    page.run(Action::Seek(Micros(601_000.0)));
-    let ((message, _), _) = page.model.run().cursor.view.messages.iter().next().expect("a request is on its way");
-    page.run(Action::Act(Command::Drop(*message)));
-    assert_eq!(of_both(&page, |run| run.scenario.steps().len()), [5, 4]);
+    page.dispatch(Action::Seek(Micros(601_000.0)));
+    let ((message, _), _) = page.model.run().cursor.view.messages.iter().next().expect("a request is in flight");
+    page.dispatch(Action::Execute(Command::Drop(*message)));
+    assert_eq!(read_both_runs(&page, |run| run.scenario.steps().len()), [5, 4]);
 }
 
 #[test]
 fn either_side_can_be_inspected_and_kept() {
     for side in Side::BOTH {
         let mut page = crash_comparison();
-        send(&mut page, PairAction::Inspect(side));
-        page.run(Action::Select(Some(Selection::Node(NodeId(1)))));
-        let crashed = page.model.run().insight.why.iter().any(|why| why.answer.sentence.contains("crashed"));
+        dispatch_pair_action(&mut page, PairAction::Inspect(side));
+        page.dispatch(Action::Select(Some(Selection::Node(NodeId(1)))));
+        let crashed =
+            page.model.run().insight.explanations.iter().any(|explained| explained.answer.sentence.contains("crashed"));
         assert_eq!(crashed, side == Side::B);
-        send(&mut page, PairAction::Keep(side));
+        dispatch_pair_action(&mut page, PairAction::Keep(side));
         assert!(page.model.player().pair().is_none());
         assert!(page.model.run().cursor.time == Micros(650_000.0));
-        page.run(Action::Act(Command::Crash(NodeId(2))));
-        assert_eq!([1, 2].map(|node| is_down(page.model.run(), node)), [side == Side::B, true]);
-        page.run(Action::Undo);
-        page.run(Action::Undo);
-        assert_eq!(is_down(page.model.run(), 1), side == Side::A, "undo leads back to the run that was not kept");
+        page.dispatch(Action::Execute(Command::Crash(NodeId(2))));
+        assert_eq!([1, 2].map(|node| is_crashed(page.model.run(), node)), [side == Side::B, true]);
+        page.dispatch(Action::Undo);
+        page.dispatch(Action::Undo);
+        assert_eq!(is_crashed(page.model.run(), 1), side == Side::A, "undo leads back to the run that was not kept");
     }
 }
 
@@ -235,19 +257,20 @@ fn sorted_commit_latencies(run: &crate::model::Run) -> Vec<TimeDelta> {
 #[test]
 fn metrics_match_independent_runs() {
     let mut page = protocol_comparison(ProtocolName::Pbft);
-    page.run(Action::Seek(Micros(750_000.0)));
-    let leaders = of_both(&page, |run| run.cursor.view.leader());
+    page.dispatch(Action::Seek(Micros(750_000.0)));
+    let leaders = read_both_runs(&page, |run| run.cursor.view.leader());
     let follower = (1..=3).map(NodeId).find(|node| !leaders.contains(&Some(*node))).expect("two of three lead");
-    page.run(Action::Act(Command::Crash(follower)));
-    let independent_records = of_both(&page, |run| records(&run.scenario));
+    page.dispatch(Action::Execute(Command::Crash(follower)));
+
+    let independent_records = read_both_runs(&page, |run| simulate_alone(&run.scenario));
     for time in [1_200_000, 0, 660_000, 760_000] {
-        page.run(Action::Seek(Micros(time as f64)));
-        for (side, run) in page.model.player().both().expect("a pair").into_iter().enumerate() {
+        page.dispatch(Action::Seek(Micros(time as f64)));
+        for (side, run) in page.model.player().both_runs().expect("a pair").into_iter().enumerate() {
             let sizes = message_sizes(&independent_records[side], Time(time));
             let latencies = sorted_commit_latencies(run);
             let median_index = latencies.len().saturating_sub(1) / 2;
             let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
-            let tally = pair(&page).tallies[side];
+            let tally = current_pair(&page).tallies[side];
             let expected = Tally {
                 messages: tally.messages,
                 commands: operations.filter(|request| request.operation.consistency().is_none()).count() as u64,
@@ -256,11 +279,11 @@ fn metrics_match_independent_runs() {
                 latency: latencies.get(median_index).copied(),
             };
             assert_eq!(tally, expected, "side {side} at {time}");
-            assert_eq!(tally.total(), sizes.len() as u64, "side {side} at {time}");
+            assert_eq!(tally.total_messages(), sizes.len() as u64, "side {side} at {time}");
         }
     }
-    page.run(Action::ToEnd);
-    assert_eq!(pair(&page).tallies.map(|tally| tally.committed), [3, 4]);
+    page.dispatch(Action::ToEnd);
+    assert_eq!(current_pair(&page).tallies.map(|tally| tally.committed), [3, 4]);
 }
 
 /// With n = 5, a command takes 2(n − 1) = 8 messages in Raft and 2n(n − 1) = 40 in PBFT. Elections and heartbeats make
@@ -268,25 +291,26 @@ fn metrics_match_independent_runs() {
 #[test]
 fn messages_per_command_match_papers() {
     let mut page = open_at(scenarios::by_name("Log replication").expect("a scenario").toml, Micros::ZERO);
-    send(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
-    page.run(Action::Seek(Micros(590_000.0)));
-    let [raft, pbft] = pair(&page).tallies;
-    let per_command = |tally: Tally| Traffic::REPLICATION.map(|traffic| tally.tenths_per_command(tally.sent(traffic)));
+    dispatch_pair_action(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
+    page.dispatch(Action::Seek(Micros(590_000.0)));
+    let [raft, pbft] = current_pair(&page).tallies;
+    let per_command =
+        |tally: Tally| Traffic::REPLICATION.map(|traffic| tally.tenths_per_command(tally.message_count(traffic)));
     assert_eq!(per_command(raft), [40, 40, 0].map(Some), "{raft:?}");
     assert_eq!(per_command(pbft), [40, 160, 200].map(Some), "{pbft:?}");
-    assert!(raft.sent(Traffic::Election) > 0, "{raft:?}");
-    assert!(raft.sent(Traffic::Heartbeat) > 0, "{raft:?}");
-    assert!(raft.total() > pbft.total(), "{raft:?} {pbft:?}");
+    assert!(raft.message_count(Traffic::Election) > 0, "{raft:?}");
+    assert!(raft.message_count(Traffic::Heartbeat) > 0, "{raft:?}");
+    assert!(raft.total_messages() > pbft.total_messages(), "{raft:?} {pbft:?}");
 }
 
 #[test]
 fn every_protocol_has_proposals_and_votes() {
     for protocol in ProtocolName::ALL.into_iter().filter(|protocol| *protocol != ProtocolName::Raft) {
         let mut page = protocol_comparison(protocol);
-        page.run(Action::Seek(Micros(690_000.0)));
-        let tally = pair(&page).tallies[1];
-        assert!(tally.sent(Traffic::Proposal) > 0, "{}: {tally:?}", protocol.name());
-        assert!(tally.sent(Traffic::Vote) > 0, "{}: {tally:?}", protocol.name());
+        page.dispatch(Action::Seek(Micros(690_000.0)));
+        let tally = current_pair(&page).tallies[1];
+        assert!(tally.message_count(Traffic::Proposal) > 0, "{}: {tally:?}", protocol.name());
+        assert!(tally.message_count(Traffic::Vote) > 0, "{}: {tally:?}", protocol.name());
     }
 }
 
@@ -295,11 +319,14 @@ fn latency_matches_papers_with_fixed_delays() {
     let scenario = "protocol = 'raft'\nnodes = 3\nuntil = '700ms'\ndisk = '0ms'\n[network]\nlatency = '10ms'\n\
                     [[step]]\nat = '600ms'\npropose = { to = 'leader', set = { key = 'x', value = '1' } }";
     let mut page = open_at(scenario, Micros::ZERO);
-    send(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
-    page.run(Action::ToEnd);
+    dispatch_pair_action(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
+    page.dispatch(Action::ToEnd);
     // Raft: request, AppendEntries, reply, response. PBFT: request, pre-prepare, prepare, commit, reply.
-    assert_eq!(pair(&page).tallies.map(|tally| tally.latency), [Some(TimeDelta(40_000)), Some(TimeDelta(50_000))]);
-    let difference = pair(&page).difference.clone().expect("Raft answers first");
+    assert_eq!(
+        current_pair(&page).tallies.map(|tally| tally.latency),
+        [Some(TimeDelta(40_000)), Some(TimeDelta(50_000))]
+    );
+    let difference = current_pair(&page).difference.clone().expect("Raft answers first");
     assert_eq!(difference.at, Time(640_000));
     let sentences =
         ["c1 gets the result of “set x = 1” after 40.0 ms.", "c1 is still waiting for the result of “set x = 1”."];
@@ -311,15 +338,17 @@ fn disabled_rule_diverges_before_violation() {
     let witness = include_str!("../../../../scenarios/witness/up-to-date-check.toml");
     let mut page = open_at(witness, Micros::ZERO);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
-    send(&mut page, PairAction::Open(CompareWith::Rule(rule)));
-    assert_eq!(pair(&page).setup.titles, ["Rule on: raft.up-to-date-check", "Rule off: raft.up-to-date-check"]);
+    dispatch_pair_action(&mut page, PairAction::Open(CompareWith::Rule(rule)));
+    assert_eq!(current_pair(&page).setup.titles, ["Rule on: raft.up-to-date-check", "Rule off: raft.up-to-date-check"]);
     page.seek(page.model.run().scenario.parsed().expect("a scenario").until.into());
-    let violation_times = of_both(&page, |run| run.cursor.view.violations.first().map(|violation| violation.at));
-    let difference = pair(&page).difference.clone().expect("they differ");
+    let violation_times = read_both_runs(&page, |run| run.cursor.view.violations.first().map(|violation| violation.at));
+    let difference = current_pair(&page).difference.clone().expect("they differ");
     assert!(violation_times[0].is_none(), "{violation_times:?}");
     assert!(violation_times[1].is_some_and(|at| at >= difference.at), "{violation_times:?}");
-    let [on, off] = of_both(&page, |run| records(&run.scenario));
-    let (record_on, record_off) = on.iter().zip(&off).find(|(on, off)| on != off).expect("a record differs");
+
+    let [with_rule, without_rule] = read_both_runs(&page, |run| simulate_alone(&run.scenario));
+    let (record_on, record_off) =
+        with_rule.iter().zip(&without_rule).find(|(left, right)| left != right).expect("a record differs");
     assert_eq!(difference.at, record_on.at.min(record_off.at));
     assert_ne!(difference.sentences[0], difference.sentences[1]);
 }
@@ -328,9 +357,9 @@ fn disabled_rule_diverges_before_violation() {
 fn unused_rule_causes_no_divergence() {
     let mut page = open_at(THREE_NODES, Micros::ZERO);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
-    send(&mut page, PairAction::Open(CompareWith::Rule(rule)));
-    assert_eq!(pair(&page).difference, None);
-    assert!(of_both(&page, |run| run.finished) == [true; 2], "both were searched to their end");
+    dispatch_pair_action(&mut page, PairAction::Open(CompareWith::Rule(rule)));
+    assert_eq!(current_pair(&page).difference, None);
+    assert!(read_both_runs(&page, |run| run.is_finished) == [true; 2], "both were searched to their end");
 }
 
 #[test]
@@ -346,14 +375,17 @@ fn translation_lists_its_changes() {
         translated.steps.last().and_then(|step| step.command.as_ref()),
         Some(StepCommand::Propose { .. })
     ));
-    let setup = ScenarioDiff::of([&original, &translated]);
-    let listings =
-        setup.only.each_ref().map(|only| only.iter().map(|change| change.text.as_str()).collect::<Vec<_>>().join("; "));
+
+    let setup = ScenarioDiff::between([&original, &translated]);
+    let listings = setup
+        .exclusive
+        .each_ref()
+        .map(|changes| changes.iter().map(|change| change.text.as_str()).collect::<Vec<_>>().join("; "));
     for part in ["nodes = 3", "pre_vote = false", "read", "snapshot n1", "expects at 1s: leader n2"] {
         assert!(listings[0].contains(part), "{part}: {listings:?}");
     }
-    assert_eq!(setup.only.each_ref().map(Vec::len), [5, 2], "{listings:?}");
-    assert_eq!(setup.only[0].iter().filter(|change| change.reason.is_some()).count(), 2, "{setup:?}");
+    assert_eq!(setup.exclusive.each_ref().map(Vec::len), [5, 2], "{listings:?}");
+    assert_eq!(setup.exclusive[0].iter().filter(|change| change.reason.is_some()).count(), 2, "{setup:?}");
 }
 
 #[test]
@@ -365,7 +397,11 @@ fn built_in_scenarios_translate_or_give_reason() {
         for protocol in ProtocolName::ALL.into_iter().filter(|protocol| *protocol != original.protocol) {
             match translate::translate(&original, protocol) {
                 Ok(translated) => {
-                    assert!(!has_byzantine_step || protocol.signs(), "{}: a liar is never dropped", built_in.id);
+                    assert!(
+                        !has_byzantine_step || protocol.signs(),
+                        "{}: a Byzantine node is never dropped",
+                        built_in.id
+                    );
                     assert_eq!(Scenario::from_toml(&translated.to_toml()).as_ref(), Ok(&translated), "{}", built_in.id);
                 }
                 Err(reason) => {
@@ -386,28 +422,28 @@ fn rejected_comparison_shows_error_notice() {
     let mut page = open_at(THREE_NODES, Micros::ZERO);
     for comparison in [CompareWith::Before, CompareWith::Protocol(ProtocolName::Raft)] {
         page.model.player_mut().notice = None;
-        send(&mut page, PairAction::Open(comparison));
+        dispatch_pair_action(&mut page, PairAction::Open(comparison));
         assert!(page.model.player().pair().is_none());
-        assert!(page.model.player().notice.as_ref().is_some_and(|notice| notice.bad));
+        assert!(page.model.player().notice.as_ref().is_some_and(|notice| notice.is_error));
     }
 }
 
 #[test]
 fn link_restores_pair_until_another_run_opens() {
     let mut page = crash_comparison();
-    page.run(Action::Seek(Micros(700_000.0)));
+    page.dispatch(Action::Seek(Micros(700_000.0)));
     let fragment = link::make(&page.model, true).expect("a link");
-    let mut restored = Page::open();
+    let mut restored = Page::with_first_scenario();
     restored.navigate(&fragment);
     assert!(restored.model.preferences.lecture);
-    let state = |run: &crate::model::Run| (run.scenario.clone(), run.cursor.place());
-    assert_eq!(of_both(&restored, state), of_both(&page, state));
-    assert_eq!(pair(&restored).inspected, Side::B);
-    assert_eq!(pair(&restored).tallies, pair(&page).tallies);
+    let state = |run: &crate::model::Run| (run.scenario.clone(), run.cursor.location());
+    assert_eq!(read_both_runs(&restored, state), read_both_runs(&page, state));
+    assert_eq!(current_pair(&restored).inspected, Side::B);
+    assert_eq!(current_pair(&restored).tallies, current_pair(&page).tallies);
 
-    restored.run(Action::Open { scenario: THREE_NODES.into(), at: Some(Micros(700_000.0)) });
+    restored.dispatch(Action::Open { scenario: THREE_NODES.into(), at: Some(Micros(700_000.0)) });
     assert!(restored.model.player().pair().is_none());
-    assert!(!is_down(restored.model.run(), 1));
+    assert!(!is_crashed(restored.model.run(), 1));
     assert!(restored.model.player().computing().is_none());
 
     assert!((2..fragment.len()).step_by(7).all(|end| link::linked_run(&fragment[..end]).is_err()));

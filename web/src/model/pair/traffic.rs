@@ -30,24 +30,24 @@ impl Traffic {
     pub const REPLICATION: [Self; 3] = [Self::Proposal, Self::Vote, Self::Commit];
 
     /// Classifies `message`, which was sent in `record` of `timeline`.
-    pub(super) fn of(message: &AnyMessage, record: &Record, timeline: &Timeline) -> Self {
-        if let Some(purpose) = Self::by_content(message) {
+    pub(super) fn classify(message: &AnyMessage, record: &Record, timeline: &Timeline) -> Self {
+        if let Some(purpose) = Self::classify_by_content(message) {
             return purpose;
         }
         // An AppendEntries reply looks the same for entries and for a heartbeat, so it follows its request.
-        match request_of(record, timeline).and_then(Self::by_content) {
+        match request_of(record, timeline).and_then(Self::classify_by_content) {
             Some(Self::Proposal | Self::Vote | Self::Commit) | None => Self::Vote,
             Some(purpose @ (Self::Election | Self::Heartbeat | Self::Other)) => purpose,
         }
     }
 
     /// Returns `None` for an AppendEntries reply.
-    fn by_content(message: &AnyMessage) -> Option<Self> {
+    fn classify_by_content(message: &AnyMessage) -> Option<Self> {
         match message {
             AnyMessage::Raft(raft::Message::AppendEntries(append)) => {
-                return Some(Self::of_entries(append.entries.iter().map(|entry| entry.kind)));
+                return Some(Self::classify_entries(append.entries.iter().map(|entry| entry.kind)));
             }
-            AnyMessage::Paxos(message) => return Some(Self::of_paxos(&message.body)),
+            AnyMessage::Paxos(message) => return Some(Self::classify_paxos(&message.body)),
             AnyMessage::Raft(_) | AnyMessage::Pbft(_) | AnyMessage::HotStuff(_) | AnyMessage::Hybrid(_) => {}
         }
         Some(match view_model::peer(message).kind {
@@ -70,7 +70,7 @@ impl Traffic {
     }
 
     /// The purpose of an AppendEntries with entries of these kinds.
-    fn of_entries(kinds: impl Iterator<Item = EntryKind>) -> Self {
+    fn classify_entries(kinds: impl Iterator<Item = EntryKind>) -> Self {
         let mut purpose = Self::Heartbeat;
         for kind in kinds {
             purpose = match kind {
@@ -82,7 +82,7 @@ impl Traffic {
         purpose
     }
 
-    fn of_paxos(body: &paxos::Body) -> Self {
+    fn classify_paxos(body: &paxos::Body) -> Self {
         match body {
             paxos::Body::Accept(_) => Self::Proposal,
             paxos::Body::Accepted(_) => Self::Vote,
@@ -96,8 +96,8 @@ impl Traffic {
 
 /// The message whose arrival caused `reply`.
 fn request_of<'a>(reply: &Record, timeline: &'a Timeline) -> Option<&'a AnyMessage> {
-    let find = |id| timeline.record(timeline.find(id)?);
-    let Body::Delivered { message } = find(reply.cause?)?.body else { return None };
-    let Body::Sent { message, .. } = &find(message)?.body else { return None };
+    let record_by_id = |id| timeline.record(timeline.find(id)?);
+    let Body::Delivered { message } = record_by_id(reply.cause?)?.body else { return None };
+    let Body::Sent { message, .. } = &record_by_id(message)?.body else { return None };
     Some(message)
 }

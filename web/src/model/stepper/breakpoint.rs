@@ -7,8 +7,8 @@ use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::paper::PaperRule;
 
 use super::Moment;
-use crate::model::cursor::instant;
-use crate::model::playing::{AHEAD, SeekTarget};
+use crate::model::cursor::to_record_time;
+use crate::model::playing::{SIMULATE_AHEAD, SeekTarget};
 use crate::model::selection::Selection;
 use crate::model::{Effect, Player};
 use crate::scene::motion::Micros;
@@ -42,7 +42,7 @@ pub(in crate::model) struct Breakpoint {
 }
 
 /// Whether a breakpoint stops at this record. `None` matches any rule or node.
-pub(in crate::model) fn is_hit(record: &Record, rule: Option<&PaperRule>, node: Option<NodeId>) -> bool {
+pub(in crate::model) fn is_breakpoint_hit(record: &Record, rule: Option<&PaperRule>, node: Option<NodeId>) -> bool {
     if node.is_some() && record.node != node {
         return false;
     }
@@ -58,7 +58,7 @@ impl Player {
     /// Whether a search waits for more records.
     #[must_use]
     pub fn awaits_breakpoint(&self) -> bool {
-        matches!(self.run().goal, Some(SeekTarget::Breakpoint(_)))
+        matches!(self.run().seek_target, Some(SeekTarget::Breakpoint(_)))
     }
 
     fn stepped_node(&self) -> Option<NodeId> {
@@ -67,7 +67,8 @@ impl Player {
 
     fn last_hit_before(&self, end: u64, rule: Option<&PaperRule>, node: Option<NodeId>) -> Option<u64> {
         let timeline = &self.run().cursor.timeline;
-        (0..end).rfind(|position| timeline.record(*position).is_some_and(|record| is_hit(record, rule, node)))
+        (0..end)
+            .rfind(|position| timeline.record(*position).is_some_and(|record| is_breakpoint_hit(record, rule, node)))
     }
 
     /// The position of the step from which stepping continues. `None` once playback or the timeline has left it.
@@ -75,10 +76,10 @@ impl Player {
         let step = self.stepper.step.as_ref()?;
         let is_awaited =
             matches!(self.selection, Some(Selection::Message(..))) && self.run().cursor.position <= step.before;
-        (is_awaited || self.step_moment().is_some()).then_some(step.position)
+        if is_awaited || self.step_moment().is_some() { Some(step.position) } else { None }
     }
 
-    pub(super) fn previous_step(&mut self) {
+    pub(super) fn go_to_previous_step(&mut self) {
         let end = self.current_step().unwrap_or(self.run().cursor.position);
         self.stepper.preferred_rule.clear();
         self.stepper.clear_status();
@@ -89,7 +90,7 @@ impl Player {
     }
 
     /// Starts a search for a hit of the rule, or else for any step.
-    pub(super) fn run_until(&mut self, rule: Option<&'static str>, occurrence: Occurrence) {
+    pub(super) fn start_breakpoint_search(&mut self, rule: Option<&'static str>, occurrence: Occurrence) {
         let start = match self.current_step() {
             _ if occurrence == Occurrence::First => 0,
             Some(position) if rule.is_none() || self.step_moment().is_some() => position + 1,
@@ -97,58 +98,68 @@ impl Player {
         };
         // A live view keeps following its cluster while it waits.
         if !self.run().is_live() {
-            self.halt();
+            self.stop_playback();
         }
         self.stepper.preferred_rule = rule.unwrap_or_default().into();
         self.stepper.clear_status();
+
         let search_span = if self.run().is_live() { LIVE_SEARCH_SPAN } else { SIMULATED_SEARCH_SPAN };
-        self.run_mut().goal = Some(SeekTarget::Breakpoint(Breakpoint {
+        self.run_mut().seek_target = Some(SeekTarget::Breakpoint(Breakpoint {
             rule,
             node: if rule.is_none() { self.stepped_node() } else { None },
             next_position: self.run().cursor.timeline.dropped() + start,
-            deadline: self.run().cursor.known + search_span,
+            deadline: self.run().cursor.known_until + search_span,
         }));
     }
 
     /// Examines the new records, and requests more if none is a hit.
-    pub(super) fn follow_breakpoint(&mut self) -> Vec<Effect> {
-        let Some(SeekTarget::Breakpoint(breakpoint)) = self.run().goal else { return Vec::new() };
+    pub(super) fn continue_breakpoint_search(&mut self) -> Vec<Effect> {
+        let Some(SeekTarget::Breakpoint(breakpoint)) = self.run().seek_target else { return Vec::new() };
         let rule = breakpoint.rule.and_then(|name| self.paper()?.rule(name));
         let dropped = self.run().cursor.timeline.dropped();
-        let end = self.visible_records();
+        let end = self.visible_record_count();
         for position in breakpoint.next_position.saturating_sub(dropped)..end {
-            if self.run().cursor.timeline.record(position).is_some_and(|record| is_hit(record, rule, breakpoint.node)) {
+            if self
+                .run()
+                .cursor
+                .timeline
+                .record(position)
+                .is_some_and(|record| is_breakpoint_hit(record, rule, breakpoint.node))
+            {
                 self.go_to_step(position, Moment::Before);
                 return Vec::new();
             }
         }
 
-        let known = self.run().cursor.known;
-        let has_all_records = self.run().finished || self.run().is_disconnected() || self.step_limit().is_some();
-        if has_all_records || known >= breakpoint.deadline {
-            self.give_up(rule);
+        let known_until = self.run().cursor.known_until;
+        let has_all_records = self.run().is_finished || self.run().is_disconnected() || self.step_limit().is_some();
+        if has_all_records || known_until >= breakpoint.deadline {
+            self.report_no_hit(rule);
             return Vec::new();
         }
-        self.run_mut().goal = Some(SeekTarget::Breakpoint(Breakpoint { next_position: dropped + end, ..breakpoint }));
-        if self.run().is_live() || known < self.run().requested_until.floor() {
+        self.run_mut().seek_target =
+            Some(SeekTarget::Breakpoint(Breakpoint { next_position: dropped + end, ..breakpoint }));
+        if self.run().is_live() || known_until < self.run().requested_until.floor() {
             return Vec::new();
         }
-        self.run_mut().request_until(known + AHEAD)
+        self.run_mut().request_until(known_until + SIMULATE_AHEAD)
     }
 
     /// Ends a search without a hit, and offers an earlier hit or a step that only evaluated the rule.
-    fn give_up(&mut self, rule: Option<&'static PaperRule>) {
-        let end = self.step_limit().unwrap_or(instant(self.run().cursor.known));
-        self.run_mut().goal = None;
+    fn report_no_hit(&mut self, rule: Option<&'static PaperRule>) {
+        let end = self.step_limit().unwrap_or(to_record_time(self.run().cursor.known_until));
+        self.run_mut().seek_target = None;
         self.stepper.status = words::no_hit(rule, end);
         let Some(rule) = rule else { return };
+
         let timeline = &self.run().cursor.timeline;
         let shown_step = self.current_step();
-        if let Some(position) = self.last_hit_before(shown_step.unwrap_or(self.run().cursor.position), Some(rule), None)
-        {
+        let current_position = shown_step.unwrap_or(self.run().cursor.position);
+        if let Some(position) = self.last_hit_before(current_position, Some(rule), None) {
             self.stepper.earlier_hit = timeline.record(position).map(|record| record.id);
             return;
         }
+
         let evaluates_rule = |position: &u64| {
             timeline
                 .record(*position)
@@ -158,7 +169,7 @@ impl Player {
         if self.run().is_live() || shown_step.as_ref().is_some_and(evaluates_rule) {
             return;
         }
-        if let Some(position) = (0..self.visible_records()).find(evaluates_rule) {
+        if let Some(position) = (0..self.visible_record_count()).find(evaluates_rule) {
             self.go_to_step(position, Moment::Before);
             self.stepper.status = words::only_evaluated(rule, end);
         } else {

@@ -1,8 +1,8 @@
 //! The protocol debugger, which shows the selection as one step of a node.
 //!
 //! A selected message stands for the step that handles it, and a selected event for the step that emitted it. The
-//! debugger's own controls also move the cursor: to the moment before the step, at which the picture has the values that
-//! the rules read. `breakpoint` searches for a step, and `replay` runs the scenario again without a rule.
+//! debugger's own controls also move the cursor: to the moment before the step, at which the picture has the values
+//! that the rules read. `breakpoint` searches for a step, and `replay` runs the scenario again without a rule.
 
 mod breakpoint;
 mod replay;
@@ -15,7 +15,7 @@ use quorumscope_lab::presentation::paper::Paper;
 use quorumscope_lab::presentation::step::{Compared, ComparedEntries, RuleRow, Step, find};
 use strum::{EnumString, IntoStaticStr};
 
-use super::cursor::{CursorPosition, Marks};
+use super::cursor::{CursorLocation, Marks};
 use super::playing::SeekTarget;
 use super::selection::{Selection, Sheet};
 use super::{Effect, Player};
@@ -23,7 +23,7 @@ use crate::scene::motion::Micros;
 use crate::shared::Shared;
 use crate::words::stepper as words;
 use breakpoint::Occurrence;
-pub(super) use breakpoint::{Breakpoint, is_hit};
+pub(super) use breakpoint::{Breakpoint, is_breakpoint_hit};
 
 /// An input from the debugger.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -108,7 +108,7 @@ pub struct Stepper {
     /// The hit of `preferred_rule` to search for once the run has opened.
     pending_search: Option<Occurrence>,
     /// The selection and the records from which `step` was computed.
-    source: Option<(Option<Selection>, Shared<Marks>)>,
+    step_key: Option<(Option<Selection>, Shared<Marks>)>,
     replay: replay::Replay,
 }
 
@@ -119,7 +119,7 @@ impl Stepper {
         self.absent_rule = None;
     }
 
-    fn selected(&self) -> Option<&RuleRow> {
+    fn selected_row(&self) -> Option<&RuleRow> {
         self.step.as_ref()?.rules.get(self.row?)
     }
 }
@@ -149,9 +149,9 @@ impl Player {
                 None => self.selection = Some(selection),
             },
             StepAction::Show(moment) => self.show_moment(moment),
-            StepAction::Previous => self.previous_step(),
-            StepAction::Next => self.run_until(None, Occurrence::Next),
-            StepAction::Cancel => self.run_mut().goal = None,
+            StepAction::Previous => self.go_to_previous_step(),
+            StepAction::Next => self.start_breakpoint_search(None, Occurrence::Next),
+            StepAction::Cancel => self.run_mut().seek_target = None,
             // Only the Laboratory can change its scenario.
             StepAction::Replay => {}
         }
@@ -167,7 +167,9 @@ impl Player {
     }
 
     fn is_loading(&self) -> bool {
-        self.run().awaited > 0 || self.is_computing() || matches!(self.run().goal, Some(SeekTarget::Place(_)))
+        self.run().pending_opens > 0
+            || self.is_computing()
+            || matches!(self.run().seek_target, Some(SeekTarget::Location(_)))
     }
 
     /// Opens the debugger, and goes to the first hit of `rule` once the run has opened.
@@ -182,26 +184,28 @@ impl Player {
     }
 
     /// Runs after every action. Continues a search or a replay, and keeps the step in line with the selection.
-    pub(super) fn follow_stepper(&mut self) -> Vec<Effect> {
+    pub(super) fn sync_stepper(&mut self) -> Vec<Effect> {
         if self.is_loading() {
             return Vec::new();
         }
         let paper = if self.has_stepper() { self.paper() } else { None };
         let Some(paper) = paper else {
-            self.run_mut().goal.take_if(|goal| matches!(goal, SeekTarget::Breakpoint(_)));
+            self.run_mut().seek_target.take_if(|seek_target| matches!(seek_target, SeekTarget::Breakpoint(_)));
             self.sheet.take_if(|sheet| *sheet == Sheet::Debugger);
             self.stepper = Stepper { tab: self.stepper.tab, ..Stepper::default() };
             return Vec::new();
         };
+
         self.finish_replay();
         self.refresh_step();
         if let Some(occurrence) = self.stepper.pending_search.take() {
             match paper.rule(&self.stepper.preferred_rule) {
-                Some(rule) => self.run_until(Some(&rule.name), occurrence),
+                Some(rule) => self.start_breakpoint_search(Some(&rule.name), occurrence),
                 None => self.stepper.status = words::UNKNOWN_RULE.into(),
             }
         }
-        let mut effects = self.follow_breakpoint();
+
+        let mut effects = self.continue_breakpoint_search();
         // The selected message may arrive after the last known record.
         if self.selection.is_some() && self.step_limit().is_none() {
             effects.extend(self.prefetch());
@@ -220,7 +224,7 @@ impl Player {
     }
 
     /// The number of records that the debugger may show.
-    fn visible_records(&self) -> u64 {
+    fn visible_record_count(&self) -> u64 {
         let timeline = &self.run().cursor.timeline;
         self.step_limit().map_or(timeline.len(), |end| timeline.position_at(end))
     }
@@ -233,19 +237,20 @@ impl Player {
             Selection::Record(id) => timeline.find(id)?,
             Selection::Node(_) | Selection::Link(..) | Selection::Entry(..) | Selection::Client(_) => return None,
         };
-        find::containing(timeline, record).filter(|position| *position < self.visible_records())
+        find::containing(timeline, record).filter(|position| *position < self.visible_record_count())
     }
 
     fn refresh_step(&mut self) {
-        let source = Some((self.selection, self.run().cursor.marks.clone()));
-        if self.stepper.source == source {
+        let step_key = Some((self.selection, self.run().cursor.marks.clone()));
+        if self.stepper.step_key == step_key {
             return;
         }
-        let is_new_selection = self.stepper.source.as_ref().is_none_or(|(selection, _)| *selection != self.selection);
-        self.stepper.source = source;
+        let is_new_selection = self.stepper.step_key.as_ref().is_none_or(|(selection, _)| *selection != self.selection);
+        self.stepper.step_key = step_key;
         if is_new_selection {
             self.stepper.clear_status();
         }
+
         let position = self.selection.and_then(|selection| self.position_of(selection));
         let step = position.and_then(|position| Step::at(&mut self.run_mut().cursor.timeline, position));
         let identity = |step: &Step| (step.id, step.rules.len());
@@ -271,9 +276,9 @@ impl Player {
         if !self.has_stepper() {
             self.sheet = Some(Sheet::Debugger);
         }
-        self.halt();
+        self.stop_playback();
         self.selection = self.run().cursor.timeline.record(position).map(|record| Selection::Record(record.id));
-        self.stepper.source = None;
+        self.stepper.step_key = None;
         self.stepper.row = None;
         self.refresh_step();
         self.show_moment(moment);
@@ -281,18 +286,19 @@ impl Player {
 
     fn show_moment(&mut self, moment: Moment) {
         let Some(step) = self.stepper.step.clone() else { return };
-        self.halt();
+        self.stop_playback();
         if moment == Moment::After {
-            return self.go_to(step.after);
+            return self.seek_position(step.after);
         }
+
         // A command takes effect after all events of its microsecond, so stop earlier to let the user drop the input.
         let time_of = |position| self.run().cursor.timeline.record(position).map_or(0, |record| record.at.0);
         let arrival_us = time_of(step.before);
         let previous_record_us = time_of(step.before.saturating_sub(1));
         let time_us = arrival_us.saturating_sub(1).max(previous_record_us);
-        let place = CursorPosition { time: Micros(time_us as f64), position: Some(step.before) };
+        let location = CursorLocation { time: Micros(time_us as f64), position: Some(step.before) };
         let linger = self.linger();
-        self.run_mut().cursor.go_back_to(place, linger);
+        self.run_mut().cursor.seek_location(location, linger);
     }
 
     /// The cursor's position at the shown step; `None` if it is elsewhere.
@@ -303,19 +309,21 @@ impl Player {
         if cursor.position == step.before {
             let arrival = cursor.timeline.record(step.before)?.at;
             let is_about_to_arrive = cursor.time + Micros(1.0) >= Micros::from(arrival);
-            return is_about_to_arrive.then_some(Moment::Before);
+            return if is_about_to_arrive { Some(Moment::Before) } else { None };
         }
-        let rest_of_event = step.after..=cursor.after_event(step.after);
-        rest_of_event.contains(&cursor.position).then_some(Moment::After)
+        let rest_of_event = step.after..=cursor.event_end(step.after);
+        if rest_of_event.contains(&cursor.position) { Some(Moment::After) } else { None }
     }
 
     /// The entries and votes to highlight. There are none while the picture shows other values than the rule read.
     #[must_use]
     pub fn compared(&self) -> Option<Compared> {
-        let compared = &self.stepper.selected().filter(|row| row.outcome.is_some())?.compared;
+        let evaluated_row = self.stepper.selected_row().filter(|row| row.outcome.is_some())?;
+        let compared = &evaluated_row.compared;
         if self.step_moment().is_some() {
             return Some(compared.clone());
         }
+
         let view = &self.run().cursor.view;
         let Selection::Message(id, copy) = self.drawn_selection()? else { return None };
         let is_unchanged = |entries: &ComparedEntries| {
@@ -362,7 +370,7 @@ impl Player {
             return None;
         }
         let timeline = &self.run().cursor.timeline;
-        let end = find::end_of_flight(timeline, id, copy).filter(|end| *end < self.visible_records());
+        let end = find::end_of_flight(timeline, id, copy).filter(|end| *end < self.visible_record_count());
         Some(match end.and_then(|end| timeline.record(end)) {
             Some(record) if matches!(record.body, Body::Dropped { .. }) => words::LOST,
             Some(_) => words::NO_RULES,
@@ -392,6 +400,7 @@ impl Player {
         self.sheet = Some(Sheet::Debugger);
         self.stepper.tab = tab;
         self.stepper.preferred_rule = next_part().into();
+
         let Ok(sequence) = next_part().parse() else { return };
         let id = RecordId { origin: NodeId(0), sequence };
         self.selection = match next_part().parse() {

@@ -18,7 +18,7 @@ use crate::words::stepper as words;
 
 /// Identifies a step across two runs, whose records may have different ids.
 #[derive(Clone, Copy)]
-pub(super) struct Anchor {
+pub(super) struct StepAnchor {
     at: Time,
     node: NodeId,
     sender: Option<Endpoint>,
@@ -28,18 +28,18 @@ pub(super) struct Anchor {
 #[derive(Default)]
 pub(super) struct Replay {
     /// The step to show once the new run has arrived.
-    target: Option<Anchor>,
+    target: Option<StepAnchor>,
     /// The step at which the user switched a rule off.
-    origin: Option<Anchor>,
+    origin: Option<StepAnchor>,
 }
 
 impl Laboratory {
     /// The switch of the selected rule and whether it is on, if the user may toggle it.
     #[must_use]
     pub fn step_switch(&self) -> Option<(Rule, bool)> {
-        let switch = self.player.stepper.selected()?.rule.switch?;
+        let switch = self.player.stepper.selected_row()?.rule.switch?;
         let run = self.player.run();
-        if !run.has_switches() || !run.scenario.parsed()?.protocol.has(switch) {
+        if !run.has_rule_switches() || !run.scenario.parsed()?.protocol.has(switch) {
             return None;
         }
         let is_on = !run.scenario.off().contains(&switch);
@@ -53,14 +53,17 @@ impl Laboratory {
         }
         let (switch, is_on) = self.step_switch()?;
         let scenario = self.player.run().scenario.with_rule(switch, !is_on)?;
+
         let step = self.player.stepper.step.as_ref()?;
-        let rule = self.player.stepper.selected()?.rule;
-        let current = Anchor { at: step.at, node: step.node, sender: step.input.sender, rule };
+        let rule = self.player.stepper.selected_row()?.rule;
+        let current = StepAnchor { at: step.at, node: step.node, sender: step.input.sender, rule };
         let target = match self.player.stepper.replay.origin {
             Some(origin) if !is_on && origin.rule.name == rule.name => origin,
             Some(_) | None => current,
         };
-        self.player.stepper.replay = Replay { target: Some(target), origin: is_on.then_some(current) };
+        let origin = if is_on { Some(current) } else { None };
+        self.player.stepper.replay = Replay { target: Some(target), origin };
+
         // `rerun` returns to the cursor's time.
         self.player.run_mut().cursor.time = Micros::from(target.at);
         Some(self.player.rerun(scenario))

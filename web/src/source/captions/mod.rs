@@ -26,7 +26,7 @@ mod values;
 /// The maximum number of captions of one counterexample.
 pub const MAX_CAPTIONS: usize = 5;
 /// How long the run is followed after its violation. A client often notices the damage later than the checker.
-const AFTERMATH: TimeDelta = TimeDelta::from_millis(1_000);
+const TIME_AFTER_VIOLATION: TimeDelta = TimeDelta::from_millis(1_000);
 /// The run is recorded in slices of this length, so that `MAX_RECORDS` can end it early.
 const SLICE: TimeDelta = TimeDelta::from_millis(500);
 /// A run with more records gets only the caption of its violation. This bounds the memory.
@@ -72,8 +72,8 @@ impl Caption {
 #[must_use]
 pub fn explain(scenario: &Scenario, violation: &Counterexample, blamed: &[Rule]) -> Vec<Caption> {
     let mut captions = vec![Caption::of_violation(violation, scenario.protocol)];
-    let Some(mut history) = History::record(scenario, violation.at + AFTERMATH) else { return captions };
-    let [first, second, loss] = values::captions(&mut history);
+    let Some(mut history) = History::record(scenario, violation.at + TIME_AFTER_VIOLATION) else { return captions };
+    let [first_value, second_value, lost_write] = values::captions(&mut history);
     let rule = rule::caption(&mut history, scenario, blamed, violation.at);
 
     // If leaders rotate, the one that matters is the one under which the rule would have acted.
@@ -84,8 +84,8 @@ pub fn explain(scenario: &Scenario, violation: &Counterexample, blamed: &[Rule])
     };
     let leader = last_leader_change(&history, leader_deadline);
     // A leader that goes on to commit the first value before the violation is only part of the setup.
-    let leader = match (leader, &first) {
-        (Some(leader), Some(first)) if (leader.at..violation.at).contains(&first.at) => None,
+    let leader = match (leader, &first_value) {
+        (Some(leader), Some(first_value)) if (leader.at..violation.at).contains(&first_value.at) => None,
         (leader, _) => leader,
     };
     let fault = last_fault(&history, violation.at);
@@ -93,15 +93,15 @@ pub fn explain(scenario: &Scenario, violation: &Counterexample, blamed: &[Rule])
     if let Some(rule) = rule {
         captions.push(rule);
     }
-    if let Some(client) = client_at_violation(&mut history, violation).or(loss) {
+    if let Some(client) = client_at_violation(&mut history, violation).or(lost_write) {
         captions.push(client);
     }
-    for context in [first, leader, second, fault].into_iter().flatten() {
+    for context in [first_value, leader, second_value, fault].into_iter().flatten() {
         if captions.len() < MAX_CAPTIONS && captions.iter().all(|caption| caption.at != context.at) {
             captions.push(context);
         }
     }
-    small_sort::sort(&mut captions, |a, b| (a.at, a.kind) < (b.at, b.kind));
+    small_sort::sort(&mut captions, |left, right| (left.at, left.kind) < (right.at, right.kind));
     captions
 }
 
@@ -118,6 +118,7 @@ impl History {
         let mut run = Run::new(&Scenario { until: until + SLICE, ..scenario.clone() }).ok()?;
         // The page runs scenarios in the same way.
         run.set_lenient(true);
+
         let mut records = Vec::new();
         let mut now = Time(0);
         while now < until {
@@ -128,13 +129,14 @@ impl History {
                 return None;
             }
         }
+
         let mut timeline = Timeline::new();
         timeline.push(records.clone());
-        (timeline.dropped() == 0).then_some(Self { records, timeline })
+        if timeline.dropped() == 0 { Some(Self { records, timeline }) } else { None }
     }
 
     /// The number of records up to and including `time`.
-    fn end_of(&self, time: Time) -> usize {
+    fn position_after(&self, time: Time) -> usize {
         self.records.partition_point(|record| record.at <= time)
     }
 
@@ -143,23 +145,24 @@ impl History {
         self.timeline.view_at(position as u64)
     }
 
-    fn find(&self, id: RecordId) -> Option<&Record> {
+    fn record_by_id(&self, id: RecordId) -> Option<&Record> {
         self.timeline.record(self.timeline.find(id)?)
     }
 
     /// The sentence that the inspector shows for `record`.
-    fn sentence(&self, record: &Record) -> String {
-        explanation::explain(record, self.timeline.protocol(), |id| self.find(id)).sentence
+    fn describe(&self, record: &Record) -> String {
+        explanation::explain(record, self.timeline.protocol(), |id| self.record_by_id(id)).sentence
     }
 }
 
 /// For a property that is judged by responses: the response that violates it, or the request that has waited longest.
 fn client_at_violation(history: &mut History, violation: &Counterexample) -> Option<Caption> {
-    let view = history.view_before(history.end_of(violation.at));
+    let view = history.view_before(history.position_after(violation.at));
     let mut operations = view
         .clients
         .iter()
         .flat_map(|(client, view)| view.operations.iter().map(move |operation| (*client, operation)));
+
     let text = match violation.property.as_str() {
         property::LINEARIZABILITY => operations.find_map(|(client, operation)| {
             let (_, _, result) = operation.completion.as_ref().filter(|(at, ..)| *at == violation.at)?;
@@ -198,5 +201,5 @@ fn last_fault(history: &History, deadline: Time) -> Option<Caption> {
     let is_fault =
         |body: &Body| matches!(body, Body::Crashed { .. } | Body::LinksCut { .. } | Body::BecameByzantine { .. });
     let record = history.records.iter().rfind(|record| record.at < deadline && is_fault(&record.body))?;
-    Some(Caption { at: record.at, kind: CaptionKind::Context, text: history.sentence(record) })
+    Some(Caption { at: record.at, kind: CaptionKind::Context, text: history.describe(record) })
 }

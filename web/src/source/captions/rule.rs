@@ -18,12 +18,17 @@ use crate::words::captions as words;
 /// Describes the record at a position, which belongs to the given node, if it is a step that one rule forbids.
 type Detector = fn(&mut History, usize, NodeId) -> Option<String>;
 
-/// The caption for the rules `blamed`, at or before the time of the `violation`.
-pub(super) fn caption(history: &mut History, scenario: &Scenario, blamed: &[Rule], violation: Time) -> Option<Caption> {
+/// The caption for the rules `blamed`, at or before `violation_time`.
+pub(super) fn caption(
+    history: &mut History,
+    scenario: &Scenario,
+    blamed: &[Rule],
+    violation_time: Time,
+) -> Option<Caption> {
     // A forbidden step at the time of the violation is often only the one that exposes an earlier one.
-    let start = history.records.partition_point(|record| record.at < violation);
-    let positions = (0..start).rev().chain(start..history.end_of(violation));
-    for detect in blamed.iter().filter_map(|rule| detector(*rule)) {
+    let start = history.records.partition_point(|record| record.at < violation_time);
+    let positions = (0..start).rev().chain(start..history.position_after(violation_time));
+    for detect in blamed.iter().filter_map(|rule| detector_for(*rule)) {
         for position in positions.clone() {
             let Record { at, node, .. } = history.records[position];
             if let Some(node) = node
@@ -34,38 +39,38 @@ pub(super) fn caption(history: &mut History, scenario: &Scenario, blamed: &[Rule
         }
     }
 
-    let (at, text) = first_difference(history, scenario, blamed, violation)?;
+    let (at, text) = first_difference(history, scenario, blamed, violation_time)?;
     Some(Caption { at, kind: CaptionKind::Rule, text })
 }
 
-fn detector(rule: Rule) -> Option<Detector> {
+fn detector_for(rule: Rule) -> Option<Detector> {
     Some(match rule {
-        Rule::MajorityQuorum => minority_leader,
-        Rule::OneVotePerTerm => second_vote,
-        Rule::UpToDateCheck => vote_for_stale_log,
-        Rule::ConsistencyCheck => append_after_mismatch,
-        Rule::CommitOwnTermOnly => commit_of_older_term,
-        Rule::PaxosHighestBallotWins => lower_ballot_adopted,
-        Rule::PbftQuorum => small_quorum,
-        Rule::PbftCommitAfterPrepared => unprepared_commit,
-        Rule::PbftViewChangeKeepsPrepared => forgetful_view_change,
-        Rule::HotStuffSafeNode => vote_against_lock,
+        Rule::MajorityQuorum => detect_minority_leader,
+        Rule::OneVotePerTerm => detect_second_vote,
+        Rule::UpToDateCheck => detect_vote_for_stale_log,
+        Rule::ConsistencyCheck => detect_append_after_mismatch,
+        Rule::CommitOwnTermOnly => detect_commit_of_older_term,
+        Rule::PaxosHighestBallotWins => detect_lower_ballot_adopted,
+        Rule::PbftQuorum => detect_small_quorum,
+        Rule::PbftCommitAfterPrepared => detect_unprepared_commit,
+        Rule::PbftViewChangeKeepsPrepared => detect_forgetful_view_change,
+        Rule::HotStuffSafeNode => detect_vote_against_lock,
         _ => return None,
     })
 }
 
 /// The protocol event in a record.
-fn event(record: &Record) -> Option<&Event> {
+fn protocol_event(record: &Record) -> Option<&Event> {
     if let Body::Event(event) = &record.body { Some(event) } else { None }
 }
 
 /// The protocol events of `node` in `records`, newest first.
 fn events_of(records: &[Record], node: NodeId) -> impl Iterator<Item = &Event> {
-    records.iter().rev().filter(move |record| record.node == Some(node)).filter_map(event)
+    records.iter().rev().filter(move |record| record.node == Some(node)).filter_map(protocol_event)
 }
 
 /// The term and the candidate of a Raft vote that `node` casts in `event`, including its vote for itself.
-fn vote(event: &Event, node: NodeId) -> Option<(Term, NodeId)> {
+fn cast_vote(event: &Event, node: NodeId) -> Option<(Term, NodeId)> {
     match *event {
         Event::Raft(raft::Event::VoteDecided { pre_vote: false, rejection: None, term, candidate, .. }) => {
             Some((term, candidate))
@@ -75,29 +80,31 @@ fn vote(event: &Event, node: NodeId) -> Option<(Term, NodeId)> {
     }
 }
 
-fn minority_leader(history: &mut History, position: usize, node: NodeId) -> Option<String> {
-    let Event::Raft(raft::Event::BecameLeader { term, votes }) = event(&history.records[position])? else {
+fn detect_minority_leader(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let Event::Raft(raft::Event::BecameLeader { term, votes }) = protocol_event(&history.records[position])? else {
         return None;
     };
     let term = *term;
     let votes = votes.len() as u32;
+
     // After a membership change, the initial voters no longer say what a majority is.
-    let is_change = |event: &Event| matches!(event, Event::Raft(raft::Event::MembershipActivated { .. }));
-    if events_of(&history.records[..position], node).any(is_change) {
+    let is_membership_change = |event: &Event| matches!(event, Event::Raft(raft::Event::MembershipActivated { .. }));
+    if events_of(&history.records[..position], node).any(is_membership_change) {
         return None;
     }
     let voters = history.view_before(position).voters.len() as u32;
-    (votes < majority(voters)).then(|| words::minority_leader(node, term, votes, voters))
+    if votes < majority(voters) { Some(words::minority_leader(node, term, votes, voters)) } else { None }
 }
 
-fn second_vote(history: &mut History, position: usize, node: NodeId) -> Option<String> {
-    let (term, candidate) = vote(event(&history.records[position])?, node)?;
-    let mut earlier = events_of(&history.records[..position], node).filter_map(|event| vote(event, node));
-    let (_, first) = earlier.find(|(earlier_term, first)| *earlier_term == term && *first != candidate)?;
-    Some(words::second_vote(node, term, first, candidate))
+fn detect_second_vote(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let (term, candidate) = cast_vote(protocol_event(&history.records[position])?, node)?;
+    let mut earlier_votes = events_of(&history.records[..position], node).filter_map(|event| cast_vote(event, node));
+    let (_, first_candidate) =
+        earlier_votes.find(|(earlier_term, first_candidate)| *earlier_term == term && *first_candidate != candidate)?;
+    Some(words::second_vote(node, term, first_candidate, candidate))
 }
 
-fn vote_for_stale_log(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+fn detect_vote_for_stale_log(history: &mut History, position: usize, node: NodeId) -> Option<String> {
     let Event::Raft(raft::Event::VoteDecided {
         pre_vote: false,
         rejection: None,
@@ -105,36 +112,37 @@ fn vote_for_stale_log(history: &mut History, position: usize, node: NodeId) -> O
         candidate_last,
         own_last,
         ..
-    }) = *event(&history.records[position])?
+    }) = *protocol_event(&history.records[position])?
     else {
         return None;
     };
     let (candidate_index, candidate_term) = candidate_last;
     let (own_index, own_term) = own_last;
     let is_behind = (candidate_term, candidate_index) < (own_term, own_index);
-    is_behind.then(|| words::vote_for_stale_log(node, own_last, candidate, candidate_last))
+    if is_behind { Some(words::vote_for_stale_log(node, own_last, candidate, candidate_last)) } else { None }
 }
 
-fn append_after_mismatch(history: &mut History, position: usize, node: NodeId) -> Option<String> {
-    let Event::Raft(raft::Event::AppendAccepted { leader, .. }) = *event(&history.records[position])? else {
+fn detect_append_after_mismatch(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let Event::Raft(raft::Event::AppendAccepted { leader, .. }) = *protocol_event(&history.records[position])? else {
         return None;
     };
     let arrival = history.records[..position].iter().rposition(|record| record.body.begins_an_event())?;
     let Body::Delivered { message } = history.records[arrival].body else { return None };
     let Body::Sent { message: AnyMessage::Raft(raft::Message::AppendEntries(append)), .. } =
-        &history.find(message)?.body
+        &history.record_by_id(message)?.body
     else {
         return None;
     };
+
     let index = append.prev_log_index;
     let expected = append.prev_log_term;
     let actual = history.view_before(arrival).nodes.get(&node)?.term_at(index)?;
-    (actual != expected).then(|| words::append_after_mismatch(node, leader, index, actual, expected))
+    if actual != expected { Some(words::append_after_mismatch(node, leader, index, actual, expected)) } else { None }
 }
 
-fn commit_of_older_term(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+fn detect_commit_of_older_term(history: &mut History, position: usize, node: NodeId) -> Option<String> {
     let Event::Raft(raft::Event::CommitAdvanced { to, reason: CommitReason::QuorumHolds, .. }) =
-        *event(&history.records[position])?
+        *protocol_event(&history.records[position])?
     else {
         return None;
     };
@@ -143,16 +151,19 @@ fn commit_of_older_term(history: &mut History, position: usize, node: NodeId) ->
     Some(words::commit_of_older_term(node, leader.status.term, entry))
 }
 
-fn lower_ballot_adopted(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+fn detect_lower_ballot_adopted(history: &mut History, position: usize, node: NodeId) -> Option<String> {
     let Event::Paxos(paxos::Event::Proposed(ballot, instance, paxos::ValueOrigin::Adopted(adopted))) =
-        *event(&history.records[position])?
+        *protocol_event(&history.records[position])?
     else {
         return None;
     };
     let promising_acceptors = events_of(&history.records[..position], node).find_map(|event| match event {
-        Event::Paxos(paxos::Event::BecameLeader(won_ballot, by)) if *won_ballot == ballot => Some(by.clone()),
+        Event::Paxos(paxos::Event::BecameLeader(won_ballot, acceptors)) if *won_ballot == ballot => {
+            Some(acceptors.clone())
+        }
         _ => None,
     })?;
+
     // An acceptor accepts no lower ballot after its promise, so its votes for those are still the ones it reported.
     let view = history.view_before(position);
     let votes = promising_acceptors.iter().filter_map(|acceptor| match &view.nodes.get(acceptor)?.hard {
@@ -160,24 +171,26 @@ fn lower_ballot_adopted(history: &mut History, position: usize, node: NodeId) ->
         _ => None,
     });
     let votes: Vec<&paxos::Vote> = votes.filter(|vote| vote.ballot < ballot).collect();
-    let lower = votes.iter().find(|vote| vote.ballot == adopted)?;
-    let higher = votes.iter().max_by_key(|vote| vote.ballot).filter(|higher| higher.value != lower.value)?;
-    Some(words::lower_ballot_adopted(node, lower, higher))
+
+    let lower_vote = votes.iter().find(|vote| vote.ballot == adopted)?;
+    let higher_vote =
+        votes.iter().max_by_key(|vote| vote.ballot).filter(|higher_vote| higher_vote.value != lower_vote.value)?;
+    Some(words::lower_ballot_adopted(node, lower_vote, higher_vote))
 }
 
-fn small_quorum(history: &mut History, position: usize, node: NodeId) -> Option<String> {
-    let Event::Pbft(pbft::Event::Prepared { sequence, by, .. }) = event(&history.records[position])? else {
+fn detect_small_quorum(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let Event::Pbft(pbft::Event::Prepared { sequence, by, .. }) = protocol_event(&history.records[position])? else {
         return None;
     };
     let sequence = *sequence;
     let votes = by.len() as u32;
     let voters = history.view_before(position).voters.len() as u32;
     let quorum_size = byzantine_quorum(voters);
-    (votes < quorum_size).then(|| words::small_quorum(node, sequence, votes, voters, quorum_size))
+    if votes < quorum_size { Some(words::small_quorum(node, sequence, votes, voters, quorum_size)) } else { None }
 }
 
 /// The view and the sequence number that a PBFT replica prepares in `event`.
-fn prepared(event: &Event) -> Option<(Term, Sequence)> {
+fn prepared_slot(event: &Event) -> Option<(Term, Sequence)> {
     match *event {
         Event::Pbft(pbft::Event::Prepared { view, sequence, .. }) => Some((view, sequence)),
         _ => None,
@@ -186,39 +199,41 @@ fn prepared(event: &Event) -> Option<(Term, Sequence)> {
 
 /// Without the rule every commit message is early. It does harm only if its sender never prepares the batch, and some
 /// replica commits the batch.
-fn unprepared_commit(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+fn detect_unprepared_commit(history: &mut History, position: usize, node: NodeId) -> Option<String> {
     let Body::Sent { message: AnyMessage::Pbft(pbft::Message::Commit(vote)), .. } = &history.records[position].body
     else {
         return None;
     };
     let sequence = vote.subject.sequence;
     let slot = (vote.subject.view, sequence);
+
     let counts_vote = |event: &Event| {
         matches!(event, Event::Pbft(pbft::Event::Committed { view, sequence, by, .. })
             if (*view, *sequence) == slot && by.contains(&node))
     };
-    let is_counted = history.records[position..].iter().filter_map(event).any(counts_vote);
-    let is_prepared = events_of(&history.records, node).any(|event| prepared(event) == Some(slot));
-    (is_counted && !is_prepared).then(|| words::unprepared_commit(node, sequence))
+    let is_counted = history.records[position..].iter().filter_map(protocol_event).any(counts_vote);
+    let is_prepared = events_of(&history.records, node).any(|event| prepared_slot(event) == Some(slot));
+    if is_counted && !is_prepared { Some(words::unprepared_commit(node, sequence)) } else { None }
 }
 
-fn forgetful_view_change(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+fn detect_forgetful_view_change(history: &mut History, position: usize, node: NodeId) -> Option<String> {
     let Body::Sent { message: AnyMessage::Pbft(pbft::Message::ViewChange(change)), .. } =
         &history.records[position].body
     else {
         return None;
     };
-    let (_, sequence) = events_of(&history.records[..position], node).find_map(prepared)?;
+    let (_, sequence) = events_of(&history.records[..position], node).find_map(prepared_slot)?;
     let omits_prepared_batch = change.replica == node && change.prepared.is_empty() && sequence > change.low();
-    omits_prepared_batch.then(|| words::forgetful_view_change(node, change.view, sequence))
+    if omits_prepared_batch { Some(words::forgetful_view_change(node, change.view, sequence)) } else { None }
 }
 
-fn vote_against_lock(history: &mut History, position: usize, node: NodeId) -> Option<String> {
-    let Event::HotStuff(hotstuff::Event::Voted { view, justify, lock, .. }) = *event(&history.records[position])?
+fn detect_vote_against_lock(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let Event::HotStuff(hotstuff::Event::Voted { view, justify, lock, .. }) =
+        *protocol_event(&history.records[position])?
     else {
         return None;
     };
-    (justify < lock).then(|| words::vote_against_lock(node, view, justify, lock))
+    if justify < lock { Some(words::vote_against_lock(node, view, justify, lock)) } else { None }
 }
 
 /// The first event, up to the time `deadline`, that differs if the rules `blamed` are on.
@@ -234,7 +249,7 @@ fn first_difference(
 
     let are_equivalent = |off: &Record, on: &Record| {
         let is_same_place = off.at == on.at && off.node == on.node;
-        is_same_place && (off.body == on.body || rules_off.sentence(off) == rules_on.sentence(on))
+        is_same_place && (off.body == on.body || rules_off.describe(off) == rules_on.describe(on))
     };
     let position = rules_off.records.iter().zip(&rules_on.records).position(|(off, on)| !are_equivalent(off, on))?;
     let at = rules_off.records[position].at.min(rules_on.records[position].at);
@@ -265,7 +280,7 @@ fn rest_of_event(records: &[Record], at: Time) -> Vec<&Record> {
 /// write that it causes.
 fn describe_extra_record(history: &History, records: &[&Record], others: &[&Record]) -> Option<String> {
     let is_extra = |record: &Record| others.iter().all(|other| other.body != record.body);
-    let extra_event = records.iter().find(|record| is_extra(record) && event(record).is_some());
+    let extra_event = records.iter().find(|record| is_extra(record) && protocol_event(record).is_some());
     let record = extra_event.or_else(|| records.iter().find(|record| is_extra(record)))?;
-    Some(history.sentence(record))
+    Some(history.describe(record))
 }

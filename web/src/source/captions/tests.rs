@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use super::*;
-use crate::source::targeted_search::{SearchProgress, SearchRequest, Searcher, WITH_SHORT_WITNESS, witness_address};
+use crate::source::targeted_search::{SearchProgress, SearchRequest, Searcher, WITH_SHORT_WITNESS, witness_url};
 
-fn witness(rule: Rule) -> Counterexample {
+fn witness_counterexample(rule: Rule) -> Counterexample {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
-    let scenario = std::fs::read_to_string(path.join(witness_address(rule).expect("a witness"))).expect("a file");
+    let scenario = std::fs::read_to_string(path.join(witness_url(rule).expect("a witness"))).expect("a file");
     match Searcher::default().handle(SearchRequest::Witness { rule: rule.name().into(), scenario }).progress {
         SearchProgress::Found(counterexample) => counterexample,
         other => panic!("{}: {other:?}", rule.name()),
@@ -21,7 +21,7 @@ fn caption_text(counterexample: &Counterexample, kind: CaptionKind) -> &str {
 /// The rule's name, followed by one line for each caption of its witness.
 fn caption_listing(rule: Rule) -> String {
     let mut lines = vec![format!("{}\n", rule.name())];
-    for caption in &witness(rule).captions {
+    for caption in &witness_counterexample(rule).captions {
         let time_ms = caption.at.0 / 1_000;
         lines.push(format!("  {time_ms:>4} ms  {:?}: {}\n", caption.kind, caption.text));
     }
@@ -37,7 +37,7 @@ fn main_rules_match_their_recorded_captions() {
 
 #[test]
 fn rule_without_detector_shows_first_difference() {
-    let counterexample = witness(Rule::PersistVoteBeforeReply);
+    let counterexample = witness_counterexample(Rule::PersistVoteBeforeReply);
     assert_eq!(
         caption_text(&counterexample, CaptionKind::Rule),
         "n3 gives n1 its vote in term 1. With the rule on: n3 gives n1 its vote in term 1, once its disk write completes."
@@ -46,7 +46,7 @@ fn rule_without_detector_shows_first_difference() {
 
 #[test]
 fn stale_read_names_client_and_response() {
-    let counterexample = witness(Rule::ReadIndexConfirmsLeadership);
+    let counterexample = witness_counterexample(Rule::ReadIndexConfirmsLeadership);
     assert!(
         caption_text(&counterexample, CaptionKind::Client).starts_with("Ann gets “old” for “get x"),
         "{:?}",
@@ -56,7 +56,7 @@ fn stale_read_names_client_and_response() {
 
 #[test]
 fn liveness_failure_names_waiting_request() {
-    let counterexample = witness(Rule::RandomizedTimeout);
+    let counterexample = witness_counterexample(Rule::RandomizedTimeout);
     assert!(
         caption_text(&counterexample, CaptionKind::Client).starts_with("Ann has been waiting for “"),
         "{:?}",
@@ -68,7 +68,7 @@ fn liveness_failure_names_waiting_request() {
 #[test]
 fn sound_runs_have_no_rule_or_client_caption() {
     for rule in WITH_SHORT_WITNESS {
-        let counterexample = witness(rule);
+        let counterexample = witness_counterexample(rule);
         let mut safe_scenario = Scenario::from_toml(&counterexample.scenario).expect("a scenario");
         safe_scenario.rules_off.retain(|disabled_rule| *disabled_rule != rule);
         let captions = explain(&safe_scenario, &counterexample, &[rule]);
@@ -80,7 +80,7 @@ fn sound_runs_have_no_rule_or_client_caption() {
 #[test]
 fn detail_keeps_quoted_commands() {
     let detail = "n2 applied c2's “set t1 = c1's t2” (t3) at index 1".into();
-    let counterexample = Counterexample { detail, ..witness(Rule::OneVotePerTerm) };
+    let counterexample = Counterexample { detail, ..witness_counterexample(Rule::OneVotePerTerm) };
     assert_eq!(
         rules::detail(&counterexample, ProtocolName::Raft),
         "n2 applied Bob's “set t1 = c1's t2” (term 3) at index 1."

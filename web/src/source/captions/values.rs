@@ -26,38 +26,45 @@ type RequestId = (ClientId, RequestNumber);
 
 /// Returns the captions of the first value, the second value and the lost write, as far as the run has them.
 pub(super) fn captions(history: &mut History) -> [Option<Caption>; 3] {
-    let commits = commits(history);
-    let conflicts = conflicts(&commits);
+    let commits = honest_commits(history);
+    let conflicts = find_conflicts(&commits);
     // Two writes are easier to tell apart than a write and a no-op.
-    let writes = |pair: &&[&Commit; 2]| pair.iter().filter(|commit| write(&commit.entry).is_some()).count();
-    let Some([first, second]) = conflicts.iter().rev().max_by_key(writes) else { return [None, None, None] };
-    let protocol = history.timeline.protocol();
-    let context = |at, text| Some(Caption { at, kind: CaptionKind::Context, text });
-    let acknowledged = acknowledged(&history.records, &first.entry).filter(|at| (first.at..second.at).contains(at));
-    let loss = lost_write(&history.records, &commits, &conflicts);
-    // The caption of the loss already names a no-op that replaces a write.
-    let adds_nothing = loss.is_some() && write(&second.entry).is_none();
+    let write_count =
+        |pair: &&[&Commit; 2]| pair.iter().filter(|commit| write_command(&commit.entry).is_some()).count();
+    let Some([first, second]) = conflicts.iter().rev().max_by_key(write_count) else { return [None, None, None] };
 
-    let first_caption = match acknowledged {
-        Some(at) => context(at, words::acknowledged(first.node, &first.entry, protocol)),
-        None => context(first.at, words::commits(first.node, &first.entry, protocol)),
+    let protocol = history.timeline.protocol();
+    let context_caption = |at, text| Some(Caption { at, kind: CaptionKind::Context, text });
+    let acknowledged_at =
+        acknowledgement_time(&history.records, &first.entry).filter(|at| (first.at..second.at).contains(at));
+    let loss_caption = lost_write_caption(&history.records, &commits, &conflicts);
+    // The caption of the loss already names a no-op that replaces a write.
+    let adds_nothing = loss_caption.is_some() && write_command(&second.entry).is_none();
+
+    let first_caption = match acknowledged_at {
+        Some(at) => context_caption(at, words::acknowledged(first.node, &first.entry, protocol)),
+        None => context_caption(first.at, words::commits(first.node, &first.entry, protocol)),
     };
     let second_caption = if adds_nothing {
         None
     } else {
-        context(second.at, words::commits_other((second.node, &second.entry), (first.node, &first.entry), protocol))
+        context_caption(
+            second.at,
+            words::commits_other((second.node, &second.entry), (first.node, &first.entry), protocol),
+        )
     };
-    [first_caption, second_caption, loss]
+    [first_caption, second_caption, loss_caption]
 }
 
 /// Lists each honest node's first commit at each index, in time order.
-fn commits(history: &mut History) -> Vec<Commit> {
+fn honest_commits(history: &mut History) -> Vec<Commit> {
     let mut commits = Vec::new();
-    let mut applied = LiteMap::<NodeId, LogIndex>::new();
+    let mut applied_indexes = LiteMap::<NodeId, LogIndex>::new();
     for (position, record) in history.records.iter().enumerate() {
         let (Body::AppliedThrough { through, .. }, Some(node)) = (&record.body, record.node) else { continue };
-        let previously_applied = applied.get(&node).copied().unwrap_or_default();
-        applied.insert(node, previously_applied.max(*through));
+        let previously_applied = applied_indexes.get(&node).copied().unwrap_or_default();
+        applied_indexes.insert(node, previously_applied.max(*through));
+
         let view = history.timeline.view_at(position as u64);
         let Some(state) = view.nodes.get(&node).filter(|state| !state.is_byzantine) else { continue };
         let entries = (previously_applied.0 + 1..=through.0).filter_map(|index| state.entry(LogIndex(index)));
@@ -68,7 +75,7 @@ fn commits(history: &mut History) -> Vec<Commit> {
 }
 
 /// Pairs the first commit at each index with every later one that has a different content.
-fn conflicts(commits: &[Commit]) -> Vec<[&Commit; 2]> {
+fn find_conflicts(commits: &[Commit]) -> Vec<[&Commit; 2]> {
     let mut first_commits = LiteMap::<LogIndex, &Commit>::new();
     let mut conflicts = Vec::new();
     for commit in commits {
@@ -82,12 +89,12 @@ fn conflicts(commits: &[Commit]) -> Vec<[&Commit; 2]> {
 }
 
 /// Whether two entries hold the same request. Their terms and log times may differ.
-fn is_same_request(one: &Entry, other: &Entry) -> bool {
-    one.kind == other.kind && (one.client, one.number) == (other.client, other.number)
+fn is_same_request(left: &Entry, right: &Entry) -> bool {
+    left.kind == right.kind && (left.client, left.number) == (right.client, right.number)
 }
 
 /// The command of an entry, if it changes the state machine.
-fn write(entry: &Entry) -> Option<AnyCommand> {
+fn write_command(entry: &Entry) -> Option<AnyCommand> {
     if entry.kind != EntryKind::Command {
         return None;
     }
@@ -97,7 +104,7 @@ fn write(entry: &Entry) -> Option<AnyCommand> {
 }
 
 /// The time and the result of the successful response to `request`.
-fn response(records: &[Record], request: RequestId) -> Option<(Time, &OperationResult)> {
+fn successful_response(records: &[Record], request: RequestId) -> Option<(Time, &OperationResult)> {
     records.iter().find_map(|record| match &record.body {
         Body::RequestCompleted { client, number, verdict: Verdict::Ok, result } if (*client, *number) == request => {
             Some((record.at, result))
@@ -107,9 +114,9 @@ fn response(records: &[Record], request: RequestId) -> Option<(Time, &OperationR
 }
 
 /// The time at which the client was told that the write in `entry` succeeded.
-fn acknowledged(records: &[Record], entry: &Entry) -> Option<Time> {
-    write(entry)?;
-    let (completed_at, _) = response(records, (entry.client, entry.number))?;
+fn acknowledgement_time(records: &[Record], entry: &Entry) -> Option<Time> {
+    write_command(entry)?;
+    let (completed_at, _) = successful_response(records, (entry.client, entry.number))?;
     Some(completed_at)
 }
 
@@ -128,8 +135,8 @@ struct LostWrite<'a> {
 impl<'a> LostWrite<'a> {
     /// Returns `None` if `commit` is not a write, or if every node that commits `replacement` also commits the write.
     fn find(records: &[Record], commits: &[Commit], commit: &'a Commit, replacement: &'a Arc<Entry>) -> Option<Self> {
-        write(&commit.entry)?;
-        let acknowledged_at = acknowledged(records, &commit.entry);
+        write_command(&commit.entry)?;
+        let acknowledged_at = acknowledgement_time(records, &commit.entry);
 
         let commits_write =
             |node| commits.iter().any(|other| other.node == node && is_same_request(&other.entry, &commit.entry));
@@ -138,17 +145,18 @@ impl<'a> LostWrite<'a> {
                 && is_same_request(&other.entry, replacement)
                 && !commits_write(other.node)
         };
-        let rivals: Vec<&Commit> = commits.iter().filter(replaces_write).collect();
+        let replacing_commits: Vec<&Commit> = commits.iter().filter(replaces_write).collect();
 
-        let at = rivals.last()?.at.max(acknowledged_at.unwrap_or(commit.at));
-        let replacing_nodes = small_sort::distinct(rivals.iter().map(|rival| rival.node));
+        let at = replacing_commits.last()?.at.max(acknowledged_at.unwrap_or(commit.at));
+        let replacing_nodes =
+            small_sort::distinct(replacing_commits.iter().map(|replacing_commit| replacing_commit.node));
         Some(Self { commit, replacement, replacing_nodes, acknowledged_at, at })
     }
 }
 
 /// Describes the committed write that the most nodes have replaced with another entry. A write whose client was told
 /// that it succeeded takes precedence.
-fn lost_write(records: &[Record], commits: &[Commit], conflicts: &[[&Commit; 2]]) -> Option<Caption> {
+fn lost_write_caption(records: &[Record], commits: &[Commit], conflicts: &[[&Commit; 2]]) -> Option<Caption> {
     /// Later conflicts usually follow from the first ones, and each costs a pass over the records.
     const MAX_CONFLICTS: usize = 16;
     let candidates =
@@ -159,7 +167,7 @@ fn lost_write(records: &[Record], commits: &[Commit], conflicts: &[[&Commit; 2]]
     let LostWrite { commit, replacement, replacing_nodes, acknowledged_at, mut at } = loss;
     let mut text =
         words::lost((commit.node, &commit.entry), acknowledged_at.is_some(), (&replacing_nodes, replacement));
-    if let Some((read_at, read)) = stale_read(records, &commit.entry, acknowledged_at.unwrap_or(commit.at)) {
+    if let Some((read_at, read)) = describe_stale_read(records, &commit.entry, acknowledged_at.unwrap_or(commit.at)) {
         at = at.max(read_at);
         text = format!("{text} {read}");
     }
@@ -168,13 +176,16 @@ fn lost_write(records: &[Record], commits: &[Commit], conflicts: &[[&Commit; 2]]
 
 /// Describes the next operation on the key of the write `lost` from the time `since` on, if it is a read that misses
 /// the write.
-fn stale_read(records: &[Record], lost: &Entry, since: Time) -> Option<(Time, String)> {
-    let AnyCommand::Kv(Operation::Set { key, value }) = write(lost)? else { return None };
+fn describe_stale_read(records: &[Record], lost: &Entry, since: Time) -> Option<(Time, String)> {
+    let AnyCommand::Kv(Operation::Set { key, value }) = write_command(lost)? else { return None };
     let (request, operation) = records.iter().filter(|record| record.at >= since).find_map(|record| {
         let Body::RequestSent { client, number, operation, attempt: 1, .. } = &record.body else { return None };
         (operation.as_kv()?.key() == key).then_some(((*client, *number), operation))
     })?;
-    let (at, OperationResult::Value { value: read_value, .. }) = response(records, request)? else { return None };
+
+    let (at, OperationResult::Value { value: read_value, .. }) = successful_response(records, request)? else {
+        return None;
+    };
     if !operation.is_read() || read_value.as_ref() == Some(&value) {
         return None;
     }
